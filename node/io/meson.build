@@ -13,7 +13,8 @@ store_tools_lib = static_library('store_tools', 'redeal.c', 'store_reader.c', in
   dependencies: [io_dep, node_dep])
 store_tools_dep = declare_dependency(link_with: store_tools_lib, dependencies: [io_dep, node_dep])
 
-shoald = executable('shoald', 'check.c', 'main.c', 'setup.c', 'shown.c', 'threads.c', include_directories: root,
+shoald = executable('shoald', 'check.c', 'main.c', 'setup.c', 'setup_addresses.c', 'setup_config.c',
+  'shown.c', 'threads.c', include_directories: root,
   dependencies: [store_tools_dep, packed_json_dep], install: true)
 test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--config',
   meson.project_source_root() / 'deploy' / 'shoald.conf'])

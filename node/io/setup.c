@@ -17,7 +17,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <netdb.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,10 +25,8 @@
 #include <unistd.h>
 
 enum {
-    CONFIG_FILE_SIZE_MAX = 1 << 20,
     DESCRIPTORS_RESERVED = 4096, /* for segments, links, files */
     DESCRIPTORS_WANTED = 1 << 20,
-    RESOLVE_TRIES = 15,
     UNSENT_BYTES_MIN = 32 << 20, /* room for two of the largest answers, and their copies */
 };
 
@@ -41,132 +38,6 @@ __attribute__((format(printf, 2, 3))) static int refuse(char *ret_error, const c
     (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
     va_end(arguments);
     return CONFIG_E_INVALID;
-}
-
-static int config_file_error(char *ret_error, const char *path, const char *why)
-{
-    (void)snprintf(ret_error, CONFIG_ERROR_SIZE, "configuration file %s: %s", path, why);
-    return CONFIG_E_INVALID;
-}
-
-int setup_read_config(struct config *config, const char *path,
-                      char ret_error[static CONFIG_ERROR_SIZE])
-{
-    CLEANUP(buffer_fini) struct buffer text = {0};
-    FILE *file = fopen(path, "re");
-    size_t got;
-    bool broken;
-
-    if (!file)
-        return config_file_error(ret_error, path, strerror(errno));
-    buffer_reserve(&text, CONFIG_FILE_SIZE_MAX + 1);
-    got = fread(text.data, 1, CONFIG_FILE_SIZE_MAX, file);
-    broken = ferror(file) || !feof(file);
-    (void)fclose(file);
-    if (broken) {
-        return config_file_error(ret_error, path,
-                                 got < CONFIG_FILE_SIZE_MAX ? "cannot be read: is it a file?"
-                                                            : "is larger than 1 MiB");
-    }
-    text.data[got] = '\0';
-    if (strlen((const char *)text.data) != got)
-        return config_file_error(ret_error, path, "holds a zero byte: not a text file");
-    return config_read_text(config, path, (const char *)text.data, ret_error);
-}
-
-/* --- addresses --- */
-
-/* At start the resolver may not be up yet, so a name gets a few tries. */
-static int resolve(const char *setting, const char *text, struct address *ret_address,
-                   char *ret_error)
-{
-    int found = 0;
-
-    for (unsigned i = 0; i < RESOLVE_TRIES; i++) {
-        if (i > 0)
-            (void)sleep(1);
-        found = net_resolve(text, ret_address, 1);
-        if (found > 0)
-            return 0;
-        if (found != EAI_AGAIN)
-            break;
-        log_write(LOG_WARNING, "unresolved setting=%s value=%s", setting, text);
-    }
-    return refuse(ret_error, "%s = %s: %s", setting, text,
-                  found < 0 ? gai_strerror(found) : "no address");
-}
-
-static int resolve_node(struct setup *setup, char *ret_error)
-{
-    const struct config *config = setup->config;
-    int r = resolve("listen_node", config->listen_node, &setup->options.control.node_address,
-                    ret_error);
-
-    if (r != 0)
-        return r;
-    setup->node.node_address = setup->options.control.node_address;
-    if (*config->advertise_node)
-        r = resolve("advertise_node", config->advertise_node, &setup->node.node_address, ret_error);
-    if (r != 0 || !net_is_any(&setup->node.node_address))
-        return r;
-    return refuse(ret_error,
-                  "%s = %s is every address of this machine: set advertise_node to the one under "
-                  "which the other nodes reach it",
-                  *config->advertise_node ? "advertise_node" : "listen_node",
-                  *config->advertise_node ? config->advertise_node : config->listen_node);
-}
-
-/* What clients are told to connect to: as configured, or as good as can be told from the rest. */
-static int advertise_client(struct setup *setup, char *ret_error)
-{
-    const struct config *config = setup->config;
-    const struct address *listening = &setup->client_address;
-    struct address address = setup->node.node_address;
-    char host[NET_HOST_SIZE], text[ADDRESS_TEXT_SIZE];
-    const char *told = config->advertise_client;
-    uint16_t port;
-
-    if (!*told && !net_is_any(listening))
-        told = config->listen_client;
-    if (!*told && net_split(config->advertise_node, host, &port)) {
-        (void)snprintf(setup->node.advertise_client, NODE_ADVERTISE_SIZE_MAX,
-                       strchr(host, ':') ? "[%.240s]:%u" : "%.240s:%u", host, listening->port);
-        return 0;
-    }
-    if (!*told) {
-        address.port = listening->port;
-        address_text(&address, text);
-        told = text;
-    }
-    if (strlen(told) >= NODE_ADVERTISE_SIZE_MAX)
-        return refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
-                      NODE_ADVERTISE_SIZE_MAX - 1);
-    (void)snprintf(setup->node.advertise_client, NODE_ADVERTISE_SIZE_MAX, "%s", told);
-    return 0;
-}
-
-static int resolve_client(struct setup *setup, char *ret_error)
-{
-    const struct config *config = setup->config;
-    int r = resolve("listen_client", config->listen_client, &setup->client_address, ret_error);
-
-    if (r != 0)
-        return r;
-    if (!address_is_loopback(&setup->client_address) && !config->client_open &&
-        !*config->client_auth_file) {
-        return refuse(ret_error,
-                      "listen_client = %s can be reached from other machines, and clients are not "
-                      "authenticated: set client_auth_file, or client_open = true if that is meant",
-                      config->listen_client);
-    }
-    return advertise_client(setup, ret_error);
-}
-
-static int resolve_admin(struct setup *setup, char *ret_error)
-{
-    if (!*setup->config->listen_admin)
-        return 0;
-    return resolve("listen_admin", setup->config->listen_admin, &setup->admin_address, ret_error);
 }
 
 /* --- the cluster's keys --- */
@@ -448,11 +319,7 @@ int setup_init(struct setup *setup, const struct config *config,
     copy_settings(setup);
     boot_id_read(setup->node.boot_id);
     draw(&setup->node);
-    r = resolve_node(setup, ret_error);
-    if (r == 0)
-        r = resolve_client(setup, ret_error);
-    if (r == 0)
-        r = resolve_admin(setup, ret_error);
+    r = setup_addresses(setup, ret_error);
     if (r == 0)
         r = read_keys(setup, ret_error);
     if (r == 0)

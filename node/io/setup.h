@@ -20,6 +20,7 @@ struct setup_store {
 /* Fields are private. */
 struct setup {
     const struct config *config; /* the caller's */
+    bool dry_run;                /* only checks: waits for nothing, changes nothing */
     struct data_dir data;
     struct identity identity;
     struct buffer cluster, tokens; /* files */
@@ -41,6 +42,9 @@ MUST_CHECK int setup_read_config(struct config *config, const char *path,
  * sentence. Either way setup_fini is due. */
 MUST_CHECK int setup_init(struct setup *setup, const struct config *config,
                           char ret_error[static NODE_ERROR_SIZE]);
+
+/* A step of setup_init. Waits up to a minute for a name that does not resolve yet. */
+MUST_CHECK int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 
 /* Runs the node until it has stopped: its exit code, or a negative value and *ret_error. */
 MUST_CHECK int setup_run(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);

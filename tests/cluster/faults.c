@@ -7,6 +7,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -29,6 +30,7 @@ static struct controls {
     int64_t syncs;        /* calls of fdatasync so far */
     int64_t reads_waited; /* reads without RWF_NOWAIT so far */
     int64_t reads_failed; /* so far */
+    int64_t lookups_fail; /* so many of the next lookups of pod.test; then it is 127.0.0.1 */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -86,6 +88,21 @@ int connect(int fd, const struct sockaddr *addr, socklen_t len)
         return -1;
     }
     return (int)syscall(SYS_connect, fd, addr, len);
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
+                struct addrinfo **ret_answers)
+{
+    __typeof__(getaddrinfo) *next;
+    void *symbol = dlsym(RTLD_NEXT, "getaddrinfo");
+
+    memcpy(&next, &symbol, sizeof(next));
+    if (!controls || !host || strcmp(host, "pod.test") != 0)
+        return next(host, port, hints, ret_answers);
+    if (__atomic_fetch_sub(&controls->lookups_fail, 1, __ATOMIC_RELAXED) > 0)
+        return EAI_NONAME;
+    return next("127.0.0.1", port, hints, ret_answers);
 }
 
 static int read_fails(int flags)

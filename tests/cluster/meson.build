@@ -9,6 +9,7 @@ cluster_tests = {
   'disk': 'disks that fail, fill up or hang are survived',
   'damage': 'damaged files are noticed and made good',
   'foreign_clients': 'clients of others need no help',
+  'guards': 'mistakes do not widen access',
   'hostile': 'what no client sends does no harm',
   'libshoal': 'the client library is fit for strangers',
   'limits': 'what passes a limit is refused',

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The addresses that a node listens on and advertises, resolved once when it starts. */
+#include "node/io/log.h"
+#include "node/io/net.h"
+#include "node/io/setup.h"
+
+#include <netdb.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* A second apart. A cluster's DNS may remember for 30 s that a name does not exist. */
+enum { RESOLVE_TRIES = 60 };
+
+__attribute__((format(printf, 2, 3))) static int refuse(char *ret_error, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
+    va_end(arguments);
+    return CONFIG_E_INVALID;
+}
+
+/* The resolver may not be up yet, or may not know the name of a new container yet. */
+static bool may_resolve_later(int error)
+{
+    return error == EAI_AGAIN || error == EAI_NONAME || error == EAI_NODATA;
+}
+
+static int resolve(const struct setup *setup, const char *setting, const char *text,
+                   struct address *ret_address, char *ret_error)
+{
+    int found = net_resolve(text, ret_address, 1);
+
+    for (unsigned i = 1; i < RESOLVE_TRIES && may_resolve_later(found) && !setup->dry_run; i++) {
+        log_write(LOG_WARNING, "unresolved setting=%s value=%s reason=\"%s\" tries_left=%u",
+                  setting, text, gai_strerror(found), RESOLVE_TRIES - i);
+        (void)sleep(1);
+        found = net_resolve(text, ret_address, 1);
+    }
+    if (found > 0)
+        return 0;
+    return refuse(ret_error, "%s = %s: %s", setting, text,
+                  found < 0 ? gai_strerror(found) : "no address");
+}
+
+static int resolve_node(struct setup *setup, char *ret_error)
+{
+    const struct config *config = setup->config;
+    int r = resolve(setup, "listen_node", config->listen_node, &setup->options.control.node_address,
+                    ret_error);
+
+    if (r != 0)
+        return r;
+    setup->node.node_address = setup->options.control.node_address;
+    if (*config->advertise_node)
+        r = resolve(setup, "advertise_node", config->advertise_node, &setup->node.node_address,
+                    ret_error);
+    if (r != 0 || !net_is_any(&setup->node.node_address))
+        return r;
+    return refuse(ret_error,
+                  "%s = %s is every address of this machine: set advertise_node to the one under "
+                  "which the other nodes reach it",
+                  *config->advertise_node ? "advertise_node" : "listen_node",
+                  *config->advertise_node ? config->advertise_node : config->listen_node);
+}
+
+/* What clients are told to connect to: as configured, or as good as can be told from the rest. */
+static int advertise_client(struct setup *setup, char *ret_error)
+{
+    const struct config *config = setup->config;
+    const struct address *listening = &setup->client_address;
+    struct address address = setup->node.node_address;
+    char host[NET_HOST_SIZE], text[ADDRESS_TEXT_SIZE];
+    const char *told = config->advertise_client;
+    uint16_t port;
+
+    if (!*told && !net_is_any(listening))
+        told = config->listen_client;
+    if (!*told && net_split(config->advertise_node, host, &port)) {
+        (void)snprintf(setup->node.advertise_client, NODE_ADVERTISE_SIZE_MAX,
+                       strchr(host, ':') ? "[%.240s]:%u" : "%.240s:%u", host, listening->port);
+        return 0;
+    }
+    if (!*told) {
+        address.port = listening->port;
+        address_text(&address, text);
+        told = text;
+    }
+    if (strlen(told) >= NODE_ADVERTISE_SIZE_MAX)
+        return refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
+                      NODE_ADVERTISE_SIZE_MAX - 1);
+    (void)snprintf(setup->node.advertise_client, NODE_ADVERTISE_SIZE_MAX, "%s", told);
+    return 0;
+}
+
+static int resolve_client(struct setup *setup, char *ret_error)
+{
+    const struct config *config = setup->config;
+    int r =
+        resolve(setup, "listen_client", config->listen_client, &setup->client_address, ret_error);
+
+    if (r != 0)
+        return r;
+    if (!address_is_loopback(&setup->client_address) && !config->client_open &&
+        !*config->client_auth_file) {
+        return refuse(ret_error,
+                      "listen_client = %s can be reached from other machines, and clients are not "
+                      "authenticated: set client_auth_file, or client_open = true if that is meant",
+                      config->listen_client);
+    }
+    return advertise_client(setup, ret_error);
+}
+
+static int resolve_admin(struct setup *setup, char *ret_error)
+{
+    if (!*setup->config->listen_admin)
+        return 0;
+    return resolve(setup, "listen_admin", setup->config->listen_admin, &setup->admin_address,
+                   ret_error);
+}
+
+int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
+{
+    int r = resolve_node(setup, ret_error);
+
+    if (r == 0)
+        r = resolve_client(setup, ret_error);
+    return r == 0 ? resolve_admin(setup, ret_error) : r;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the configuration file. */
+#include "node/io/setup.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { CONFIG_FILE_SIZE_MAX = 1 << 20 };
+
+static int config_file_error(char *ret_error, const char *path, const char *why)
+{
+    (void)snprintf(ret_error, CONFIG_ERROR_SIZE, "configuration file %s: %s", path, why);
+    return CONFIG_E_INVALID;
+}
+
+int setup_read_config(struct config *config, const char *path,
+                      char ret_error[static CONFIG_ERROR_SIZE])
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    FILE *file = fopen(path, "re");
+    size_t got;
+    bool broken;
+
+    if (!file)
+        return config_file_error(ret_error, path, strerror(errno));
+    buffer_reserve(&text, CONFIG_FILE_SIZE_MAX + 1);
+    got = fread(text.data, 1, CONFIG_FILE_SIZE_MAX, file);
+    broken = ferror(file) || !feof(file);
+    (void)fclose(file);
+    if (broken) {
+        return config_file_error(ret_error, path,
+                                 got < CONFIG_FILE_SIZE_MAX ? "cannot be read: is it a file?"
+                                                            : "is larger than 1 MiB");
+    }
+    text.data[got] = '\0';
+    if (strlen((const char *)text.data) != got)
+        return config_file_error(ret_error, path, "holds a zero byte: not a text file");
+    return config_read_text(config, path, (const char *)text.data, ret_error);
+}
