@@ -125,6 +125,8 @@ void request_forward_on(struct node *node, struct request *request, enum message
 /* The same for a write that still waits for the own disk to read the record. False: it does not, or
  * nobody else can be reached. */
 MUST_CHECK bool request_forward_slow(struct node *node, struct request *request);
+/* The same if this node's disk has failed, or is too full for the write. False: it is neither. */
+MUST_CHECK bool request_forward_unwritable(struct node *node, struct request *request);
 
 /* request_get.c */
 void request_get_start(struct node *node, struct request *request);

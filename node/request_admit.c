@@ -117,14 +117,6 @@ static enum rpc_error admission(const struct node *node, const struct rpc_reques
         *ret_why = "this node has too much under way; try again later or use another";
         return RPC_OVERLOADED;
     }
-    if (node->disk_failed && request->method != RPC_GET) {
-        *ret_why = "this node's disk failed; use another node";
-        return RPC_DISK_FAILED;
-    }
-    if (request->method == RPC_PUT && store_floor(node->store) >= STORE_FLOOR_CLIENT) {
-        *ret_why = "this node's disk is nearly full; make room (deletes still work) or use another";
-        return RPC_DISK_FULL;
-    }
     if (request->method == RPC_PUT && request->value.size > node->config.value_bytes_max) {
         *ret_why = "the value is larger than value_bytes_max";
         return RPC_TOO_LARGE;
@@ -429,11 +421,7 @@ static enum message_outcome outcome_of(enum rpc_error error)
 {
     if (error == RPC_OK || error == RPC_TOO_LARGE)
         return MESSAGE_DONE;
-    if (error == RPC_OVERLOADED)
-        return MESSAGE_OVERLOADED;
-    if (error == RPC_DISK_FULL)
-        return MESSAGE_DISK_FULL;
-    return error == RPC_DISK_FAILED ? MESSAGE_DISK_FAILED : MESSAGE_NOT_READY;
+    return error == RPC_OVERLOADED ? MESSAGE_OVERLOADED : MESSAGE_NOT_READY;
 }
 
 /* A request that a peer hands on because this node is an owner, or the first fallback. */

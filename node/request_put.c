@@ -275,22 +275,13 @@ static bool change(struct node *node, struct request *request, const struct stor
     return true;
 }
 
-/* What peers handed on they hand on to another one. */
+/* The store did not take the write. Another node may, but overload must not create load. */
 static void fail_store(struct node *node, struct request *request, int outcome)
 {
-    bool full = store_floor(node->store) == STORE_FLOOR_RESERVE;
+    enum message_outcome why = replica_outcome(node, outcome);
 
-    if (request->forwarded_here) {
-        request_refuse(node, request, replica_outcome(node, outcome));
-        request->done = true;
-    } else if (outcome == STORE_E_FAILED) {
-        fail_local(node, request, RPC_DISK_FAILED, "this node's disk failed; use another node");
-    } else if (outcome == REPLICA_E_MEMORY) {
-        fail_local(node, request, RPC_MEMORY_FULL,
-                   "this node's memory (memory_max) has no room for new keys; add nodes or memory");
-    } else if (full) {
-        fail_local(node, request, RPC_DISK_FULL,
-                   "this node's disk is full; delete data or add space");
+    if (request->forwarded_here || why != MESSAGE_OVERLOADED) {
+        request_forward_on(node, request, why);
     } else {
         fail_local(node, request, RPC_OVERLOADED,
                    "this node holds as much as it may for its disk, or for owners that are down; "
@@ -437,7 +428,7 @@ void request_put_start(struct node *node, struct request *request)
     struct rpc_options *options = &request->options;
     bool blind_delete = !request_mints(request) && !options->context.data;
 
-    if (!request_open_context(node, request))
+    if (request_forward_unwritable(node, request) || !request_open_context(node, request))
         return;
     if (!(options->set & RPC_OPTION_REQUEST_ID))
         request_draw_id(node, request);

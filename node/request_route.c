@@ -130,10 +130,12 @@ static void fail_unreachable(struct node *node, struct request *request)
         why = "the nodes that may coordinate this write have too much under way";
     } else if (request->refusal == MESSAGE_DISK_FULL) {
         error = RPC_DISK_FULL;
-        why = "the disks of the nodes that may coordinate this write are nearly full";
+        why = "the disks of the nodes that may coordinate this write are nearly full; make room "
+              "(deletes still work)";
     } else if (request->refusal == MESSAGE_MEMORY_FULL) {
         error = RPC_MEMORY_FULL;
-        why = "the nodes that may coordinate this write have no room in memory for new keys";
+        why = "the nodes that may coordinate this write have no room in memory for new keys "
+              "(memory_max); add nodes or memory";
     } else if (request->refusal == MESSAGE_DISK_FAILED) {
         error = RPC_DISK_FAILED;
         why = "the disks of the nodes that may coordinate this write failed";
@@ -236,6 +238,16 @@ bool request_forward_slow(struct node *node, struct request *request)
     if (request->stage != REQUEST_WRITING || request->put_started || best_owner(node, request) < 0)
         return false;
     request_forward_on(node, request, MESSAGE_OVERLOADED);
+    return true;
+}
+
+bool request_forward_unwritable(struct node *node, struct request *request)
+{
+    bool full = request->method == RPC_PUT && store_floor(node->store) >= STORE_FLOOR_CLIENT;
+
+    if (!node->disk_failed && !full)
+        return false;
+    request_forward_on(node, request, node->disk_failed ? MESSAGE_DISK_FAILED : MESSAGE_DISK_FULL);
     return true;
 }
 

@@ -77,8 +77,9 @@ def test_a_disk_that_fails_twice_takes_no_writes_and_its_answers_do_not_count_ag
     wait_until('it gives up', lambda: put_all(nodes[0], {'dw': 1, 'timeout_ms': 1000}) is not None
                and 'disk-failed' in nodes[1].log())
     nodes[1].drop_client()  # it has closed its connections: some would have waited for ever
-    refused('disk_failed', 'disk failed', nodes[1].call, 'put', BUCKET, mine, b'v')
     wait_whole(nodes)  # it has closed its links, too, and dials again
+    refused('unavailable', 'pw=3', nodes[1].call, 'put', BUCKET, mine, b'v', {'pw': 3})
+    assert not put_all(nodes[1], {'w': 2}, b'forwarded ')
     assert not put_all(nodes[0], {'w': 2}, b'third ')  # the others go on
     check_reads(nodes, {'r': 2}, b'third ')            # also through the one that cannot write
     nodes[1].kill()

@@ -63,6 +63,28 @@ static void test_past_memory_max_only_new_keys_are_refused(void **state)
     assert_string_equal(code(f, node_rig_delete(&f->rig, 0, key, NULL)), "");
 }
 
+static void expect_put_through(struct fixture *f, unsigned machine, const char *key)
+{
+    assert_string_equal(code(f, node_rig_put(&f->rig, machine, key, text("v"), NULL)), "");
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 1, key, NULL)), 1);
+}
+
+static void test_a_node_that_cannot_store_a_write_forwards_it(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    set_space(f, 0, 1000);
+    expect_put_through(f, 0, "full disk");
+
+    node_rig_kill(&f->rig, 0);
+    f->rig.machines[0].memory_max = 1;
+    node_rig_start(&f->rig, 0);
+    set_space(f, 0, 1 << 30);
+    node_rig_run(&f->rig, 5000);
+    expect_put_through(f, 0, "full memory");
+}
+
 /* Each copy that leaves makes room, so it must not need any. */
 static void test_copies_for_several_owners_leave_a_full_disk(void **state)
 {
@@ -140,6 +162,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_a_full_disk_takes_deletes_and_no_puts),
+        TEST(test_a_node_that_cannot_store_a_write_forwards_it),
         TEST(test_copies_for_several_owners_leave_a_full_disk),
         TEST(test_nobody_stands_in_for_owners_without_room),
         TEST(test_past_memory_max_only_new_keys_are_refused),
