@@ -5,6 +5,12 @@
 
 #include "tests/sim/driver.h"
 
+/* How many machines the node has. */
+static inline unsigned part_count(const struct machine *machine)
+{
+    return MACHINE_LOOP + machine->loops;
+}
+
 /* driver.c */
 unsigned driver_loop(const struct driver_part *part); /* its number; not the control */
 void driver_step(struct driver *driver, struct driver_part *part, struct event *event);

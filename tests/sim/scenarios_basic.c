@@ -2,80 +2,7 @@
  *
  * Scripted runs: what a reader of README.md would try first, without randomness but for the
  * delays. */
-#include "tests/sim/cluster.h"
-
-#include <stdio.h>
-#include <string.h>
-
-enum { SECOND_US = 1000000, KEY = 0 };
-
-static struct workload_order order_of(unsigned node, enum rpc_method method)
-{
-    struct workload_order order = {.node = node, .key = KEY, .request.method = method};
-
-    rpc_options_default(&order.request.options);
-    order.request.options.timeout_ms = 2000;
-    order.request.options.set = RPC_OPTION_TIMEOUT_MS;
-    order.value_size = 100;
-    return order;
-}
-
-static bool expect(struct cluster *cluster, bool truth, const char *what)
-{
-    if (!truth)
-        checker_broken(&cluster->checker, 14, KEY, "scenario: %s", what);
-    return truth;
-}
-
-/* A put that must be acknowledged; the value's number, or 0. */
-static unsigned put(struct cluster *cluster, unsigned node)
-{
-    struct workload_order order = order_of(node, RPC_PUT);
-    const struct op *op;
-
-    if (cluster->workload.clients[0].tokens[KEY].size > 0)
-        order.token = &cluster->workload.clients[0].tokens[KEY];
-    op = cluster_call(cluster, &order);
-    if (!op || !expect(cluster, op->state == OP_DONE, "a put is acknowledged"))
-        return 0;
-    return op->value;
-}
-
-/* A quorum read that must show this value and no other. */
-static bool get(struct cluster *cluster, unsigned node, unsigned value)
-{
-    struct workload_order order = order_of(node, RPC_GET);
-    const struct op *op = cluster_call(cluster, &order);
-
-    return op && expect(cluster, op->state == OP_DONE, "a get is answered") &&
-           expect(cluster, op->shown_count == 1 && op->shown[0] == value,
-                  "the get shows what was put last");
-}
-
-static bool rest(struct cluster *cluster, uint64_t us)
-{
-    return cluster_run(cluster, cluster->heap.now_us + us);
-}
-
-static unsigned owner_at(const struct cluster *cluster, unsigned nth)
-{
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        if (cluster->checker.owners[KEY] >> i & 1 && nth-- == 0)
-            return i;
-    }
-    assert(false);
-    return 0;
-}
-
-static unsigned stranger(const struct cluster *cluster)
-{
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        if (!(cluster->checker.owners[KEY] >> i & 1))
-            return i;
-    }
-    assert(false);
-    return 0;
-}
+#include "tests/sim/scenario.h"
 
 static bool put_here_get_there(struct cluster *cluster)
 {
@@ -218,12 +145,7 @@ static bool split_off(struct cluster *cluster)
 
     if (value == 0)
         return false;
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        if (i == alone)
-            continue;
-        network_block(&cluster->network, i, alone, true);
-        network_block(&cluster->network, alone, i, true);
-    }
+    cut_off(cluster, alone);
     if (!rest(cluster, 100000))
         return false;
     op = cluster_call(cluster, &order);
@@ -275,52 +197,16 @@ static bool other_loops(struct cluster *cluster)
     return value != 0;
 }
 
-static const struct {
-    const char *name;
-    bool (*run)(struct cluster *cluster);
-    unsigned loops; /* of each node; 0: whatever the seed says */
-} scenarios[] = {
-    {"put_here_get_there", put_here_get_there, 0},
-    {"delete", delete_it, 0},
-    {"kill_two_of_five", kill_two_of_five, 0},
-    {"kill_all", kill_all, 0},
-    {"hints_come_home", hints_come_home, 0},
-    {"power_loss", power_loss, 0},
-    {"orderly_stop", orderly_stop, 0},
-    {"split_off", split_off, 0},
-    {"hop", hop, 3},
-    {"other_loops", other_loops, 2},
+const struct scenario scenarios_basic[] = {
+    {.name = "put_here_get_there", .run = put_here_get_there},
+    {.name = "delete", .run = delete_it},
+    {.name = "kill_two_of_five", .run = kill_two_of_five},
+    {.name = "kill_all", .run = kill_all},
+    {.name = "hints_come_home", .run = hints_come_home},
+    {.name = "power_loss", .run = power_loss},
+    {.name = "orderly_stop", .run = orderly_stop},
+    {.name = "split_off", .run = split_off},
+    {.name = "hop", .run = hop, .loops = 3},
+    {.name = "other_loops", .run = other_loops, .loops = 2},
+    {0},
 };
-
-static bool run(struct cluster *cluster, unsigned scenario)
-{
-    return cluster_form(cluster) && scenarios[scenario].run(cluster) && cluster_quiet(cluster) &&
-           cluster_judge(cluster);
-}
-
-unsigned cluster_scenarios(const struct cluster_options *options, const char *only)
-{
-    unsigned failed = 0;
-
-    for (unsigned i = 0; i < ARRAY_SIZE(scenarios); i++) {
-        struct cluster_options chosen = *options;
-        struct cluster cluster;
-
-        if (scenarios[i].loops > 0)
-            chosen.loops = scenarios[i].loops;
-        if (only && strcmp(only, scenarios[i].name) != 0)
-            continue;
-        cluster_init(&cluster, &chosen);
-        printf("scenario %s seed %llu", scenarios[i].name, (unsigned long long)options->seed);
-        (void)fflush(stdout);
-        if (run(&cluster, i)) {
-            printf(": kept, %.1f s\n", (double)cluster.heap.now_us / 1e6);
-        } else {
-            printf("scenario %s FAILED; replay: sim_cluster --scenario %s --seed %llu --log\n",
-                   scenarios[i].name, scenarios[i].name, (unsigned long long)options->seed);
-            failed++;
-        }
-        cluster_fini(&cluster);
-    }
-    return failed;
-}

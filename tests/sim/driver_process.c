@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How the process on a simulated machine starts and ends. */
+#include "proto/memory.h"
+#include "tests/sim/driver_parts.h"
+
+#include <stdio.h>
+
+static const char *const names[DRIVER_NODES] = {"alpha", "beta", "gamma", "delta", "epsilon"};
+static const char *const zones[DRIVER_NODES] = {"z1", "z2", "z3", "z4", "z5"};
+
+static void end_part(struct driver *driver, struct driver_part *part)
+{
+    driver_disk_end(driver, part);
+    driver_drop_mail(part);
+    control_free(part->control);
+    part->control = NULL;
+    node_free(part->node);
+    part->node = NULL;
+    effects_fini(&part->effects);
+    part->turn_pending = false;
+    part->wake_at_us = 0;
+}
+
+/* The process has ended, however that came: forgets all that was in its memory. */
+static void end_process(struct driver *driver, struct machine *machine)
+{
+    assert(machine->running);
+    for (unsigned i = 0; i < part_count(machine); i++)
+        end_part(driver, &machine->parts[i]);
+    while (machine->inbox) {
+        struct driver_inbox *item = machine->inbox;
+
+        machine->inbox = item->next;
+        mem_free((void *)item->event.bytes.data);
+        mem_free(item);
+    }
+    machine->inbox_end = &machine->inbox;
+    machine->running = false;
+    machine->life++;
+    machine->frozen_until_us = 0;
+    machine->disturbed_us = driver->heap->now_us;
+}
+
+static void feed_seeds(struct driver *driver, struct machine *machine)
+{
+    struct address seeds[DRIVER_NODES] = {0};
+    struct event event = {.kind = EVENT_SEEDS, .bytes = bytes_of(seeds, sizeof(seeds))};
+
+    memset(seeds, 0, sizeof(seeds)); /* the padding too */
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        seeds[i] = driver_address(i, 0);
+    driver_step(driver, &machine->parts[MACHINE_CONTROL], &event);
+}
+
+/* What all machines of the node have in common. */
+static void configure(struct driver *driver, struct machine *machine, struct node_config *config)
+{
+    *config = (struct node_config){
+        .node_id = machine->id,
+        .weight = 1,
+        .node_address = driver_address(machine->index, 0),
+        .loops = machine->loops,
+        .cluster_key = driver->config.insecure ? NULL : driver->cluster_key,
+        .partitions = driver->config.partitions,
+        .n_max = driver->config.n_max,
+        .expect_count = DRIVER_NODES,
+        .has_seeds = true,
+        .siblings_max = driver->config.siblings_max,
+        .memory_max = machine->memory_max,
+        .store = {.segment_bytes = driver->config.segment_bytes},
+        .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
+    };
+    for (unsigned i = 0; i < DRIVER_NODES; i++) /* "any order" */
+        config->expect[i] = names[(i + machine->index) % DRIVER_NODES];
+    (void)snprintf(config->name, sizeof(config->name), "%s", names[machine->index]);
+    (void)snprintf(config->zone, sizeof(config->zone), "%s",
+                   zones[machine->index % driver->config.zones]);
+    (void)snprintf(config->advertise_client, sizeof(config->advertise_client), "10.0.0.%u:%u",
+                   machine->index + 1, DRIVER_PORT);
+    (void)snprintf(config->cluster_name, sizeof(config->cluster_name), "%s", driver_cluster_name);
+    (void)snprintf(config->boot_id, sizeof(config->boot_id), "%s", machine->boot_id);
+}
+
+/* As node_new, of whichever it is. */
+static int make_part(struct driver *driver, struct driver_part *part, struct node_config *config,
+                     char *ret_error)
+{
+    struct store_segment segments[DISK_FILES_MAX];
+    struct bytes states[DRIVER_LOOPS_MAX];
+    int r;
+
+    config->run = prng_next(&driver->prng);
+    config->seed = prng_next(&driver->prng);
+    config->new_store_id = prng_next(&driver->prng) | 1;
+    part->stopped = part->disk_failed = false;
+    part->written = part->synced = 0;
+    part->idle_ticks = 0;
+    if (part->number == MACHINE_CONTROL) {
+        for (unsigned i = 0; i < config->loops; i++)
+            states[i] = disk_small(&part[MACHINE_LOOP + i].disk, NODE_FILE_STATE);
+        return control_new(config, states, &part->control, ret_error);
+    }
+    config->loop = driver_loop(part);
+    /* Like shoald, sync what the last process wrote. */
+    disk_sync(&part->disk, disk_mark(&part->disk));
+    part->unsynced_since_us = 0;
+    driver->hooks.synced(driver->hooks.context, part->machine->index, driver_loop(part),
+                         part->changes);
+    config->format_file = disk_small(&part->disk, NODE_FILE_FORMAT);
+    config->state_file = disk_small(&part->disk, NODE_FILE_STATE);
+    config->segment_count = disk_segments(&part->disk, segments);
+    config->segments = segments;
+    r = node_new(config, &part->node, ret_error);
+    config->segments = NULL; /* its time is over */
+    return r;
+}
+
+/* The process begins; false: it has ended already. */
+static bool begin(struct driver *driver, struct machine *machine)
+{
+    for (unsigned i = 0; i < part_count(machine) && machine->running; i++) {
+        struct driver_part *part = &machine->parts[i];
+        struct event start = {.kind = EVENT_START};
+
+        driver_step(driver, part, &start);
+        if (part->node)
+            driver_space(driver, part);
+    }
+    return machine->running;
+}
+
+void driver_start(struct driver *driver, unsigned index)
+{
+    struct machine *machine = &driver->machines[index];
+    struct node_config config;
+    char error[NODE_ERROR_SIZE] = "";
+    int r = 0;
+
+    assert(!machine->running);
+    machine->memory_max = machine->knobs.memory_max;
+    configure(driver, machine, &config);
+    machine->running = true;
+    for (unsigned i = 0; i < part_count(machine) && r == 0; i++)
+        r = make_part(driver, &machine->parts[i], &config, error);
+    if (r != 0) {
+        driver->hooks.broken(driver->hooks.context, "node %u does not start: %d, %s", index, r,
+                             error);
+        end_process(driver, machine);
+        return;
+    }
+    network_bring_up(driver->network, index);
+    machine->started_us = driver->heap->now_us;
+    if (begin(driver, machine))
+        feed_seeds(driver, machine);
+}
+
+void driver_kill(struct driver *driver, unsigned index)
+{
+    network_take_down(driver->network, index, NETWORK_KILLED);
+    end_process(driver, &driver->machines[index]);
+}
+
+static void lose_unsynced(struct driver *driver, struct driver_part *part, bool ordered)
+{
+    if (ordered) {
+        unsigned kept = (unsigned)prng_below(&driver->prng, disk_mark(&part->disk) + 1U);
+
+        disk_power_loss_in_order(&part->disk, kept, prng_below(&driver->prng, 4096));
+    } else {
+        disk_power_loss(&part->disk);
+    }
+    part->unsynced_since_us = 0;
+}
+
+void driver_power_loss(struct driver *driver, unsigned index, bool ordered)
+{
+    struct machine *machine = &driver->machines[index];
+    uint64_t since_us = 0;
+
+    if (machine->running) {
+        network_take_down(driver->network, index, NETWORK_POWERED_OFF);
+        end_process(driver, machine);
+    }
+    for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
+        uint64_t since = machine->parts[i].unsynced_since_us;
+
+        if (since > 0 && (since_us == 0 || since < since_us))
+            since_us = since;
+        lose_unsynced(driver, &machine->parts[i], ordered);
+    }
+    (void)snprintf(machine->boot_id, sizeof(machine->boot_id), "boot-%u-%016llx", index,
+                   (unsigned long long)prng_next(&driver->prng));
+    machine->clock_us = (1 + prng_below(&driver->prng, 1000000)) * 1000;
+    driver->hooks.lost(driver->hooks.context, index, false, since_us);
+}
+
+void driver_wipe(struct driver *driver, unsigned index)
+{
+    struct machine *machine = &driver->machines[index];
+
+    assert(!machine->running);
+    for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
+        disk_wipe(&machine->parts[i].disk);
+        machine->parts[i].unsynced_since_us = 0;
+    }
+    driver->hooks.lost(driver->hooks.context, index, true, 0);
+}
+
+void driver_stop(struct driver *driver, unsigned index)
+{
+    struct event event = {.kind = EVENT_STOP};
+
+    driver_step(driver, &driver->machines[index].parts[MACHINE_CONTROL], &event);
+}

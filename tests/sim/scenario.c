@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/sim/scenario.h"
+
+#include <stdio.h>
+#include <string.h>
+
+struct workload_order order_of(unsigned node, enum rpc_method method)
+{
+    struct workload_order order = {.node = node, .key = KEY, .request.method = method};
+
+    rpc_options_default(&order.request.options);
+    order.request.options.timeout_ms = 2000;
+    order.request.options.set = RPC_OPTION_TIMEOUT_MS;
+    order.value_size = 100;
+    return order;
+}
+
+bool expect(struct cluster *cluster, bool truth, const char *what)
+{
+    if (!truth)
+        checker_broken(&cluster->checker, 14, KEY, "scenario: %s", what);
+    return truth;
+}
+
+const struct op *succeed(struct cluster *cluster, const struct workload_order *order,
+                         const char *what)
+{
+    const struct op *op = cluster_call(cluster, order);
+
+    if (!op || op->state == OP_DONE)
+        return op;
+    checker_broken(&cluster->checker, 14, (int)op->key, "scenario: %s fails: %s", what, op->code);
+    return NULL;
+}
+
+unsigned put(struct cluster *cluster, unsigned node)
+{
+    struct workload_order order = order_of(node, RPC_PUT);
+    const struct op *op;
+
+    if (cluster->workload.clients[0].tokens[KEY].size > 0)
+        order.token = &cluster->workload.clients[0].tokens[KEY];
+    op = succeed(cluster, &order, "a put");
+    return op ? op->value : 0;
+}
+
+bool get(struct cluster *cluster, unsigned node, unsigned value)
+{
+    struct workload_order order = order_of(node, RPC_GET);
+    const struct op *op = succeed(cluster, &order, "a get");
+
+    return op && expect(cluster, op->shown_count == 1 && op->shown[0] == value,
+                        "the get shows what was put last");
+}
+
+bool rest(struct cluster *cluster, uint64_t us)
+{
+    return cluster_run(cluster, cluster->heap.now_us + us);
+}
+
+unsigned owner_at(const struct cluster *cluster, unsigned nth)
+{
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        if (cluster->checker.owners[KEY] >> i & 1 && nth-- == 0)
+            return i;
+    }
+    assert(false);
+    return 0;
+}
+
+unsigned stranger(const struct cluster *cluster)
+{
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        if (!(cluster->checker.owners[KEY] >> i & 1))
+            return i;
+    }
+    assert(false);
+    return 0;
+}
+
+void cut_off(struct cluster *cluster, unsigned alone)
+{
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        network_block(&cluster->network, i, alone, i != alone);
+        network_block(&cluster->network, alone, i, i != alone);
+    }
+}
+
+static bool run(const struct scenario *scenario, struct cluster_options options)
+{
+    struct cluster cluster;
+    bool kept;
+
+    options.scripted = true;
+    options.n_max = 3;
+    if (scenario->loops > 0)
+        options.loops = scenario->loops;
+    cluster_init(&cluster, &options);
+    printf("scenario %s seed %llu: ", scenario->name, (unsigned long long)options.seed);
+    (void)fflush(stdout);
+    kept = cluster_form(&cluster) && scenario->run(&cluster) && cluster_quiet(&cluster) &&
+           cluster_judge(&cluster);
+    if (kept)
+        printf("kept, %.1f s\n", (double)cluster.heap.now_us / 1e6);
+    else
+        printf("FAILED; replay: sim_cluster --scenario %s --seed %llu --log\n", scenario->name,
+               (unsigned long long)options.seed);
+    cluster_fini(&cluster);
+    return kept;
+}
+
+bool cluster_scenarios(const struct cluster_options *options, const char *only)
+{
+    static const struct scenario *const lists[] = {scenarios_basic, scenarios_library};
+    bool found = false, kept = true;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {
+        for (const struct scenario *scenario = lists[i]; scenario->name; scenario++) {
+            if (only ? strcmp(only, scenario->name) != 0 : scenario->pending)
+                continue;
+            found = true;
+            kept &= run(scenario, *options);
+        }
+    }
+    if (only && !found)
+        (void)fprintf(stderr, "sim_cluster: there is no scenario %s\n", only);
+    return found && kept;
+}

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Scripted runs of a simulated cluster, and the steps they are made of. A scenario starts on a
+ * formed cluster with three copies. All checkers run during it and after it. A step returns false,
+ * 0 or NULL when a promise was broken. */
+#pragma once
+
+#include "tests/sim/cluster.h"
+
+enum { SECOND_US = 1000000, KEY = 0 };
+
+struct scenario {
+    const char *name; /* NULL ends a list */
+    bool (*run)(struct cluster *cluster);
+    unsigned loops; /* of each node; 0: drawn from the seed */
+    bool pending;   /* shows a known fault: runs only by name */
+};
+
+extern const struct scenario scenarios_basic[], scenarios_library[];
+
+/* A request of client 0 for KEY, with default options. */
+struct workload_order order_of(unsigned node, enum rpc_method method);
+bool expect(struct cluster *cluster, bool truth, const char *what);
+/* A request that must succeed. */
+const struct op *succeed(struct cluster *cluster, const struct workload_order *order,
+                         const char *what);
+/* A put with client 0's latest context that must succeed; returns the value's number. */
+unsigned put(struct cluster *cluster, unsigned node);
+/* A quorum read that must show this value and no other. */
+bool get(struct cluster *cluster, unsigned node, unsigned value);
+bool rest(struct cluster *cluster, uint64_t us);
+void cut_off(struct cluster *cluster, unsigned alone); /* from the other nodes, not from clients */
+
+unsigned owner_at(const struct cluster *cluster, unsigned nth); /* of KEY, by machine number */
+unsigned stranger(const struct cluster *cluster);               /* a node that does not own KEY */

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Scenarios in which a program uses libshoal while a node is in trouble. */
+#include "tests/sim/scenario.h"
+
+static struct workload_order library_order(enum rpc_method method)
+{
+    struct workload_order order = order_of(0, method);
+
+    order.client = WORKLOAD_CLIENTS - 1;
+    return order;
+}
+
+/* The program knows one node, and gets its first layout while the others are down. It must go on
+ * when that node dies. */
+static bool outlives_its_seed(struct cluster *cluster)
+{
+    const struct workload_order order = library_order(RPC_GET);
+    const unsigned seed = cluster->workload.library_seed;
+
+    if (put(cluster, 0) == 0)
+        return false;
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        driver_kill(&cluster->driver, i);
+    driver_start(&cluster->driver, seed);
+    if (!rest(cluster, SECOND_US / 2) || !cluster_call(cluster, &order))
+        return false;
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        if (i != seed)
+            driver_start(&cluster->driver, i);
+    if (!rest(cluster, 60 * SECOND_US) || !succeed(cluster, &order, "a get while the seed runs"))
+        return false;
+    driver_kill(&cluster->driver, seed);
+    if (!rest(cluster, 10 * SECOND_US) || !succeed(cluster, &order, "a get without the seed"))
+        return false;
+    driver_start(&cluster->driver, seed);
+    return true;
+}
+
+/* One node cannot write. Every key has other owners, so every put must succeed: through libshoal,
+ * and through a healthy node. */
+static bool puts_avoid(struct cluster *cluster, unsigned sick)
+{
+    struct workload_order direct = order_of(sick, RPC_PUT), routed = library_order(RPC_PUT);
+
+    for (unsigned i = 0; i < 2 * LEDGER_KEYS; i++) { /* so that the node notices */
+        direct.key = i % LEDGER_KEYS;
+        if (!cluster_call(cluster, &direct))
+            return false;
+    }
+    if (!rest(cluster, 10 * SECOND_US))
+        return false;
+    direct.node = (sick + 1) % DRIVER_NODES;
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        direct.key = routed.key = key;
+        if (!succeed(cluster, &direct, "a put through a healthy node") ||
+            !succeed(cluster, &routed, "a put through libshoal"))
+            return false;
+    }
+    cluster->faults.victim = sick;
+    faults_end(&cluster->faults);
+    return true;
+}
+
+static bool failed_disk(struct cluster *cluster)
+{
+    const unsigned sick = cluster->first_owner[KEY];
+    struct driver_machine_knobs *knobs = &cluster->driver.machines[sick].knobs;
+
+    knobs->write_fails_per_million = knobs->sync_fails_per_million = 1000000;
+    return puts_avoid(cluster, sick);
+}
+
+static bool full_disk(struct cluster *cluster)
+{
+    const unsigned sick = cluster->first_owner[KEY];
+
+    cluster->driver.machines[sick].knobs.free_bytes = DRIVER_SPACE / 100 * 8;
+    driver_tell_space(&cluster->driver, sick);
+    return puts_avoid(cluster, sick);
+}
+
+static bool node_cut_off(struct cluster *cluster)
+{
+    cut_off(cluster, cluster->first_owner[KEY]);
+    return puts_avoid(cluster, cluster->first_owner[KEY]);
+}
+
+/* Puts a value, and reads until libshoal is connected to all its owners. */
+static bool warm_up(struct cluster *cluster)
+{
+    const struct workload_order order = library_order(RPC_GET);
+    bool kept = put(cluster, 0) != 0;
+
+    for (unsigned i = 0; i < 20 && kept; i++)
+        kept = succeed(cluster, &order, "a get") && rest(cluster, SECOND_US / 10);
+    return kept;
+}
+
+/* The first owner is silent until `until_us`, so libshoal repeats a delete at another node. The
+ * first attempt arrives later, and must not remove the value that was put meanwhile. */
+static bool delete_then_put(struct cluster *cluster, uint64_t until_us)
+{
+    const unsigned other = (cluster->first_owner[KEY] + 1) % DRIVER_NODES;
+    struct workload_order order = library_order(RPC_DELETE);
+    unsigned value;
+
+    order.request.options.timeout_ms = 5000;
+    if (!succeed(cluster, &order, "the delete") || !rest(cluster, SECOND_US / 2))
+        return false;
+    buffer_clear(&cluster->workload.clients[0].tokens[KEY]);
+    value = put(cluster, other);
+    if (value == 0 || !get(cluster, other, value) || !cluster_run(cluster, until_us))
+        return false;
+    network_heal(&cluster->network);
+    return rest(cluster, 5 * SECOND_US) && get(cluster, other, value);
+}
+
+static bool late_delete(struct cluster *cluster)
+{
+    uint64_t until_us;
+
+    if (!warm_up(cluster))
+        return false;
+    until_us = cluster->heap.now_us + 120 * SECOND_US;
+    driver_freeze(&cluster->driver, cluster->first_owner[KEY], until_us);
+    return delete_then_put(cluster, until_us);
+}
+
+static bool cut_delete(struct cluster *cluster)
+{
+    if (!warm_up(cluster))
+        return false;
+    network_block(&cluster->network, WORKLOAD_LIBRARY_ENDPOINT, cluster->first_owner[KEY], true);
+    network_block(&cluster->network, cluster->first_owner[KEY], WORKLOAD_LIBRARY_ENDPOINT, true);
+    return delete_then_put(cluster, cluster->heap.now_us + 4 * SECOND_US);
+}
+
+const struct scenario scenarios_library[] = {
+    {.name = "library_outlives_its_seed", .run = outlives_its_seed, .pending = true},
+    {.name = "library_failed_disk", .run = failed_disk, .pending = true},
+    {.name = "library_full_disk", .run = full_disk, .pending = true},
+    {.name = "library_cut_off", .run = node_cut_off, .pending = true},
+    {.name = "library_late_delete", .run = late_delete, .pending = true},
+    {.name = "library_cut_delete", .run = cut_delete, .pending = true},
+    {0},
+};
