@@ -17,6 +17,7 @@ cluster_tests = {
   'loops': 'loops share a node and answer as one',
   'pause': 'a node that hangs is routed around',
   'protocol': 'answers are as documented',
+  'released': 'data of released versions opens whole',
   'requests': 'requests keep their promises',
   'sealing': 'what nodes say is sealed and keys are replaced live',
   'surroundings': 'clocks, seeds and peers may be wrong or late',
