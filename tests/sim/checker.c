@@ -20,6 +20,7 @@ void checker_init(struct checker *checker, struct bytes cluster_name, const uint
 void checker_fini(struct checker *checker)
 {
     ledger_fini(&checker->ledger);
+    object_fini(&checker->decoded);
     for (unsigned i = 0; i < LEDGER_NODES; i++)
         for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
             mem_free(checker->unsynced[i][loop].values);
@@ -162,7 +163,7 @@ static bool dot_lives(const struct object *object, struct dot dot)
 static void check_gone(struct checker *checker, unsigned key, const struct object *object,
                        const char *where)
 {
-    const struct clock *claimed = &checker->ledger.key[key].claimed.clock;
+    const struct clock *claimed = &checker->ledger.key[key].claimed;
 
     for (unsigned i = 0; i < object->clock.count; i++) {
         struct dot dot = object->clock.at[i];
@@ -173,7 +174,8 @@ static void check_gone(struct checker *checker, unsigned key, const struct objec
 
             dot.counter = counter;
             value = ledger_dot_find(&checker->ledger, key, dot);
-            if (value == 0 || dot_lives(object, dot) || ledger_may_be_gone(&checker->ledger, value))
+            if (value == 0 || dot_lives(object, dot) ||
+                ledger_may_be_gone(&checker->ledger, value) || checker_live(checker, object, value))
                 continue;
             checker_broken(checker, 3, (int)key,
                            "%s: value %u is covered and not there, though nobody replaced it",
@@ -183,6 +185,21 @@ static void check_gone(struct checker *checker, unsigned key, const struct objec
     }
 }
 
+/* A dot that nobody has seen before: a coordinator carries out the put now. */
+static void check_mint(struct checker *checker, unsigned key, unsigned value,
+                       const struct version *version)
+{
+    const struct op *put = &checker->ledger.ops[checker->ledger.values[value].op];
+    const struct mint mint = {
+        .dot = version->dot, .id = version->request_id, .at_us = *checker->now_us};
+
+    ledger_add_mint(&checker->ledger, key, value, &mint);
+    if (mint.at_us > put->timeout_us)
+        checker_broken(checker, 10, (int)key,
+                       "value %u is stored %.6f s after its client's timeout", value,
+                       (double)(mint.at_us - put->timeout_us) / 1e6);
+}
+
 void checker_object(struct checker *checker, unsigned key, const struct object *object,
                     const char *where)
 {
@@ -190,6 +207,7 @@ void checker_object(struct checker *checker, unsigned key, const struct object *
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
         unsigned value = ledger_value_find(&checker->ledger, version->value);
+        unsigned named = ledger_dot_find(&checker->ledger, key, version->dot);
 
         if (value == 0 && version->flags & VERSION_DELETED)
             continue; /* a last-write-wins delete */
@@ -197,13 +215,11 @@ void checker_object(struct checker *checker, unsigned key, const struct object *
             checker_broken(checker, 4, (int)key, "%s: a value that nobody put", where);
             return;
         }
-        if (version->flags & VERSION_RETRY)
-            checker->ledger.values[value].retried = true;
-        if (ledger_dot_learn(&checker->ledger, key, version->dot, value))
-            continue;
-        checker_broken(checker, 4, (int)key, "%s: the dot of value %u also names value %u", where,
-                       value, ledger_dot_find(&checker->ledger, key, version->dot));
-        return;
+        if (named == 0)
+            check_mint(checker, key, value, version);
+        else if (named != value)
+            checker_broken(checker, 4, (int)key, "%s: the dot of value %u also names value %u",
+                           where, value, named);
     }
     if (object->clock.count > CHECKER_CLOCK_MAX)
         checker_broken(checker, 13, (int)key, "%s: a clock of %u actors", where,
@@ -212,34 +228,32 @@ void checker_object(struct checker *checker, unsigned key, const struct object *
         check_gone(checker, key, object, where);
 }
 
-static bool seen_lately(struct checker *checker, struct bytes encoded)
+void checker_stored(struct checker *checker, struct bytes bucket, struct bytes key,
+                    struct bytes object)
 {
-    uint64_t digest = digest64(encoded);
+    int found = ledger_key_find(bucket, key);
 
-    for (unsigned i = 0; i < CHECKER_RECENT; i++) {
-        if (checker->recent[i] == digest)
-            return true;
-    }
-    checker->recent[checker->recent_at++ % CHECKER_RECENT] = digest;
-    return false;
+    if (found < 0 || !object_decode(&checker->decoded, object))
+        checker_broken(checker, 4, found, "a node stores something that nobody put");
+    else
+        checker_object(checker, (unsigned)found, &checker->decoded, "in a store");
 }
 
-/* A node repeats what it had handed to another, or a client what it had asked for. */
 static void note_forward(struct checker *checker, struct bytes payload)
 {
-    struct context repeated = {.marked_count = 1};
     struct rpc_request request;
     struct rpc_refusal refusal;
+    struct op *op = NULL;
 
-    if (rpc_request_decode(payload, &request, &refusal) != 0 || !request.options.retry)
-        return;
-    repeated.marked = &request.options.request_id;
-    ledger_note_retries(&checker->ledger, &repeated);
+    if (rpc_request_decode(payload, &request, &refusal) == 0)
+        op = ledger_op_find(&checker->ledger, &request.options.request_id);
+    if (op)
+        op->forwarded = true;
 }
 
-void checker_frame(struct checker *checker, struct bytes content)
+void checker_frame(struct checker *checker, struct bytes content, bool between_nodes)
 {
-    CLEANUP(object_fini) struct object object = {0};
+    struct object *object = &checker->decoded;
     struct message message;
     int key = -1;
 
@@ -248,21 +262,21 @@ void checker_frame(struct checker *checker, struct bytes content)
         return;
     }
     checker->frames_checked++;
-    if (message.kind == MESSAGE_FORWARD)
+    if (message.kind == MESSAGE_FORWARD && between_nodes)
         note_forward(checker, message.payload);
-    if (!message.object.data || seen_lately(checker, message.object))
+    if (!message.object.data)
         return;
-    if (!object_decode(&object, message.object)) {
+    if (!object_decode(object, message.object)) {
         checker_broken(checker, 14, -1, "a node sent an object that cannot be decoded");
         return;
     }
     if (message.key.data) {
         key = ledger_key_find(message.bucket, message.key);
-    } else if (object.version_count > 0) { /* a read's reply does not say whose it is */
-        unsigned value = ledger_value_find(&checker->ledger, object.versions[0].value);
+    } else if (object->version_count > 0) { /* a read's reply does not say whose it is */
+        unsigned value = ledger_value_find(&checker->ledger, object->versions[0].value);
 
         key = value ? (int)checker->ledger.ops[checker->ledger.values[value].op].key : -1;
     }
     if (key >= 0)
-        checker_object(checker, (unsigned)key, &object, "in a frame");
+        checker_object(checker, (unsigned)key, object, "in a frame");
 }

@@ -84,9 +84,19 @@ void heap_trace_number(struct heap *heap, uint64_t number)
 
 void heap_trace(struct heap *heap, struct bytes bytes)
 {
+    uint64_t lanes[8] = {0};
     size_t at = 0;
 
     heap_trace_number(heap, bytes.size);
+    for (; at + sizeof(lanes) <= bytes.size; at += sizeof(lanes)) { /* in vector registers */
+        uint64_t words[ARRAY_SIZE(lanes)];
+
+        memcpy(words, bytes.data + at, sizeof(words));
+        for (unsigned i = 0; i < ARRAY_SIZE(lanes); i++)
+            lanes[i] = lanes[i] * 33 + words[i];
+    }
+    for (unsigned i = 0; at > 0 && i < ARRAY_SIZE(lanes); i++)
+        heap_trace_number(heap, lanes[i]);
     for (; at + 8 <= bytes.size; at += 8) {
         uint64_t word;
 

@@ -2,155 +2,7 @@
  *
  * The simulator's checker, against short histories that each break one promise: it must object, and
  * to the right one. Beside each is the same history with the promise kept, which it must accept. */
-#include "proto/memory.h"
-#include "tests/sim/checker.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
-enum { KEY = 0, OTHER_KEY = 1, OWNERS = 0x7, N_MAX = 3, VALUE_SIZE = 40, VALUES_MAX = 16 };
-
-static const struct actor actor = {.run = 0x1234, .e = 1}, second_actor = {.run = 0x5678, .e = 1};
-
-struct world {
-    uint64_t now_us;
-    uint64_t counters[2];
-    struct checker checker;
-    struct buffer bytes[VALUES_MAX]; /* by value */
-};
-
-static int set_up(void **state)
-{
-    struct world *world = mem_alloc(sizeof(*world));
-    static const uint8_t key[CLUSTER_KEY_SIZE] = {1};
-
-    world->now_us = 1;
-    checker_init(&world->checker, bytes_of_string("checked"), key, &world->now_us);
-    world->checker.n_max = N_MAX;
-    for (unsigned i = 0; i < LEDGER_KEYS; i++)
-        world->checker.owners[i] = OWNERS;
-    *state = world;
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    struct world *world = *state;
-
-    for (unsigned i = 0; i < VALUES_MAX; i++)
-        buffer_fini(&world->bytes[i]);
-    checker_fini(&world->checker);
-    mem_free(world);
-    return 0;
-}
-
-/* --- histories ----------------------------------------------------------------------------- */
-
-static struct op *op_at(struct world *world, unsigned index)
-{
-    return &world->checker.ledger.ops[index];
-}
-
-static unsigned begin(struct world *world, enum op_kind kind, const struct context *context)
-{
-    static const struct request_id id = {{0}};
-    struct op op = {.kind = kind, .key = KEY, .attempts = 1, .begin_us = ++world->now_us};
-    unsigned index;
-
-    op.needed = 2;
-    op.needed_owners = 1;
-    if (context) {
-        op.has_context = true;
-        context_join(&op.context, context);
-    }
-    index = ledger_begin(&world->checker.ledger, &op, VALUE_SIZE, &id);
-    ledger_claim(&world->checker.ledger, op_at(world, index));
-    return index;
-}
-
-/* The answer arrives, and says `owners`. */
-static void end(struct world *world, unsigned index, unsigned owners)
-{
-    struct op *op = op_at(world, index);
-
-    op->state = OP_DONE;
-    op->end_us = ++world->now_us;
-    op->owners = (int)owners;
-    checker_answered(&world->checker, index);
-}
-
-static struct bytes value_bytes(struct world *world, unsigned value)
-{
-    struct buffer *buffer = &world->bytes[value];
-
-    assert_true(value < VALUES_MAX);
-    if (buffer->size == 0)
-        ledger_value_bytes(&world->checker.ledger, value, buffer);
-    return buffer_bytes(buffer);
-}
-
-/* Puts the value of `op` into the object, by the actor, in place of what the context covers. */
-static struct dot mint(struct world *world, struct object *object, unsigned op, struct actor by)
-{
-    const struct op *put = op_at(world, op);
-    const struct context *context = put->has_context ? &put->context : NULL;
-    struct version version = {.dot.actor = by, .value = value_bytes(world, put->value)};
-
-    version.dot.counter = object_next_counter(object, context, by);
-    version.request_id = world->checker.ledger.values[put->value].id;
-    assert_true(object_put(object, context, &version));
-    return version.dot;
-}
-
-static void write_to(struct world *world, unsigned op, unsigned machines)
-{
-    for (unsigned m = 0; m < LEDGER_NODES; m++) {
-        if (machines & 1U << m)
-            checker_written(&world->checker, m, 0, 1, value_bytes(world, op_at(world, op)->value));
-    }
-}
-
-/* A put that two owners took, and whose object everybody saw; returns its operation. */
-static unsigned put(struct world *world, struct object *object, const struct context *context)
-{
-    unsigned op = begin(world, OP_PUT, context);
-
-    (void)mint(world, object, op, actor);
-    checker_object(&world->checker, KEY, object, "in a test");
-    write_to(world, op, 0x3);
-    end(world, op, 2);
-    assert_false(world->checker.failed);
-    return op;
-}
-
-static void show(struct world *world, unsigned op, unsigned value)
-{
-    struct op *get = op_at(world, op);
-
-    get->shown = mem_resize(get->shown, get->shown_count + 1, sizeof(*get->shown));
-    get->shown[get->shown_count++] = value;
-}
-
-static void tell(struct world *world, unsigned op, const struct object *covered)
-{
-    op_at(world, op)->told = true;
-    context_of(&op_at(world, op)->covers, covered);
-}
-
-static void expect_kept(struct world *world)
-{
-    assert_false(world->checker.failed);
-}
-
-static void expect_broken(struct world *world, unsigned promise)
-{
-    assert_true(world->checker.failed);
-    assert_int_equal(world->checker.promise, promise);
-}
-
-/* --- promises ------------------------------------------------------------------------------ */
+#include "tests/sim/checker_fixture.h"
 
 static void test_1_an_acknowledged_value_that_is_nowhere(void **state)
 {
@@ -224,7 +76,8 @@ static unsigned put_twice(struct world *world, struct object *first, struct obje
 
     (void)mint(world, first, op, actor);
     (void)mint(world, second, op, second_actor);
-    world->checker.ledger.values[op_at(world, op)->value].retried = true;
+    checker_object(&world->checker, KEY, first, "in a test");
+    checker_object(&world->checker, KEY, second, "in a test");
     write_to(world, op, 0x3);
     end(world, op, 2);
     expect_kept(world);
@@ -248,7 +101,7 @@ static void test_2_a_deleted_value_that_is_back_by_its_second_attempt(void **sta
     expect_broken(world, 2);
 }
 
-static void test_3_a_value_that_was_replaced_by_a_dot_that_never_travelled(void **state)
+static void test_3_a_value_that_was_replaced_under_its_other_dot(void **state)
 {
     struct world *world = *state;
     CLEANUP(object_fini) struct object first = {0}, second = {0};
@@ -461,6 +314,94 @@ static void test_8_not_found_needs_owners(void **state)
     expect_broken(world, 8);
 }
 
+static void test_1_overwrites_that_erase_each_other(void **state)
+{
+    struct world *world = *state;
+    CLEANUP(object_fini) struct object object = {0};
+    unsigned slow;
+
+    world->blind = true;
+    slow = begin(world, OP_PUT, NULL);
+    (void)mint(world, &object, slow, actor);
+    (void)put(world, &object, NULL);
+    end(world, slow, 2);
+    object.version_count = 1;
+    checker_settled(&world->checker, KEY, &object);
+    expect_kept(world);
+    object.version_count = 0;
+    checker_settled(&world->checker, KEY, &object);
+    expect_broken(world, 1);
+}
+
+static void test_3_a_delete_that_removes_a_value_after_its_timeout(void **state)
+{
+    struct world *world = *state;
+    CLEANUP(object_fini) struct object object = {0};
+    unsigned op;
+
+    world->blind = true;
+    op = begin(world, OP_DELETE, NULL);
+    op_at(world, op)->attempts = 2;
+    end(world, op, 2);
+    (void)put(world, &object, NULL);
+    object.version_count = 0; /* the other attempt still has time */
+    checker_object(&world->checker, KEY, &object, "in a test");
+    expect_kept(world);
+    world->now_us += TIMEOUT_US;
+    (void)put(world, &object, NULL);
+    object.version_count = 0;
+    checker_object(&world->checker, KEY, &object, "in a test");
+    expect_broken(world, 3);
+}
+
+static void test_10_a_put_that_is_begun_after_its_timeout(void **state)
+{
+    struct world *world = *state;
+    CLEANUP(object_fini) struct object first = {0}, second = {0};
+    unsigned op = begin(world, OP_PUT, NULL);
+
+    world->now_us += TIMEOUT_US;
+    (void)mint(world, &first, op, actor);
+    checker_object(&world->checker, KEY, &first, "in a test");
+    world->now_us++;
+    checker_object(&world->checker, KEY, &first, "in a test"); /* a copy may be late */
+    expect_kept(world);
+    (void)mint(world, &second, op, second_actor);
+    checker_object(&world->checker, KEY, &second, "in a test");
+    expect_broken(world, 10);
+}
+
+/* Two lww puts in a row, then a read that shows the second, then one that shows `stale`. */
+static void read_after_two_writes(struct world *world, unsigned stale)
+{
+    CLEANUP(object_fini) struct object object = {0};
+    unsigned get;
+
+    world->key = LWW_KEY;
+    (void)put(world, &object, NULL);
+    (void)put(world, &object, NULL);
+    get = begin(world, OP_GET, NULL);
+    show(world, get, 2);
+    end(world, get, 2);
+    expect_kept(world);
+    get = begin(world, OP_GET, NULL);
+    if (stale > 0)
+        show(world, get, stale);
+    end(world, get, 2);
+}
+
+static void test_12_the_earlier_write_wins(void **state)
+{
+    read_after_two_writes(*state, 1);
+    expect_broken(*state, 12);
+}
+
+static void test_12_no_write_wins(void **state)
+{
+    read_after_two_writes(*state, 0);
+    expect_broken(*state, 12);
+}
+
 static void test_13_a_clock_without_bound(void **state)
 {
     struct world *world = *state;
@@ -487,7 +428,7 @@ static void test_14_a_frame_that_is_none(void **state)
 {
     struct world *world = *state;
 
-    checker_frame(&world->checker, bytes_of_string("garbage"));
+    checker_frame(&world->checker, bytes_of_string("garbage"), true);
     expect_broken(world, 14);
 }
 
@@ -503,7 +444,7 @@ int main(void)
         TEST(test_2_a_deleted_value_that_is_back),
         TEST(test_2_a_deleted_value_that_is_back_by_its_second_attempt),
         TEST(test_3_a_value_that_nobody_replaced_is_gone),
-        TEST(test_3_a_value_that_was_replaced_by_a_dot_that_never_travelled),
+        TEST(test_3_a_value_that_was_replaced_under_its_other_dot),
         TEST(test_3_a_value_of_which_no_attempt_was_replaced),
         TEST(test_3_what_was_replaced_shows_beside_what_replaced_it),
         TEST(test_4_a_dot_that_names_two_values),
@@ -516,6 +457,11 @@ int main(void)
         TEST(test_7_what_was_said_not_to_have_happened),
         TEST(test_8_a_read_that_overlaps_a_write_it_does_not_know),
         TEST(test_8_not_found_needs_owners),
+        TEST(test_1_overwrites_that_erase_each_other),
+        TEST(test_3_a_delete_that_removes_a_value_after_its_timeout),
+        TEST(test_10_a_put_that_is_begun_after_its_timeout),
+        TEST(test_12_the_earlier_write_wins),
+        TEST(test_12_no_write_wins),
         TEST(test_13_a_clock_without_bound),
         TEST(test_14_a_quiet_cluster_that_does_not_answer),
         TEST(test_14_a_frame_that_is_none),
