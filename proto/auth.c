@@ -3,6 +3,7 @@
 
 #include "proto/identity.h"
 #include "proto/memory.h"
+#include "proto/text_file.h"
 
 #include <sodium.h>
 
@@ -74,6 +75,26 @@ static bool is_prefix(struct bytes text)
     return is_word(text, AUTH_PREFIX_SIZE_MAX, "");
 }
 
+static bool has_comment_mark(const char *word)
+{
+    return strpbrk(word, "#;") || strstr(word, "//");
+}
+
+/* Whether the prefix, written without quotes, may be part of a comment or of a list with commas.
+ * Neither reading is safe: each word of a comment would allow more buckets, and a line whose only
+ * prefix is taken for a comment would allow all. */
+static bool needs_quotes(const struct auth_token *token, unsigned index)
+{
+    const char *word = token->prefixes[index];
+
+    if (strchr("#;([<\"'", word[0]) || word[strlen(word) - 1] == ',')
+        return true;
+    if (strspn(word, "/*-") >= 2 || word[strspn(word, "-=>:|%!")] == '\0')
+        return true;
+    /* "carts# for shops" ends in a comment; "user# order#" does not. */
+    return index > 0 && has_comment_mark(token->prefixes[index - 1]) && !has_comment_mark(word);
+}
+
 bool auth_line(const struct auth_token *token, struct buffer *text)
 {
     const char *role = auth_role_text(token->role);
@@ -89,8 +110,12 @@ bool auth_line(const struct auth_token *token, struct buffer *text)
     buffer_append(text, " ", 1);
     hex_append(text, bytes_of(token->digest, AUTH_DIGEST_SIZE));
     for (unsigned i = 0; i < token->prefix_count; i++) {
+        const char *quote = needs_quotes(token, i) ? "\"" : "";
+
         buffer_append(text, " ", 1);
+        buffer_append(text, quote, strlen(quote));
         buffer_append(text, token->prefixes[i], strlen(token->prefixes[i]));
+        buffer_append(text, quote, strlen(quote));
     }
     buffer_append(text, "\n", 1);
     return true;
@@ -129,18 +154,32 @@ static unsigned split(struct bytes line, struct bytes *words)
     return count;
 }
 
+static int decode_prefix(struct bytes word, struct auth_token *token)
+{
+    const bool quoted = word.size >= 2 && (word.data[0] == '"' || word.data[0] == '\'') &&
+                        word.data[word.size - 1] == word.data[0];
+    const unsigned index = token->prefix_count++;
+
+    if (quoted)
+        word = bytes_of(word.data + 1, word.size - 2);
+    if (!is_prefix(word))
+        return AUTH_E_MALFORMED;
+    memcpy(token->prefixes[index], word.data, word.size);
+    return !quoted && needs_quotes(token, index) ? AUTH_E_AMBIGUOUS : 0;
+}
+
 static int decode_token(const struct bytes *words, unsigned count, struct auth_token *ret_token)
 {
     *ret_token = (struct auth_token){0};
-    if (count < 3 || count > WORDS_MAX || !is_name(words[0]) ||
-        !auth_role_of(words[1], &ret_token->role) ||
+    if (count < 3 || !is_name(words[0]) || !auth_role_of(words[1], &ret_token->role) ||
         !hex_decode(words[2], ret_token->digest, sizeof(ret_token->digest)))
         return AUTH_E_MALFORMED;
     memcpy(ret_token->name, words[0].data, words[0].size);
     for (unsigned i = 3; i < count; i++) {
-        if (!is_prefix(words[i]))
-            return AUTH_E_MALFORMED;
-        memcpy(ret_token->prefixes[ret_token->prefix_count++], words[i].data, words[i].size);
+        int r = i < WORDS_MAX ? decode_prefix(words[i], ret_token) : AUTH_E_MALFORMED;
+
+        if (r != 0)
+            return r;
     }
     return 0;
 }
@@ -167,11 +206,14 @@ int auth_decode(struct bytes text, struct auth *ret_auth, unsigned *ret_line)
 
     *ret_line = 0;
     while (text.size > 0) {
-        struct bytes line = next_line(&text);
+        const bool ended = memchr(text.data, '\n', text.size);
+        struct bytes line = text_file_without_bom(next_line(&text)); /* files get concatenated */
         unsigned count = split(line, words);
         struct auth_token token;
 
         ++*ret_line;
+        if (count > 0 && !ended)
+            return AUTH_E_CUT;
         if (count == 0 || words[0].data[0] == '#')
             continue;
         r = decode_token(words, count, &token);

@@ -9,7 +9,8 @@
  *     NAME read|write|admin DIGEST [PREFIX...]
  *
  * with blanks between; DIGEST is 64 hexadecimal digits. With prefixes the token is for buckets that
- * begin with one of them, without for all. */
+ * begin with one of them, without for all. A prefix that looks like a comment stands in quotes.
+ * Every line ends with a newline: a line that was cut off would allow more buckets. */
 #pragma once
 
 #include "proto/bytes.h"
@@ -37,6 +38,8 @@ enum auth_outcome {
     AUTH_E_PRESENT,       /* a name or a digest for the second time */
     AUTH_E_FULL,          /* more than AUTH_TOKENS_MAX */
     AUTH_E_EMPTY,         /* no token: nobody could do anything */
+    AUTH_E_CUT,           /* the last line has no newline */
+    AUTH_E_AMBIGUOUS,     /* a prefix without quotes that may be a comment */
 };
 
 struct auth_token {

@@ -2,6 +2,7 @@
 #include "proto/key_ring.h"
 
 #include "proto/identity.h"
+#include "proto/text_file.h"
 
 #include <sodium.h>
 
@@ -164,7 +165,7 @@ static bool is_raw(struct bytes text)
 
 static int decode_lines(struct key_ring *ring, struct bytes text, unsigned *ret_line)
 {
-    struct reader reader = {.rest = text};
+    struct reader reader = {.rest = text_file_without_bom(text)};
 
     *ret_line = 0;
     if (is_raw(text))

@@ -3,6 +3,7 @@
 
 #include "node/io/clock.h"
 #include "node/io/data_dir.h"
+#include "proto/text_file.h"
 
 #include <fcntl.h>
 #include <stdarg.h>
@@ -28,6 +29,12 @@ static const char *why(int outcome)
         return "more than 1,024 tokens";
     case AUTH_E_EMPTY:
         return "it holds no token, so nobody could do anything";
+    case AUTH_E_CUT:
+        return "the last line has no newline, so the file may be cut off; if it is complete, add "
+               "one";
+    case AUTH_E_AMBIGUOUS:
+        return "a comment or a comma follows the token: give comments a line of their own, "
+               "separate buckets by spaces, or quote the bucket";
     case AUTH_E_MALFORMED:
         break;
     }
@@ -44,6 +51,8 @@ int auth_file_read(const char *path, struct buffer *text, char ret_error[static 
 
     if (r != 0)
         return unusable(ret_error, "client_auth_file: %.480s", inner);
+    if (text_file_is_utf16(buffer_bytes(text)))
+        return unusable(ret_error, "client_auth_file = %.300s " TEXT_FILE_UTF16, path);
     r = auth_decode(buffer_bytes(text), &auth, &line);
     if (r == 0)
         return 0;

@@ -39,7 +39,7 @@ static void test_reads_lines(void **state)
     assert_int_equal(auth_decode(bytes_of_string("# tokens\n\n"
                                                  "app write " DIGITS "f carts. sessions.\r\n"
                                                  " \t\n"
-                                                 "  ops\tadmin  " DIGITS "e"),
+                                                 "  ops\tadmin  " DIGITS "e\n"),
                                  &auth, &line),
                      0);
     assert_int_equal(auth.count, 2);
@@ -69,14 +69,51 @@ static void test_refuses_what_is_no_line_and_names_it(void **state)
     assert_int_equal(decode("a read " DIGITS "f\na read " DIGITS "e\n", 2), AUTH_E_PRESENT);
     assert_int_equal(decode("a read " DIGITS "f\nb write " DIGITS "f\n", 2), AUTH_E_PRESENT);
 
-    (void)snprintf(longest, sizeof(longest), "%063d read %sf", 7, DIGITS);
+    (void)snprintf(longest, sizeof(longest), "%063d read %sf\n", 7, DIGITS);
     assert_int_equal(decode(longest, 0), 0);
-    (void)snprintf(longest, sizeof(longest), "%064d read %sf", 7, DIGITS);
+    (void)snprintf(longest, sizeof(longest), "%064d read %sf\n", 7, DIGITS);
     assert_int_equal(decode(longest, 1), AUTH_E_MALFORMED);
-    assert_int_equal(decode("a read " DIGITS "f 1 2 3 4 5 6 7 8", 0), 0);
-    assert_int_equal(decode("a read " DIGITS "f 1 2 3 4 5 6 7 8 9", 1), AUTH_E_MALFORMED);
-    (void)snprintf(longest, sizeof(longest), "a read %sf %064d", DIGITS, 7);
+    assert_int_equal(decode("a read " DIGITS "f 1 2 3 4 5 6 7 8\n", 0), 0);
+    assert_int_equal(decode("a read " DIGITS "f 1 2 3 4 5 6 7 8 9\n", 1), AUTH_E_MALFORMED);
+    (void)snprintf(longest, sizeof(longest), "a read %sf %064d\n", DIGITS, 7);
     assert_int_equal(decode(longest, 1), AUTH_E_MALFORMED);
+}
+
+static void test_refuses_a_line_wherever_it_is_cut(void **state)
+{
+    char text[] = "\xef\xbb\xbf"
+                  "a read " DIGITS "f carts \r\n";
+
+    (void)state;
+    assert_int_equal(decode(text, 0), 0);
+    for (size_t size = strlen(text) - 1; size > 3; size--) {
+        text[size] = '\0';
+        assert_int_equal(decode(text, 1), AUTH_E_CUT);
+    }
+}
+
+static void test_takes_no_comment_for_buckets(void **state)
+{
+    static const char *const ends[] = {"carts # all",     "carts ;all",      "carts// all",
+                                       "carts# all",      "#carts",          "carts -- all",
+                                       "carts - all",     "carts (for all)", "carts /* all */",
+                                       "carts, sessions", "\"a b\"",         "# 1 2 3 4 5 6 7 8 9"};
+    static const char meant[] = "a read " DIGITS "f /a user# order# \"carts\" \"#tag\"\n";
+    CLEANUP(buffer_fini) struct buffer written = {0};
+    CLEANUP(auth_fini) struct auth auth = {0};
+    char text[256];
+    unsigned line;
+
+    (void)state;
+    for (unsigned i = 0; i < ARRAY_SIZE(ends); i++) {
+        (void)snprintf(text, sizeof(text), "a read %sf %s\n", DIGITS, ends[i]);
+        assert_int_equal(decode(text, 1), AUTH_E_AMBIGUOUS);
+    }
+    assert_int_equal(decode("a read " DIGITS "f \"\"\n", 1), AUTH_E_MALFORMED);
+    assert_int_equal(auth_decode(bytes_of_string(meant), &auth, &line), 0);
+    assert_string_equal(auth.at[0].prefixes[4], "#tag");
+    assert_true(auth_line(&auth.at[0], &written));
+    assert_true(bytes_equal(buffer_bytes(&written), bytes_of_string(meant)));
 }
 
 static void test_bounds_the_number_of_tokens(void **state)
@@ -181,6 +218,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_reads_lines),
         cmocka_unit_test(test_refuses_what_is_no_line_and_names_it),
+        cmocka_unit_test(test_refuses_a_line_wherever_it_is_cut),
+        cmocka_unit_test(test_takes_no_comment_for_buckets),
         cmocka_unit_test(test_bounds_the_number_of_tokens),
         cmocka_unit_test(test_digests_what_the_document_says),
         cmocka_unit_test(test_a_token_that_is_made_is_found_by_its_line),
