@@ -25,7 +25,17 @@ bool authorize_load(struct node *node, struct bytes text)
     return true;
 }
 
-/* A connection keeps what its token allows now; one whose token is gone has to show another. */
+/* Looks up the token that the client showed last. */
+static void find_token(struct node *node, struct client *client)
+{
+    client->token = auth_find(&node->auth, client->token_digest);
+    if (client->token < 0)
+        return;
+    memcpy(client->token_name, node->auth.at[client->token].name, sizeof(client->token_name));
+    authorize_tell(node, client);
+}
+
+/* Open connections follow the file: when their token is changed, removed or restored. */
 void authorize_reload(struct node *node, struct bytes text)
 {
     struct map_entry entry;
@@ -33,11 +43,12 @@ void authorize_reload(struct node *node, struct bytes text)
 
     if (node->auth.count == 0 || !authorize_load(node, text))
         return;
+    node->tokens_error[0] = '\0';
     while (map_next(&node->clients, &cursor, &entry)) {
         struct client *client = entry.value;
 
-        if (client->token >= 0)
-            client->token = auth_find(&node->auth, client->token_digest);
+        if (client->showed_token)
+            find_token(node, client);
     }
     effects_log(node->effects, LOG_INFO, "tokens-changed tokens=%u", node->auth.count);
 }
@@ -86,6 +97,33 @@ const struct auth_token *authorize_token(const struct node *node, const struct c
     return client->token < 0 ? NULL : &node->auth.at[client->token];
 }
 
+static const char *audit_code(const struct client *client, const char *needs)
+{
+    if (client->token >= 0)
+        return strcmp(needs, "bucket") == 0 ? "bucket" : "role";
+    if (client->token_name[0])
+        return "revoked_token";
+    return client->showed_token ? "unknown_token" : "no_token";
+}
+
+/* The log limits each code by itself, so clients without a token cannot hide the refusals of
+ * others. No part of an unknown token is logged: it may be a secret for something else. */
+static void audit(struct node *node, const struct client *client, const struct rpc_request *request,
+                  const char *needs)
+{
+    CLEANUP(buffer_fini) struct buffer bucket = {0};
+    char address[ADDRESS_TEXT_SIZE];
+
+    address_text(&client->address, address);
+    effects_escape(&bucket, request->bucket);
+    buffer_append_u8(&bucket, 0);
+    effects_log(
+        node->effects, LOG_WARNING,
+        "access-denied code=%s client=%s token=%s method=%s bucket=\"%s\"",
+        audit_code(client, needs), address, client->token_name[0] ? client->token_name : "-",
+        request->method ? rpc_method_text(request->method) : "-", (const char *)bucket.data);
+}
+
 /* Every failed write says whether it may have been done: only an earlier attempt may. */
 static void refuse(struct node *node, const struct client *client,
                    const struct rpc_request *request, struct buffer *answer, const char *needs,
@@ -98,6 +136,7 @@ static void refuse(struct node *node, const struct client *client,
     rpc_unauthorized_encode(answer, request->id, message, needs,
                             writes ? request->options.retry : -1,
                             request->method == RPC_HELLO ? cluster_id : NULL);
+    audit(node, client, request, needs);
     client_note_error(node, RPC_UNAUTHORIZED, message, client->id);
     node->counters.requests[request->method][RPC_UNAUTHORIZED]++;
 }
@@ -106,8 +145,9 @@ static bool take_token(struct node *node, struct client *client, const struct rp
                        struct buffer *answer)
 {
     auth_digest(request->options.token, client->token_digest);
-    client->token = auth_find(&node->auth, client->token_digest);
-    authorize_tell(node, client);
+    client->showed_token = true;
+    client->token_name[0] = '\0';
+    find_token(node, client);
     if (client->token >= 0)
         return true;
     if (++client->wrong_tokens < WRONG_TOKENS_MAX) {

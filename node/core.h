@@ -131,6 +131,8 @@ struct client {
     unsigned wrong_tokens;
     uint64_t tokenless_ms; /* since when it was seen without a token; 0: it was not */
     uint8_t token_digest[AUTH_DIGEST_SIZE];
+    bool showed_token;                       /* token_digest is set */
+    char token_name[AUTH_NAME_SIZE_MAX + 1]; /* stays when it is revoked; "": it was never valid */
 };
 
 /* Beside enum store_outcome. */
@@ -168,6 +170,7 @@ struct node {
     unsigned key_count;
     struct auth auth; /* empty: clients need no token */
     uint64_t tokens_checked_ms;
+    char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
     enum node_phase phase;
     struct effects *effects;
     uint64_t now_ms, now_us, wall_ms, busy_us, started_ms;

@@ -61,6 +61,24 @@ void effects_log(struct effects *effects, enum log_level level, const char *form
                 bytes_of(line, MIN((size_t)size, sizeof(line) - 1)));
 }
 
+void effects_escape(struct buffer *text, struct bytes value)
+{
+    char escaped[5];
+
+    for (size_t i = 0; i < MIN(value.size, (size_t)EFFECTS_ESCAPED_MAX); i++) {
+        uint8_t byte = value.data[i];
+
+        if (byte > ' ' && byte < 0x7f && byte != '"' && byte != '\\') {
+            buffer_append_u8(text, byte);
+            continue;
+        }
+        (void)snprintf(escaped, sizeof(escaped), "\\x%02x", byte);
+        buffer_append(text, escaped, 4);
+    }
+    if (value.size > EFFECTS_ESCAPED_MAX)
+        buffer_append(text, "...", 3);
+}
+
 struct effects_quoted effects_quote(const char *text)
 {
     struct effects_quoted quoted;

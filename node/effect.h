@@ -158,5 +158,9 @@ enum { EFFECTS_QUOTED_SIZE = 512 };
 struct effects_quoted {
     char text[EFFECTS_QUOTED_SIZE];
 } effects_quote(const char *text);
+/* Appends the first bytes of a bucket or key for the log. Spaces, quotes, backslashes and
+ * unprintable bytes become \xNN. */
+enum { EFFECTS_ESCAPED_MAX = 48 };
+void effects_escape(struct buffer *text, struct bytes value);
 void effects_clear(struct effects *effects); /* keeps the memory */
 void effects_fini(struct effects *effects);

@@ -10,28 +10,8 @@
 enum {
     SLOW_LINES_MAX = 5, /* a second: whoever is slow is so for many */
     SLOW_WINDOW_MS = 1000,
-    NAME_SHOWN_MAX = 48, /* bytes of a bucket or key */
     ASKED_SIZE_MAX = 1024,
 };
-
-/* `value`, printable: bytes that are not, quotes and backslashes as \xNN; cut. */
-static void append_escaped(struct buffer *text, struct bytes value)
-{
-    char escaped[5];
-
-    for (size_t i = 0; i < MIN(value.size, (size_t)NAME_SHOWN_MAX); i++) {
-        uint8_t byte = value.data[i];
-
-        if (byte > ' ' && byte < 0x7f && byte != '"' && byte != '\\') {
-            buffer_append_u8(text, byte);
-            continue;
-        }
-        (void)snprintf(escaped, sizeof(escaped), "\\x%02x", byte);
-        buffer_append(text, escaped, 4);
-    }
-    if (value.size > NAME_SHOWN_MAX)
-        buffer_append(text, "...", 3);
-}
 
 static const char *stage_text(const struct request *request)
 {
@@ -123,8 +103,8 @@ static void log_slow(struct node *node, const struct request *request, enum rpc_
     CLEANUP(buffer_fini) struct buffer bucket = {0}, key = {0}, asked = {0};
     const struct held_up held_up = find_held_up(node, request);
 
-    append_escaped(&bucket, request->bucket);
-    append_escaped(&key, request->key);
+    effects_escape(&bucket, request->bucket);
+    effects_escape(&key, request->key);
     if (request->begun && request->stage == REQUEST_FORWARDED)
         append_coordinators(node, request, &asked);
     else if (request->begun)

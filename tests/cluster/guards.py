@@ -1,7 +1,17 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """A node starts in the surroundings that containers give it, and mistakes do not widen access."""
-from cluster import run, wait_until
+import http.client
+import os
+import pathlib
+import re
+import resource
+import signal
+
+from admin import metrics
+from auth import Tokens, needs
+from cluster import (Client, Skipped, free_port, patiently, refused, run, shoal, shoald,
+                     wait_until)
 from faults import Faults
 
 
@@ -11,12 +21,62 @@ def serving(node):
     return node
 
 
+def with_tokens(cluster, sections=''):
+    """A node that is not started yet, and its tokens."""
+    tokens = Tokens(cluster)
+    tokens.make('ops', 'admin')
+    tokens.make('shop', 'read', 'carts')
+    port = free_port()
+    node = cluster.add('a', client_auth_file=tokens.path, listen_admin=f'127.0.0.1:{port}')
+    node.admin_port, node.token = port, tokens.tokens['ops']
+    path = node.write_config()
+    path.write_text(path.read_text() + sections)
+    node.write_config = lambda: path
+    return node, tokens
+
+
+def address_of(client):
+    return f'127.0.0.1:{client.socket.getsockname()[1]}'
+
+
 def test_a_node_waits_for_its_own_name_to_resolve(cluster):
     node = cluster.add('a')
     node.settings['advertise_node'] = f'pod.test:{node.node_port}'
     Faults(node).lookups_fail = 1
     serving(node.start())
     assert 'unresolved setting=advertise_node value=pod.test' in node.log()
+
+
+def test_a_restored_token_works_at_once_on_open_connections(cluster):
+    node, tokens = with_tokens(cluster)
+    with tokens.connect(serving(node.start()), 'shop') as shop, Client(node.client_port) as stranger:
+        line = tokens.lines.pop('shop')
+        tokens.write()
+        node.call('reload')
+        needs('token', shop.call, 'get', 'carts', 'k')
+        assert f'access-denied code=revoked_token client={address_of(shop)} token=shop' in node.log()
+        tokens.write(f'{line}placeholder admin {"0" * 64}\n')
+        patiently(node.call, 'reload')
+        assert shop.call('get', 'carts', 'k')['values'] == []
+        needs('token', stranger.call, 'ping')
+
+
+def test_each_refused_access_is_logged_without_secrets(cluster):
+    node, tokens = with_tokens(cluster)
+    with Client(serving(node.start()).client_port) as client:
+        needs('token', client.call, 'status')
+        needs('token', client.call, 'hello', {'token': 'my.password'})
+        client.call('hello', {'token': tokens.tokens['shop']})
+        needs('write', client.call, 'delete', 'carts', 'k')
+        needs('bucket', client.call, 'get', 'pay', 'k')
+        needs('bucket', client.call, 'get', 'a" b\n', 'k')
+        assert re.findall(f'access-denied code=(.*) client={address_of(client)} (.*)', node.log()) == [
+            ('no_token', 'token=- method=status bucket=""'),
+            ('unknown_token', 'token=- method=hello bucket=""'),
+            ('role', 'token=shop method=delete bucket="carts"'),
+            ('bucket', 'token=shop method=get bucket="pay"'),
+            ('bucket', r'token=shop method=get bucket="a\x22\x20b\x0a"')]
+    assert 'password' not in node.log() and tokens.tokens['shop'][-64:] not in node.log()
 
 
 if __name__ == '__main__':
