@@ -34,6 +34,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} refuses puts: make room on its disk"
+      - alert: ShoalTokensStale
+        expr: shoal_tokens_stale == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load its token file: revoked tokens still work"
       - alert: ShoalDamage
         expr: shoal_store_unreadable_keys > 0 or shoal_store_corrupt_bytes > 0
         labels: {severity: ticket}

@@ -116,11 +116,11 @@ enum event_kind {
     EVENT_SEEDS,        /* bytes = array of struct address: what the seeds resolve to now */
     EVENT_DISK_SPACE,   /* free_bytes, total_bytes of the store's file system */
     EVENT_KEYS,         /* bytes = the cluster's keys now, the primary first: they changed */
-    EVENT_TOKENS,       /* bytes = content of client_auth_file now, which can be used */
-    EVENT_RELOADED,     /* from, write = `to` and `offset` of RELOAD; bytes = why a file cannot be
-                           used, a sentence; empty: all can */
-    EVENT_STOP,         /* to the control: drain, leave, stop cleanly */
-    EVENT_TOLD,         /* from = machine of this node, bytes = note (node/note.h) */
+    EVENT_TOKENS,   /* bytes = content of client_auth_file now; with error: why it is unusable */
+    EVENT_RELOADED, /* from, write = `to` and `offset` of RELOAD; bytes = why a file cannot be
+                       used, a sentence; empty: all can */
+    EVENT_STOP,     /* to the control: drain, leave, stop cleanly */
+    EVENT_TOLD,     /* from = machine of this node, bytes = note (node/note.h) */
 };
 
 /* `now_ms` is monotonic and the only clock for timeouts; `wall_ms` (Unix time) is for hybrid

@@ -270,6 +270,9 @@ static void whole_text(const struct metrics *m, struct buffer *text)
          "1 while this node's answers do not count toward r.", m->catching_up},
         {"shoal_disk_failed", EXPOSITION_GAUGE, "1 once the disk failed: no writes any more.",
          m->disk_failed},
+        {"shoal_tokens_stale", EXPOSITION_GAUGE,
+         "1 if the last reload of client_auth_file failed: revoked tokens still work.",
+         m->tokens_stale},
         {"shoal_disk_floor", EXPOSITION_GAUGE,
          "Free space of the disk: 0 enough, 1 no puts of clients, 2 nor hints, 3 only what makes "
          "room.",

@@ -64,6 +64,7 @@ struct metrics {
     /* of the node as a whole, not of its parts */
     unsigned phase; /* enum node_phase */
     bool ready, catching_up, disk_failed;
+    bool tokens_stale;
     unsigned floor; /* enum store_floor */
     uint64_t layout_version, memory_max, clients;
     uint64_t members[METRICS_MEMBER_STATES];

@@ -81,6 +81,7 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
                                     .ready = node_ready(node, why),
                                     .catching_up = node->catching_up,
                                     .disk_failed = node->disk_failed,
+                                    .tokens_stale = node->tokens_error[0] != '\0',
                                     .floor = node->store ? store_floor(node->store) : 0,
                                     .layout_version = node->layout ? node->layout->version : 0,
                                     .memory_max = node->config.memory_max,

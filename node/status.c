@@ -490,7 +490,7 @@ void status_pack(struct node *node, struct buffer *buffer)
 
     siblings_sum(node, &share);
     observe_waiting(node, waiting);
-    pack_map(buffer, 36);
+    pack_map(buffer, 37);
     pack_entry_str(buffer, "node", node->config.name);
     pack_entry_str(buffer, "zone", node->config.zone);
     pack_entry_uint(buffer, "id", node->config.node_id);
@@ -507,6 +507,7 @@ void status_pack(struct node *node, struct buffer *buffer)
     pack_entry_uint(buffer, "store_id",
                     digest64(bytes_of(&node->store_id, sizeof(node->store_id))));
     pack_entry_bool(buffer, "insecure", node->config.cluster_key == NULL);
+    pack_entry_text(buffer, "tokens_error", node->tokens_error);
     pack_store(&share, buffer); /* 7 */
     pack_entry_text(buffer, "catching_up", share.catching_up);
     pack_entry_bool(buffer, "disk_failed", share.disk_failed);

@@ -396,7 +396,8 @@ static void take_mail(struct mailbox *mailbox, const struct mail *mail)
         take_keys(loop, mail->bytes);
         break;
     case MAIL_TOKENS:
-        feed_event(&loop->feed, (struct event){.kind = EVENT_TOKENS, .bytes = mail->bytes});
+        feed_event(&loop->feed,
+                   (struct event){.kind = EVENT_TOKENS, .error = mail->code, .bytes = mail->bytes});
         break;
     case MAIL_RELOADED:
         feed_event(&loop->feed, (struct event){.kind = EVENT_RELOADED,

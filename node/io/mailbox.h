@@ -18,7 +18,7 @@
 enum mail_kind {
     MAIL_NOTE = 1,   /* from = machine, bytes */
     MAIL_KEYS,       /* bytes = struct key_ring: the cluster's keys now */
-    MAIL_TOKENS,     /* bytes = content of client_auth_file now, which can be used */
+    MAIL_TOKENS,     /* bytes = content of client_auth_file now; with code: why it is unusable */
     MAIL_RELOAD,     /* from, client, request: a client asks for the files to be read again */
     MAIL_RELOADED,   /* client, request; bytes = why a file cannot be used; empty: all can */
     MAIL_OBSERVE,    /* let the observer look (node/io/loop.h) */

@@ -4,6 +4,8 @@
 #include "node/io/auth_file.h"
 #include "node/io/log.h"
 
+#include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 void reload_feed_keys(struct control_loop *loop)
@@ -62,8 +64,13 @@ static int reload_tokens(struct control_loop *loop, char *ret_error)
     if (!loop->auth_path)
         return 0;
     if (auth_file_read(loop->auth_path, &text, ret_error) != 0) {
-        log_write(LOG_ERROR, "tokens-unusable reason=\"%s\" hint=\"those of before stay valid\"",
-                  ret_error);
+        log_write(
+            LOG_ERROR,
+            "tokens-unusable reason=\"%s\" hint=\"the old tokens stay valid, revoked ones too\"",
+            ret_error);
+        control_loop_tell(loop, &(struct mail){.kind = MAIL_TOKENS,
+                                               .code = EINVAL,
+                                               .bytes = bytes_of_string(ret_error)});
         return AUTH_FILE_E_UNUSABLE;
     }
     control_loop_tell(loop, &(struct mail){.kind = MAIL_TOKENS, .bytes = buffer_bytes(&text)});
@@ -72,13 +79,14 @@ static int reload_tokens(struct control_loop *loop, char *ret_error)
 
 void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SIZE])
 {
-    char later[NODE_ERROR_SIZE];
+    char keys[NODE_ERROR_SIZE] = "", tokens[NODE_ERROR_SIZE] = "";
+    const bool keys_failed = reload_keys(loop, keys) != 0;
 
-    ret_error[0] = later[0] = '\0';
-    if (reload_keys(loop, ret_error) != 0) {
-        (void)reload_tokens(loop, later);
-        return;
-    }
-    ret_error[0] = '\0';
-    (void)reload_tokens(loop, ret_error);
+    if (reload_tokens(loop, tokens) == 0)
+        (void)snprintf(ret_error, NODE_ERROR_SIZE, "%s", keys_failed ? keys : "");
+    else if (keys_failed)
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "the old tokens and keys stay valid: %.230s; %.230s", tokens, keys);
+    else
+        (void)snprintf(ret_error, NODE_ERROR_SIZE, "the old tokens stay valid: %.480s", tokens);
 }

@@ -79,5 +79,24 @@ def test_each_refused_access_is_logged_without_secrets(cluster):
     assert 'password' not in node.log() and tokens.tokens['shop'][-64:] not in node.log()
 
 
+def test_a_token_file_that_cannot_be_loaded_is_reported_until_it_can(cluster):
+    node, tokens = with_tokens(cluster)
+    assert serving(node.start()).status()['tokens_error'] is None
+    tokens.path.write_text(tokens.path.read_text()[:-3])
+    node.process.send_signal(signal.SIGHUP)
+    assert 'cut off' in wait_until('status says it', lambda: node.status()['tokens_error'])
+    wait_until('the metric is set', lambda: metrics(node)['shoal_tokens_stale'] == 1)
+    shown = shoal('status', '--node', node.address, '--token-file', tokens.file('ops')).stdout
+    assert re.search('ALARM +revoked tokens still work', shown), shown
+    refused('refused', 'the old tokens stay valid', node.call, 'reload')
+    away = cluster.key_file.rename(cluster.directory / 'away')
+    refused('refused', 'the old tokens and keys stay valid', node.call, 'reload')
+    away.rename(cluster.key_file)
+    tokens.write()
+    patiently(node.call, 'reload')
+    assert node.status()['tokens_error'] is None
+    wait_until('the metric is cleared', lambda: metrics(node)['shoal_tokens_stale'] == 0)
+
+
 if __name__ == '__main__':
     run(globals())

@@ -41,6 +41,9 @@ static void print_alarms(const json_t *status, const json_t *layout)
              "look at its network");
     if (json_get_bool(status, "disk_failed"))
         puts("  ALARM          the disk failed: this node writes nothing any more");
+    if (json_get_string(status, "tokens_error")[0])
+        printf("  ALARM          revoked tokens still work: %s\n",
+               json_get_string(status, "tokens_error"));
     if (json_get_bool(status, "disk_full"))
         puts("  ALARM          the disk is nearly full: this node refuses puts; make room");
     if (json_get_number(status, "unreadable_keys") || json_get_number(status, "corrupt_bytes")) {
