@@ -455,7 +455,8 @@ void handoff_fini(struct peer *peer);
 /* status.c: each appends one packed value */
 /* Of a map: "keys" and the ids, the primary first. */
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer);
-void status_pack(struct node *node, struct buffer *buffer);
+/* Names only the buckets that the token is for; NULL: all. */
+void status_pack(struct node *node, const struct auth_token *token, struct buffer *buffer);
 void status_pack_layout(struct node *node, struct buffer *buffer);
 void status_pack_locate(struct node *node, struct bytes bucket, struct bytes key,
                         struct buffer *buffer);

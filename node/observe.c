@@ -146,5 +146,5 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
 
 void node_status(struct node *node, struct buffer *packed)
 {
-    status_pack(node, packed);
+    status_pack(node, NULL, packed);
 }

@@ -55,7 +55,7 @@ static bool answer_local(struct node *node, const struct client *client,
         pack_map(answer, 0);
         return true;
     case RPC_STATUS:
-        status_pack(node, answer);
+        status_pack(node, authorize_token(node, client), answer);
         return true;
     case RPC_LAYOUT:
     case RPC_LOCATE:

@@ -127,8 +127,15 @@ static void pack_options(const struct rpc_options *options, uint32_t which, stru
         pack_entry_uint(buffer, "ttl_ms", options->ttl_ms);
 }
 
-static void pack_defaults(const struct node *node, struct buffer *buffer)
+static bool may_see(const struct auth_token *token, const struct node_bucket *bucket)
 {
+    return !token || auth_reaches(token, bytes_of_string(bucket->name));
+}
+
+static void pack_defaults(const struct node *node, const struct auth_token *token,
+                          struct buffer *buffer)
+{
+    unsigned visible = 0;
     struct rpc_options options;
     uint32_t shown = RPC_OPTION_R | RPC_OPTION_W | RPC_OPTION_PR | RPC_OPTION_PW | RPC_OPTION_DW |
                      RPC_OPTION_SLOPPY | RPC_OPTION_LWW | RPC_OPTION_NOTFOUND_OK |
@@ -140,10 +147,14 @@ static void pack_defaults(const struct node *node, struct buffer *buffer)
     pack_str(buffer, "options");
     pack_options(&options, shown, buffer);
     pack_str(buffer, "buckets");
-    pack_map(buffer, node->config.bucket_count);
+    for (unsigned i = 0; i < node->config.bucket_count; i++)
+        visible += may_see(token, &node->config.buckets[i]);
+    pack_map(buffer, visible);
     for (unsigned i = 0; i < node->config.bucket_count; i++) {
         const struct node_bucket *bucket = &node->config.buckets[i];
 
+        if (!may_see(token, bucket))
+            continue;
         pack_str(buffer, bucket->name);
         pack_options(&bucket->options, bucket->options.set, buffer);
     }
@@ -203,7 +214,7 @@ void status_pack_hello(struct node *node, const struct client *client, struct bu
     pack_array(buffer, 0);
     pack_client(authorize_token(node, client), buffer);
     pack_limits(node, buffer);
-    pack_defaults(node, buffer);
+    pack_defaults(node, authorize_token(node, client), buffer);
 }
 
 static const char *state_of(const struct node *node, uint64_t id)
@@ -482,7 +493,7 @@ static void pack_versions(struct buffer *buffer)
     pack_entry_uint(buffer, "store", STORE_FORMAT_VERSION);
 }
 
-void status_pack(struct node *node, struct buffer *buffer)
+void status_pack(struct node *node, const struct auth_token *token, struct buffer *buffer)
 {
     static const char *const phases[] = {"opening", "joining", "serving", "stopping", "stopping"};
     char waiting[NODE_ERROR_SIZE];
@@ -522,5 +533,5 @@ void status_pack(struct node *node, struct buffer *buffer)
     pack_entry_bool(buffer, "machine_crashed", share.machine_crashed);
     pack_members(node, &share, buffer);
     pack_limits(node, buffer);
-    pack_defaults(node, buffer);
+    pack_defaults(node, token, buffer);
 }

@@ -98,5 +98,13 @@ def test_a_token_file_that_cannot_be_loaded_is_reported_until_it_can(cluster):
     wait_until('the metric is cleared', lambda: metrics(node)['shoal_tokens_stale'] == 0)
 
 
+def test_a_token_sees_the_names_of_its_own_buckets_only(cluster):
+    node, tokens = with_tokens(cluster, '[bucket merger]\nr = 1\n[bucket carts-old]\nr = 1\n')
+    with tokens.connect(serving(node.start()), 'shop') as shop:
+        for method in 'hello', 'status':
+            assert list(shop.call(method)['defaults']['buckets']) == ['carts-old']
+            assert list(node.call(method)['defaults']['buckets']) == ['merger', 'carts-old']
+
+
 if __name__ == '__main__':
     run(globals())
