@@ -333,6 +333,16 @@ static void end_turn(struct node *node, bool again)
         store_turn_end(node->store, again, node->effects);
 }
 
+static void note_garbage(struct node *node, const struct event *event)
+{
+    char address[ADDRESS_TEXT_SIZE];
+
+    node->counters.garbage++;
+    address_text(&event->address, address);
+    effects_log(node->effects, LOG_INFO, "client-refused client=%s reason=\"%.*s\"", address,
+                (int)event->bytes.size, (const char *)event->bytes.data);
+}
+
 static void dispatch(struct node *node, const struct event *event)
 {
     switch (event->kind) {
@@ -349,9 +359,7 @@ static void dispatch(struct node *node, const struct event *event)
         requests_client_bytes(node, event);
         break;
     case EVENT_CLIENT_REFUSED:
-        node->counters.garbage++;
-        effects_log(node->effects, LOG_INFO, "client-refused client=%" PRIu64 " reason=\"%.*s\"",
-                    event->from, (int)event->bytes.size, (const char *)event->bytes.data);
+        note_garbage(node, event);
         break;
     case EVENT_CLIENT_FINISHED:
         requests_client_finished(node, event);

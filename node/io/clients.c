@@ -121,14 +121,16 @@ static const struct connection_type client_type = {
 static void make_room(struct clients *clients)
 {
     struct stranger *oldest = clients->strangers.after;
+    struct connection *connection;
 
     if (oldest == &clients->strangers)
         return;
+    connection = &CONTAINER_OF(oldest, struct client_connection, stranger)->connection;
     log_write(LOG_WARNING,
-              "client-refused code=crowded reason=\"connections_max (%u) is reached, "
+              "client-refused code=crowded client=%s reason=\"connections_max (%u) is reached, "
               "and it had shown no token\"",
-              clients->connections_max);
-    connection_end(&CONTAINER_OF(oldest, struct client_connection, stranger)->connection, EBUSY);
+              connection_name(connection).text, clients->connections_max);
+    connection_end(connection, EBUSY);
 }
 
 static bool has_room(struct listener *listener)

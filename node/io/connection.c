@@ -389,8 +389,8 @@ static bool make_room(struct connection *connection, size_t more)
     if (connection->state != CONNECTION_OPEN)
         return false;
     if (pending > 0 && pending + more > set->type->output_max) {
-        log_write(LOG_WARNING, "output-overflow kind=%s unsent_bytes=%zu", set->type->name,
-                  pending);
+        log_write(LOG_WARNING, "output-overflow kind=%s unsent_bytes=%zu address=%s",
+                  set->type->name, pending, connection_name(connection).text);
         connection_end(connection, ENOBUFS);
         return false;
     }
@@ -422,11 +422,11 @@ static void make_spare(struct connections *set)
             flush(connection);
             continue;
         }
-        log_write(
-            LOG_WARNING,
-            "output-overflow kind=%s unsent_bytes=%zu all_bytes=%zu reason=\"it does not take "
-            "its answers, and too many wait for others like it\"",
-            set->type->name, connection->counted, set->unsent);
+        log_write(LOG_WARNING,
+                  "output-overflow kind=%s unsent_bytes=%zu all_bytes=%zu address=%s "
+                  "reason=\"it has the most unread answers, and the node holds too many\"",
+                  set->type->name, connection->counted, set->unsent,
+                  connection_name(connection).text);
         connection_end(connection, ENOBUFS);
         output_fini(&connection->content);
         output_fini(&connection->output);

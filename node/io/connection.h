@@ -128,6 +128,18 @@ void connection_resume(struct connection *connection);
 void connection_close(struct connection *connection);          /* after what is queued */
 void connection_end(struct connection *connection, int error); /* at once; calls on_ended */
 
+/* The other end's address, for the log. */
+struct connection_name {
+    char text[ADDRESS_TEXT_SIZE];
+};
+static inline struct connection_name connection_name(const struct connection *connection)
+{
+    struct connection_name name;
+
+    address_text(&connection->address, name.text);
+    return name;
+}
+
 /* Whenever what `input` keeps has changed; may end any connection. Only for connection.c. */
 void connection_count_kept(struct connection *connection);
 

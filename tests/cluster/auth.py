@@ -157,7 +157,7 @@ def test_strangers_who_take_all_connections_keep_no_client_out(cluster):
         with tokens.connect(node, 'app') as client:
             assert client.call('ping') == {}
     assert [client.call('ping') for client in known] == [{}] * 18
-    assert 'code=crowded' in node.log()
+    assert 'code=crowded client=127.0.0.1:' in node.log()
     for client in known + strangers:
         client.close()
 
