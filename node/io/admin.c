@@ -4,6 +4,7 @@
 #include "node/exposition.h"
 #include "node/io/clock.h"
 #include "node/io/net.h"
+#include "node/io/timer.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -169,7 +170,7 @@ static void take(struct admin_connection *connection, struct bytes arrived)
         return;
     connection->asked = true;
     if (r == 0 && needs_snapshot(connection)) {
-        ev_timer_start(connection->admin->loop, &connection->patience);
+        timer_start(connection->admin->loop, &connection->patience, patience_s);
         return;
     }
     answer(connection, status);
@@ -235,10 +236,10 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     net_tune(fd);
     ev_io_init(&connection->reader, on_readable, fd, EV_READ);
     ev_io_init(&connection->writer, on_writable, fd, EV_WRITE);
-    ev_timer_init(&connection->deadline, on_deadline, exchange_s, 0.);
-    ev_timer_init(&connection->patience, on_patience, patience_s, 0.);
+    ev_init(&connection->deadline, on_deadline);
+    ev_init(&connection->patience, on_patience);
     ev_io_start(admin->loop, &connection->reader);
-    ev_timer_start(admin->loop, &connection->deadline);
+    timer_start(admin->loop, &connection->deadline, exchange_s);
 }
 
 int admin_init(struct admin *admin, const struct address *address, struct ev_loop *loop,

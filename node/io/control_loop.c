@@ -5,6 +5,7 @@
 #include "node/io/log.h"
 #include "node/io/loop.h"
 #include "node/io/reload.h"
+#include "node/io/timer.h"
 #include "proto/memory.h"
 
 #include <errno.h>
@@ -148,9 +149,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *watcher, int events)
     ev_timer_stop(ev, &loop->wake);
     if (wake_ms == UINT64_MAX)
         return;
-    ev_now_update(ev);
-    ev_timer_set(&loop->wake, wake_ms * 1000 > now ? (double)(wake_ms * 1000 - now) / 1e6 : 0., 0.);
-    ev_timer_start(ev, &loop->wake);
+    timer_start(ev, &loop->wake, wake_ms * 1000 > now ? (double)(wake_ms * 1000 - now) / 1e6 : 0.);
 }
 
 static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
@@ -207,8 +206,7 @@ static void on_signal(struct control_loop *loop, int number)
     log_write(LOG_INFO, "signal number=%d", number);
     end_by_force(loop, loop->stop_timeout_ms / 1000 + LEAVE_S);
     control_loop_tell(loop, &(struct mail){.kind = MAIL_CLOSE_PORT});
-    ev_timer_set(&loop->stop, loop->stop_timeout_ms / 1e3, 0.);
-    ev_timer_start(loop->ev, &loop->stop);
+    timer_start(loop->ev, &loop->stop, loop->stop_timeout_ms / 1e3);
     feed(loop, EVENT_STOP);
 }
 

@@ -4,6 +4,7 @@
 #include "node/io/clock.h"
 #include "node/io/log.h"
 #include "node/io/net.h"
+#include "node/io/timer.h"
 #include "proto/channel.h"
 
 #include <errno.h>
@@ -25,7 +26,7 @@ enum {
      * quarter of an hour. The core gives up on links that it dialled after the same time. */
     UNACKNOWLEDGED_MS = 10000,
 };
-static const double dial_s = 1., shake_s = 2.;
+static const double dial_s = 1., shake_s = 2., timer_step_s = 0.25;
 
 /* After a key was removed: each of the links that this node dialled ends so long after the one
  * before it, all of them within `retire_all_s`. Their other ends leave them that time, and some
@@ -49,6 +50,7 @@ struct link {
     bool begun;             /* the channel is: an accepted one begins with the first byte */
     uint64_t shaking_since; /* counts handshakes */
     ev_timer timer;         /* of the phase */
+    double timer_left_s;    /* after the step that `timer` is set to */
     uint64_t tell;          /* to the core, when it is sent */
 };
 
@@ -75,11 +77,14 @@ static void feed_link(struct link *link, struct event event)
     feed_event(links_of(&link->connection)->feed, event);
 }
 
+/* The time passes in steps, and a turn of the loop counts as one step however long it takes. So a
+ * peer is not blamed for time in which this node neither sent nor read. */
 static void set_timer(struct link *link, double seconds)
 {
-    ev_timer_stop(loop_of(link), &link->timer);
-    ev_timer_set(&link->timer, seconds, 0.);
-    ev_timer_start(loop_of(link), &link->timer);
+    const double step_s = MIN(seconds, timer_step_s);
+
+    link->timer_left_s = seconds - step_s;
+    timer_start(loop_of(link), &link->timer, step_s);
 }
 
 static void forget_stranger(struct link *link)
@@ -266,6 +271,10 @@ static void on_timer(struct ev_loop *loop, ev_timer *watcher, int events)
 
     (void)loop;
     (void)events;
+    if (link->timer_left_s > 0.) {
+        set_timer(link, link->timer_left_s);
+        return;
+    }
     switch (link->phase) {
     case LINK_DIALLING:
     case LINK_SHAKING:

@@ -3,6 +3,7 @@
 
 #include "node/io/log.h"
 #include "node/io/net.h"
+#include "node/io/timer.h"
 
 #include <errno.h>
 #include <string.h>
@@ -16,8 +17,7 @@ static void rest(struct listener *listener, const char *why)
 {
     log_write(LOG_WARNING, "accept-paused port=%s reason=\"%s\"", listener->name, why);
     ev_io_stop(listener->loop, &listener->ready);
-    ev_timer_set(&listener->rest, rest_s, 0.);
-    ev_timer_start(listener->loop, &listener->rest);
+    timer_start(listener->loop, &listener->rest, rest_s);
 }
 
 /* True: another may be waiting. */

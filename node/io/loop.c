@@ -4,6 +4,7 @@
 #include "node/io/clock.h"
 #include "node/io/log.h"
 #include "node/io/net.h"
+#include "node/io/timer.h"
 #include "proto/memory.h"
 
 #include <errno.h>
@@ -252,9 +253,8 @@ static void set_wake(struct loop *loop)
         return;
     now = clock_us();
     loop->wake_ms = wake_ms;
-    ev_now_update(loop->ev);
-    ev_timer_set(&loop->wake, wake_ms * 1000 > now ? (double)(wake_ms * 1000 - now) / 1e6 : 0., 0.);
-    ev_timer_start(loop->ev, &loop->wake);
+    timer_start(loop->ev, &loop->wake,
+                wake_ms * 1000 > now ? (double)(wake_ms * 1000 - now) / 1e6 : 0.);
 }
 
 /* The core has stopped: clients get the rest of their answers and an end, not a reset. */
@@ -263,8 +263,7 @@ static void leave(struct loop *loop)
     if (!loop->leaving) {
         loop->leaving = true;
         connections_close_all(&loop->clients.connections);
-        ev_timer_set(&loop->leave, leave_s, 0.);
-        ev_timer_start(loop->ev, &loop->leave);
+        timer_start(loop->ev, &loop->leave, leave_s);
     }
     connections_flush(&loop->clients.connections);
     connections_flush(&loop->links.connections);

@@ -22,7 +22,7 @@ test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--
 unit_tests += {'config': io_dep, 'connection': io_dep, 'data_dir': io_dep, 'datagram': io_dep,
   'disk': io_dep, 'held': io_dep, 'http': io_dep, 'identity': proto_dep, 'links': io_dep, 'log_limit': io_dep,
   'memory_limit': io_dep, 'net': io_dep, 'sealing': io_dep, 'spares': io_dep, 'stream': io_dep, 'window': io_dep,
-  'event_queue': io_dep}
+  'event_queue': io_dep, 'long_turns': io_dep}
 # In which any of these calls may fail.
 redeal_test_args = []
 foreach name : ['fdatasync', 'fsync', 'mkdirat', 'openat64', 'pread64', 'pwrite64', 'renameat', 'unlinkat', 'write']

@@ -3,6 +3,7 @@
 
 #include "node/io/log.h"
 #include "node/io/net.h"
+#include "node/io/timer.h"
 
 #include <netdb.h>
 
@@ -31,9 +32,7 @@ static void run(struct job *job)
 
 static void schedule(struct resolver *resolver, double delay_s)
 {
-    ev_timer_stop(resolver->loop, &resolver->again);
-    ev_timer_set(&resolver->again, delay_s, 0.);
-    ev_timer_start(resolver->loop, &resolver->again);
+    timer_start(resolver->loop, &resolver->again, delay_s);
 }
 
 static void done(struct job *job)
