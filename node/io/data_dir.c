@@ -2,10 +2,12 @@
 #include "node/io/data_dir.h"
 
 #include "node/io/clock.h"
+#include "node/io/log.h"
 #include "node/io/segments.h"
 #include "node/io/store_switch.h"
 #include "node/note.h"
 #include "proto/memory.h"
+#include "proto/secret_mode.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -358,8 +360,9 @@ int secret_file_read(int directory, const char *path, size_t size_max, struct bu
         return unusable(ret_error, "%s cannot be opened: %s%s", path, strerror(errno),
                         secret_remedy(errno));
     if (fstat(fd, &status) == 0 && !S_ISDIR(status.st_mode) &&
-        (status.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
-        r = unusable(ret_error, "%s holds a secret and others may open it (mode %03o): chmod 400",
+        !secret_mode_is_safe(status.st_mode, status.st_uid)) {
+        r = unusable(ret_error,
+                     "%s holds a secret and others may open it (mode %03o): " SECRET_MODE_HINT,
                      path, status.st_mode & 0777U);
     } else if ((r = read_all(fd, size_max, buffer)) < 0) {
         r = unusable(ret_error, "%s cannot be read: %s%s", path, strerror(-r), secret_remedy(-r));
@@ -399,6 +402,18 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
     return 0;
 }
 
+/* Kubernetes opens every file of a volume to the pod's group, each time it mounts the volume. */
+static void protect_identity(const struct data_dir *data)
+{
+    struct stat status;
+
+    if (fstatat(data->directory, "identity", &status, 0) == 0 && S_ISREG(status.st_mode) &&
+        (status.st_mode & (S_IRWXG | S_IRWXO)) != 0 &&
+        fchmodat(data->directory, "identity", S_IRUSR, 0) == 0)
+        log_write(LOG_WARNING, "mode-corrected file=identity from=%03o to=400",
+                  status.st_mode & 0777U);
+}
+
 int data_dir_identity(struct data_dir *data, const char *name, struct identity *ret_identity,
                       char ret_error[static NODE_ERROR_SIZE])
 {
@@ -407,6 +422,7 @@ int data_dir_identity(struct data_dir *data, const char *name, struct identity *
 
     if (faccessat(data->directory, "identity", F_OK, 0) < 0 && errno == ENOENT)
         return make_identity(data, name, ret_identity, ret_error);
+    protect_identity(data);
     if (secret_file_read(data->directory, "identity", SECRET_FILE_SIZE_MAX, &text, inner) != 0)
         return unusable(ret_error, "in %.200s: %.250s", data->path, inner);
     if (identity_decode(buffer_bytes(&text), ret_identity) != 0)

@@ -242,7 +242,7 @@ def test_a_file_that_protects_nothing_is_refused(cluster):
     tokens.make('app', 'read')
     tokens.write('app write x\n')
     assert f'{tokens.path}:3:' in why_not(node)
-    os.chmod(tokens.path, 0o640)
+    os.chmod(tokens.path, 0o660)
     assert 'chmod 400' in why_not(node)
 
 

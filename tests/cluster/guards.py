@@ -114,5 +114,22 @@ def test_a_client_of_another_protocol_is_logged_by_its_address(cluster):
         assert f'client-refused client={address_of(client)} ' in node.log()
 
 
+def test_secrets_of_root_may_be_read_by_their_group(cluster):
+    if os.geteuid() != 0:
+        raise Skipped('only root can give files away')
+    node, tokens = with_tokens(cluster)
+    key, ops = cluster.key(), tokens.file('ops')
+    for owner, mode in (7400, 0o440), (0, 0o460), (0, 0o444):
+        os.chown(key, owner, 7400)
+        key.chmod(mode)
+        assert f'(mode {mode:o})' in shoald('--config', node.write_config()).stderr
+    for path in key, ops, tokens.path:
+        path.chmod(0o440)
+    serving(node.start())
+    added = shoal('key', 'add', key, '--node', node.address, '--token-file', ops)
+    assert added.returncode == 0, added
+    assert (key.stat().st_mode & 0o777, key.stat().st_gid) == (0o440, 7400)
+
+
 if __name__ == '__main__':
     run(globals())

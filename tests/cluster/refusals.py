@@ -405,15 +405,13 @@ def test_a_data_directory_that_cannot_be_one_is_named_with_what_to_do(cluster):
         assert 'can write' in data_error(cluster, place)
 
 
-def test_an_identity_that_others_can_read_is_refused(cluster):
+def test_an_identity_that_others_can_read_is_closed_to_them(cluster):
     node = cluster.start('a')[0]
     node.stop()
     os.chmod(node.data / 'identity', 0o644)
-    result = shoald('--config', node.write_config())
-    assert result.returncode == 1 and 'chmod 400' in result.stderr, result
-    os.chmod(node.data / 'identity', 0o400)
     node.start()
     check_serves([node])
+    assert 'mode-corrected file=identity from=644' in node.log()
 
 
 @slow

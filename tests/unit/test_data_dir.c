@@ -150,15 +150,16 @@ static void test_no_new_identity_takes_over_a_store(void **state)
     assert_int_equal(faccessat(fixture->parent, "data/identity", F_OK, 0), -1);
 }
 
-static void test_a_damaged_or_open_identity_is_refused(void **state)
+static void test_an_open_identity_is_closed_and_a_damaged_one_refused(void **state)
 {
     struct fixture *fixture = *state;
+    struct stat status;
 
     assert_int_equal(get_identity(fixture, "node1"), 0);
-    assert_int_equal(fchmodat(fixture->parent, "data/identity", 0440, 0), 0);
-    assert_error(fixture, get_identity(fixture, "node1"), "others may open it (mode 440)");
-    assert_int_equal(fchmodat(fixture->parent, "data/identity", 0600, 0), 0);
+    assert_int_equal(fchmodat(fixture->parent, "data/identity", 0660, 0), 0);
     assert_int_equal(get_identity(fixture, "node1"), 0);
+    assert_int_equal(fstatat(fixture->parent, "data/identity", &status, 0), 0);
+    assert_int_equal(status.st_mode & 0777, 0400);
     assert_int_equal(unlinkat(fixture->parent, "data/identity", 0), 0);
     make_file(fixture, "data/identity");
     assert_error(fixture, get_identity(fixture, "node1"), "is damaged or of another version");
@@ -266,7 +267,7 @@ int main(void)
         TEST(test_nothing_is_made_unless_asked_for),
         TEST(test_an_identity_is_made_once_and_kept_secret),
         TEST(test_no_new_identity_takes_over_a_store),
-        TEST(test_a_damaged_or_open_identity_is_refused),
+        TEST(test_an_open_identity_is_closed_and_a_damaged_one_refused),
         TEST(test_small_files_are_replaced_whole),
         TEST(test_spares_of_any_loop_make_room_for_small_files),
         TEST(test_a_secret_is_never_overwritten_nor_read_if_open),

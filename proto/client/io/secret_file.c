@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/secret_file.h"
 
+#include "proto/secret_mode.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -48,10 +50,10 @@ int secret_file_load(const char *path, struct buffer *content,
     if (fd < 0)
         return unusable(ret_error, "%.400s cannot be opened: %s", path, strerror(errno));
     if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
-        (status.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
+        !secret_mode_is_safe(status.st_mode, status.st_uid)) {
         r = unusable(ret_error,
-                     "%.300s holds a secret and others may open it (mode %03o): chmod 400", path,
-                     status.st_mode & 0777U);
+                     "%.300s holds a secret and others may open it (mode %03o): " SECRET_MODE_HINT,
+                     path, status.st_mode & 0777U);
     } else if ((r = read_all(fd, content)) < 0) {
         r = unusable(ret_error, "%.400s cannot be read: %s", path, strerror(-r));
     }
@@ -69,6 +71,8 @@ static int write_new(const char *path, const struct stat *like, struct bytes con
         return -errno;
     if ((like->st_uid != geteuid() || like->st_gid != getegid()) &&
         fchown(fd, like->st_uid, like->st_gid) < 0)
+        r = -errno;
+    if (r == 0 && fchmod(fd, S_IRUSR | (like->st_mode & S_IRGRP)) < 0)
         r = -errno;
     while (r == 0 && content.size > 0) {
         ssize_t written = write(fd, content.data, content.size);
