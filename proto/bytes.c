@@ -68,8 +68,7 @@ void reader_text(struct reader *reader, char *ret_text, size_t size_max)
     ret_text[text.size] = '\0';
 }
 
-/* The size of the character at the beginning of at least one byte; 0: there is none to be shown. */
-static size_t character_size(const uint8_t *text, size_t size)
+size_t text_character_size(const uint8_t *text, size_t size)
 {
     /* By size. No longer form than is needed; and below 0x20 and 0xa0 are control characters. */
     static const uint32_t least[] = {0, 0x20, 0xa0, 0x800, 0x10000};
@@ -98,14 +97,14 @@ bool text_is_readable(const char *text)
     size_t left = strlen(text), size = 1;
 
     for (; left > 0 && size > 0; text += size, left -= size)
-        size = character_size((const uint8_t *)text, left);
+        size = text_character_size((const uint8_t *)text, left);
     return size > 0;
 }
 
 void text_make_readable(char *text, size_t size)
 {
     while (size > 0) {
-        size_t step = character_size((const uint8_t *)text, size);
+        size_t step = text_character_size((const uint8_t *)text, size);
 
         if (step == 0) {
             *text = '?';

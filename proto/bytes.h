@@ -191,6 +191,9 @@ static inline uint64_t reader_u64(struct reader *reader)
  * with a zero inside: failed, and `ret_text` is left alone. */
 void reader_text(struct reader *reader, char *ret_text, size_t size_max);
 
+/* The size of the first character; `size` > 0. 0: it is a control character, or not UTF-8. */
+size_t text_character_size(const uint8_t *text, size_t size);
+
 /* Whether it is UTF-8 without control characters: anything else breaks what shows it. */
 bool text_is_readable(const char *text);
 

@@ -122,7 +122,7 @@ static int check_part(const struct data_dir *data, unsigned loop, unsigned loops
     if (loops > 1)
         (void)printf("loop %u of %u:\n", loop, loops);
     if (fwrite(text.data, 1, text.size, stdout) != text.size || fflush(stdout) != 0)
-        return EXIT_FAILURE;
+        return fail("cannot write the output");
     return whole ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 

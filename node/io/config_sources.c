@@ -246,6 +246,8 @@ static int parse_flag(const char *text, struct flag *flag, char *ret_error)
     *flag = (struct flag){.action = -1};
     if (strcmp(text, "-h") == 0)
         text = "--help";
+    if (strcmp(text, "-V") == 0)
+        text = "--version";
     if (strncmp(text, "--", 2) != 0 || text[2] == '\0') {
         return config_invalid(
             ret_error,

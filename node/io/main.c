@@ -33,7 +33,7 @@ static int print(struct buffer *text)
     bool written = fwrite(text->data, 1, text->size, stdout) == text->size;
 
     buffer_fini(text);
-    return written && fflush(stdout) == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return written && fflush(stdout) == 0 ? EXIT_SUCCESS : fail("cannot write the output");
 }
 
 static int make_key(const char *path)
@@ -58,7 +58,7 @@ static int make_key(const char *path)
 static int make_token(const struct auth_file_order *order)
 {
     CLEANUP(buffer_fini) struct buffer token = {0};
-    struct buffer line = {0};
+    CLEANUP(buffer_fini) struct buffer line = {0};
     char error[NODE_ERROR_SIZE];
 
     if (auth_file_make(order, &line, &token, error) != 0)
@@ -66,7 +66,7 @@ static int make_token(const struct auth_file_order *order)
     (void)fprintf(stderr, "# the token of %s, which is not shown again:\n%.*s\n", order->name,
                   (int)token.size, (const char *)token.data);
     explicit_bzero(token.data, token.size);
-    return print(&line);
+    return ferror(stderr) ? EXIT_FAILURE : print(&line);
 }
 
 static void log_warnings(struct buffer *warnings)
@@ -139,6 +139,7 @@ static int configure(const struct config_arguments *arguments, int count, char *
 
 int main(int count, char **values)
 {
+    static const char version[] = "shoald " SHOAL_VERSION "\n";
     struct config_arguments arguments;
     char error[CONFIG_ERROR_SIZE];
     struct buffer text = {0};
@@ -152,7 +153,8 @@ int main(int count, char **values)
         config_help(&text);
         return print(&text);
     case ACTION_VERSION:
-        return printf("shoald %s\n", SHOAL_VERSION) > 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+        buffer_append(&text, version, strlen(version));
+        return print(&text);
     case ACTION_MAKE_KEY:
         return make_key(arguments.argument);
     case ACTION_MAKE_TOKEN:

@@ -151,12 +151,21 @@ static const struct flag *find_flag(const char *name, size_t size)
     return NULL;
 }
 
+static const char *flag_name(const char *word)
+{
+    if (strcmp(word, "-h") == 0)
+        return "help";
+    if (strcmp(word, "-V") == 0)
+        return "version";
+    /* -n, -r and -w are so usual in writing that one dash will do for any flag. */
+    return word + (word[1] == '-' ? 2 : 1);
+}
+
 /* Parses the flag at argv[*at], and its value; moves *at to what it used last. */
 static bool parse_flag(struct arguments *arguments, int argc, char *const *argv, int *at,
                        uint64_t *seen)
 {
-    /* -n, -r and -w are so usual in writing that one dash will do for any flag. */
-    const char *name = argv[*at] + (argv[*at][1] == '-' ? 2 : 1);
+    const char *name = flag_name(argv[*at]);
     const size_t size = strcspn(name, "=");
     const struct flag *flag = find_flag(name, size);
     const char *value = name[size] == '=' ? name + size + 1 : NULL;
@@ -182,6 +191,10 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
 
 static bool parse_word(struct arguments *arguments, const char *word)
 {
+    if (arguments->command == COMMAND_NONE && strcmp(word, "help") == 0) {
+        arguments->help = true;
+        return true;
+    }
     if (arguments->command == COMMAND_NONE) {
         if (strcmp(word, "delete") == 0) /* as the protocol says */
             word = "del";

@@ -77,8 +77,10 @@ const struct flag help_flags[] = {
      "ask the named nodes themselves, not the owners of the key"},
     {"token-file", FLAG_TEXT, C_ALL, ARGUMENT(token_file), 0, 0, 0, "FILE",
      "holds the token that nodes ask for (SHOAL_TOKEN_FILE)"},
-    {"help", FLAG_ON, C_ALL, ARGUMENT(help), 0, 0, 0, NULL, "this text, or that of a command"},
-    {"version", FLAG_ON, C_ALL, ARGUMENT(version), 0, 0, 0, NULL, "the version of the tool"},
+    {"help", FLAG_ON, C_ALL, ARGUMENT(help), 0, 0, 0, NULL,
+     "this text, or that of a command (also -h, shoal help)"},
+    {"version", FLAG_ON, C_ALL, ARGUMENT(version), 0, 0, 0, NULL,
+     "the version of the tool (also -V)"},
 
     {"n", FLAG_NUMBER32, C_KEY, OPTION(n), SHOAL_OPTION_N, 1, COPIES_MAX, "NUMBER",
      "how many copies quorum and all refer to"},

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/json.h"
 
-#include <stdio.h>
+#include "proto/client/tool/terminal.h"
 
 json_t *json_of_packed(struct shoal_bytes packed)
 {
@@ -45,7 +45,7 @@ json_t *json_of_reply(const struct shoal_reply *reply)
 
 void json_print(json_t *json)
 {
-    (void)json_dumpf(json, stdout, JSON_COMPACT);
+    (void)json_dumpf(json, stdout, JSON_COMPACT | (terminal_is(stdout) ? JSON_ENSURE_ASCII : 0));
     (void)fputc('\n', stdout);
     json_decref(json);
 }

@@ -18,22 +18,11 @@ static void print_context(FILE *file, struct shoal_bytes context)
     (void)fprintf(file, "%.*s", (int)text.size, (const char *)text.data);
 }
 
-/* On a terminal a value is shown, otherwise it is written as it is. */
 static void print_value(struct shoal_bytes value)
 {
-    const uint8_t *data = value.data;
-
-    if (!terminal_is(stdout)) {
-        (void)fwrite(value.data, 1, value.size, stdout);
-        return;
-    }
-    for (size_t i = 0; i < value.size; i++) {
-        if ((data[i] >= 0x20 && data[i] != 0x7f) || data[i] == '\n' || data[i] == '\t')
-            (void)fputc(data[i], stdout);
-        else
-            printf("\\x%02x", data[i]);
-    }
-    (void)fputc('\n', stdout);
+    (void)fwrite(value.data, 1, value.size, stdout);
+    if (terminal_is(stdout))
+        (void)fputc('\n', stdout);
 }
 
 static void print_values(const struct shoal_reply *reply)
@@ -97,14 +86,19 @@ static enum exit_code get_code(const struct shoal_reply *reply)
 /* So that a shell reads it as one word. */
 static void print_word(FILE *file, const char *word)
 {
+    /* A terminal shows control characters as \xNN, which a shell reads only inside $'...'. */
+    const bool escaped = terminal_is(file) && !text_is_readable(word);
+
     if (*word && strspn(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
                               "%+,-./:=@_") == strlen(word)) {
         (void)fputs(word, file);
         return;
     }
-    (void)fputc('\'', file);
+    (void)fputs(escaped ? "$'" : "'", file);
     for (; *word; word++) {
-        if (*word == '\'')
+        if (escaped && (*word == '\'' || *word == '\\'))
+            (void)fputc('\\', file);
+        else if (*word == '\'')
             (void)fputs("'\\'", file);
         (void)fputc(*word, file);
     }

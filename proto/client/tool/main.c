@@ -2,8 +2,10 @@
  *
  * shoal: the command line tool. */
 #include "proto/client/tool/secret_file.h"
+#include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -170,6 +172,8 @@ int main(int argc, char **argv)
     struct tool tool = {0};
     enum exit_code code = TOOL_ERROR;
 
+    if (!terminal_begin())
+        return tool_refused(-errno);
     if (arguments_parse(&tool.arguments, argc, argv, getenv("SHOAL_NODES"))) {
         code = TOOL_OK;
         if (tool.arguments.help)
@@ -182,7 +186,5 @@ int main(int argc, char **argv)
             code = open_and_run(&tool);
     }
     arguments_fini(&tool.arguments);
-    if (fflush(stdout) && code == TOOL_OK)
-        code = TOOL_ERROR; /* nobody could read the answer */
-    return code;
+    return terminal_end() ? (int)code : TOOL_ERROR;
 }

@@ -28,14 +28,15 @@ static void draw(const struct progress *progress, uint64_t done, uint64_t count,
     const uint64_t filled =
         progress->total ? MIN(done * size / progress->total, (uint64_t)size) : 0;
 
-    (void)fprintf(stderr, "\r%-10s ", progress->what);
+    terminal_erase_line();
+    (void)fprintf(stderr, "%-10s ", progress->what);
     if (progress->total && size) {
         (void)fputc('[', stderr);
         for (unsigned i = 0; i < size; i++)
             (void)fputc(i < filled ? '#' : '.', stderr);
         (void)fprintf(stderr, "] %3" PRIu64 " %%  ", done * 100 / progress->total);
     }
-    (void)fprintf(stderr, "%" PRIu64 "  %" PRIu64 "/s\x1b[K", count, rate(progress, count, now_us));
+    (void)fprintf(stderr, "%" PRIu64 "  %" PRIu64 "/s", count, rate(progress, count, now_us));
     (void)fflush(stderr);
 }
 

@@ -1,11 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the tools ask of the world besides their files. Carried out in proto/client/io. */
+ * The tool's standard output and standard error. Implemented in proto/client/io. */
 #pragma once
 
 #include "proto/base.h"
 
 #include <stdio.h>
 
-bool terminal_is(FILE *file);
-unsigned terminal_columns(void); /* of standard error; 80 if it is none */
+/* Replaces stdout and stderr with streams that do two things for every command:
+ * - They remember the first failed write, so callers of printf need not check its result.
+ * - On a terminal they show control characters and invalid UTF-8 as \xNN, except newline and tab.
+ * False: the streams cannot be created. */
+MUST_CHECK bool terminal_begin(void);
+
+/* Flushes and closes the output. False: some of it was lost; the reason is on standard error. */
+MUST_CHECK bool terminal_end(void);
+
+bool terminal_is(FILE *file);    /* `file` is stdout or stderr */
+unsigned terminal_columns(void); /* of standard error; 80 if it is no terminal */
+void terminal_erase_line(void);  /* of standard error, which must be a terminal */
