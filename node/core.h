@@ -17,6 +17,7 @@
 #include "proto/auth.h"
 #include "proto/message.h"
 #include "proto/prng.h"
+#include "proto/remote_clock.h"
 
 struct request;
 struct apply;
@@ -46,6 +47,7 @@ struct peer {
     unsigned outstanding;
     uint64_t outstanding_bytes;
     struct latency latency;
+    struct remote_clock clock;
     uint64_t store_id;
     bool pinging;
     struct handoff *handoff; /* copies kept for it that are under way (node/handoff.c) */

@@ -123,15 +123,17 @@ enum event_kind {
     EVENT_TOLD,     /* from = machine of this node, bytes = note (node/note.h) */
 };
 
-/* `now_ms` is monotonic and the only clock for timeouts; `wall_ms` (Unix time) is for hybrid
+/* `now_ms` is monotonic and the only clock for timeouts; `wall_ms` (Unix time) is for lww
  * timestamps and expiry. Both are set in every event. */
 struct event {
     enum event_kind kind;
     uint64_t now_ms;
     uint64_t now_us; /* the same clock, for latencies that are reported */
     uint64_t wall_ms;
-    bool again;       /* TURN_END: not the first of this turn; what is paced by turns rests */
-    uint64_t busy_us; /* how long the driver has not had to wait for anything */
+    unsigned wall_extra_us; /* 0 to 999: the microseconds beyond `wall_ms` */
+    uint64_t waited_ms; /* CLIENT_BYTES: how long it may have lain unread while the loop stalled */
+    bool again;         /* TURN_END: not the first of this turn; what is paced by turns rests */
+    uint64_t busy_us;   /* how long the driver has not had to wait for anything */
     uint64_t from;
     uint64_t peer;
     uint64_t proven;

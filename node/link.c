@@ -21,6 +21,7 @@ void link_hello(struct node *node, struct link *link)
         .expect = buffer_bytes(&node->expect),
         .loop = node->config.loop,
         .loops = node->config.loops,
+        .clock_ms = node->now_ms,
     };
 
     link_send(node, link->id, &hello, (struct after){0});

@@ -352,6 +352,9 @@ static void on_hello(struct node *node, struct link *link, const struct message 
     link->peer->down = false;
     link->peer->heard_awake_ms = node->awake_ms;
     link->peer->dial_failures = 0;
+    link->peer->clock = (struct remote_clock){0};
+    if (message->clock_ms)
+        remote_clock_sample(&link->peer->clock, message->clock_ms, link->opened_ms, node->now_ms);
     link->peer->store_id = message->store_id;
     link->peer->incarnation = message->incarnation;
     link->peer->refusal[0] = '\0';
@@ -368,6 +371,7 @@ void peers_message(struct node *node, struct link *link, const struct message *m
     switch (message->kind) {
     case MESSAGE_PING:
         reply.kind = MESSAGE_PONG;
+        reply.clock_ms = node->now_ms;
         link_send(node, link->id, &reply, (struct after){0});
         break;
     case MESSAGE_APPLY:
@@ -447,7 +451,7 @@ static void check_silence(struct node *node, struct peer *peer)
                     peer->id, name_of(node, peer));
         calls_tell_down(node, peer);
     }
-    if (quiet || peer->down)
+    if (quiet || peer->down || remote_clock_due(&peer->clock, node->now_ms))
         ping(node, peer);
     if (peer->down && peer->link && peer->heard_awake_ms + LINK_SILENCE_MS <= node->awake_ms)
         close_link(node, peer);

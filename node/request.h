@@ -50,6 +50,7 @@ struct request {
     struct preflist list;
     int self; /* this node's place in the list, or -1 */
     uint64_t begun_us, deadline_ms, half_ms;
+    uint64_t sent_ms; /* the client sent its first attempt at this time or before */
 
     enum request_stage stage;
     struct timer timer;

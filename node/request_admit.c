@@ -52,7 +52,11 @@ static bool answer_local(struct node *node, const struct client *client,
         status_pack_hello(node, client, answer);
         return true;
     case RPC_PING:
-        pack_map(answer, 0);
+        pack_map(answer, request->options.clock);
+        if (request->options.clock) {
+            pack_str(answer, "clock_ms");
+            pack_uint(answer, node->now_ms);
+        }
         return true;
     case RPC_STATUS:
         status_pack(node, authorize_token(node, client), answer);
@@ -259,10 +263,41 @@ void requests_begin_queued(struct node *node)
     }
 }
 
-static void begin(struct node *node, struct request *request, uint32_t timeout_ms)
+/* The sender of `deadline_ms` may have misjudged this node's clock, and still wait: `not_ready`
+ * makes it try again. */
+static void refuse_late(struct node *node, struct request *request)
 {
+    const struct rpc_details details = {-1, -1, 0, -1};
+
+    if (request->forwarded_here) {
+        request_refuse(node, request, MESSAGE_NOT_READY);
+    } else {
+        request_fail(node, request, request->options.deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
+                     &details,
+                     "the timeout of this write had passed when the node read it; send it again if "
+                     "it is still wanted");
+    }
+    request_release(node, request);
+}
+
+/* R-deadline: the time that a write has `waited_ms` unread counts toward its timeout. A late get
+ * does no harm. */
+static void begin(struct node *node, struct request *request, uint32_t timeout_ms,
+                  uint64_t waited_ms)
+{
+    const struct rpc_options *options = &request->options;
+
+    request->sent_ms = options->sent_ms ? MIN(options->sent_ms, node->now_ms) : node->now_ms;
     request->deadline_ms = node->now_ms + timeout_ms;
-    request->half_ms = node->now_ms + MAX(1U, timeout_ms / 2);
+    if (options->deadline_ms)
+        request->deadline_ms = MIN(request->deadline_ms, options->deadline_ms);
+    else if (request->method != RPC_GET)
+        request->deadline_ms -= MIN(waited_ms, (uint64_t)timeout_ms);
+    if (request->deadline_ms <= node->now_ms) {
+        refuse_late(node, request);
+        return;
+    }
+    request->half_ms = node->now_ms + MAX(1U, request_remaining_ms(node, request) / 2);
     if (request->expected <= MODEST_BYTES || request->first ||
         (!node->first_queued && has_room(node))) {
         begin_now(node, request);
@@ -360,7 +395,7 @@ void requests_client_bytes(struct node *node, const struct event *event)
     client->requests++;
     client->bytes += charge + request->expected;
     client_check_limits(node, client);
-    begin(node, request, request->options.timeout_ms);
+    begin(node, request, request->options.timeout_ms, event->waited_ms);
 }
 
 /* A get on nobody's behalf, for the repair that follows it. */
@@ -381,7 +416,7 @@ void requests_repair(struct node *node, const struct store_key *key, uint64_t ke
     rpc_options_default(&get.options);
     request = request_new(node, &get, buffer_bytes(&raw), REQUEST_OVERHEAD_BYTES + raw.size);
     request->kept_for = kept_for;
-    begin(node, request, TIMEOUT_MS_DEFAULT);
+    begin(node, request, TIMEOUT_MS_DEFAULT, 0);
 }
 
 /* A sibling's client has sent it there: it is answered as if the client were here. */
@@ -413,7 +448,7 @@ static void take_hop(struct node *node, struct link *link, const struct message 
     request = request_new(node, &decoded, message->payload, charge);
     request->link = link->id;
     request->link_call = message->id;
-    begin(node, request, message->timeout_ms);
+    begin(node, request, message->timeout_ms, node->now_ms - MIN(node->now_ms, message->clock_ms));
 }
 
 /* The size of a value is the business of the node that the client is connected to. */
@@ -459,5 +494,5 @@ void requests_forward(struct node *node, struct link *link, const struct message
     request->link = link->id;
     request->link_call = message->id;
     request->forwarded_here = true;
-    begin(node, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)));
+    begin(node, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)), 0);
 }

@@ -388,6 +388,8 @@ static void write_run(struct node *node, struct replica_op *op, int outcome,
     assert(request->busy > 0);
     if (request->done || request->stage != REQUEST_WRITING)
         ; /* its time was over, or another owner got it, before the disk answered */
+    else if (node->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
+        fail_local(node, request, RPC_TIMEOUT, "the timeout passed before this node could write");
     else if (outcome == 0 || outcome == STORE_E_ABSENT ||
              (outcome == STORE_E_UNREADABLE && op->key.space == STORE_KEPT))
         write_local(node, request, record);

@@ -102,8 +102,24 @@ void request_draw_id(struct node *node, struct request *request)
     request_id_stamp(&request->options.request_id, node->wall_ms);
 }
 
+/* R-deadline: states the request's times on the receiver's clock. A node that does not tell its
+ * clock is older, and would refuse these options. */
+static void translate_times(const struct request *request, const struct remote_clock *clock,
+                            struct rpc_options *onward)
+{
+    if (!clock->known) {
+        onward->set &=
+            ~(uint32_t)(RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS | RPC_OPTION_AFTER_US);
+        return;
+    }
+    onward->set |= RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS;
+    onward->deadline_ms = remote_clock_earliest(clock, request->deadline_ms);
+    onward->sent_ms = remote_clock_latest(clock, request->sent_ms);
+}
+
 /* The request as it is handed on: with a request id, so that it can be tried again elsewhere. */
-static void encode_for_owner(struct node *node, struct request *request, struct buffer *ret_raw)
+static void encode_for_owner(struct node *node, struct request *request, unsigned target,
+                             struct buffer *ret_raw)
 {
     struct rpc_request onward = {.id = request->id,
                                  .method = request->method,
@@ -116,6 +132,7 @@ static void encode_for_owner(struct node *node, struct request *request, struct 
         request->options.set |= RPC_OPTION_REQUEST_ID;
     }
     onward.options = request->options;
+    translate_times(request, &request_peer(node, request, target)->clock, &onward.options);
     rpc_request_encode(&onward, ret_raw);
 }
 
@@ -169,7 +186,7 @@ static bool forward_to(struct node *node, struct request *request, unsigned targ
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)FORWARD_MARGIN_MS);
     request->stage = REQUEST_FORWARDED;
     request->forward_tried |= 1U << target;
-    encode_for_owner(node, request, &raw);
+    encode_for_owner(node, request, target, &raw);
     message.payload = buffer_bytes(&raw);
     request->forward_call =
         peer_call(node, request_peer(node, request, target),
@@ -264,6 +281,7 @@ void request_hop(struct node *node, struct request *request)
 {
     struct message message = {.kind = MESSAGE_FORWARD,
                               .flags = MESSAGE_HOP,
+                              .clock_ms = node->now_ms,
                               .layout = node->layout->digest,
                               .payload = buffer_bytes(&request->block),
                               .timeout_ms = request_remaining_ms(node, request)};

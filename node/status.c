@@ -197,8 +197,9 @@ void status_pack_hello(struct node *node, const struct client *client, struct bu
     static const char *const methods[] = {"hello",  "ping",   "get",    "put",   "delete",
                                           "status", "locate", "layout", "reload"};
 
-    pack_map(buffer, 14);
+    pack_map(buffer, 15);
     pack_entry_str(buffer, "server", "shoal");
+    pack_entry_uint(buffer, "clock_ms", node->now_ms);
     pack_entry_str(buffer, "version", SHOAL_VERSION);
     pack_entry_uint(buffer, "protocol_min", RPC_PROTOCOL_VERSION);
     pack_entry_uint(buffer, "protocol_max", RPC_PROTOCOL_VERSION);

@@ -34,6 +34,7 @@ enum field {
     FIELD_EXPECT = 25,
     FIELD_LOOP = 26,
     FIELD_LOOPS = 27,
+    FIELD_CLOCK_MS = 28,
     FIELD_END
 };
 
@@ -85,6 +86,7 @@ static const struct field_rule fields[FIELD_END] = {
     [FIELD_EXPECT] = {FIELD_LINES, AT(expect), 0, MESSAGE_EXPECT_SIZE_MAX},
     [FIELD_LOOP] = {FIELD_U32, AT(loop), 0, UINT8_MAX},
     [FIELD_LOOPS] = {FIELD_U32, AT(loops), 0, UINT8_MAX},
+    [FIELD_CLOCK_MS] = {FIELD_U64, AT(clock_ms), 0, UINT64_C(1) << 52},
 };
 
 #define F(name) (UINT32_C(1) << FIELD_##name)
@@ -96,10 +98,10 @@ static const struct {
     [MESSAGE_HELLO] = {F(VERSION_MIN) | F(VERSION_MAX) | F(NODE_ID) | F(NAME) | F(CLUSTER) |
                            F(PARTITIONS) | F(N_MAX) | F(STORE_ID) | F(INCARNATION),
                        F(FEATURES) | F(PURGE_ROUND) | F(EXPECT) | F(LAYOUT) | F(FLAGS) | F(LOOP) |
-                           F(LOOPS)},
+                           F(LOOPS) | F(CLOCK_MS)},
     [MESSAGE_REFUSED] = {F(TEXT), 0},
     [MESSAGE_PING] = {F(ID), 0},
-    [MESSAGE_PONG] = {F(ID), 0},
+    [MESSAGE_PONG] = {F(ID), F(CLOCK_MS)},
     [MESSAGE_APPLY] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY) | F(OBJECT),
                        F(FLAGS) | F(TARGET) | F(TIMEOUT_MS) | F(REQUEST_ID)},
     [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID), F(FLAGS) | F(LAYOUT)},
@@ -107,7 +109,7 @@ static const struct {
                       F(FLAGS) | F(TIMEOUT_MS) | F(REQUEST_ID)},
     [MESSAGE_READ_REPLY] = {F(ID) | F(OUTCOME),
                             F(FLAGS) | F(LAYOUT) | F(STORE_ID) | F(OBJECT) | F(DIGEST)},
-    [MESSAGE_FORWARD] = {F(ID) | F(LAYOUT) | F(TIMEOUT_MS) | F(PAYLOAD), F(FLAGS)},
+    [MESSAGE_FORWARD] = {F(ID) | F(LAYOUT) | F(TIMEOUT_MS) | F(PAYLOAD), F(FLAGS) | F(CLOCK_MS)},
     [MESSAGE_FORWARDED] = {F(ID) | F(OUTCOME), F(FLAGS) | F(LAYOUT) | F(PAYLOAD)},
     [MESSAGE_LAYOUT_GET] = {F(ID), 0},
     [MESSAGE_LAYOUT] = {F(ID), F(LAYOUT) | F(PAYLOAD)},

@@ -26,7 +26,8 @@ enum {
     TIMEOUT_MS_MAX = 60000,
     RPC_COPIES_MAX = 255, /* what n, r, w, ... may say at all; the layout allows less */
 };
-#define TTL_MS_MAX UINT64_C(3155760000000) /* 100 years: sums with the time never overflow */
+#define TTL_MS_MAX   UINT64_C(3155760000000) /* 100 years: sums with the time never overflow */
+#define RPC_TIME_MAX (UINT64_C(1) << 53)     /* of clocks and timestamps: exact as a double */
 
 /* Quorum options hold a number, or one of these. */
 enum rpc_quorum { RPC_QUORUM_ONE = -1, RPC_QUORUM_MAJORITY = -2, RPC_QUORUM_ALL = -3 };
@@ -52,6 +53,10 @@ enum rpc_option {
     RPC_OPTION_RETRY = 1 << 16,
     RPC_OPTION_TTL_MS = 1 << 17,
     RPC_OPTION_TOKEN = 1 << 18,
+    RPC_OPTION_CLOCK = 1 << 19,
+    RPC_OPTION_DEADLINE_MS = 1 << 20,
+    RPC_OPTION_SENT_MS = 1 << 21,
+    RPC_OPTION_AFTER_US = 1 << 22,
 };
 
 struct rpc_options {
@@ -64,7 +69,10 @@ struct rpc_options {
     uint64_t ttl_ms;      /* 0: never expires */
     struct bytes context; /* data NULL: none (or nil) */
     struct request_id request_id;
-    struct bytes token; /* of a client; data NULL: none */
+    struct bytes token;            /* of a client; data NULL: none */
+    bool clock;                    /* ping: answer with the node's monotonic clock */
+    uint64_t deadline_ms, sent_ms; /* on that clock; 0: not told */
+    uint64_t after_us;             /* lww: the timestamp must be higher */
 };
 
 struct rpc_request {

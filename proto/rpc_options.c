@@ -4,7 +4,7 @@
 #include "proto/auth.h"
 #include "proto/token.h"
 
-enum option_type { OPTION_COUNT, OPTION_QUORUM, OPTION_BOOL, OPTION_MS, OPTION_TOKEN, OPTION_ID };
+enum option_type { OPTION_COUNT, OPTION_QUORUM, OPTION_BOOL, OPTION_TIME, OPTION_TOKEN, OPTION_ID };
 
 enum {
     M_HELLO = 1 << RPC_HELLO,
@@ -40,7 +40,7 @@ static const struct option table[] = {
     {NAME("sloppy"), RPC_OPTION_SLOPPY, OPTION_BOOL, M_KEY, AT(sloppy), 0, 0},
     {NAME("lww"), RPC_OPTION_LWW, OPTION_BOOL, M_KEY, AT(lww), 0, 0},
     {NAME("notfound_ok"), RPC_OPTION_NOTFOUND_OK, OPTION_BOOL, M_GET, AT(notfound_ok), 0, 0},
-    {NAME("timeout_ms"), RPC_OPTION_TIMEOUT_MS, OPTION_MS, M_ALL, AT(timeout_ms), 1,
+    {NAME("timeout_ms"), RPC_OPTION_TIMEOUT_MS, OPTION_TIME, M_ALL, AT(timeout_ms), 1,
      TIMEOUT_MS_MAX},
     {NAME("return_body"), RPC_OPTION_RETURN_BODY, OPTION_BOOL, M_WRITE, AT(return_body), 0, 0},
     {NAME("head"), RPC_OPTION_HEAD, OPTION_BOOL, M_GET, AT(head), 0, 0},
@@ -49,8 +49,13 @@ static const struct option table[] = {
     {NAME("overwrite"), RPC_OPTION_OVERWRITE, OPTION_BOOL, M_PUT, AT(overwrite), 0, 0},
     {NAME("request_id"), RPC_OPTION_REQUEST_ID, OPTION_ID, M_WRITE, AT(request_id), 0, 0},
     {NAME("retry"), RPC_OPTION_RETRY, OPTION_BOOL, M_WRITE, AT(retry), 0, 0},
-    {NAME("ttl_ms"), RPC_OPTION_TTL_MS, OPTION_MS, M_PUT, AT(ttl_ms), 0, TTL_MS_MAX},
+    {NAME("ttl_ms"), RPC_OPTION_TTL_MS, OPTION_TIME, M_PUT, AT(ttl_ms), 0, TTL_MS_MAX},
     {NAME("token"), RPC_OPTION_TOKEN, OPTION_TOKEN, M_HELLO, AT(token), 1, AUTH_TOKEN_SIZE_MAX},
+    {NAME("clock"), RPC_OPTION_CLOCK, OPTION_BOOL, 1 << RPC_PING, AT(clock), 0, 0},
+    {NAME("deadline_ms"), RPC_OPTION_DEADLINE_MS, OPTION_TIME, M_WRITE, AT(deadline_ms), 1,
+     RPC_TIME_MAX},
+    {NAME("sent_ms"), RPC_OPTION_SENT_MS, OPTION_TIME, M_WRITE, AT(sent_ms), 1, RPC_TIME_MAX},
+    {NAME("after_us"), RPC_OPTION_AFTER_US, OPTION_TIME, M_WRITE, AT(after_us), 0, RPC_TIME_MAX},
 };
 
 static const struct {
@@ -191,16 +196,16 @@ static int decode_value(const struct option *option, const struct packed *value,
             return 0;
         break;
     case OPTION_COUNT:
-    case OPTION_MS:
+    case OPTION_TIME:
         break;
     }
     r = decode_number(option, value, &number, ret_refusal);
     if (r)
         return r;
-    if (option->bit == RPC_OPTION_TTL_MS)
-        options->ttl_ms = number;
-    else if (option->bit == RPC_OPTION_TIMEOUT_MS)
+    if (option->bit == RPC_OPTION_TIMEOUT_MS)
         options->timeout_ms = (uint32_t)number;
+    else if (option->type == OPTION_TIME)
+        *(uint64_t *)field = number;
     else
         *(int32_t *)field = (int32_t)number;
     return 0;
@@ -325,8 +330,9 @@ static void encode_value(const struct option *option, const struct rpc_options *
     case OPTION_BOOL:
         pack_bool(buffer, *(const bool *)field);
         break;
-    case OPTION_MS:
-        pack_uint(buffer, option->bit == RPC_OPTION_TTL_MS ? options->ttl_ms : options->timeout_ms);
+    case OPTION_TIME:
+        pack_uint(buffer, option->bit == RPC_OPTION_TIMEOUT_MS ? options->timeout_ms
+                                                               : *(const uint64_t *)field);
         break;
     case OPTION_TOKEN:
         if (((const struct bytes *)field)->data)

@@ -2,6 +2,7 @@
 #include "node/io/clients.h"
 
 #include "node/io/log.h"
+#include "node/io/net.h"
 #include "proto/rpc.h"
 
 #include <errno.h>
@@ -13,6 +14,7 @@ enum {
     OUTPUT_PAUSE = 1 << 20,
     OUTPUT_MAX = 128 << 20,
     SURPLUS_RETRY_MS = 1000,
+    STALL_MS = 150, /* an idle loop wakes every 50 ms */
 };
 
 /* Fields are private. */
@@ -20,6 +22,10 @@ struct client_connection {
     struct connection connection;
     struct stranger stranger; /* in no ring: the client is known */
     bool surplus;             /* accepted when there were too many already */
+    /* The next `stale_bytes` of its input lay unread through a stall of `stall_ms`. The kernel
+     * knows the age of the last message only. */
+    size_t stale_bytes;
+    uint64_t stall_ms, last_age_ms;
 };
 
 static struct clients *clients_of(struct connection *connection)
@@ -62,6 +68,17 @@ static void refuse_surplus(struct connection *connection, struct bytes message)
     connection_close(connection);
 }
 
+/* How long the client's next message may have lain unread in a stall. */
+static uint64_t take_waited_ms(struct client_connection *client, size_t message_size)
+{
+    if (client->stale_bytes == 0)
+        return 0;
+    if (message_size == client->stale_bytes)
+        client->stall_ms = MIN(client->stall_ms, client->last_age_ms);
+    client->stale_bytes -= MIN(client->stale_bytes, message_size);
+    return client->stall_ms;
+}
+
 static void on_message(struct connection *connection, struct bytes message)
 {
     struct client_connection *client =
@@ -73,10 +90,11 @@ static void on_message(struct connection *connection, struct bytes message)
         refuse_surplus(connection, message);
         return;
     }
-    feed_event(clients_of(connection)->feed, (struct event){.kind = EVENT_CLIENT_BYTES,
-                                                            .from = connection->id,
-                                                            .address = connection->address,
-                                                            .bytes = message});
+    feed_event(clients->feed, (struct event){.kind = EVENT_CLIENT_BYTES,
+                                             .waited_ms = take_waited_ms(client, message.size),
+                                             .from = connection->id,
+                                             .address = connection->address,
+                                             .bytes = message});
 }
 
 static void on_refused(struct connection *connection, const char *why)
@@ -186,6 +204,34 @@ void clients_start(struct clients *clients)
 void clients_stop(struct clients *clients)
 {
     listener_stop(&clients->listener);
+}
+
+static void note_stall(struct connection *connection, uint64_t stall_ms)
+{
+    struct client_connection *client =
+        CONTAINER_OF(connection, struct client_connection, connection);
+
+    client->stall_ms = client->stale_bytes ? MAX(client->stall_ms, stall_ms) : stall_ms;
+    client->stale_bytes = connection->input.kept.size + net_unread(connection->fd);
+    if (client->stale_bytes)
+        client->last_age_ms = net_silent_ms(connection->fd);
+}
+
+void clients_awake(struct clients *clients, uint64_t now_ms)
+{
+    const struct connections *set = &clients->connections;
+    uint64_t gap_ms = clients->awake_ms ? now_ms - clients->awake_ms : 0;
+
+    clients->awake_ms = now_ms;
+    if (gap_ms < STALL_MS)
+        return;
+    listener_accept_waiting(&clients->listener);
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+
+        if (connection && connection->state == CONNECTION_OPEN)
+            note_stall(connection, gap_ms);
+    }
 }
 
 void clients_send(struct clients *clients, uint64_t id, struct bytes bytes)

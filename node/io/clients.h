@@ -27,6 +27,7 @@ struct clients {
     struct listener listener;
     struct feed *feed;
     unsigned connections_max, surplus_max;
+    uint64_t awake_ms; /* of the last clients_awake */
 };
 
 /* Binds and listens; accepts from clients_start on. After a failure clients_fini is not due. */
@@ -35,6 +36,9 @@ MUST_CHECK int clients_init(struct clients *clients, const struct address *addre
                             struct feed *feed);
 void clients_start(struct clients *clients);
 void clients_stop(struct clients *clients); /* accepts no more */
+/* The loop calls this before and after it reads from sockets. After a long gap between two calls
+ * the requests that have arrived meanwhile are fed with `waited_ms` (R-deadline). */
+void clients_awake(struct clients *clients, uint64_t now_ms);
 
 void clients_send(struct clients *clients, uint64_t id, struct bytes bytes);
 /* What connection.h says of promises. */

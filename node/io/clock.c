@@ -26,7 +26,12 @@ uint64_t clock_us(void)
 
 uint64_t clock_wall_ms(void)
 {
-    return read_us(CLOCK_REALTIME) / 1000;
+    return clock_wall_us() / 1000;
+}
+
+uint64_t clock_wall_us(void)
+{
+    return read_us(CLOCK_REALTIME);
 }
 
 void random_fill(void *data, size_t size)

@@ -10,6 +10,7 @@ enum { BOOT_ID_SIZE = 64 };
 
 uint64_t clock_us(void);      /* monotonic, stands still while the machine sleeps */
 uint64_t clock_wall_ms(void); /* Unix time */
+uint64_t clock_wall_us(void);
 
 /* Fills `data` from the system; ends the process if the system has no chance to give. */
 void random_fill(void *data, size_t size);

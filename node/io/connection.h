@@ -78,7 +78,7 @@ struct traffic {
     uint64_t opened, received_bytes, sent_bytes;
 };
 
-/* Fields are private, but for `count` and `traffic`. */
+/* Fields are private, but for `count`, `traffic` and `slots`. */
 struct connections {
     struct traffic traffic;
     const struct connection_type *type;

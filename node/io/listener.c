@@ -81,6 +81,14 @@ void listener_start(struct listener *listener)
     ev_io_start(listener->loop, &listener->ready);
 }
 
+void listener_accept_waiting(struct listener *listener)
+{
+    unsigned accepted = 0;
+
+    while (accepted < SOMAXCONN && ev_is_active(&listener->ready) && accept_one(listener))
+        accepted++;
+}
+
 void listener_stop(struct listener *listener)
 {
     if (listener->fd < 0)

@@ -22,4 +22,5 @@ struct listener {
 MUST_CHECK int listener_init(struct listener *listener, const char *name,
                              const struct address *address, struct ev_loop *loop);
 void listener_start(struct listener *listener);
-void listener_stop(struct listener *listener); /* accepts no more; frees the port */
+void listener_accept_waiting(struct listener *listener); /* the whole backlog, now */
+void listener_stop(struct listener *listener);           /* accepts no more; frees the port */

@@ -158,7 +158,7 @@ static void carry_out_held(struct loop *loop)
 static void read_clocks(struct loop *loop)
 {
     loop->now_us = clock_us();
-    loop->wall_ms = clock_wall_ms();
+    loop->wall_us = clock_wall_us();
     loop->clock_events = 0;
 }
 
@@ -170,7 +170,10 @@ static void step(struct loop *loop, struct event *event)
         read_clocks(loop);
     event->now_us = loop->now_us;
     event->now_ms = loop->now_us / 1000;
-    event->wall_ms = loop->wall_ms;
+    event->wall_ms = loop->wall_us / 1000;
+    event->wall_extra_us = (unsigned)(loop->wall_us % 1000);
+    if (event->kind == EVENT_CLIENT_BYTES) /* a stall may begin in the middle of a turn */
+        event->waited_ms += event->now_ms - loop->clients.awake_ms;
     event->busy_us = loop->now_us - loop->rested_us;
     loop->stepped = loop->stepped || event->kind != EVENT_TURN_END;
     node_step(loop->node, event, effects);
@@ -292,6 +295,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *watcher, int events)
 
     (void)events;
     read_clocks(loop);
+    clients_awake(&loop->clients, loop->now_us / 1000);
     settled = end_turn(loop);
     if (loop->ended) {
         ev_break(ev, EVBREAK_ALL);
@@ -323,6 +327,7 @@ static void on_check(struct ev_loop *ev, ev_check *watcher, int events)
     (void)events;
     read_clocks(loop);
     loop->turn_began_us = loop->now_us;
+    clients_awake(&loop->clients, loop->now_us / 1000);
     if (loop->now_us >= loop->waited_from_us + REST_US)
         loop->rested_us = loop->now_us;
 }

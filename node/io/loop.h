@@ -63,7 +63,7 @@ struct loop {
     struct clients clients;
     struct links links;
     struct disk disk;
-    uint64_t now_us, wall_ms; /* what events are told */
+    uint64_t now_us, wall_us; /* what events are told */
     unsigned clock_events;    /* since these were read */
     uint64_t wake_ms;         /* that `wake` is set to, while it is active */
     uint64_t turn_began_us;   /* 0: the loop has not waited yet */

@@ -29,3 +29,8 @@ MUST_CHECK int net_listen(const struct address *address, int type);
 
 /* Sets what every TCP connection here has: no delay, keep-alive. */
 void net_tune(int fd);
+
+/* Of a TCP connection: how many bytes wait to be read, and how long ago the last one arrived
+ * (UINT64_MAX: not known). */
+size_t net_unread(int fd);
+uint64_t net_silent_ms(int fd);

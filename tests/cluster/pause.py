@@ -3,7 +3,7 @@
 """A node that hangs: its process is stopped in its tracks, its connections stay open."""
 import time
 
-from cluster import QUICK, Refused, run, wait_delivered, wait_until, wait_whole
+from cluster import QUICK, Refused, refused, run, wait_delivered, wait_until, wait_whole
 
 BUCKET = 'pause'
 KEYS = [f'k{i}' for i in range(200)]
@@ -76,6 +76,31 @@ def test_requests_to_a_paused_node_are_answered_when_it_goes_on(cluster):
     assert set(answers) == set(sent)
     for answer in answers.values():
         assert not isinstance(answer, Refused) or answer.code == 'timeout', answer
+
+
+def test_writes_that_timed_out_while_their_node_was_paused_are_not_applied(cluster):
+    paused, other, _ = cluster.start('abc')
+    writes = {'delete': ('delete', {}), 'overwrite': ('put', b'old', {'overwrite': True}),
+              'lww': ('put', b'old', {'lww': True})}
+    with paused.connect() as known, paused.connect() as fresh:
+        known.call('ping')
+        paused.pause()
+        with paused.connect() as waiting:  # in the backlog of the port
+            for client in (known, waiting):
+                for key, (method, *value, options) in writes.items():
+                    client.send(method, BUCKET, key, *value, {**options, 'timeout_ms': 700})
+            for key in writes:
+                other.call('put', BUCKET, key, b'new')
+            refused('timeout', '', other.call, 'get', BUCKET, 'lww', {'r': 'all', 'timeout_ms': 2500})
+            fresh.send('put', BUCKET, 'fresh', b'v', {'timeout_ms': 2400})
+            paused.resume()
+            late = [client.receive()[1] for client in (known, waiting) for _ in writes]
+        assert not isinstance(fresh.receive()[1], Refused)
+    for error in late:
+        assert isinstance(error, Refused), error
+        assert (error.code, error.details['may_apply']) == ('timeout', False), error
+    for key in writes:
+        assert other.call('get', BUCKET, key)['values'] == [b'new']
 
 
 if __name__ == '__main__':
