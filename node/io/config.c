@@ -2,6 +2,7 @@
 #include "node/io/config.h"
 
 #include "node/io/config_private.h"
+#include "node/io/config_text.h"
 #include "node/io/config_value.h"
 #include "node/io/net.h"
 #include "node/note.h"
@@ -93,6 +94,7 @@ int config_invalid(char *errors, const char *format, ...)
 {
     size_t before = strlen(errors), from = before > 0 ? before + 1 : 0;
     va_list arguments;
+    struct lookalike odd;
     int size;
 
     if (from >= CONFIG_ERROR_SIZE)
@@ -100,6 +102,10 @@ int config_invalid(char *errors, const char *format, ...)
     va_start(arguments, format);
     size = vsnprintf(errors + from, CONFIG_ERROR_SIZE - from, format, arguments);
     va_end(arguments);
+    odd = config_lookalike(errors + from); /* the reader would not see it in the message either */
+    if (odd.at && from + (size_t)size < CONFIG_ERROR_SIZE)
+        size += snprintf(errors + from + size, CONFIG_ERROR_SIZE - from - (size_t)size,
+                         " (it holds U+%04X, %s)", odd.code, odd.name);
     if (before > 0)
         errors[before] = from + (size_t)size < CONFIG_ERROR_SIZE ? '\n' : '\0';
     return CONFIG_E_INVALID;
@@ -157,12 +163,10 @@ static bool is_plain(const char *text, const struct setting *setting)
         if ((unsigned char)text[i] < ' ' || text[i] == 0x7f)
             return false;
     }
-    /* A path in quotes, or with the comment behind it, would be made as it stands. */
-    if (text[0] == '"' || strstr(text, " #"))
-        return false;
+    if (setting->max == PATH_SIZE_MAX)
+        return !config_lookalike_at_edge(text);
     /* Names go into log lines, lists and file sections. */
-    return setting->max > NODE_NAME_SIZE_MAX + 1 ||
-           (text_is_readable(text) && !strpbrk(text, " \"=,;#"));
+    return text_is_readable(text) && !strpbrk(text, " \"=,;#");
 }
 
 static bool is_host_port(const char *text)
@@ -170,7 +174,7 @@ static bool is_host_port(const char *text)
     char host[NET_HOST_SIZE];
     uint16_t port;
 
-    return net_split(text, host, &port);
+    return net_split(text, host, &port) && !strpbrk(host, "\"',") && !config_lookalike(host).at;
 }
 
 static bool level_of(const char *text, uint64_t *ret_level)
@@ -228,9 +232,8 @@ static void describe(const struct setting *setting, char *text, size_t size)
     case SETTING_NAMES:
         (void)snprintf(text, size, "%" PRIu64 " to %" PRIu64 " printable characters%s%s",
                        setting->min, setting->max,
-                       setting->max <= NODE_NAME_SIZE_MAX + 1
-                           ? " of UTF-8 without spaces or \" = , ; #"
-                           : " without quotes; a comment after them begins with ;",
+                       setting->max != PATH_SIZE_MAX ? " of UTF-8 without spaces or \" = , ; #"
+                                                     : "",
                        setting_is_list(setting) ? "; another is another line" : "");
         return;
     case SETTING_HOST_PORT:
@@ -327,15 +330,20 @@ static int make_way(struct config *config, const struct setting *setting, const 
     return 0;
 }
 
-int config_set(struct config *config, const struct setting *setting, const char *text,
+int config_set(struct config *config, const struct setting *setting, const char *written,
                const struct source *source, char *errors)
 {
     struct config_origin *origin = &config->origins[setting - table];
+    CLEANUP(mem_freep) char *text = mem_string(written);
+    const char *fault = config_unquote(text);
     char allowed[256];
     uint64_t number = 0;
     bool skip;
     int r;
 
+    if (fault)
+        return config_invalid(errors, "%s: %s = %s: %s", source->text, setting->key, written,
+                              fault);
     if (!parse(setting, text, &number)) {
         describe(setting, allowed, sizeof(allowed));
         return config_invalid(errors, "%s: %s = %s: must be %s", source->text, setting->key, text,
@@ -493,6 +501,27 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
     check_ports(config, ret_error);
     check_key(config, ret_error);
     warn_ignored(config);
+    return ret_error[0] ? CONFIG_E_INVALID : 0;
+}
+
+static void check_name(const char *origin, const char *key, const char *name, char *errors)
+{
+    if (config_lookalike(name).at)
+        config_invalid(errors, "%s: %s = %s: this name only looks like a plain one", origin, key,
+                       name);
+}
+
+int config_check_names(const struct config *config, char ret_error[static CONFIG_ERROR_SIZE])
+{
+    const char *const names[][2] = {
+        {"name", config->name}, {"zone", config->zone}, {"cluster_name", config->cluster_name}};
+
+    ret_error[0] = '\0';
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++)
+        check_name(config->origins[setting_find(names[i][0]) - table].text, names[i][0],
+                   names[i][1], ret_error);
+    for (unsigned i = 0; i < config->expect.count; i++)
+        check_name(config->expect.origins[i], "expect", config->expect.at[i], ret_error);
     return ret_error[0] ? CONFIG_E_INVALID : 0;
 }
 

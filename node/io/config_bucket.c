@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/config_private.h"
+#include "node/io/config_text.h"
 #include "node/io/config_value.h"
 #include "proto/memory.h"
 
@@ -7,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char section_prefix[] = "bucket ";
+static const char section_word[] = "bucket";
 
 enum bucket_kind { BUCKET_COUNT, BUCKET_QUORUM, BUCKET_BOOLEAN, BUCKET_TIMEOUT, BUCKET_TTL };
 
@@ -127,20 +128,25 @@ static struct node_bucket *find_bucket(struct config *config, const char *name)
     return added;
 }
 
-/* Without blanks around it, which do not show; "": the section is no bucket's. */
-static void section_bucket(const char *section, char ret_name[static CONFIG_SECTION_SIZE_MAX + 1])
+/* Returns NULL, or why the section names no bucket. */
+static const char *section_bucket(const char *section,
+                                  char ret_name[static CONFIG_SECTION_SIZE_MAX + 1])
 {
-    size_t size;
+    const size_t size = strlen(section_word);
+    const char *fault;
 
-    ret_name[0] = '\0';
-    if (strncmp(section, section_prefix, strlen(section_prefix)) != 0)
-        return;
-    section += strlen(section_prefix);
     section += strspn(section, " \t");
-    size = strlen(section);
-    while (size > 0 && strchr(" \t", section[size - 1]))
-        size--;
-    (void)snprintf(ret_name, CONFIG_SECTION_SIZE_MAX + 1, "%.*s", (int)size, section);
+    ret_name[0] = '\0';
+    if (strncmp(section, section_word, size) == 0 && strspn(section + size, " \t") > 0)
+        (void)snprintf(ret_name, CONFIG_SECTION_SIZE_MAX + 1, "%s", section + size);
+    fault = config_unquote(ret_name);
+    if (fault)
+        return fault;
+    if (*ret_name == '\0')
+        return "only [bucket NAME] is allowed; other settings come before the first section";
+    if (!text_is_readable(ret_name))
+        return "the name is not printable UTF-8: save the file as UTF-8";
+    return config_lookalike(ret_name).at ? "this name only looks like a plain one" : NULL;
 }
 
 static const struct bucket_setting *find_setting(const char *key)
@@ -157,15 +163,16 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
 {
     const struct bucket_setting *setting = find_setting(key);
     char name[CONFIG_SECTION_SIZE_MAX + 1];
+    const char *fault = section_bucket(section, name);
+    CLEANUP(mem_freep) char *value = mem_string(text);
     struct node_bucket *bucket;
 
-    section_bucket(section, name);
-    if (*name == '\0') {
-        return config_invalid(errors,
-                              "%s: section [%s]: only [bucket NAME] is allowed; other settings "
-                              "come before the first section",
-                              source->text, section);
-    }
+    if (fault)
+        return config_invalid(errors, "%s: section [%s]: %s", source->text, section, fault);
+    fault = config_unquote(value);
+    if (fault)
+        return config_invalid(errors, "%s: [%s] %s = %s: %s", source->text, section, key, text,
+                              fault);
     if (!setting) {
         return config_invalid(errors,
                               "%s: unknown key '%s' in [%s]: n, r, w, pr, pw, dw, sloppy, lww, "
@@ -179,7 +186,7 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
     if (bucket->options.set & (uint32_t)setting->option)
         return config_invalid(errors, "%s: [%s] %s = %s: given before; once is allowed",
                               source->text, section, key, text);
-    if (!parse(setting, text, &bucket->options))
+    if (!parse(setting, value, &bucket->options))
         return config_invalid(errors, "%s: [%s] %s = %s: must be %s", source->text, section, key,
                               text, allowed(setting));
     bucket->options.set |= (uint32_t)setting->option;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/config.h"
 #include "node/io/config_private.h"
+#include "node/io/config_text.h"
 #include "node/io/config_value.h"
 
 #include <inttypes.h>
@@ -63,10 +64,11 @@ static void value_text(const struct config *config, const struct setting *settin
 
 static void print_value(struct buffer *text, const char *key, const char *value, const char *origin)
 {
+    const char *quote = config_quote_for(value);
     size_t before = text->size;
     size_t size;
 
-    print(text, "%s = %s", key, value);
+    print(text, "%s = %s%s%s", key, quote, value, quote);
     size = text->size - before;
     print(text, "%*s ; %s\n", size < ORIGIN_COLUMN ? (int)(ORIGIN_COLUMN - size) : 0, "", origin);
 }
@@ -97,7 +99,9 @@ void config_print(const struct config *config, struct buffer *text)
     for (unsigned i = 0; setting_at(i); i++)
         print_setting(config, i, text);
     for (unsigned i = 0; i < config->bucket_count; i++) {
-        print(text, "[bucket %s]\n", config->buckets[i].name);
+        const char *quote = config_quote_for(config->buckets[i].name);
+
+        print(text, "[bucket %s%s%s]\n", quote, config->buckets[i].name, quote);
         config_print_bucket(&config->buckets[i], text);
     }
 }

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/config.h"
 #include "node/io/config_private.h"
+#include "node/io/config_text.h"
 #include "node/io/config_value.h"
 #include "proto/memory.h"
+#include "proto/text_file.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -20,6 +22,7 @@ struct file_reader {
     struct config *config;
     const char *path;
     const char *rest;
+    char text[CONFIG_LINE_SIZE_MAX + 1]; /* of the current line */
     unsigned line;
     char *errors; /* "": none */
 };
@@ -30,6 +33,19 @@ static void file_source(const struct file_reader *reader, char *text, struct sou
     *ret_source = (struct source){CONFIG_FILE, text};
 }
 
+static const char *section_fault(const char *line)
+{
+    const char *end = strchr(line, ']');
+
+    if (!end)
+        return "the section's name does not end: [bucket NAME]";
+    if (end - line - 1 > CONFIG_SECTION_SIZE_MAX)
+        return "the section's name is too long: 48 bytes are allowed";
+    if (strcspn(end + 1, ";#") > strspn(end + 1, " \t"))
+        return "text follows the section's name: each setting takes a line of its own";
+    return NULL;
+}
+
 /* What libinih would take for something else, without saying so. */
 static const char *line_fault(const char *line, size_t size)
 {
@@ -37,11 +53,9 @@ static const char *line_fault(const char *line, size_t size)
         return "the line is too long: 190 bytes are allowed; a list takes one line a value";
     if (line[0] == ' ' || line[0] == '\t')
         return "the line is indented: settings begin in the first column";
-    if (line[0] == '[' && !memchr(line, ']', size))
-        return "the section's name does not end: [bucket NAME]";
-    if (line[0] == '[' && size > CONFIG_SECTION_SIZE_MAX + 2)
-        return "the section's name is too long: 48 bytes are allowed";
-    if (line[0] != '[' && !memchr(line, '=', size) && !memchr(line, ':', size))
+    if (line[0] == '[')
+        return section_fault(line);
+    if (!strpbrk(line, "=:"))
         return "neither `key = value`, nor [bucket NAME], nor a comment";
     return NULL;
 }
@@ -51,21 +65,27 @@ static const char *line_fault(const char *line, size_t size)
 static char *next_line(char *line, int size, void *stream)
 {
     struct file_reader *reader = stream;
-    const char *from = reader->rest;
-    size_t length = strcspn(from, "\n");
-    size_t indent = strspn(from, " \t\r");
+    const char *from =
+        (const char *)text_file_without_bom(bytes_of(reader->rest, strnlen(reader->rest, 3))).data;
+    size_t length = strcspn(from, "\r\n");
+    size_t indent = strspn(from, " \t");
     const char *fault = NULL;
 
     if (*from == '\0')
         return NULL;
     reader->line++;
-    reader->rest += length + (from[length] == '\n');
+    reader->rest = from + length + (from[length] == '\r');
+    reader->rest += *reader->rest == '\n';
+    (void)snprintf(reader->text, sizeof(reader->text), "%.*s", (int)length, from);
     if (indent >= length || from[indent] == '#' || from[indent] == ';')
         length = 0;
     else
-        fault = line_fault(from, length);
+        fault = line_fault(reader->text, length);
     if (fault) {
-        config_invalid(reader->errors, "%s:%u: %s", reader->path, reader->line, fault);
+        const struct lookalike odd = config_lookalike(reader->text);
+
+        config_invalid(reader->errors, "%s:%u: %s%s%s", reader->path, reader->line, fault,
+                       odd.at ? "; the line holds " : "", odd.at ? odd.name : "");
         length = 0;
         if (*from == '[')
             reader->rest = "";
@@ -89,8 +109,12 @@ static int on_pair(void *user, const char *section, const char *key, const char 
     struct file_reader *reader = user;
     const struct setting *setting = setting_find(key);
     char origin[CONFIG_ORIGIN_SIZE], *errors = reader->errors;
+    const char *written = reader->text + strcspn(reader->text, "=:") + 1;
     struct source source;
 
+    written += strspn(written, " \t");
+    if (*written == '"' || *written == '\'') /* libinih sees comments between quotes, too */
+        value = written;
     file_source(reader, origin, &source);
     if (*section)
         config_set_bucket(reader->config, section, key, value, &source, errors);
@@ -108,8 +132,6 @@ int config_read_text(struct config *config, const char *path, const char *text,
     int r;
 
     ret_error[0] = '\0';
-    if (strncmp(text, "\xef\xbb\xbf", 3) == 0) /* as some editors begin a file */
-        reader.rest += 3;
     r = ini_parse_stream(next_line, &reader, on_pair, &reader);
     if (ret_error[0])
         return CONFIG_E_INVALID;
@@ -147,6 +169,8 @@ static void set_list(struct config *config, const struct setting *setting, const
     CLEANUP(mem_freep) char *values = mem_string(text);
     char *rest = NULL;
 
+    /* The whole list may stand in quotes. If not, it stays as it is, and each value is checked. */
+    (void)!config_unquote(values);
     for (char *value = strtok_r(values, ", \t", &rest); value;
          value = strtok_r(NULL, ", \t", &rest))
         config_set(config, setting, value, source, errors);

@@ -134,6 +134,8 @@ static int configure(const struct config_arguments *arguments, int count, char *
         r = fail(error);
     if (config_read_flags(&config, count, values, error) != 0)
         r = fail(error);
+    if (setup_check_names(&config, error) != 0)
+        r = fail(error);
     return r == EXIT_SUCCESS ? act(arguments, &config) : r;
 }
 

@@ -38,6 +38,11 @@ struct setup {
 MUST_CHECK int setup_read_config(struct config *config, const char *path,
                                  char ret_error[static CONFIG_ERROR_SIZE]);
 
+/* Refuses misleading names for a new node. A member of a cluster only gets a warning: its names
+ * cannot be changed, and its data must stay within reach. */
+MUST_CHECK int setup_check_names(const struct config *config,
+                                 char ret_error[static CONFIG_ERROR_SIZE]);
+
 /* Opens the data directory and works out what the node must know. Not 0: *ret_error is a
  * sentence. Either way setup_fini is due. */
 MUST_CHECK int setup_init(struct setup *setup, const struct config *config,

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the configuration file. */
+ * Reads the configuration file, and checks the names in it. */
+#include "node/io/log.h"
 #include "node/io/setup.h"
+#include "proto/text_file.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { CONFIG_FILE_SIZE_MAX = 1 << 20 };
 
@@ -35,7 +39,22 @@ int setup_read_config(struct config *config, const char *path,
                                                             : "is larger than 1 MiB");
     }
     text.data[got] = '\0';
+    if (text_file_is_utf16(bytes_of(text.data, got)))
+        return config_file_error(ret_error, path, TEXT_FILE_UTF16);
     if (strlen((const char *)text.data) != got)
         return config_file_error(ret_error, path, "holds a zero byte: not a text file");
     return config_read_text(config, path, (const char *)text.data, ret_error);
+}
+
+int setup_check_names(const struct config *config, char ret_error[static CONFIG_ERROR_SIZE])
+{
+    char path[PATH_MAX];
+    int r = config_check_names(config, ret_error);
+
+    (void)snprintf(path, sizeof(path), "%s/%s", config->data_dir,
+                   data_dir_file_name(NODE_FILE_CLUSTER));
+    if (r == 0 || access(path, F_OK) < 0)
+        return r;
+    log_write(LOG_WARNING, "name-misleading reason=\"%s\"", effects_quote(ret_error).text);
+    return 0;
 }

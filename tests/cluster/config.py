@@ -182,5 +182,30 @@ def test_an_orderly_stop_ends_with_zero_and_is_known_to_the_others(cluster):
     assert nodes[1].call('put', 'b', 'k', b'v', {'w': 2})['siblings'] == 1
 
 
+def test_a_misleading_name_is_refused_unless_the_node_is_a_member_already(cluster):
+    for flag in '--name', '--zone', '--cluster-name', '--expect':
+        assert 'U+200B, a zero-width space' in error_of(flag, 'a\u200bb', *BASE)
+    node = cluster.start('a', zones=['z\u00fcrich'])[0]
+    node.stop()
+    node.start('--zone', '\u201cz\u201d')
+    wait_until('it serves', node.serves)
+    assert 'name-misleading' in node.log()
+
+
+def test_files_from_windows_are_read_or_their_encoding_is_named(cluster):
+    key = cluster.key().read_text()
+    node = cluster.add('a', cluster_key_file=cluster.directory / 'key',
+                       client_auth_file=cluster.directory / 'clients')
+    config = node.write_config()
+    texts = {config: config.read_text(), node.settings['cluster_key_file']: key,
+             node.settings['client_auth_file']: f'app read {"1" * 64}\n'}
+    for path, text in texts.items():
+        path.touch(0o600)
+        path.write_text(text, encoding='utf-16')
+        assert 'save it as UTF-8' in (error := error_of('--config', config)) and str(path) in error
+        path.write_text(text.replace('\n', ' \r\n'), encoding='utf-8-sig')
+    printed('--config', config)
+
+
 if __name__ == '__main__':
     run(globals())

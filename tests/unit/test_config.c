@@ -211,7 +211,16 @@ static void test_errors_name_where_what_and_what_is_allowed(void **state)
         {"name = two words", "without spaces"},
         {"name = caf\xe9", "must be 1 to 63 printable characters of UTF-8"},
         {"zone = a\xc2\x85", "must be 0 to "},
-        {"data_dir = \"/data\"", "without quotes"},
+        {"data_dir = \"/data", "the closing quote is missing"},
+        {"expect = 'a', 'b'", "text follows the closing quote"},
+        {"data_dir = \u201c/data\u201d", "U+201C, a typographic quote"},
+        {"data_dir = /data\u00a0", "U+00A0, a no-break space"},
+        {"weight\u00a0= 1", "U+00A0, a no-break space"},
+        {"\u00a0", "the line holds a no-break space"},
+        {"seed = a\u200b:1", "U+200B, a zero-width space"},
+        {"[bucket \u2018a\u2019]\nr = 1", "U+2018, a typographic quote"},
+        {"[bucket caf\xe9]\nr = 1", "save the file as UTF-8"},
+        {"[bucket a] r = 1", "text follows the section's name"},
         {"data_dir = /data # of a", "a comment after them begins with ;"},
         {"name = a\n\nname = b", "file:3: name = b: given before, in file:1"},
         {"[cluster]\nname = a", "file:2: section [cluster]: only [bucket NAME] is allowed"},
@@ -344,6 +353,29 @@ static void test_comments_and_line_ends_are_skipped(void **state)
     assert_int_equal(read_text(fixture, "\xef\xbb\xbf; one\r\nzone=b\r\n"), 0);
     assert_string_equal(fixture->config.name, "a");
     assert_string_equal(fixture->config.zone, "b");
+}
+
+static void test_quotes_mean_the_text_between_them(void **state)
+{
+    struct fixture *fixture = *state;
+
+    assert_int_equal(read_text(fixture,
+                               "# old Mac\rzone = 'rack1'\rname = \"'n'\" # why\n"
+                               "data_dir = \"/a ;b #c\" ; why\n"
+                               "[bucket \"carts\"] ; a comment is no part of the section's name\r\n"
+                               "r = '1'\n[ bucket\tcarts ]\nw = 1\n"),
+                     0);
+    assert_string_equal(fixture->config.zone, "rack1");
+    assert_string_equal(fixture->config.name, "'n'");
+    assert_string_equal(fixture->config.data_dir, "/a ;b #c");
+    assert_printed(fixture, "data_dir = \"/a ;b #c\" ");
+    assert_printed(fixture, "[bucket carts]\nr = 1\nw = 1\n");
+    assert_int_equal(read_variable(fixture, "SHOAL_WEIGHT=\"7\"\r"), 0);
+    assert_int_equal(read_variable(fixture, "SHOAL_SEED='a:1, b:2'"), 0);
+    assert_int_equal(read_variable(fixture, "SHOAL_EXPECT='a','b'"), 0);
+    assert_int_equal(fixture->config.weight, 7);
+    assert_string_equal(fixture->config.seed.at[1], "b:2");
+    assert_string_equal(fixture->config.expect.at[1], "b");
 }
 
 static void test_buckets_keep_what_they_set(void **state)
@@ -486,6 +518,7 @@ int main(void)
         TEST(test_settings_that_others_make_void_are_told),
         TEST(test_the_longest_line_arrives_whole),
         TEST(test_comments_and_line_ends_are_skipped),
+        TEST(test_quotes_mean_the_text_between_them),
         TEST(test_buckets_keep_what_they_set),
         TEST(test_settings_must_go_together),
         TEST(test_a_host_that_is_no_name_needs_one),
