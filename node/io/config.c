@@ -52,7 +52,7 @@ static const struct setting table[] = {
     {"client_auth_file", SETTING_TEXT, AT(client_auth_file), 0, PATH_SIZE_MAX, "",
      "file with the clients' tokens (shoald --make-token NAME); read again on SIGHUP"},
     {"listen_admin", SETTING_HOST_PORT, AT(listen_admin), 0, 0, "127.0.0.1:7601",
-     "where /metrics, /healthz, /readyz and /status are shown to whoever asks; empty: nowhere"},
+     "where /metrics, /healthz, /readyz and /status are shown to whoever asks; off: nowhere"},
     {"loops", SETTING_NUMBER, AT(loops), 1, LOOPS_MAX, "1", "threads that share this node's data"},
     {"loop_port_step", SETTING_NUMBER, AT(loop_port_step), 1, 1000, "10",
      "loop i listens at both ports plus i times this"},
@@ -344,6 +344,8 @@ int config_set(struct config *config, const struct setting *setting, const char 
     if (fault)
         return config_invalid(errors, "%s: %s = %s: %s", source->text, setting->key, written,
                               fault);
+    if (setting->offset == AT(listen_admin) && strcmp(text, "off") == 0)
+        *text = '\0';
     if (!parse(setting, text, &number)) {
         describe(setting, allowed, sizeof(allowed));
         return config_invalid(errors, "%s: %s = %s: must be %s", source->text, setting->key, text,

@@ -186,6 +186,26 @@ static void variable_key(const char *name, char key[static SETTING_KEY_SIZE])
     key[size] = '\0';
 }
 
+static bool is_empty(const char *written)
+{
+    CLEANUP(mem_freep) char *text = mem_string(written);
+
+    return !config_unquote(text) && *text == '\0';
+}
+
+/* An empty variable counts as unset: Compose passes unset ones so. But deployments close the admin
+ * port with an empty SHOAL_LISTEN_ADMIN. That replaces the default only, never a configured value.
+ */
+static void read_empty(struct config *config, const struct setting *setting, const char *name,
+                       char *errors)
+{
+    if (setting != setting_find("listen_admin"))
+        return;
+    config_set(config, setting, "", &(struct source){CONFIG_DEFAULT, name}, errors);
+    if (*config->listen_admin)
+        config_warn(config, name, "it is empty; to close the admin port, set it to off");
+}
+
 static void read_variable(struct config *config, const char *variable, char *errors)
 {
     const char *value = strchr(variable, '=');
@@ -201,6 +221,8 @@ static void read_variable(struct config *config, const char *variable, char *err
     if (!setting) {
         if (!is_others(name + strlen(variable_prefix)))
             warn_unknown(config, name, setting_suggest(key));
+    } else if (is_empty(value + 1)) {
+        read_empty(config, setting, name, errors);
     } else if (setting_is_list(setting)) {
         set_list(config, setting, value + 1, &source, errors);
     } else {

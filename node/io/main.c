@@ -128,7 +128,7 @@ static int configure(const struct config_arguments *arguments, int count, char *
     config_init(&config, host_name);
     if (!file)
         file = getenv("SHOAL_CONFIG");
-    if (file && setup_read_config(&config, file, error) != 0)
+    if (file && (*file || arguments->config_file) && setup_read_config(&config, file, error) != 0)
         r = fail(error);
     if (config_read_variables(&config, environ, error) != 0)
         r = fail(error);

@@ -380,7 +380,7 @@ static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error
     if (r == -EADDRINUSE && config_is_default(setup->config, "listen_admin")) {
         log_write(LOG_WARNING,
                   "admin-off listen_admin=%s reason=\"%s\" hint=\"give each node of a machine an "
-                  "admin port of its own, or none: listen_admin =\"",
+                  "admin port of its own, or none: listen_admin = off\"",
                   listen, strerror(-r));
         mem_free(TAKE(setup->admin));
         return 0;

@@ -207,5 +207,20 @@ def test_files_from_windows_are_read_or_their_encoding_is_named(cluster):
     printed('--config', config)
 
 
+def test_an_empty_variable_changes_no_setting(cluster):
+    clients = cluster.directory / 'clients'
+    clients.touch(0o600)
+    clients.write_text(f'app read {"1" * 64}\n')
+    node = cluster.add_group('a', client_auth_file=clients, listen_admin='127.0.0.1:7699')[0]
+    found, _ = printed('--config', node.write_config())
+    for empty in '', ' ', '""':
+        variables = {f'SHOAL_{key.upper()}': empty for key in found}
+        assert printed('--config', node.write_config(), variables=variables)[0] == found
+    printed(*BASE, variables={'SHOAL_CONFIG': ''})
+    for value, flags in ('off', ['--config', node.write_config()]), ('', BASE):
+        found, _ = printed(*flags, variables={'SHOAL_LISTEN_ADMIN': value})
+        assert found['listen_admin'] == [('', 'SHOAL_LISTEN_ADMIN')]
+
+
 if __name__ == '__main__':
     run(globals())
