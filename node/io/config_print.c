@@ -141,7 +141,7 @@ void config_help(struct buffer *text)
           "SHOAL_SETTING; the flag goes before the variable, that before the file.\n"
           "\n"
           "  --config FILE                  read settings from FILE (SHOAL_CONFIG)\n"
-          "  --print-config                 show each setting, its value and origin\n"
+          "  --print-config                 check the settings; show values and origins\n"
           "  --make-key FILE                make a new cluster key in FILE\n"
           "  --make-token NAME              draw a token for clients: prints a line for\n"
           "                                 client_auth_file, and on standard error the token\n"

@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -402,6 +403,21 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
     return 0;
 }
 
+static int decode_identity(const struct data_dir *data, struct bytes text, const char *name,
+                           struct identity *ret_identity, char *ret_error)
+{
+    if (identity_decode(text, ret_identity) != 0)
+        return unusable(ret_error, "%s/identity is damaged or of another version: restore it",
+                        data->path);
+    if (strcmp(ret_identity->name, name) != 0) {
+        return unusable(ret_error,
+                        "%s belongs to the node named '%s', but this one's name is '%s': set "
+                        "name, or give this node a data_dir of its own",
+                        data->path, ret_identity->name, name);
+    }
+    return 0;
+}
+
 /* Kubernetes opens every file of a volume to the pod's group, each time it mounts the volume. */
 static void protect_identity(const struct data_dir *data)
 {
@@ -425,16 +441,41 @@ int data_dir_identity(struct data_dir *data, const char *name, struct identity *
     protect_identity(data);
     if (secret_file_read(data->directory, "identity", SECRET_FILE_SIZE_MAX, &text, inner) != 0)
         return unusable(ret_error, "in %.200s: %.250s", data->path, inner);
-    if (identity_decode(buffer_bytes(&text), ret_identity) != 0)
-        return unusable(ret_error, "%s/identity is damaged or of another version: restore it",
-                        data->path);
-    if (strcmp(ret_identity->name, name) != 0) {
-        return unusable(ret_error,
-                        "%s belongs to the node named '%s', but this one's name is '%s': set "
-                        "name, or give this node a data_dir of its own",
-                        data->path, ret_identity->name, name);
-    }
-    return 0;
+    return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
+}
+
+/* Whether shoald could write to the directory, or make it. 0 or -errno. */
+static int could_write(const struct data_dir *data)
+{
+    CLEANUP(mem_freep) char *path = mem_string(data->path);
+
+    if (data->directory < 0 && data->directory != -ENOENT)
+        return data->directory;
+    return access(data->directory < 0 ? dirname(path) : path, W_OK | X_OK) < 0 ? -errno : 0;
+}
+
+int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
+                     struct identity *ret_identity, char ret_error[static NODE_ERROR_SIZE])
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    int fd, r;
+
+    *data = (struct data_dir){.path = path, .store = -1, .lock = -1};
+    data->directory = open_directory(AT_FDCWD, path, false);
+    r = could_write(data);
+    if (r < 0)
+        return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path, strerror(-r),
+                        remedy(-r, true));
+    if (data->directory < 0)
+        return 0;
+    fd = openat(data->directory, "identity", O_RDONLY | O_CLOEXEC);
+    r = fd < 0 ? -errno : read_all(fd, SECRET_FILE_SIZE_MAX, &text);
+    if (fd >= 0)
+        (void)close(fd);
+    if (r == 0)
+        return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
+    return r == -ENOENT ? 0
+                        : unusable(ret_error, "%s/identity cannot be read: %s", path, strerror(-r));
 }
 
 void data_dir_close(struct data_dir *data)

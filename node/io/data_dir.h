@@ -41,6 +41,12 @@ MUST_CHECK int data_dir_identity(struct data_dir *data, const char *name,
                                  struct identity *ret_identity,
                                  char ret_error[static NODE_ERROR_SIZE]);
 
+/* Checks directory and identity without locking or changing them. `ret_identity` is untouched if
+ * there is none yet. data_dir_close is due. */
+MUST_CHECK int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
+                                struct identity *ret_identity,
+                                char ret_error[static NODE_ERROR_SIZE]);
+
 /* The file's content appended; *ret_exists false: there is none. */
 MUST_CHECK int data_dir_read(struct data_dir *data, enum node_file file, struct buffer *buffer,
                              bool *ret_exists, char ret_error[static NODE_ERROR_SIZE]);

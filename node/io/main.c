@@ -99,16 +99,27 @@ static int run(const struct config *config)
     return r < 0 ? fail(error) : r;
 }
 
+/* The settings are printed even if they are refused: their origins help to find the mistake. */
+static int print_config(struct config *config)
+{
+    char error[CONFIG_ERROR_SIZE];
+    const bool usable = config_check(config, error) == 0 && setup_dry_run(config, error) == 0;
+    struct buffer text = {0};
+    int r;
+
+    if (config->warnings.size > 0)
+        (void)fwrite(config->warnings.data, 1, config->warnings.size, stderr);
+    config_print(config, &text);
+    r = print(&text);
+    return usable ? r : fail(error);
+}
+
 static int act(const struct config_arguments *arguments, struct config *config)
 {
     char error[CONFIG_ERROR_SIZE];
-    struct buffer text = {0};
 
-    if (arguments->action == ACTION_PRINT_CONFIG) {
-        (void)fwrite(config->warnings.data, 1, config->warnings.size, stderr);
-        config_print(config, &text);
-        return print(&text);
-    }
+    if (arguments->action == ACTION_PRINT_CONFIG)
+        return print_config(config);
     if (config_check(config, error) != 0)
         return fail(error);
     log_start((enum log_level)config->log_level);

@@ -14,10 +14,11 @@ store_tools_lib = static_library('store_tools', 'redeal.c', 'store_reader.c', in
 store_tools_dep = declare_dependency(link_with: store_tools_lib, dependencies: [io_dep, node_dep])
 
 shoald = executable('shoald', 'check.c', 'main.c', 'setup.c', 'setup_addresses.c', 'setup_config.c',
-  'shown.c', 'threads.c', include_directories: root,
+  'setup_dry_run.c', 'shown.c', 'threads.c', include_directories: root,
   dependencies: [store_tools_dep, packed_json_dep], install: true)
 test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--config',
-  meson.project_source_root() / 'deploy' / 'shoald.conf'])
+  meson.project_source_root() / 'deploy' / 'shoald.conf',
+  '--insecure', '--cluster-key-file=', '--data-dir', meson.current_build_dir() / 'data'])
 
 unit_tests += {'config': io_dep, 'connection': io_dep, 'data_dir': io_dep, 'datagram': io_dep,
   'disk': io_dep, 'held': io_dep, 'http': io_dep, 'identity': proto_dep, 'links': io_dep, 'log_limit': io_dep,

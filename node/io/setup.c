@@ -308,12 +308,13 @@ static void set_options(struct setup *setup)
     }
 }
 
-int setup_init(struct setup *setup, const struct config *config,
-               char ret_error[static NODE_ERROR_SIZE])
+int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
+                char ret_error[static NODE_ERROR_SIZE])
 {
     int r;
 
-    *setup = (struct setup){.config = config, .data = {.directory = -1, .store = -1, .lock = -1}};
+    *setup = (struct setup){
+        .config = config, .dry_run = dry_run, .data = {.directory = -1, .store = -1, .lock = -1}};
     for (unsigned i = 0; i < LOOPS_MAX; i++)
         setup->stores[i].data = setup->data;
     copy_settings(setup);
@@ -324,6 +325,14 @@ int setup_init(struct setup *setup, const struct config *config,
         r = read_keys(setup, ret_error);
     if (r == 0)
         r = read_tokens(setup, ret_error);
+    return r;
+}
+
+int setup_init(struct setup *setup, const struct config *config,
+               char ret_error[static NODE_ERROR_SIZE])
+{
+    int r = setup_begin(setup, config, false, ret_error);
+
     if (r == 0) {
         set_options(setup); /* first: a store may have many files */
         r = open_data(setup, ret_error);

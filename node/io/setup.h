@@ -48,7 +48,14 @@ MUST_CHECK int setup_check_names(const struct config *config,
 MUST_CHECK int setup_init(struct setup *setup, const struct config *config,
                           char ret_error[static NODE_ERROR_SIZE]);
 
-/* A step of setup_init. Waits up to a minute for a name that does not resolve yet. */
+/* Refuses the settings that a start would refuse, and changes nothing. The node may be running, so
+ * this neither opens its store nor asks whether its ports are free. */
+MUST_CHECK int setup_dry_run(const struct config *config, char ret_error[static NODE_ERROR_SIZE]);
+
+/* What setup_init and setup_dry_run share: addresses, keys and tokens. setup_fini is due. */
+MUST_CHECK int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
+                           char ret_error[static NODE_ERROR_SIZE]);
+/* A step of setup_begin. Waits up to a minute for a name that does not resolve yet. */
 MUST_CHECK int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 
 /* Runs the node until it has stopped: its exit code, or a negative value and *ret_error. */

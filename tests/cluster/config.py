@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import signal
+import tempfile
 
 from cluster import run, shoald, wait_until
 
@@ -34,7 +35,7 @@ def config_file(cluster, text):
     return path
 
 
-BASE = ('--data-dir', '/nonexistent/data', '--insecure')
+BASE = ('--data-dir', f'{tempfile.gettempdir()}/shoal-never-made', '--insecure')
 
 
 def test_a_flag_goes_before_a_variable_before_the_file_before_the_default(cluster):
@@ -220,6 +221,22 @@ def test_an_empty_variable_changes_no_setting(cluster):
     for value, flags in ('off', ['--config', node.write_config()]), ('', BASE):
         found, _ = printed(*flags, variables={'SHOAL_LISTEN_ADMIN': value})
         assert found['listen_admin'] == [('', 'SHOAL_LISTEN_ADMIN')]
+
+
+def test_print_config_refuses_what_a_start_refuses_and_changes_nothing(cluster):
+    node = cluster.add('a')
+    config = node.write_config()
+    printed('--config', config)
+    assert not node.data.exists()
+    wait_until('it serves', node.start().serves)
+    printed('--config', config)  # although the directory and the ports are in use
+    node.stop()
+    for flag in ('--partitions=1000', '--partitions=16', '--name=b', '--insecure',
+                 '--cluster-key-file=/nonexistent', f'--client-auth-file={cluster.key()}',
+                 f'--data-dir={config}', '--data-dir=/nonexistent/data',
+                 '--listen-client=0.0.0.0:7401', '--listen-node=0.0.0.0:7501'):
+        error = error_of('--print-config', '--config', config, flag)
+        assert shoald('--config', config, flag).stderr.endswith(error), (flag, error)
 
 
 if __name__ == '__main__':
