@@ -7,7 +7,7 @@ subdir('cluster')
 exposition_check_lib = static_library('exposition_check', 'unit/exposition_check.c', include_directories: root,
   dependencies: proto_dep)
 exposition_check_dep = declare_dependency(link_with: exposition_check_lib)
-unit_tests += {'admin': [io_dep, exposition_check_dep], 'exposition': [exposition_dep, exposition_check_dep],
+unit_tests += {'admin': [io_dep, node_dep, exposition_check_dep], 'exposition': [exposition_dep, exposition_check_dep],
   'metrics': [node_rig_dep, exposition_check_dep]}
 foreach name, dep : unit_tests
   test(name, executable('test_' + name, 'unit/test_' + name + '.c', dependencies: [dep, dep_cmocka],

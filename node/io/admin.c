@@ -3,6 +3,7 @@
 
 #include "node/exposition.h"
 #include "node/io/clock.h"
+#include "node/io/log.h"
 #include "node/io/net.h"
 #include "node/io/timer.h"
 
@@ -84,6 +85,8 @@ static void answer(struct admin_connection *connection, enum http_status status)
     } else {
         answer.status = status;
         add_line(&body, http_status_text(status));
+        if (status == HTTP_FORBIDDEN)
+            add_line(&body, "use an IP address, or add this host name to the setting admin_host");
     }
     answer.body = buffer_bytes(&body);
     http_answer_append(&answer, &connection->output);
@@ -159,6 +162,21 @@ static bool needs_snapshot(struct admin_connection *connection)
     return connection->awaited > 0;
 }
 
+static bool check_host(const struct admin_connection *connection)
+{
+    const struct admin *admin = connection->admin;
+    CLEANUP(buffer_fini) struct buffer host = {0};
+    char address[ADDRESS_TEXT_SIZE];
+
+    if (admin_host_allowed(admin->config, admin->loopback, &connection->request))
+        return true;
+    address_text(&connection->address, address);
+    effects_escape(&host, connection->request.host);
+    log_write(LOG_WARNING, "access-denied code=admin_host client=%s host=\"%.*s\"", address,
+              (int)host.size, (const char *)host.data);
+    return false;
+}
+
 static void take(struct admin_connection *connection, struct bytes arrived)
 {
     enum http_status status = HTTP_OK;
@@ -169,7 +187,9 @@ static void take(struct admin_connection *connection, struct bytes arrived)
     if (r == HTTP_E_MORE)
         return;
     connection->asked = true;
-    if (r == 0 && needs_snapshot(connection)) {
+    if (r == 0 && !check_host(connection)) {
+        status = HTTP_FORBIDDEN;
+    } else if (r == 0 && needs_snapshot(connection)) {
         timer_start(connection->admin->loop, &connection->patience, patience_s);
         return;
     }
@@ -231,8 +251,8 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     struct admin *admin = CONTAINER_OF(listener, struct admin, listener);
     struct admin_connection *connection = place(admin);
 
-    (void)address;
-    *connection = (struct admin_connection){.admin = admin, .fd = fd, .number = admin->accepted++};
+    *connection = (struct admin_connection){
+        .admin = admin, .fd = fd, .address = *address, .number = admin->accepted++};
     net_tune(fd);
     ev_io_init(&connection->reader, on_readable, fd, EV_READ);
     ev_io_init(&connection->writer, on_writable, fd, EV_WRITE);
@@ -242,10 +262,11 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     timer_start(admin->loop, &connection->deadline, exchange_s);
 }
 
-int admin_init(struct admin *admin, const struct address *address, struct ev_loop *loop,
-               struct admin_source *source)
+int admin_init(struct admin *admin, const struct address *address, const struct config *config,
+               struct ev_loop *loop, struct admin_source *source)
 {
-    *admin = (struct admin){.loop = loop, .source = source};
+    *admin = (struct admin){
+        .loop = loop, .source = source, .config = config, .loopback = address_is_loopback(address)};
     source->admin = admin;
     for (unsigned i = 0; i < ADMIN_CONNECTIONS_MAX; i++)
         admin->connections[i] = (struct admin_connection){.admin = admin, .fd = -1};

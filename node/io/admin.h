@@ -9,7 +9,7 @@
  * connection that has been there for longest makes room: whoever holds many keeps nobody out. */
 #pragma once
 
-#include "node/io/http.h"
+#include "node/io/admin_host.h"
 #include "node/io/listener.h"
 #include "node/node.h"
 
@@ -33,6 +33,7 @@ struct admin_source {
 struct admin_connection {
     struct admin *admin;
     int fd; /* -1: free */
+    struct address address;
     uint64_t number;
     bool asked, finished; /* its request is here; its answer is sent, and the peer was told */
     struct http_request request;
@@ -46,13 +47,16 @@ struct admin_connection {
 struct admin {
     struct ev_loop *loop;
     struct admin_source *source; /* the caller's */
+    const struct config *config; /* the caller's */
+    bool loopback;
     struct listener listener;
     uint64_t accepted;
     struct admin_connection connections[ADMIN_CONNECTIONS_MAX];
 };
 
 /* A negative value: it cannot listen there. */
-MUST_CHECK int admin_init(struct admin *admin, const struct address *address, struct ev_loop *loop,
+MUST_CHECK int admin_init(struct admin *admin, const struct address *address,
+                          const struct config *config, struct ev_loop *loop,
                           struct admin_source *source);
 void admin_start(struct admin *admin);
 void admin_told(struct admin *admin, uint64_t snapshot); /* all up to this one are there */

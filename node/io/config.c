@@ -53,6 +53,8 @@ static const struct setting table[] = {
      "file with the clients' tokens (shoald --make-token NAME); read again on SIGHUP"},
     {"listen_admin", SETTING_HOST_PORT, AT(listen_admin), 0, 0, "127.0.0.1:7601",
      "where /metrics, /healthz, /readyz and /status are shown to whoever asks; off: nowhere"},
+    {"admin_host", SETTING_NAMES, AT(admin_host), 1, NET_HOST_SIZE - 1, NULL,
+     "a public DNS name of the admin port, * for any text; repeat it"},
     {"loops", SETTING_NUMBER, AT(loops), 1, LOOPS_MAX, "1", "threads that share this node's data"},
     {"loop_port_step", SETTING_NUMBER, AT(loop_port_step), 1, 1000, "10",
      "loop i listens at both ports plus i times this"},

@@ -48,6 +48,7 @@ struct config {
     char *client_auth_file;
     bool client_open;
     char *listen_admin; /* "": none */
+    struct config_list admin_host;
     uint32_t connections_max;
     uint32_t siblings_max, client_requests_max;
     uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;

@@ -135,7 +135,18 @@ static struct bytes trimmed(struct bytes value)
     return value;
 }
 
-static enum http_status parse_header(struct bytes line, struct head *head)
+/* A page's script can change the value of Accept-Language, but the browser always adds the header.
+ */
+static bool is_of_browser(struct bytes name, struct bytes value)
+{
+    if (is_named(name, "user-agent"))
+        return is(take(&value, token_size(value)), "Mozilla");
+    return is_named(name, "accept-language") || is_named(name, "origin") ||
+           is_named(name, "referer");
+}
+
+static enum http_status parse_header(struct bytes line, struct head *head,
+                                     struct http_request *request)
 {
     struct bytes name = take(&line, token_size(line));
 
@@ -143,7 +154,11 @@ static enum http_status parse_header(struct bytes line, struct head *head)
         return HTTP_BAD_REQUEST; /* folded lines too: they are obsolete, and ambiguous */
     (void)take(&line, 1);
     line = trimmed(line);
-    head->hosts += is_named(name, "host");
+    if (is_named(name, "host")) {
+        head->hosts++;
+        request->host = line;
+    }
+    request->browser = request->browser || is_of_browser(name, line);
     if (is_named(name, "transfer-encoding") || (is_named(name, "content-length") && !is(line, "0")))
         return HTTP_BODY_NOT_ALLOWED;
     if (++head->headers > HTTP_HEADERS_MAX)
@@ -179,7 +194,8 @@ int http_parse(struct bytes bytes, struct http_request *ret_request, enum http_s
     if (head.rest.size >= 2 && memcmp(head.rest.data, "\r\n", 2) == 0)
         (void)take(&head.rest, 2);
     while ((r = take_line(&head.rest, first, &line)) == 0 && (line.size > 0 || first)) {
-        status = first ? parse_request_line(line, &head, &request) : parse_header(line, &head);
+        status =
+            first ? parse_request_line(line, &head, &request) : parse_header(line, &head, &request);
         if (status != HTTP_OK)
             return refuse(status, ret_status);
         first = false;
@@ -201,6 +217,8 @@ const char *http_status_text(enum http_status status)
         return "OK";
     case HTTP_BAD_REQUEST:
         return "Bad Request";
+    case HTTP_FORBIDDEN:
+        return "Forbidden";
     case HTTP_NOT_FOUND:
         return "Not Found";
     case HTTP_METHOD_NOT_ALLOWED:

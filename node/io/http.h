@@ -15,6 +15,7 @@ enum {
 enum http_status {
     HTTP_OK = 200,
     HTTP_BAD_REQUEST = 400,
+    HTTP_FORBIDDEN = 403,
     HTTP_NOT_FOUND = 404,
     HTTP_METHOD_NOT_ALLOWED = 405,
     HTTP_BODY_NOT_ALLOWED = 413,
@@ -26,6 +27,8 @@ enum http_status {
 struct http_request {
     bool head;         /* HEAD: the answer goes without its body */
     struct bytes path; /* a view, without the query */
+    struct bytes host; /* a view of the Host header; empty: none */
+    bool browser;      /* it has a header that browsers send and scrapers do not */
 };
 
 enum http_outcome {

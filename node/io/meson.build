@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # What needs no core is a library of its own: its tests link it.
-io_lib = static_library('io', 'admin.c', 'auth_file.c', 'clock.c', 'clients.c', 'config.c', 'config_bucket.c',
+io_lib = static_library('io', 'admin.c', 'admin_host.c', 'auth_file.c', 'clock.c', 'clients.c', 'config.c', 'config_bucket.c',
   'config_print.c', 'config_sources.c', 'config_text.c', 'config_value.c', 'connection.c', 'connection_kept.c', 'control_loop.c', 'data_dir.c',
   'datagram.c', 'disk.c', 'disk_read.c', 'event_queue.c', 'held.c', 'http.c', 'io_metrics.c', 'links.c', 'listener.c', 'log.c',
   'log_limit.c', 'loop.c', 'mailbox.c', 'memory_limit.c', 'net.c', 'reload.c', 'resolver.c', 'sealing.c', 'segments.c', 'spares.c', 'store_switch.c', 'stream.c', 'window.c', 'worker.c',
@@ -23,7 +23,7 @@ test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--
 unit_tests += {'config': io_dep, 'connection': io_dep, 'data_dir': io_dep, 'datagram': io_dep,
   'disk': io_dep, 'held': io_dep, 'http': io_dep, 'identity': proto_dep, 'links': io_dep, 'log_limit': io_dep,
   'memory_limit': io_dep, 'net': io_dep, 'sealing': io_dep, 'spares': io_dep, 'stream': io_dep, 'window': io_dep,
-  'event_queue': io_dep, 'long_turns': io_dep}
+  'event_queue': io_dep, 'long_turns': io_dep, 'admin_host': io_dep}
 # In which any of these calls may fail.
 redeal_test_args = []
 foreach name : ['fdatasync', 'fsync', 'mkdirat', 'openat64', 'pread64', 'pwrite64', 'renameat', 'unlinkat', 'write']

@@ -384,7 +384,8 @@ static void warn_local_clients(const struct setup *setup)
 static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error)
 {
     const char *listen = setup->config->listen_admin;
-    int r = admin_init(setup->admin, &setup->admin_address, loop, &setup->shown.source);
+    int r =
+        admin_init(setup->admin, &setup->admin_address, setup->config, loop, &setup->shown.source);
 
     if (r == -EADDRINUSE && config_is_default(setup->config, "listen_admin")) {
         log_write(LOG_WARNING,

@@ -61,7 +61,7 @@ def test_a_list_is_taken_whole_from_the_first_that_has_one(cluster):
 def test_the_sample_shows_every_setting_and_its_default(_):
     sample = pathlib.Path(__file__).parents[2] / 'deploy/shoald.conf'
     shown = re.findall(r'^(#?)(\w+) = ?(.*)$', sample.read_text().split('[bucket')[0], re.M)
-    found, _ = printed('--expect', 'a', '--seed', 'a:1', *BASE)
+    found, _ = printed('--expect', 'a', '--seed', 'a:1', '--admin-host', 'a', *BASE)
     assert {key for _, key, _ in shown} == set(found)
     for hashed, key, value in shown:
         default, origin = found[key][0]

@@ -131,5 +131,15 @@ def test_secrets_of_root_may_be_read_by_their_group(cluster):
     assert (key.stat().st_mode & 0o777, key.stat().st_gid) == (0o440, 7400)
 
 
+def test_the_admin_port_refuses_foreign_host_names(cluster):
+    node = serving(with_tokens(cluster, 'admin_host = ours.example\n')[0].start())
+    for host, status in ('node1:7601', 200), ('ours.example', 200), ('theirs.example', 403):
+        connection = http.client.HTTPConnection('127.0.0.1', node.admin_port, timeout=30)
+        connection.request('GET', '/metrics', headers={'Host': host})
+        answer = connection.getresponse()
+        assert (answer.status, b'shoal_' in answer.read()) == (status, status == 200), host
+    assert re.search('access-denied code=admin_host client=127.* host="theirs.example"', node.log())
+
+
 if __name__ == '__main__':
     run(globals())

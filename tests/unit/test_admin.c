@@ -22,6 +22,7 @@ enum { TURNS_MAX = 10000, BIG_BODY_SIZE = 8 << 20 };
 
 struct fixture {
     struct admin_source source;
+    struct config config;
     struct admin admin;
     struct ev_loop *loop;
     struct buffer got;
@@ -66,7 +67,8 @@ static int setup(void **state)
         .ask = ask, .metrics = show_metrics, .ready = show_ready, .status = show_status};
     f->body_size = 10;
     f->loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
-    assert_int_equal(admin_init(&f->admin, &address, f->loop, &f->source), 0);
+    config_init(&f->config, "a");
+    assert_int_equal(admin_init(&f->admin, &address, &f->config, f->loop, &f->source), 0);
     admin_start(&f->admin);
     *state = f;
     return 0;
@@ -77,6 +79,7 @@ static int teardown(void **state)
     struct fixture *f = *state;
 
     admin_fini(&f->admin);
+    config_fini(&f->config);
     ev_loop_destroy(f->loop);
     buffer_fini(&f->got);
     test_free(f);
