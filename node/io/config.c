@@ -85,6 +85,8 @@ static const struct setting table[] = {
      "=Process\nerror, warning, info or debug"},
     {"slow_request", SETTING_DURATION, AT(slow_request_ms), 0, 600000, "1 s",
      "requests that take longer are logged with what they waited for; 0: none"},
+    {"core_dumps", SETTING_BOOLEAN, AT(core_dumps), 0, 0, "false",
+     "allow core dumps, which hold the cluster key"},
     {"stop_timeout", SETTING_DURATION, AT(stop_timeout_ms), 0, 600000, "10 s",
      "how long an orderly stop may take"},
 };

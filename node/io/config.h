@@ -56,6 +56,7 @@ struct config {
     uint64_t segment_bytes, unsynced_bytes_max, kept_bytes_max;
     uint32_t read_repair_chance; /* per million */
     uint32_t log_level;          /* enum log_level */
+    bool core_dumps;
     uint32_t stop_timeout_ms;
     uint32_t slow_request_ms; /* 0: none is logged */
     unsigned bucket_count;

@@ -4,6 +4,7 @@
 #include "node/io/check.h"
 #include "node/io/clock.h"
 #include "node/io/config.h"
+#include "node/io/core_dump.h"
 #include "node/io/log.h"
 #include "node/io/net.h"
 #include "node/io/setup.h"
@@ -42,6 +43,7 @@ static int make_key(const char *path)
     uint8_t key[CLUSTER_KEY_SIZE];
     int r;
 
+    core_dump_forbid();
     random_fill(key, sizeof(key));
     hex_append(&text, bytes_of(key, sizeof(key)));
     buffer_append(&text, "\n", 1);
@@ -118,6 +120,8 @@ static int act(const struct config_arguments *arguments, struct config *config)
 {
     char error[CONFIG_ERROR_SIZE];
 
+    if (!config->core_dumps)
+        core_dump_forbid();
     if (arguments->action == ACTION_PRINT_CONFIG)
         return print_config(config);
     if (config_check(config, error) != 0)

@@ -141,5 +141,15 @@ def test_the_admin_port_refuses_foreign_host_names(cluster):
     assert re.search('access-denied code=admin_host client=127.* host="theirs.example"', node.log())
 
 
+def test_a_node_dumps_no_core_unless_it_is_allowed_to(cluster):
+    """Asks the kernel, for a process with sanitizers dumps none anyway."""
+    def limits(pid):
+        return (resource.prlimit(pid, resource.RLIMIT_CORE)[1],
+                int(pathlib.Path(f'/proc/{pid}/coredump_filter').read_text(), 16))
+    size, mappings = limits(cluster.start('a')[0].pid)
+    assert size in (0, 1) and mappings == 0, (size, mappings)
+    assert limits(cluster.start('b', core_dumps='true')[0].pid) == limits(os.getpid())
+
+
 if __name__ == '__main__':
     run(globals())

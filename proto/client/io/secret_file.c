@@ -9,6 +9,7 @@
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -47,6 +48,7 @@ int secret_file_load(const char *path, struct buffer *content,
     struct stat status;
     int r;
 
+    (void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0); /* a core dump would hold the secret */
     if (fd < 0)
         return unusable(ret_error, "%.400s cannot be opened: %s", path, strerror(errno));
     if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
