@@ -59,7 +59,7 @@ static void put(struct buffer *content, uint64_t offset, struct bytes bytes)
         size_t more = end - content->size;
 
         buffer_reserve(content, more);
-        memset(content->data + content->size, 0, more);
+        memset(content->data + content->size, 0, more - MIN(more, bytes.size));
         content->size = end;
     }
     if (bytes.size > 0 && content->data)
@@ -139,6 +139,16 @@ struct bytes disk_small(const struct disk *disk, enum node_file file)
 {
     assert(file > 0 && (unsigned)file < DISK_SMALL_FILES);
     return buffer_bytes(&disk->small[file]);
+}
+
+void disk_copy(struct disk *disk, const struct disk *from)
+{
+    assert(disk->file_count == 0);
+    for (unsigned i = 0; i < from->file_count; i++)
+        disk_write(disk, from->files[i].id, 0, buffer_bytes(&from->files[i].seen));
+    for (unsigned i = 1; i < DISK_SMALL_FILES; i++)
+        if (from->small[i].data)
+            disk_replace(disk, (enum node_file)i, buffer_bytes(&from->small[i]));
 }
 
 unsigned disk_mark(const struct disk *disk)

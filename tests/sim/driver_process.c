@@ -49,7 +49,7 @@ static void feed_seeds(struct driver *driver, struct machine *machine)
 
     memset(seeds, 0, sizeof(seeds)); /* the padding too */
     for (unsigned i = 0; i < DRIVER_NODES; i++)
-        seeds[i] = driver_address(i, 0);
+        seeds[i] = driver_address(driver->machines[machine->seeds[i]].host);
     driver_step(driver, &machine->parts[MACHINE_CONTROL], &event);
 }
 
@@ -59,9 +59,9 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
     *config = (struct node_config){
         .node_id = machine->id,
         .weight = 1,
-        .node_address = driver_address(machine->index, 0),
+        .node_address = driver_address(machine->host),
         .loops = machine->loops,
-        .cluster_key = driver->config.insecure ? NULL : driver->cluster_key,
+        .cluster_key = driver_primary_key(driver, machine),
         .partitions = driver->config.partitions,
         .n_max = driver->config.n_max,
         .expect_count = DRIVER_NODES,
@@ -73,11 +73,11 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
     };
     for (unsigned i = 0; i < DRIVER_NODES; i++) /* "any order" */
         config->expect[i] = names[(i + machine->index) % DRIVER_NODES];
-    (void)snprintf(config->name, sizeof(config->name), "%s", names[machine->index]);
+    (void)snprintf(config->name, sizeof(config->name), "%s", names[machine->index % DRIVER_NODES]);
     (void)snprintf(config->zone, sizeof(config->zone), "%s",
-                   zones[machine->index % driver->config.zones]);
+                   zones[machine->index % DRIVER_NODES % driver->config.zones]);
     (void)snprintf(config->advertise_client, sizeof(config->advertise_client), "10.0.0.%u:%u",
-                   machine->index + 1, DRIVER_PORT);
+                   machine->host, DRIVER_PORT);
     (void)snprintf(config->cluster_name, sizeof(config->cluster_name), "%s", driver_cluster_name);
     (void)snprintf(config->boot_id, sizeof(config->boot_id), "%s", machine->boot_id);
 }
@@ -124,6 +124,7 @@ static bool begin(struct driver *driver, struct machine *machine)
         struct event start = {.kind = EVENT_START};
 
         driver_step(driver, part, &start);
+        driver_feed_keys(driver, part);
         if (part->node)
             driver_space(driver, part);
     }
@@ -205,6 +206,33 @@ void driver_wipe(struct driver *driver, unsigned index)
         machine->parts[i].unsynced_since_us = 0;
     }
     driver->hooks.lost(driver->hooks.context, index, true, 0);
+}
+
+void driver_move(struct driver *driver, unsigned index)
+{
+    struct address address;
+    uint8_t host;
+
+    assert(!driver->machines[index].running);
+    do {
+        host = (uint8_t)(1 + prng_below(&driver->prng, DRIVER_HOSTS));
+        address = driver_address(host);
+    } while (driver_machine_at(driver, &address) != DRIVER_NOWHERE);
+    driver->machines[index].host = host;
+}
+
+void driver_clone(struct driver *driver, unsigned index)
+{
+    const struct machine *original = &driver->machines[index];
+    struct machine *clone = &driver->machines[DRIVER_NODES + index];
+
+    assert(!clone->running);
+    clone->id = original->id;
+    clone->loops = original->loops;
+    clone->knobs = original->knobs;
+    clone->key_step = original->key_step;
+    for (unsigned i = 0; i < part_count(original); i++)
+        disk_copy(&clone->parts[i].disk, &original->parts[i].disk);
 }
 
 void driver_stop(struct driver *driver, unsigned index)

@@ -11,6 +11,7 @@ enum { TAG_LINK = 1, TAG_CLIENT, DIAL_US_MAX = 1000000, FRAME_HEAD_SIZE = 4 };
 struct driver_wire {
     uint32_t tag;
     unsigned endpoint[2]; /* [0] dialled */
+    uint8_t host[2];      /* of the machines, when it was dialled */
     unsigned part[2];     /* of the machine that is the endpoint; of a client: unused */
     uint64_t peer;        /* of a link: whom the dialling node dialled */
     unsigned lane;        /* of that too */
@@ -47,23 +48,33 @@ void driver_wires_fini(struct driver *driver)
         buffer_fini(&driver->wires[i].ends[0].input);
         buffer_fini(&driver->wires[i].ends[1].input);
     }
+    buffer_fini(&driver->packet);
     mem_free(driver->wires);
     driver->wires = NULL;
     driver->wire_count = 0;
 }
 
-static bool loop_at(const struct address *address, unsigned *ret_machine, unsigned *ret_loop)
+struct address driver_address(uint8_t host)
 {
-    for (unsigned i = 0; i < DRIVER_NODES * DRIVER_LOOPS_MAX; i++) {
-        struct address other = driver_address(i / DRIVER_LOOPS_MAX, i % DRIVER_LOOPS_MAX);
+    return address_ipv4(0x0a000000U + host, DRIVER_PORT);
+}
 
-        if (!address_equal(address, &other))
-            continue;
-        *ret_machine = i / DRIVER_LOOPS_MAX;
-        *ret_loop = i % DRIVER_LOOPS_MAX;
-        return true;
+unsigned driver_machine_at(const struct driver *driver, const struct address *address)
+{
+    assert(address->port >= DRIVER_PORT && address->port < DRIVER_PORT + DRIVER_LOOPS_MAX);
+    for (unsigned i = 0; i < DRIVER_MACHINES; i++) {
+        struct address other = driver_address(driver->machines[i].host);
+
+        other.port = address->port;
+        if (address_equal(address, &other))
+            return i;
     }
-    return false;
+    return DRIVER_NOWHERE;
+}
+
+static uint8_t host_of(const struct driver *driver, unsigned endpoint)
+{
+    return endpoint < DRIVER_MACHINES ? driver->machines[endpoint].host : 0;
 }
 
 network_stream driver_connect(struct driver *driver, unsigned from, unsigned machine, unsigned loop)
@@ -74,6 +85,7 @@ network_stream driver_connect(struct driver *driver, unsigned from, unsigned mac
     wire->tag = TAG_CLIENT;
     wire->endpoint[0] = from;
     wire->endpoint[1] = machine;
+    wire->host[1] = host_of(driver, machine);
     wire->part[1] = MACHINE_LOOP + loop;
     return stream;
 }
@@ -85,8 +97,11 @@ static void feed_link(struct driver *driver, struct driver_part *part, network_s
     bool dialled = wire->endpoint[0] == part->machine->index;
     unsigned other = wire->endpoint[dialled];
 
-    event.address =
-        other < DRIVER_NODES ? driver_address(other, 0) : address_ipv4(0x0a000100U + other, 40000);
+    event.address = address_ipv4(0x0a000100U + other, 40000);
+    if (other < DRIVER_MACHINES) {
+        event.address = driver_address(wire->host[dialled]);
+        event.proven = event.kind == EVENT_LINK_UP ? driver->machines[other].id : 0;
+    }
     if (dialled) {
         event.peer = wire->peer;
         event.lane = wire->lane;
@@ -120,20 +135,19 @@ static void open_link(struct driver *driver, struct driver_part *part, const str
     struct driver_wire *wire;
     network_stream stream;
     uint32_t *kept;
-    unsigned to, loop;
+    unsigned to = driver_machine_at(driver, &effect->address);
 
-    if (!loop_at(&effect->address, &to, &loop) || to == part->machine->index) {
-        driver->hooks.broken(driver->hooks.context, "node %u dials an address of nobody",
-                             part->machine->index);
-        return;
-    }
+    if (to == part->machine->index) /* it has the peer's old address; a stream needs two ends */
+        to = DRIVER_NOWHERE;
     stream = network_connect(driver->network, part->machine->index, to, TAG_LINK);
     wire = wire_of(driver, stream);
     wire->tag = TAG_LINK;
     wire->endpoint[0] = part->machine->index;
     wire->endpoint[1] = to;
     wire->part[0] = part->number;
-    wire->part[1] = MACHINE_LOOP + loop;
+    wire->part[1] = MACHINE_LOOP + effect->address.port - DRIVER_PORT;
+    wire->host[0] = part->machine->host;
+    wire->host[1] = host_of(driver, to);
     wire->peer = effect->to;
     wire->lane = effect->lane;
     kept = mem_copy(&stream, sizeof(stream));
@@ -153,11 +167,18 @@ void driver_break_links(struct driver *driver, unsigned machine)
     }
 }
 
+static struct bytes packet_of(struct driver *driver, struct bytes head, struct bytes content)
+{
+    buffer_clear(&driver->packet);
+    buffer_append(&driver->packet, head.data, head.size);
+    buffer_append(&driver->packet, content.data, content.size);
+    return buffer_bytes(&driver->packet);
+}
+
 static void send_frame(struct driver *driver, struct driver_part *part, network_stream stream,
                        struct bytes content)
 {
     struct driver_wire *wire = wire_of(driver, stream);
-    struct buffer frame = {0};
     uint8_t head[FRAME_HEAD_SIZE] = {(uint8_t)(content.size >> 24), (uint8_t)(content.size >> 16),
                                      (uint8_t)(content.size >> 8), (uint8_t)content.size};
 
@@ -168,10 +189,29 @@ static void send_frame(struct driver *driver, struct driver_part *part, network_
     driver->hooks.frame(
         driver->hooks.context, part->machine->index,
         wire->endpoint[0] == part->machine->index ? wire->endpoint[1] : wire->endpoint[0], content);
-    buffer_append(&frame, head, sizeof(head));
-    buffer_append(&frame, content.data, content.size);
-    network_write(driver->network, stream, part->machine->index, buffer_bytes(&frame));
-    buffer_fini(&frame);
+    network_write(driver->network, stream, part->machine->index,
+                  packet_of(driver, bytes_of(head, sizeof(head)), content));
+}
+
+/* A datagram carries both addresses, because either machine may move before it arrives. */
+static void send_datagram(struct driver *driver, const struct machine *from,
+                          const struct address *address, struct bytes content)
+{
+    const unsigned to = driver_machine_at(driver, address);
+    const uint8_t hosts[2] = {from->host, host_of(driver, to)};
+
+    network_send(driver->network, from->index, to,
+                 packet_of(driver, bytes_of(hosts, sizeof(hosts)), content));
+}
+
+static void on_datagram(struct driver *driver, struct machine *machine, struct bytes packet)
+{
+    struct event event = {.kind = EVENT_DATAGRAM,
+                          .address = driver_address(packet.data[0]),
+                          .bytes = bytes_of(packet.data + 2, packet.size - 2)};
+
+    if (packet.data[1] == machine->host)
+        driver_step(driver, &machine->parts[MACHINE_CONTROL], &event);
 }
 
 static void close_wire(struct driver *driver, struct driver_part *part, network_stream stream)
@@ -206,7 +246,6 @@ void driver_wire_effect(struct driver *driver, struct driver_part *part,
                         const struct effect *effect, struct bytes bytes)
 {
     network_stream stream = (network_stream)effect->to;
-    unsigned to, loop;
 
     if (effect->kind == EFFECT_LINK_OPEN) {
         open_link(driver, part, effect);
@@ -226,8 +265,7 @@ void driver_wire_effect(struct driver *driver, struct driver_part *part,
                     mem_copy(&stream, sizeof(stream)));
     } else {
         assert(effect->kind == EFFECT_DATAGRAM);
-        if (loop_at(&effect->address, &to, &loop) && to != part->machine->index)
-            network_send(driver->network, part->machine->index, to, bytes);
+        send_datagram(driver, part->machine, &effect->address, bytes);
     }
 }
 
@@ -316,10 +354,13 @@ static void on_up(struct driver *driver, struct driver_part *part,
     feed_link(driver, part, event->stream, up);
 }
 
-/* Nobody listens at the port of a loop that is no more, or has stopped. */
+/* Nobody listens at the port of a loop that is no more, has stopped or has moved. */
 static bool refuses(struct driver *driver, const struct driver_part *part, network_stream stream)
 {
-    if (part->node && !part->stopped)
+    const struct driver_wire *wire = wire_of(driver, stream);
+    const uint8_t host = wire->host[wire->endpoint[0] != part->machine->index];
+
+    if (part->node && !part->stopped && host == part->machine->host)
         return false;
     end_of(wire_of(driver, stream), part->machine->index)->over = true;
     network_close(driver->network, stream, part->machine->index);
@@ -329,13 +370,11 @@ static bool refuses(struct driver *driver, const struct driver_part *part, netwo
 void driver_wire_event(struct driver *driver, struct machine *machine,
                        const struct network_event *event)
 {
-    struct event datagram = {.kind = EVENT_DATAGRAM, .bytes = event->bytes};
     const struct driver_wire *wire;
     struct driver_part *part;
 
     if (event->kind == NETWORK_DATAGRAM) {
-        datagram.address = driver_address(event->from, 0);
-        driver_step(driver, &machine->parts[MACHINE_CONTROL], &datagram);
+        on_datagram(driver, machine, event->bytes);
         return;
     }
     wire = wire_of(driver, event->stream);

@@ -1,17 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/faults.h"
 
+#include "tests/sim/workload.h"
+
 #include <stdio.h>
 #include <string.h>
 
 enum {
     SECOND_US = 1000000,
+    HOUR_MS = 3600000,
     WATCH_US = 250000, /* how often it looks for processes that ended by themselves */
 };
 
 static const char *const names[FAULT_COUNT] = {
-    "kill",  "power",     "freeze",   "stop", "break", "split",   "one_way", "loss",
-    "delay", "slow_disk", "bad_disk", "wipe", "skew",  "replace", "full",    "narrow"};
+    "kill", "power",  "freeze",    "stop",     "break", "split",  "one_way",
+    "loss", "delay",  "slow_disk", "bad_disk", "wipe",  "skew",   "replace",
+    "full", "narrow", "sleep",     "jump",     "move",  "rotate", "client_cut"};
 
 static const struct driver_machine_knobs healthy = {
     .write_us_max = 100, .sync_us_max = 2000, .read_us_max = 200, .free_bytes = DRIVER_SPACE};
@@ -95,7 +99,18 @@ static void start(struct faults *faults, unsigned index)
 {
     if (prng_chance(&faults->prng, faults->driver->config.redeal_per_million))
         (void)driver_redeal(faults->driver, index, (unsigned)between(faults, 1, DRIVER_LOOPS_MAX));
+    if (faults->moves[index])
+        driver_move(faults->driver, index);
+    faults->moves[index] = false;
     driver_start(faults->driver, index);
+}
+
+bool faults_rotating(const struct faults *faults)
+{
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        if (faults->driver->machines[i].key_step < faults->key_step)
+            return true;
+    return false;
 }
 
 /* Starts again what has been down long enough, also what ended by itself. */
@@ -107,6 +122,9 @@ static void watch(struct faults *faults, bool all)
         faults->wiped |=
             driver_disk_failed(faults->driver, i); /* it starts as one that catches up */
         driver_tell_space(faults->driver, i);
+        /* A hasty operator, who relies on the nodes to refuse a step that comes too early. */
+        if (machine->key_step < faults->key_step && prng_chance(&faults->prng, 500000))
+            (void)driver_rotate(faults->driver, i);
         if (machine->running && driver_disk_failed(faults->driver, i) &&
             (all || prng_chance(&faults->prng, 100000)))
             driver_kill(faults->driver, i);
@@ -121,18 +139,10 @@ static void watch(struct faults *faults, bool all)
     }
 }
 
-static void heal_network(struct faults *faults)
-{
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        for (unsigned j = 0; j < DRIVER_NODES; j++)
-            *network_between(faults->driver->network, i, j) = network_lan;
-    }
-}
-
 void faults_end(struct faults *faults)
 {
     faults->running = false;
-    heal_network(faults);
+    network_set_all(faults->driver->network, &network_lan);
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
         faults->driver->machines[i].knobs = healthy;
         faults->driver->machines[i].skew_ms = 0;
@@ -246,6 +256,33 @@ static void fill_disks(struct faults *faults)
     }
 }
 
+static void move(struct faults *faults, unsigned index)
+{
+    static const uint32_t ends[] = {FAULT_KILL, FAULT_STOP, FAULT_POWER};
+
+    hurt_process(faults, ends[prng_below(&faults->prng, ARRAY_SIZE(ends))], index);
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        faults->moves[i] |= i == index || !driver_running(faults->driver, i);
+}
+
+static void put_to_sleep(struct faults *faults, const struct machine *machine)
+{
+    if (faults->wakes_us > now_us(faults) || !machine->running ||
+        driver_frozen(faults->driver, machine))
+        return;
+    faults->wakes_us = now_us(faults) + between(faults, 60 * SECOND_US, 300 * SECOND_US);
+    driver_freeze(faults->driver, machine->index, faults->wakes_us);
+}
+
+/* Requests, answers or both. */
+static void cut_client(struct faults *faults, unsigned index)
+{
+    uint64_t ways = between(faults, 1, 3);
+
+    network_block(faults->driver->network, WORKLOAD_LIBRARY_ENDPOINT, index, ways & 1);
+    network_block(faults->driver->network, index, WORKLOAD_LIBRARY_ENDPOINT, ways & 2);
+}
+
 static void happen(struct faults *faults, uint32_t fault)
 {
     unsigned index = (unsigned)prng_below(&faults->prng, DRIVER_NODES);
@@ -270,6 +307,17 @@ static void happen(struct faults *faults, uint32_t fault)
         fill_disks(faults);
     } else if (fault == FAULT_SKEW) {
         machine->skew_ms = (int64_t)between(faults, 0, 120000) - 60000;
+    } else if (fault == FAULT_JUMP) {
+        machine->skew_ms = (int64_t)between(faults, 0, 48 * HOUR_MS) - 24 * HOUR_MS;
+    } else if (fault == FAULT_SLEEP) {
+        put_to_sleep(faults, machine);
+    } else if (fault == FAULT_MOVE) {
+        move(faults, index);
+    } else if (fault == FAULT_ROTATE) {
+        if (!faults_rotating(faults) && faults->key_step < DRIVER_KEY_STEPS_MAX)
+            faults->key_step += DRIVER_ROTATION_STEPS;
+    } else if (fault == FAULT_CLIENT_CUT) {
+        cut_client(faults, index);
     } else {
         hurt_disk(faults, fault, index);
     }
@@ -279,8 +327,10 @@ static void happen(struct faults *faults, uint32_t fault)
 /* A fault has lasted long enough. Those that ended before, or overlap, are ended with it. */
 static void relent(struct faults *faults, uint32_t fault, unsigned index)
 {
-    if (fault & (FAULT_SPLIT | FAULT_ONE_WAY | FAULT_LOSS | FAULT_DELAY))
-        heal_network(faults);
+    if (fault & (FAULT_SPLIT | FAULT_ONE_WAY | FAULT_LOSS | FAULT_DELAY | FAULT_CLIENT_CUT))
+        network_set_all(faults->driver->network, &network_lan);
+    else if (fault == FAULT_JUMP)
+        faults->driver->machines[index].skew_ms = 0;
     else if (fault & (FAULT_SLOW_DISK | FAULT_BAD_DISK | FAULT_REPLACE))
         faults->driver->machines[index].knobs = healthy;
     for (unsigned i = 0; i < DRIVER_NODES && fault == FAULT_FULL; i++)

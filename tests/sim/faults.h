@@ -22,10 +22,15 @@ enum fault {
     FAULT_BAD_DISK = 1 << 10, /* writes and syncs fail, of one machine */
     FAULT_WIPE = 1 << 11,     /* of the same machine, once */
     FAULT_SKEW = 1 << 12,
-    FAULT_REPLACE = 1 << 13, /* replacing a small file fails: the process ends */
-    FAULT_FULL = 1 << 14,    /* disks, of some machines */
-    FAULT_NARROW = 1 << 15,  /* it starts again with memory for no new keys */
-    FAULT_COUNT = 16,
+    FAULT_REPLACE = 1 << 13,    /* replacing a small file fails: the process ends */
+    FAULT_FULL = 1 << 14,       /* disks, of some machines */
+    FAULT_NARROW = 1 << 15,     /* it starts again with memory for no new keys */
+    FAULT_SLEEP = 1 << 16,      /* a pause of minutes, of one machine at a time */
+    FAULT_JUMP = 1 << 17,       /* a wall clock is wrong by hours, then corrected */
+    FAULT_MOVE = 1 << 18,       /* a node, or each one, starts again at another address */
+    FAULT_ROTATE = 1 << 19,     /* the cluster key is replaced */
+    FAULT_CLIENT_CUT = 1 << 20, /* between libshoal and one machine */
+    FAULT_COUNT = 21,
     FAULT_ALL = (1 << FAULT_COUNT) - 1,
 };
 
@@ -38,6 +43,9 @@ struct faults {
     unsigned victim;   /* of FAULT_BAD_DISK and FAULT_WIPE */
     bool wiped;        /* the victim's store is not what it was: it may be catching up */
     bool running;
+    bool moves[DRIVER_NODES];         /* at its next start */
+    uint64_t wakes_us;                /* the end of FAULT_SLEEP */
+    unsigned key_step;                /* that all nodes are to reach */
     uint64_t revive_us[DRIVER_NODES]; /* when its process is started again; 0: not planned */
     uint32_t kind;                    /* of the heap's events; the next one too */
     unsigned happened;                /* how many */
@@ -49,6 +57,7 @@ void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled,
 void faults_start(struct faults *faults);
 /* Nothing goes wrong any more, and all that ended, or still ends, is started again. */
 void faults_end(struct faults *faults);
+bool faults_rotating(const struct faults *faults); /* some node has steps left */
 void faults_event(struct faults *faults, const struct heap_event *event);
 
 /* By name, separated by commas; 0: there is no such fault. */

@@ -114,12 +114,9 @@ bool network_is_down(const struct network *network, unsigned endpoint)
 static struct network_packet *packet_new(struct network *network, enum packet_kind kind,
                                          unsigned from, unsigned to, struct bytes bytes)
 {
-    struct network_packet *packet = mem_alloc(sizeof(*packet) + bytes.size);
+    struct network_packet *packet = mem_resize(NULL, 1, sizeof(*packet) + bytes.size);
 
-    packet->kind = kind;
-    packet->from = from;
-    packet->to = to;
-    packet->size = bytes.size;
+    *packet = (struct network_packet){.kind = kind, .from = from, .to = to, .size = bytes.size};
     if (bytes.size > 0)
         memcpy(packet->bytes, bytes.data, bytes.size);
 

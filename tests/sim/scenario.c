@@ -15,6 +15,22 @@ struct workload_order order_of(unsigned node, enum rpc_method method)
     return order;
 }
 
+struct workload_order library_order(enum rpc_method method)
+{
+    struct workload_order order = order_of(0, method);
+
+    order.client = WORKLOAD_CLIENTS - 1;
+    return order;
+}
+
+struct workload_order with_lww(struct workload_order order)
+{
+    order.key = LWW_KEY;
+    order.request.options.lww = true;
+    order.request.options.set |= RPC_OPTION_LWW;
+    return order;
+}
+
 bool expect(struct cluster *cluster, bool truth, const char *what)
 {
     if (!truth)
@@ -44,13 +60,17 @@ unsigned put(struct cluster *cluster, unsigned node)
     return op ? op->value : 0;
 }
 
-bool get(struct cluster *cluster, unsigned node, unsigned value)
+bool shows(struct cluster *cluster, struct workload_order order, unsigned value)
 {
-    struct workload_order order = order_of(node, RPC_GET);
     const struct op *op = succeed(cluster, &order, "a get");
 
     return op && expect(cluster, op->shown_count == 1 && op->shown[0] == value,
                         "the get shows what was put last");
+}
+
+bool get(struct cluster *cluster, unsigned node, unsigned value)
+{
+    return shows(cluster, order_of(node, RPC_GET), value);
 }
 
 bool rest(struct cluster *cluster, uint64_t us)
@@ -111,7 +131,8 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 
 bool cluster_scenarios(const struct cluster_options *options, const char *only)
 {
-    static const struct scenario *const lists[] = {scenarios_basic, scenarios_library};
+    static const struct scenario *const lists[] = {scenarios_basic, scenarios_library,
+                                                   scenarios_operations};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

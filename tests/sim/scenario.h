@@ -7,7 +7,7 @@
 
 #include "tests/sim/cluster.h"
 
-enum { SECOND_US = 1000000, KEY = 0 };
+enum { SECOND_US = 1000000, KEY = 0, LWW_KEY = LEDGER_KEYS - 1 };
 
 struct scenario {
     const char *name; /* NULL ends a list */
@@ -16,10 +16,12 @@ struct scenario {
     bool pending;   /* shows a known fault: runs only by name */
 };
 
-extern const struct scenario scenarios_basic[], scenarios_library[];
+extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_operations[];
 
 /* A request of client 0 for KEY, with default options. */
 struct workload_order order_of(unsigned node, enum rpc_method method);
+struct workload_order library_order(enum rpc_method method); /* the same through libshoal */
+struct workload_order with_lww(struct workload_order order); /* for LWW_KEY */
 bool expect(struct cluster *cluster, bool truth, const char *what);
 /* A request that must succeed. */
 const struct op *succeed(struct cluster *cluster, const struct workload_order *order,
@@ -27,6 +29,7 @@ const struct op *succeed(struct cluster *cluster, const struct workload_order *o
 /* A put with client 0's latest context that must succeed; returns the value's number. */
 unsigned put(struct cluster *cluster, unsigned node);
 /* A quorum read that must show this value and no other. */
+bool shows(struct cluster *cluster, struct workload_order order, unsigned value);
 bool get(struct cluster *cluster, unsigned node, unsigned value);
 bool rest(struct cluster *cluster, uint64_t us);
 void cut_off(struct cluster *cluster, unsigned alone); /* from the other nodes, not from clients */

@@ -3,14 +3,6 @@
  * Scenarios in which a program uses libshoal while a node is in trouble. */
 #include "tests/sim/scenario.h"
 
-static struct workload_order library_order(enum rpc_method method)
-{
-    struct workload_order order = order_of(0, method);
-
-    order.client = WORKLOAD_CLIENTS - 1;
-    return order;
-}
-
 /* The program knows one node, and gets its first layout while the others are down. It must go on
  * when that node dies. */
 static bool outlives_its_seed(struct cluster *cluster)
@@ -86,10 +78,9 @@ static bool node_cut_off(struct cluster *cluster)
     return puts_avoid(cluster, cluster->first_owner[KEY]);
 }
 
-/* Puts a value, and reads until libshoal is connected to all its owners. */
-static bool warm_up(struct cluster *cluster)
+/* Puts a value, and reads until libshoal is connected to all owners of the key. */
+static bool warm_up(struct cluster *cluster, struct workload_order order)
 {
-    const struct workload_order order = library_order(RPC_GET);
     bool kept = put(cluster, 0) != 0;
 
     for (unsigned i = 0; i < 20 && kept; i++)
@@ -120,7 +111,7 @@ static bool late_delete(struct cluster *cluster)
 {
     uint64_t until_us;
 
-    if (!warm_up(cluster))
+    if (!warm_up(cluster, library_order(RPC_GET)))
         return false;
     until_us = cluster->heap.now_us + 120 * SECOND_US;
     driver_freeze(&cluster->driver, cluster->first_owner[KEY], until_us);
@@ -129,11 +120,31 @@ static bool late_delete(struct cluster *cluster)
 
 static bool cut_delete(struct cluster *cluster)
 {
-    if (!warm_up(cluster))
+    if (!warm_up(cluster, library_order(RPC_GET)))
         return false;
     network_block(&cluster->network, WORKLOAD_LIBRARY_ENDPOINT, cluster->first_owner[KEY], true);
     network_block(&cluster->network, cluster->first_owner[KEY], WORKLOAD_LIBRARY_ENDPOINT, true);
     return delete_then_put(cluster, cluster->heap.now_us + 4 * SECOND_US);
+}
+
+/* The first attempt of an lww put is read within its timeout, but after libshoal has repeated it
+ * and another client has written. The other client's value must win. */
+static bool late_lww(struct cluster *cluster)
+{
+    const unsigned paused = cluster->first_owner[LWW_KEY], other = (paused + 1) % DRIVER_NODES;
+    struct workload_order first = with_lww(library_order(RPC_PUT)),
+                          second = with_lww(order_of(other, RPC_PUT));
+    const struct op *op;
+
+    if (!warm_up(cluster, with_lww(library_order(RPC_GET))))
+        return false;
+    driver_freeze(&cluster->driver, paused, cluster->heap.now_us + 10 * SECOND_US);
+    first.request.options.timeout_ms = 20000;
+    if (!succeed(cluster, &first, "the first put") || !rest(cluster, 3 * SECOND_US))
+        return false;
+    op = succeed(cluster, &second, "the second put");
+    return op && rest(cluster, 15 * SECOND_US) &&
+           shows(cluster, with_lww(order_of(paused, RPC_GET)), op->value);
 }
 
 const struct scenario scenarios_library[] = {
@@ -143,5 +154,6 @@ const struct scenario scenarios_library[] = {
     {.name = "library_cut_off", .run = node_cut_off, .pending = true},
     {.name = "library_late_delete", .run = late_delete, .pending = true},
     {.name = "library_cut_delete", .run = cut_delete, .pending = true},
+    {.name = "library_late_lww", .run = late_lww},
     {0},
 };
