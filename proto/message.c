@@ -210,6 +210,7 @@ static uint32_t fields_set(const struct message *message)
     SET(EXPECT, message->expect.size != 0);
     SET(LOOP, message->loop != 0);
     SET(LOOPS, message->loops != 0);
+    SET(CLOCK_MS, message->clock_ms != 0);
 #undef SET
     return set;
 }
