@@ -295,7 +295,8 @@ static bool hand_on_frame(struct driver *driver, struct driver_part *part, netwo
 static bool hand_on_message(struct driver *driver, struct driver_part *part, network_stream stream)
 {
     struct wire_end *end = end_of(wire_of(driver, stream), part->machine->index);
-    struct event event = {.kind = EVENT_CLIENT_BYTES, .from = stream};
+    struct event event = {
+        .kind = EVENT_CLIENT_BYTES, .from = stream, .waited_ms = part->machine->waited_ms};
     CLEANUP(mem_freep) uint8_t *copy = NULL;
     size_t size;
 

@@ -150,7 +150,7 @@ static bool cloned_cluster(struct cluster *cluster)
 }
 
 const struct scenario scenarios_operations[] = {
-    {.name = "long_pause", .run = long_pause, .pending = true},
+    {.name = "long_pause", .run = long_pause},
     {.name = "clock_jump", .run = clock_jump, .pending = true},
     {.name = "changed_addresses", .run = changed_addresses},
     {.name = "key_rotation", .run = key_rotation},
