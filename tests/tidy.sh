@@ -29,6 +29,7 @@ BEGIN {
     # Whose library is whose.
     libraries["^ev([+][+])?[.]h$"] = "node/io"
     libraries["^ini[.]h$"] = "node/io"
+    libraries["^csv[.]h$"] = "proto/client/tool"
     libraries["^(msgpack|sodium|jansson)([.]h|/)"] = "proto"
 
     # The C library as far as it only computes. Only the folders called io may include more, and of

@@ -26,10 +26,10 @@ foreach example : ['blocking', 'event_loop']
     override_options: 'c_std=c99')
 endforeach
 
-tool_lib = static_library('shoal_tool', 'tool/arguments.c', 'tool/help.c',
-  'tool/histogram.c', 'tool/json.c', 'tool/lines.c', 'tool/progress.c', 'tool/tally.c',
+tool_lib = static_library('shoal_tool', 'tool/arguments.c', 'tool/dialect.c', 'tool/help.c',
+  'tool/histogram.c', 'tool/json.c', 'tool/lines.c', 'tool/progress.c', 'tool/rows.c', 'tool/tally.c',
   'io/secret_file.c', 'io/terminal.c', include_directories: root,
-  dependencies: [client_io_dep, packed_json_dep, dep_msgpack])
+  dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack])
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
 shoal = executable('shoal', 'tool/main.c', 'tool/bench.c', 'tool/inspect.c', 'tool/key_commands.c',

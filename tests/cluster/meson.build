@@ -22,6 +22,7 @@ cluster_tests = {
   'sealing': 'what nodes say is sealed and keys are replaced live',
   'surroundings': 'clocks, seeds and peers may be wrong or late',
   'tool': 'the tool can be scripted',
+  'tool_input': 'the tool reads files as people save them',
   'tool_output': 'output is checked and escaped',
   'wipe': 'a wiped node catches up',
 }

@@ -9,6 +9,7 @@ fuzzers = {
   'message': proto_dep,
   'noise': proto_dep,
   'object': proto_dep,
+  'rows': tool_dep,
   'rpc': proto_dep,
   'scan': proto_dep,
   'seal': proto_dep,

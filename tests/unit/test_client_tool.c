@@ -63,6 +63,9 @@ static void test_nodes_come_from_flags_then_the_variable_then_the_default(void *
     assert_string_equal(variable.nodes[1], "y:2");
     assert_true(PARSE(&neither, NULL, "status"));
     assert_string_equal(neither.nodes[0], "127.0.0.1:7401");
+    arguments_fini(&neither);
+    assert_true(PARSE(&neither, "", "status")); /* empty means unset */
+    assert_string_equal(neither.nodes[0], "127.0.0.1:7401");
 }
 
 static void test_a_context_is_decoded(void **state)
@@ -216,7 +219,7 @@ static void test_lines_end_at_newlines_and_at_the_end(void **state)
     assert_true(bytes_equal(line, bytes_of_string("last")));
     assert_int_equal(lines.consumed, 70006);
     assert_false(lines_next(&lines, &line));
-    assert_false(lines.failed);
+    assert_null(lines.error);
     (void)fclose(lines.file);
 }
 

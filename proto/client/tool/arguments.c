@@ -4,6 +4,7 @@
 #include "proto/base64.h"
 #include "proto/client/endpoint.h"
 #include "proto/client/tool/help.h"
+#include "proto/client/tool/lines.h"
 #include "proto/memory.h"
 
 #include <errno.h>
@@ -256,10 +257,13 @@ static bool add_nodes(struct arguments *arguments, const char *text)
     arguments->nodes_text = mem_string(text);
     for (at = arguments->nodes_text; at;) {
         char *comma = strchr(at, ',');
+        struct bytes node;
 
-        at += strspn(at, " ");
         if (comma)
             *comma = '\0';
+        node = line_trim(bytes_of_string(at));
+        memmove(at, node.data, node.size);
+        at[node.size] = '\0';
         if (*at && !add_node(arguments, at))
             return false;
         at = comma ? comma + 1 : NULL;
@@ -269,8 +273,7 @@ static bool add_nodes(struct arguments *arguments, const char *text)
 
 static void set_defaults(struct arguments *arguments)
 {
-    *arguments = (struct arguments){.delimiter = ";",
-                                    .connections = 1,
+    *arguments = (struct arguments){.connections = 1,
                                     .depth = 16,
                                     .keys = 100000,
                                     .value_size = 100,

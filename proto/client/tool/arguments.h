@@ -37,7 +37,10 @@ struct arguments {
     struct shoal_options options;
     struct buffer context; /* of --context, decoded; `options` looks into it */
     bool sibling;          /* put: no overwrite */
-    const char *file, *delimiter, *token_file;
+    const char *file, *token_file;
+
+    const char *format, *delimiter, *key; /* load; NULL: not given */
+    bool header;
 
     uint64_t seconds, requests; /* bench: bounds; health: how long to wait */
     uint64_t connections, depth, keys, value_size, get_percent;

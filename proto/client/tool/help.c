@@ -40,9 +40,17 @@ const struct command_text help_commands[] = {
     [COMMAND_HEALTH] = {"health", "", 0, 0, "asks each node named whether it serves",
                         "Exit code 0: all of them do, and have reached another member since they\n"
                         "started; 2: not all.\n"},
-    [COMMAND_LOAD] = {"load", "BUCKET FILE", 2, 2, "stores each line of a file",
-                      "Key: the first field; value: the whole line. FILE may be '-'.\n"
-                      "Lines that are empty or have no key are skipped and counted.\n"},
+    [COMMAND_LOAD] =
+        {"load", "BUCKET FILE", 2, 2, "stores each row of a file",
+         "The value is the whole row; the key is its first column, or --key. If rows have\n"
+         "the same key, the last one wins. FILE is UTF-8 or UTF-16; '-' is standard input.\n"
+         "The format comes from --format, or else from the file's extension:\n"
+         "  csv, tsv   fields may be quoted; the delimiter of csv is detected\n"
+         "  jsonl      a JSON object on each line; the key is the member key, id or _id,\n"
+         "             or else the first member\n"
+         "  lines      any other file: fields end at ';', and quotes are text\n"
+         "  keys       the whole line is the key\n"
+         "Empty rows are ignored. Rows without a usable key are skipped: exit code 2.\n"},
     [COMMAND_BENCH] =
         {"bench", "", 0, 0, "measures gets and puts",
          "Each of NODES x CONNECTIONS x DEPTH places has one request under way all the\n"
@@ -123,7 +131,13 @@ const struct flag help_flags[] = {
 
     {"file", FLAG_TEXT, C_PUT, ARGUMENT(file), 0, 0, 0, "FILE", "take the value from a file"},
     {"delimiter", FLAG_TEXT, C_LOAD, ARGUMENT(delimiter), 0, 0, 0, "C",
-     "what ends the first field (;)"},
+     "the character between fields; '\\t' is a tab"},
+    {"format", FLAG_TEXT, C_LOAD, ARGUMENT(format), 0, 0, 0, "FORMAT",
+     "csv, tsv, jsonl, lines or keys"},
+    {"key", FLAG_TEXT, C_LOAD, ARGUMENT(key), 0, 0, 0, "COLUMN",
+     "a number from 1, a name in the header, or a JSON member"},
+    {"header", FLAG_ON, C_LOAD, ARGUMENT(header), 0, 0, 0, NULL,
+     "the first row names the columns and is not stored"},
     {"connections", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(connections), 0, 1,
      SHOAL_CONNECTIONS_MAX, "NUMBER", "connections to each node (1)"},
     {"depth", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(depth), 0, 1, 512, "NUMBER",

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The lines of a file, read in pieces. */
+ * The lines of a text file as editors and spreadsheets save it. UTF-16 is converted to UTF-8; other
+ * bytes pass unchanged. Byte order marks are dropped. Lines end in LF or CRLF, or in CR if the file
+ * has no LF. */
 #pragma once
 
 #include "proto/bytes.h"
@@ -9,16 +11,30 @@
 
 enum { LINE_SIZE_MAX = 9 << 20 };
 
+enum lines_encoding { LINES_UNREAD, LINES_BYTES, LINES_UTF16_LE, LINES_UTF16_BE };
+
 /* All zeroes but `file`. */
 struct lines {
     FILE *file;
-    struct buffer buffer;
-    size_t at;         /* what was handed out */
-    uint64_t consumed; /* bytes of the file that are behind */
-    bool ended, failed;
+    enum lines_encoding encoding;
+    struct buffer raw;  /* read, and not yet converted */
+    struct buffer text; /* converted */
+    size_t at;          /* where the next line starts in `text` */
+    uint64_t number;    /* of the last line returned, from 1 */
+    uint64_t consumed;  /* bytes of the file up to that line's end; an estimate for UTF-16 */
+    char line_end;
+    bool ended;
+    const char *error; /* why reading stopped early */
 };
 
-/* The next line, without its end; a view until the next call. False: there is none, or the file
- * cannot be read or has a line that is too long (`failed`). */
+/* The next line, without its end; a view until the next call. False: the file ended, or `error`. */
 MUST_CHECK bool lines_next(struct lines *lines, struct bytes *ret_line);
+
+/* The text from the next line on: at least `size` bytes, if there are so many. A view, likewise. */
+struct bytes lines_peek(struct lines *lines, size_t size);
+
 void lines_fini(struct lines *lines); /* leaves the file open */
+
+/* Without blanks at either end, including the invisible ones that copying from a page adds. */
+struct bytes line_trim(struct bytes line);
+void line_drop_marks(struct bytes *line); /* leading byte order marks, which lines_peek keeps */

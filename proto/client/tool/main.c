@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
+#include "proto/client/tool/lines.h"
 #include "proto/client/tool/secret_file.h"
 #include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
@@ -106,20 +107,31 @@ static enum exit_code run(struct tool *tool)
     return TOOL_ERROR;
 }
 
-/* The first line that is no comment. Whatever else is named by mistake, the cluster's key above
- * all, must not be sent. */
+/* Replaces the text by its first line that is neither blank nor a comment. */
+static void keep_first_line(struct buffer *text)
+{
+    CLEANUP(lines_fini) struct lines lines = {.file = fmemopen(text->data, text->size, "r")};
+    struct bytes line, first = {0};
+
+    while (lines.file && first.size == 0 && lines_next(&lines, &line)) {
+        line = line_trim(line);
+        if (line.size > 0 && line.data[0] != '#')
+            first = line;
+    }
+    if (lines.file)
+        (void)fclose(lines.file);
+    buffer_clear(text);
+    buffer_append(text, first.data, first.size);
+    buffer_append_u8(text, 0);
+}
+
+/* Another file may be named by mistake. Its content, such as the cluster key, must not be sent. */
 static enum exit_code take_token(const char *path, struct buffer *text, const char **ret_token)
 {
-    char *rest = (char *)text->data;
-
-    for (char *line = strtok_r(rest, "\r\n", &rest); line; line = strtok_r(NULL, "\r\n", &rest)) {
-        if (*line == '#')
-            continue;
-        if (!strchr(line, '.') || strchr(line, ' '))
-            break;
-        *ret_token = line;
+    keep_first_line(text);
+    *ret_token = (const char *)text->data;
+    if (strchr(*ret_token, '.') && !strpbrk(*ret_token, " \t"))
         return TOOL_OK;
-    }
     (void)fprintf(stderr,
                   "shoal: %s holds no token, as 'shoald --make-token NAME' prints it on standard "
                   "error\n",
@@ -140,7 +152,6 @@ static enum exit_code read_token(struct tool *tool, struct buffer *text)
         (void)fprintf(stderr, "shoal: %s\n", error);
         return TOOL_ERROR;
     }
-    buffer_append_u8(text, 0);
     return take_token(path, text, &tool->token);
 }
 

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/tool/rows.h"
+
+#include "proto/memory.h"
+
+#include <csv.h>
+#include <inttypes.h>
+
+#include <jansson.h>
+
+#define EXACT_MAX 0x1p53 /* a double holds every integer below this */
+
+static void fail(struct rows *rows, const char *why)
+{
+    (void)snprintf(rows->error, sizeof(rows->error), "line %" PRIu64 ": %s", rows->row.line, why);
+}
+
+static void set_problem(struct row *row, const char *problem)
+{
+    if (!row->problem[0])
+        (void)snprintf(row->problem, sizeof(row->problem), "%s", problem);
+}
+
+static void take_field(struct rows *rows, struct bytes field)
+{
+    struct dialect *dialect = &rows->dialect;
+    struct row *row = &rows->row;
+
+    row->columns++;
+    row->empty &= line_trim(field).size == 0;
+    if (!dialect->column && bytes_equal(line_trim(field), bytes_of_string(dialect->key_name)))
+        dialect->column = row->columns;
+    if (row->columns == dialect->column)
+        buffer_append(&row->key, field.data, field.size);
+}
+
+static void split_plain(struct rows *rows, struct bytes line)
+{
+    const uint8_t *at = line.data, *end = line.data + line.size, *found;
+
+    for (; (found = memchr(at, rows->dialect.delimiter, (size_t)(end - at))); at = found + 1)
+        take_field(rows, bytes_of(at, (size_t)(found - at)));
+    take_field(rows, bytes_of(at, (size_t)(end - at)));
+}
+
+/* --- CSV and TSV --- */
+
+struct csv_row {
+    struct rows *rows;
+    struct csv_parser parser;
+    bool ended;
+};
+
+static void on_field(void *data, size_t size, void *context)
+{
+    take_field(((struct csv_row *)context)->rows, bytes_of(data, size));
+}
+
+static void on_row_end(int character, void *context)
+{
+    (void)character;
+    ((struct csv_row *)context)->ended = true;
+}
+
+/* False: a quote is misplaced. */
+static bool feed(struct csv_row *csv, struct bytes line)
+{
+    /* The parser's buffer grows by this much: one step is enough for the row so far. */
+    csv_set_blk_size(&csv->parser, csv->rows->row.text.size + 1);
+    if (csv_parse(&csv->parser, line.data, line.size, on_field, on_row_end, csv) != line.size)
+        return false;
+    if (csv->ended)
+        fail(csv->rows, "a lone CR ends this row, but LF ends others; convert the line ends");
+    return csv_parse(&csv->parser, "\n", 1, on_field, on_row_end, csv) == 1;
+}
+
+/* A misplaced quote, as in `nail,5" long`, comes from a writer that does not quote. It is text. */
+static void take_unquoted(struct rows *rows, struct bytes line)
+{
+    struct row *row = &rows->row;
+
+    row->empty = false;
+    if (row->columns == 0)
+        split_plain(rows, line);
+    else if (row->columns++ < rows->dialect.column)
+        set_problem(row, "a misplaced quote hides the key; --format lines reads quotes as text");
+}
+
+static bool read_more_lines(struct csv_row *csv)
+{
+    struct buffer *text = &csv->rows->row.text;
+    struct bytes line;
+
+    while (!csv->ended) {
+        if (text->size > LINE_SIZE_MAX || !lines_next(&csv->rows->lines, &line))
+            return false;
+        buffer_append_u8(text, '\n');
+        buffer_append(text, line.data, line.size);
+        if (!feed(csv, line))
+            return false;
+    }
+    return true;
+}
+
+static void split_csv(struct rows *rows, struct bytes line)
+{
+    struct csv_row csv = {.rows = rows};
+
+    (void)csv_init(&csv.parser, CSV_STRICT);
+    if (rows->dialect.delimiter != '\n') /* one column: the default, a comma, was not found */
+        csv_set_delim(&csv.parser, (unsigned char)rows->dialect.delimiter);
+    if (!feed(&csv, line))
+        take_unquoted(rows, line);
+    else if (!read_more_lines(&csv))
+        fail(rows, "a quoted field is not closed properly; --format lines reads quotes as text");
+    csv_free(&csv.parser);
+}
+
+/* --- JSON Lines --- */
+
+static const char *default_member(json_t *object)
+{
+    static const char *const usual[] = {"key", "id", "_id"};
+    void *first = json_object_iter(object);
+
+    for (unsigned i = 0; i < ARRAY_SIZE(usual); i++) {
+        if (json_object_get(object, usual[i]))
+            return usual[i];
+    }
+    return first ? json_object_iter_key(first) : usual[0];
+}
+
+static void take_member(struct row *row, const json_t *object, const char *name)
+{
+    const json_t *key = json_object_get(object, name);
+    const double real = json_real_value(key);
+    char digits[32];
+
+    if (json_is_string(key)) {
+        buffer_append(&row->key, json_string_value(key), json_string_length(key));
+    } else if (json_is_integer(key) || (json_is_real(key) && real > -EXACT_MAX &&
+                                        real < EXACT_MAX && real == (double)(json_int_t)real)) {
+        (void)snprintf(digits, sizeof(digits), "%" JSON_INTEGER_FORMAT,
+                       json_is_real(key) ? (json_int_t)real : json_integer_value(key));
+        buffer_append(&row->key, digits, strlen(digits));
+    } else {
+        (void)snprintf(row->problem, sizeof(row->problem),
+                       "the member '%s' is %s; --key names another", name,
+                       key ? "neither a string nor an exact integer" : "missing");
+    }
+}
+
+static void split_json(struct rows *rows, struct bytes line)
+{
+    const char *text = (const char *)line.data;
+    struct row *row = &rows->row;
+    json_error_t error;
+    json_t *object = json_loadb(text, line.size, JSON_ALLOW_NUL, &error);
+
+    if (!object && json_error_code(&error) == json_error_numeric_overflow)
+        object = json_loadb(text, line.size, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, &error);
+    row->empty = false;
+    if (json_is_object(object)) {
+        if (!rows->dialect.key_name)
+            rows->dialect.key_name = rows->member = mem_string(default_member(object));
+        take_member(row, object, rows->dialect.key_name);
+    } else if (row->line == 1 && (text[0] == '[' || line.size == 1)) {
+        fail(rows, "JSON Lines have one object on each line; jq -c '.[]' converts an array");
+    } else {
+        (void)snprintf(row->problem, sizeof(row->problem), "not a JSON object: %s",
+                       object ? "an array" : error.text);
+    }
+    json_decref(object);
+}
+
+/* --- any format --- */
+
+static bool read_row(struct rows *rows)
+{
+    const enum format format = rows->dialect.format;
+    struct row *row = &rows->row;
+    struct bytes line;
+
+    do {
+        if (rows_error(rows) || !lines_next(&rows->lines, &line))
+            return false;
+        *row = (struct row){
+            .line = rows->lines.number, .text = row->text, .key = row->key, .empty = true};
+        buffer_clear(&row->text);
+        buffer_clear(&row->key);
+        buffer_append(&row->text, line.data, line.size);
+        if (line_trim(line).size == 0)
+            continue;
+        if (format == FORMAT_JSONL)
+            split_json(rows, line);
+        else if (format == FORMAT_CSV || format == FORMAT_TSV)
+            split_csv(rows, line);
+        else
+            split_plain(rows, line);
+    } while (row->empty);
+    return !rows_error(rows);
+}
+
+void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
+{
+    const struct row *header = &rows->row;
+
+    *rows = (struct rows){.lines = {.file = file}};
+    if (!dialect_choose(arguments, &rows->lines, &rows->dialect, rows->error) ||
+        !rows->dialect.header || !read_row(rows) || rows->dialect.column)
+        return;
+    (void)snprintf(rows->error, sizeof(rows->error),
+                   "line %" PRIu64 ": the header has no column '%s': %.*s", header->line,
+                   arguments->key, (int)header->text.size, (const char *)header->text.data);
+}
+
+const struct row *rows_next(struct rows *rows)
+{
+    struct row *row = &rows->row;
+
+    if (!read_row(rows))
+        return NULL;
+    if (row->key.size == 0)
+        set_problem(row, rows->dialect.column == 1 ? "the first field, its key, is empty"
+                                                   : "its key is missing or empty");
+    if (row->key.size > SHOAL_KEY_SIZE_MAX)
+        set_problem(row, "its key is longer than 1024 bytes");
+    if (row->text.size > SHOAL_VALUE_SIZE_MAX)
+        set_problem(row, "it is longer than 8 MiB");
+    return row;
+}
+
+const char *rows_error(const struct rows *rows)
+{
+    return rows->lines.error ? rows->lines.error : rows->error[0] ? rows->error : NULL;
+}
+
+void rows_fini(struct rows *rows)
+{
+    lines_fini(&rows->lines);
+    buffer_fini(&rows->row.text);
+    buffer_fini(&rows->row.key);
+    mem_free(rows->member);
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rows of the file of `shoal load`, each with its key. A row is a line, or several lines if a
+ * quoted field contains line breaks. Empty rows and the header are left out. */
+#pragma once
+
+#include "proto/client/tool/dialect.h"
+
+struct row {
+    uint64_t line; /* where it starts */
+    struct buffer text, key;
+    unsigned long columns;
+    bool empty;
+    char problem[DIALECT_ERROR_SIZE]; /* why it cannot be stored; "" if it can */
+};
+
+struct rows {
+    struct lines lines;
+    struct dialect dialect;
+    struct row row;
+    char *member;                   /* JSON Lines without --key: `dialect.key_name` points here */
+    char error[DIALECT_ERROR_SIZE]; /* see rows_error */
+};
+
+void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments);
+void rows_fini(struct rows *rows); /* leaves the file open */
+
+/* Valid until the next call. NULL: the file ended, or rows_error. */
+const struct row *rows_next(struct rows *rows);
+
+/* Why the rest of the file cannot be read, or NULL. */
+const char *rows_error(const struct rows *rows);

@@ -1,0 +1,123 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""The files and variables that the tool reads, as people and their programs save them."""
+import gzip
+import json
+
+from cluster import run, shoal, shoald, wait_whole
+
+
+def saved_variants(text):
+    windows = text.replace('\n', '\r\n')
+    return (text.rstrip('\n').encode(), windows.encode('utf-8-sig'), windows.encode('utf-16'),
+            ('\ufeff' + text).encode('utf-16-be'), text.encode('utf-16-le'),
+            text.replace('\n', '\r').encode())
+
+
+class Loader:
+    """Loads each file into a new bucket."""
+
+    def __init__(self, cluster, names='a'):
+        self.node = cluster.start(names)[0]
+        self.bucket = 0
+
+    def __call__(self, name, content, *flags, code=0):
+        self.bucket += 1
+        path = self.node.directory / name
+        path.write_bytes(content.encode() if isinstance(content, str) else content)
+        done = shoal('load', self.bucket, path, *flags, '--node', self.node.address)
+        assert done.returncode == code, done
+        return done
+
+    def get(self, key):
+        seen = self.node.call('get', str(self.bucket), key, {'r': 'all'})
+        return [value.decode() for value in seen['values']]
+
+
+def test_the_last_row_of_a_key_wins(cluster):
+    load = Loader(cluster, 'abc')
+    rows = ''.join(f'city{i // 3};{i}\n' for i in range(90))
+    for flags in '', '--lww', '--w 1 --r 1 --connections 4':
+        assert load('a', rows, *flags.split()).stdout.startswith('90 stored, 0 failed')
+        for i in range(30):
+            assert load.get(f'city{i}') == [f'city{i};{3 * i + 2}'], flags
+    load('a', rows, '--sibling')
+    assert sorted(load.get('city0')) == ['city0;0', 'city0;1', 'city0;2']
+    two_batches = ''.join(f'k;{i}\n' for i in range(131073))
+    assert load('a', two_batches).stdout.startswith('131073 stored')
+    assert load.get('k') == ['k;131072']
+
+
+def test_encodings_and_line_ends_make_no_difference(cluster):
+    load = Loader(cluster)
+    rows = {'Doe; Jane': '"Doe; Jane",1', 'say "hi"': '"say ""hi""","two\n\nlines"',
+            'Müller€': 'Müller€,' + '😀x' * 40000, 'nail': 'nail ,5" long'}
+    for content in saved_variants('\n'.join(rows.values()) + '\n,\n \n'):
+        assert load('a.csv', content).stdout.startswith('4 stored, 0 failed, 0 skipped')
+        for key, row in rows.items():
+            assert load.get(key) == [row], (key, content[:20])
+
+
+def test_the_key_is_found_and_reported_in_every_format(cluster):
+    load = Loader(cluster)
+    for name, head, row, flags, key, report in (
+            ('A.CSV', '', 'ann;1,5', '', 'ann', "--delimiter ',' fits"),
+            ('a.csv', 'id,items\n', 'ann,a;b;c', '--header', 'ann', "column 1, delimited by ','"),
+            ('a.csv', '\ufeffsep=:\r\n', 'a,b:1', '', 'a,b', "by ':'"),
+            ('a.csv', 'age,"name"\n', '5,ann', '--key name', 'ann', 'column 2'),
+            ('a.csv', '', '"Doe, Jane"', '', 'Doe, Jane', 'the whole row'),
+            ('a.tsv', '', '\t"x"\t"ann"', '--key 3', 'ann', r"column 3, delimited by '\t'"),
+            ('a.txt', '', '"ann\t1', r'--delimiter \t', '"ann', 'format lines'),
+            ('a.txt', '', 'ann', '', 'ann', 'without the delimiter'),
+            ('a.txt', '', 'a, b;c', '--format keys', 'a, b;c', 'the whole row'),
+            ('a.jsonl', '', '{"n": 18446744073709551615, "id": 7}', '', '7', "member 'id'"),
+            ('a.ndjson', '', r'{"name": "\u00e4", "age": 5}', '', 'ä', "member 'name'"),
+            ('a', '', '{"id": 1, "to": "ann"}', '--format jsonl --key to', 'ann', "member 'to'")):
+        done = load(name, f'{head}{row}\r\n', *flags.split())
+        assert done.stdout.startswith('1 stored') and report in done.stderr, done
+        assert load.get(key) == [row], row
+    done = load('a.csv', 'Müller;1\n'.encode('cp1252'), '--json')
+    assert 'not printable UTF-8' in done.stderr and json.loads(done.stdout)['key'] == 1, done
+
+
+def test_unusable_files_and_rows_are_explained(cluster):
+    load = Loader(cluster)
+    for name, content, flags, stored, message in (
+            ('a.txt', 'a,1\n', '', 0, "no line contains the delimiter ';'; try --delimiter ','"),
+            ('a.txt', 'a\n', '--delimiter ,', 0, "no line contains the delimiter ','"),
+            ('a.csv', 'a,1\nb,"2\nc,3\n', '', 0, 'line 2: a quoted field is not closed'),
+            ('a.csv', 'a,"1\nb,"2"\n', '', 0, 'line 1: a quoted field is not closed'),
+            ('a.csv', 'a,1\rb,2\n', '', 0, 'a lone CR'),
+            ('a.csv', 'id,age\n', '--key name', 0, "no column 'name': id,age"),
+            ('a.csv', 'a,1\n'.encode('utf-16')[:-1], '', 0, 'invalid UTF-16'),
+            ('a.csv.gz', gzip.compress(b'a;1\n'), '', 0, 'compressed'),
+            ('a.json', '[\n{"id": 1}\n]\n', '', 0, 'one object on each line'),
+            ('a.txt', 'a;' + 'x' * (10 << 20), '', 0, 'longer than 9 MiB'),
+            ('a.txt', 'a;1\n', '--format xml', 0, '--format takes'),
+            ('a.csv', 'a,1\nb\n', '--key 2', 1, 'line 2 is skipped: its key is missing'),
+            ('a.jsonl', '{"id": 1}\n{"id": 1.5}\n{"id\n', '', 1, 'line 3 is skipped: not a JSON')):
+        done = load(name, content, *flags.split(), code=2)
+        assert done.stdout.startswith(f'{stored} stored') and message in done.stderr, done
+
+
+def test_token_files_and_variables_are_read_as_meant(cluster):
+    made = shoald('--make-token', 'app', '--allow', 'read')
+    clients, token = cluster.directory / 'clients', cluster.directory / 'token'
+    for path in clients, token:
+        path.touch(0o600)
+    clients.write_text(made.stdout)
+    node = cluster.add('a', client_auth_file=clients).start()
+    node.token = made.stderr.split()[-1]
+    wait_whole([node])
+    variables = {'SHOAL_NODES': f' {node.address} ,\r', 'SHOAL_TOKEN_FILE': str(token)}
+    assert 'holds no token' in shoal('status', variables=variables).stderr
+    for content in saved_variants(made.stderr.replace('\n', ' \t\xa0\n\n ')):
+        token.write_bytes(content)
+        done = shoal('status', variables=variables)
+        assert done.returncode == 0, (content, done)
+    done = shoal('status', '--node', node.address, variables=dict.fromkeys(variables, ''))
+    assert 'asks for a token' in done.stderr, done
+
+
+if __name__ == '__main__':
+    run(globals())

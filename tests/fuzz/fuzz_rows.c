@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The files of `shoal load`. The first byte chooses the flags. */
+#include "proto/client/tool/rows.h"
+
+/* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static const char *const names[] = {"a.csv", "a.tsv", "a.jsonl", "a.txt"};
+    static const char *const keys[] = {NULL, "1", "2", "id"};
+    struct arguments arguments = {0};
+    const struct row *row;
+    uint64_t line = 0;
+    struct rows rows;
+    FILE *file;
+
+    if (size == 0)
+        return 0;
+    arguments.positional[1] = names[data[0] % 4];
+    arguments.key = keys[data[0] / 4 % 4];
+    file = fmemopen((void *)(data + 1), size - 1, "r");
+    rows_init(&rows, file, &arguments);
+    for (; (row = rows_next(&rows)); line = row->line) {
+        assert(row->line > line && row->text.size > 0);
+        assert(row->problem[0] || (row->key.size > 0 && row->key.size <= SHOAL_KEY_SIZE_MAX));
+    }
+    assert(rows_error(&rows) || feof(file));
+    rows_fini(&rows);
+    (void)fclose(file);
+    return 0;
+}
