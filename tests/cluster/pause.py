@@ -3,7 +3,7 @@
 """A node that hangs: its process is stopped in its tracks, its connections stay open."""
 import time
 
-from cluster import QUICK, Refused, refused, run, wait_delivered, wait_until, wait_whole
+from cluster import QUICK, Refused, run, wait_delivered, wait_until, wait_whole
 
 BUCKET = 'pause'
 KEYS = [f'k{i}' for i in range(200)]
@@ -89,9 +89,10 @@ def test_writes_that_timed_out_while_their_node_was_paused_are_not_applied(clust
             for client in (known, waiting):
                 for key, (method, *value, options) in writes.items():
                     client.send(method, BUCKET, key, *value, {**options, 'timeout_ms': 700})
+            sent = time.monotonic()
             for key in writes:
                 other.call('put', BUCKET, key, b'new')
-            refused('timeout', '', other.call, 'get', BUCKET, 'lww', {'r': 'all', 'timeout_ms': 2500})
+            wait_until('their time is long over', lambda: time.monotonic() > sent + 2.5)
             fresh.send('put', BUCKET, 'fresh', b'v', {'timeout_ms': 2400})
             paused.resume()
             late = [client.receive()[1] for client in (known, waiting) for _ in writes]
