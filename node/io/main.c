@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,6 +91,7 @@ static int run(const struct config *config)
     char error[NODE_ERROR_SIZE];
     int r;
 
+    (void)signal(SIGPIPE, SIG_IGN); /* the reader of the log may be gone already */
     control_loop_hold_hangup(true);
     r = setup_init(&setup, config, error);
     if (r != 0) {
@@ -154,6 +156,17 @@ static int configure(const struct config_arguments *arguments, int count, char *
     return r == EXIT_SUCCESS ? act(arguments, &config) : r;
 }
 
+/* A file must never get descriptor 0, 1 or 2: log lines would be written into it. The placeholders
+ * are read-only, so output to a closed stream still fails. */
+static bool occupy_standard_descriptors(void)
+{
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDONLY | O_CLOEXEC) != fd)
+            return false;
+    }
+    return true;
+}
+
 int main(int count, char **values)
 {
     static const char version[] = "shoald " SHOAL_VERSION "\n";
@@ -161,6 +174,9 @@ int main(int count, char **values)
     char error[CONFIG_ERROR_SIZE];
     struct buffer text = {0};
 
+    if (!occupy_standard_descriptors())
+        return fail("a standard stream is closed, and /dev/null cannot be opened in its place");
+    (void)signal(SIGXFSZ, SIG_IGN); /* the write fails with EFBIG instead */
     if (config_read_arguments(&arguments, count, values, error) != 0)
         return fail(error);
     if (hash_start() < 0)

@@ -252,11 +252,25 @@ static int check_loops(struct setup *setup, char *ret_error)
                   ret_error);
 }
 
+static int check_file_size_limit(const struct config *config, char *ret_error)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_FSIZE, &limit) < 0 || limit.rlim_cur >= config->segment_bytes)
+        return 0;
+    return refuse(ret_error,
+                  "files are limited to %" PRIu64 " bytes, but segment_bytes is %" PRIu64
+                  ": raise the file size limit (ulimit -f, LimitFSIZE)",
+                  (uint64_t)limit.rlim_cur, config->segment_bytes);
+}
+
 static int open_data(struct setup *setup, char *ret_error)
 {
     const struct config *config = setup->config;
-    int r = data_dir_open(&setup->data, config->data_dir, true, ret_error);
+    int r = check_file_size_limit(config, ret_error);
 
+    if (r == 0)
+        r = data_dir_open(&setup->data, config->data_dir, true, ret_error);
     if (r == 0)
         r = data_dir_identity(&setup->data, config->name, &setup->identity, ret_error);
     if (r != 0)

@@ -5,7 +5,6 @@
 #include "proto/memory.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,23 +44,10 @@ static int make_loop(struct threads *threads, const struct thread_options *optio
     return r == 0 ? node_new(options->node, &thread->node, error) : r;
 }
 
-/* Signals are the first thread's: the others begin with all of them blocked. */
-static int start(struct thread *thread)
-{
-    sigset_t all, before;
-    int r;
-
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    r = -pthread_create(&thread->id, NULL, run_loop, thread);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return r;
-}
-
 static int start_all(struct threads *threads, char *ret_error)
 {
     for (unsigned i = 0; i < threads->count; i++) {
-        int r = start(threads->all[i]);
+        int r = thread_start(&threads->all[i]->id, run_loop, threads->all[i]);
 
         if (r == 0)
             continue;

@@ -84,9 +84,23 @@ static void on_wake(struct ev_loop *loop, ev_async *watcher, int events)
     collect(CONTAINER_OF(watcher, struct worker, wake));
 }
 
+int thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument)
+{
+    static const int faults[] = {SIGBUS, SIGFPE, SIGILL, SIGSEGV};
+    sigset_t blocked, before;
+    int r;
+
+    (void)sigfillset(&blocked);
+    for (unsigned i = 0; i < ARRAY_SIZE(faults); i++)
+        (void)sigdelset(&blocked, faults[i]);
+    (void)pthread_sigmask(SIG_SETMASK, &blocked, &before);
+    r = pthread_create(ret_thread, NULL, run, argument);
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return -r;
+}
+
 int worker_start(struct worker *worker, struct ev_loop *loop)
 {
-    sigset_t all, before;
     int r;
 
     *worker = (struct worker){.loop = loop};
@@ -95,13 +109,9 @@ int worker_start(struct worker *worker, struct ev_loop *loop)
     assert(r == 0);
     r = pthread_cond_init(&worker->changed, NULL);
     assert(r == 0);
-    /* Signals are the loop's. */
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_BLOCK, &all, &before);
-    r = pthread_create(&worker->thread, NULL, work, worker);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (r != 0)
-        return -r;
+    r = thread_start(&worker->thread, work, worker);
+    if (r < 0)
+        return r;
     ev_async_start(loop, &worker->wake);
     return 0;
 }

@@ -32,6 +32,10 @@ struct worker {
     bool stopping;
 };
 
+/* Starts a thread that leaves signals to the main thread. Only its own faults stay unblocked: the
+ * kernel ends a process whose thread blocks them, and calls no handler (window.h). 0 or -errno. */
+MUST_CHECK int thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument);
+
 MUST_CHECK int worker_start(struct worker *worker, struct ev_loop *loop);
 void worker_add(struct worker *worker, struct job *job);
 /* Lets what is queued finish, within `seconds`; calls `done` for it. False: a call blocks still,

@@ -20,6 +20,7 @@ cluster_tests = {
   'released': 'data of released versions opens whole',
   'requests': 'requests keep their promises',
   'sealing': 'what nodes say is sealed and keys are replaced live',
+  'store': 'a store survives odd places and limits',
   'surroundings': 'clocks, seeds and peers may be wrong or late',
   'tool': 'the tool can be scripted',
   'tool_input': 'the tool reads files as people save them',
