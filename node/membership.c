@@ -27,6 +27,7 @@ void membership_persist_state(struct node *node, bool clean)
     struct store_file file = {.store_id = node->store_id,
                               .incarnation = node->incarnation,
                               .clock_mark = node->hybrid.mark,
+                              .loops = node->config.loops,
                               .clean = clean && !node->crash_unnoted,
                               .lost_history = node->lost_history};
 

@@ -35,6 +35,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append_u64(buffer, file->log_end.offset);
     buffer_append_u32(buffer, (uint32_t)file->layout.size);
     buffer_append(buffer, file->layout.data, file->layout.size);
+    buffer_append_u8(buffer, (uint8_t)file->loops);
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -57,6 +58,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
     }
     if (reader.rest.size > 0)
         file.layout = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0)
+        file.loops = reader_u8(&reader);
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

@@ -12,6 +12,7 @@ enum { STORE_BOOT_SIZE = 64 };
 struct store_file {
     uint64_t store_id, incarnation, clock_mark;
     struct store_log_end log_end;
+    unsigned loops; /* parts of the store; 0: an older version did not say */
     bool clean, lost_history;
     struct bytes layout; /* encoded: under which the node served from this store; empty: none */
     char boot_id[STORE_BOOT_SIZE];

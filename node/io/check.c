@@ -4,6 +4,7 @@
 #include "node/io/clock.h"
 #include "node/io/config_value.h"
 #include "node/io/data_dir.h"
+#include "node/io/store_parts.h"
 #include "node/io/store_reader.h"
 #include "node/store_check.h"
 #include "node/store_file.h"
@@ -134,7 +135,7 @@ int check_run(const char *path)
     int r = data_dir_open(&data, path, false, error);
 
     if (r == 0)
-        r = data_dir_loops(&data, &loops, error);
+        r = store_parts_count(&data, &loops, error);
     if (r != 0)
         return fail(error);
     r = EXIT_SUCCESS;

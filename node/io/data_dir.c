@@ -3,9 +3,9 @@
 
 #include "node/io/clock.h"
 #include "node/io/log.h"
-#include "node/io/segments.h"
+#include "node/io/spares.h"
+#include "node/io/store_places.h"
 #include "node/io/store_switch.h"
-#include "node/note.h"
 #include "proto/memory.h"
 #include "proto/secret_mode.h"
 
@@ -100,20 +100,12 @@ static int take_lock(struct data_dir *data, char *ret_error)
     return 0;
 }
 
-/* Before the store is opened, and so that no other process does the same. */
-static int recover(struct data_dir *data, char *ret_error)
+static int check_switch(const struct data_dir *data, int r, char *ret_error)
 {
-    int r = take_lock(data, ret_error);
-
-    if (r != 0)
-        return r;
-    r = store_switch_recover(data->directory);
-    if (r < 0) {
-        return unusable(ret_error,
-                        "%s: a store for another number of loops cannot take its place: %s",
-                        data->path, strerror(-r));
-    }
-    return 0;
+    if (r == 0)
+        return 0;
+    return unusable(ret_error, "%s: a change of loops cannot be finished: %s%s", data->path,
+                    strerror(-r), r == -ENOENT ? "" : remedy(-r, true));
 }
 
 int data_dir_open(struct data_dir *data, const char *path, bool create,
@@ -126,51 +118,22 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
     if (data->directory < 0)
         return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path,
                         strerror(-data->directory), remedy(-data->directory, create));
-    r = create ? recover(data, ret_error) : 0;
+    r = create ? take_lock(data, ret_error) : 0;
+    if (create && r == 0)
+        r = check_switch(data, store_switch_recover_beside(data->directory), ret_error);
     if (r != 0)
         return r;
     data->store = open_directory(data->directory, "store", create);
     if (data->store < 0)
         return unusable(ret_error, "%s/store cannot be opened: %s%s", path, strerror(-data->store),
                         remedy(-data->store, create));
-    return create ? 0 : take_lock(data, ret_error);
-}
-
-static int store_is_empty(const struct data_dir *data, bool *ret_empty)
-{
-    CLEANUP(mem_freep) struct store_segment *segments = NULL;
-    unsigned count = 0;
-    int r = segments_list(data->store, &segments, &count);
-
-    *ret_empty = count == 0;
-    return r;
-}
-
-int data_dir_loops(const struct data_dir *data, unsigned *ret_loops,
-                   char ret_error[static NODE_ERROR_SIZE])
-{
-    char name[16];
-    unsigned loops = 0, found = 0;
-    bool empty = true;
-
-    for (unsigned i = 0; i < LOOPS_MAX; i++) {
-        (void)snprintf(name, sizeof(name), "loop%u", i);
-        if (faccessat(data->store, name, F_OK, 0) == 0) {
-            loops = i + 1;
-            found++;
-        }
-    }
-    if (found != loops) {
+    if (create)
+        return check_switch(data, store_switch_recover(data->store), ret_error);
+    r = take_lock(data, ret_error);
+    if (r == 0 && store_switch_unfinished(data->store))
         return unusable(ret_error,
-                        "%s/store has parts loop0 to loop%u, and one is missing; " NODE_STORE_LOST,
-                        data->path, loops - 1);
-    }
-    if (loops == 0 && faccessat(data->store, "FORMAT", F_OK, 0) == 0)
-        loops = 1;
-    if (loops == 0 && store_is_empty(data, &empty) == 0 && !empty)
-        loops = 1; /* of which the file is missing: node_new says what to do */
-    *ret_loops = loops;
-    return 0;
+                        "%s: a change of loops was interrupted: start the node to finish it", path);
+    return r;
 }
 
 int data_dir_open_fresh(const struct data_dir *data, const char *name, struct data_dir *ret_data,
@@ -180,9 +143,9 @@ int data_dir_open_fresh(const struct data_dir *data, const char *name, struct da
         .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
     if (ret_data->directory < 0)
         return unusable(ret_error, "%s: %s", data->path, strerror(errno));
-    ret_data->store = open_directory(data->directory, name, true);
+    ret_data->store = open_directory(data->store, name, true);
     if (ret_data->store < 0)
-        return unusable(ret_error, "%s/%s cannot be opened: %s", data->path, name,
+        return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name,
                         strerror(-ret_data->store));
     return 0;
 }
@@ -190,17 +153,15 @@ int data_dir_open_fresh(const struct data_dir *data, const char *name, struct da
 int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loops,
                        struct data_dir *ret_data, char ret_error[static NODE_ERROR_SIZE])
 {
-    char name[16] = ".";
+    const struct store_place_name name = store_place_name(loops > 1 ? loop : STORE_PLACE_SINGLE);
 
     *ret_data = (struct data_dir){
         .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
     if (ret_data->directory < 0)
         return unusable(ret_error, "%s: %s", data->path, strerror(errno));
-    if (loops > 1)
-        (void)snprintf(name, sizeof(name), "loop%u", loop);
-    ret_data->store = open_directory(data->store, name, loops > 1);
+    ret_data->store = open_directory(data->store, name.text, loops > 1);
     if (ret_data->store < 0)
-        return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name,
+        return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name.text,
                         strerror(-ret_data->store));
     return 0;
 }
@@ -377,15 +338,9 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
     uint8_t secret[IDENTITY_KEY_SIZE];
-    bool empty = false;
-    unsigned loops = 0;
-    int r = store_is_empty(data, &empty);
+    int r;
 
-    if (r == 0 && data_dir_loops(data, &loops, ret_error) == 0 && loops > 1)
-        empty = false;
-    if (r < 0)
-        return unusable(ret_error, "%s/store cannot be listed: %s", data->path, strerror(-r));
-    if (!empty) {
+    if (store_places_used(data->store)) {
         return unusable(ret_error,
                         "%s/identity is missing but %s/store holds data of that identity: "
                         "restore the file, or move the store away to join as a new node",

@@ -21,17 +21,13 @@ enum data_dir_outcome { DATA_DIR_E_UNUSABLE = 1 };
 MUST_CHECK int data_dir_open(struct data_dir *data, const char *path, bool create,
                              char ret_error[static NODE_ERROR_SIZE]);
 
-/* How many loops the store in the directory is for; 0: there is none. */
-MUST_CHECK int data_dir_loops(const struct data_dir *data, unsigned *ret_loops,
-                              char ret_error[static NODE_ERROR_SIZE]);
-
 /* The same directory, with the store of one of `loops` loops as its `store`: `store` itself if
  * there is one, else `store/loopN`, made if missing. data_dir_close is due. */
 MUST_CHECK int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loops,
                                   struct data_dir *ret_data,
                                   char ret_error[static NODE_ERROR_SIZE]);
 
-/* The same directory, with the directory `name` in it, made if missing, as its `store`. */
+/* The same directory, with the directory `store/name`, made if missing, as its `store`. */
 MUST_CHECK int data_dir_open_fresh(const struct data_dir *data, const char *name,
                                    struct data_dir *ret_data,
                                    char ret_error[static NODE_ERROR_SIZE]);

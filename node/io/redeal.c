@@ -3,15 +3,15 @@
 
 #include "node/io/clock.h"
 #include "node/io/log.h"
+#include "node/io/store_parts.h"
+#include "node/io/store_places.h"
 #include "node/io/store_reader.h"
 #include "node/io/store_switch.h"
-#include "node/note.h"
 #include "node/store_copy.h"
 #include "node/store_file.h"
 #include "proto/memory.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -31,13 +31,15 @@ struct target {
 struct redealing {
     const struct redeal_options *options;
     struct data_dir *data;
-    struct data_dir fresh; /* whose `store` is store.new */
+    struct data_dir fresh; /* whose `store` is the copy */
     struct target targets[LOOPS_MAX];
     struct store_file state;
     uint64_t store_ids[LOOPS_MAX]; /* of the parts there are: one that was wiped has its own */
     bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
     struct buffer format, layout;
+    unsigned part;  /* the one being copied */
+    bool misplaced; /* it has a record that belongs to another part */
     struct copied {
         uint64_t records, unreadable;
     } copied;
@@ -103,9 +105,14 @@ static int put(struct redealing *redealing, const struct store_record *record, b
     struct target *target = &redealing->targets[record->key.partition % redealing->options->to];
     uint64_t write;
     bool more;
-    int r = readable ? store_put(target->store, record, &write)
-                     : store_put_unreadable(target->store, record, &write);
+    int r;
 
+    /* The store had more parts than were found: older versions did not write their number down. */
+    redealing->misplaced = record->key.partition % redealing->options->from != redealing->part;
+    if (redealing->misplaced)
+        return -ENOENT;
+    r = readable ? store_put(target->store, record, &write)
+                 : store_put_unreadable(target->store, record, &write);
     if (r != 0)
         return -EIO;
     redealing->copied.records++;
@@ -235,6 +242,7 @@ static int write_files(const struct redealing *redealing, struct target *target)
 
     store_status(target->store, &status);
     file.log_end = status.log_end;
+    file.loops = redealing->options->to;
     file.layout = buffer_bytes(&redealing->layout);
     store_file_encode(&file, &state);
     small_file_end(&state);
@@ -245,17 +253,19 @@ static int write_files(const struct redealing *redealing, struct target *target)
 
 /* --- all of it ------------------------------------------------------------------------------- */
 
-static int mark_complete(const struct redealing *redealing)
+/* The copy lies on the file system of `store`: a part that is elsewhere would change disks. */
+static int check_places(const struct redealing *redealing, char *ret_error)
 {
-    int fd = openat(redealing->fresh.store, "COMPLETE", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    int r = fd < 0 || fsync(fd) < 0 || fsync(redealing->fresh.store) < 0 ||
-                    fsync(redealing->fresh.directory) < 0
-                ? -errno
-                : 0;
-
-    if (fd >= 0)
-        (void)close(fd);
-    return r;
+    for (unsigned i = 0; i < LOOPS_MAX; i++) {
+        if (!store_place_elsewhere(redealing->data->store, i))
+            continue;
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "loops cannot change while %s/store/loop%u is a mount point or a symbolic "
+                       "link: make it a plain directory, or set loops back to %u",
+                       redealing->data->path, i, redealing->options->from);
+        return REDEAL_E_FAILED;
+    }
+    return 0;
 }
 
 static int open_targets(struct redealing *redealing, char *ret_error)
@@ -288,6 +298,7 @@ static int copy_all(struct redealing *redealing)
 
         if (data_dir_open_loop(redealing->data, i, redealing->options->from, &part, error) != 0)
             return -EIO;
+        redealing->part = i;
         r = copy_store(redealing, part.store, i);
     }
     for (unsigned i = 0; i < redealing->options->to && r == 0; i++) {
@@ -346,20 +357,6 @@ static void release(struct redealing *redealing)
     data_dir_close(&redealing->fresh);
 }
 
-static int switch_over(struct redealing *redealing)
-{
-    struct data_dir *data = redealing->data;
-    int r = mark_complete(redealing);
-
-    if (r == 0)
-        r = store_switch_recover(data->directory);
-    if (r < 0)
-        return r;
-    (void)close(data->store);
-    data->store = openat(data->directory, "store", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return data->store < 0 ? -errno : 0;
-}
-
 static const char *remedy(int error)
 {
     switch (error) {
@@ -370,12 +367,12 @@ static const char *remedy(int error)
     case ENFILE:
         return "raise the limit of open files (ulimit -n, LimitNOFILE)";
     default:
-        return "see what ails the disk and start again";
+        return "check the disk and start again";
     }
 }
 
-int redeal(struct data_dir *data, const struct redeal_options *options,
-           char ret_error[static NODE_ERROR_SIZE])
+static int make_copy(struct data_dir *data, const struct redeal_options *options,
+                     uint64_t *ret_records, char *ret_error)
 {
     CLEANUP(release)
     struct redealing redealing = {
@@ -385,7 +382,9 @@ int redeal(struct data_dir *data, const struct redeal_options *options,
     if (r == 0)
         r = check_partitions(&redealing, ret_error);
     if (r == 0)
-        r = data_dir_open_fresh(data, STORE_SWITCH_NEW, &redealing.fresh, ret_error);
+        r = check_places(&redealing, ret_error);
+    if (r == 0)
+        r = data_dir_open_fresh(data, STORE_SWITCH_PARTIAL, &redealing.fresh, ret_error);
     if (r == 0)
         r = open_targets(&redealing, ret_error);
     if (r != 0)
@@ -393,8 +392,10 @@ int redeal(struct data_dir *data, const struct redeal_options *options,
     log_write(LOG_INFO, "loops-change from=%u to=%u hint=\"the store is copied\"", options->from,
               options->to);
     r = copy_all(&redealing);
+    if (redealing.misplaced)
+        return store_parts_missing(data, options->from, ret_error);
     if (r == 0)
-        r = switch_over(&redealing);
+        r = store_switch_commit(data->store);
     if (r < 0) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "the store in %s cannot be copied for loops = %u: %s; it is as it was: %s, "
@@ -402,6 +403,26 @@ int redeal(struct data_dir *data, const struct redeal_options *options,
                        data->path, options->to, strerror(-r), remedy(-r), options->from);
         return REDEAL_E_FAILED;
     }
-    log_write(LOG_INFO, "loops-changed records=%" PRIu64, redealing.copied.records);
+    *ret_records = redealing.copied.records;
+    return 0;
+}
+
+int redeal(struct data_dir *data, const struct redeal_options *options,
+           char ret_error[static NODE_ERROR_SIZE])
+{
+    uint64_t records = 0;
+    const bool committed = make_copy(data, options, &records, ret_error) == 0;
+    int r = store_switch_recover(data->store); /* a failed copy must not fill the disk */
+
+    if (!committed)
+        return REDEAL_E_FAILED;
+    if (r < 0) {
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "the store in %s was copied for loops = %u, but the copy cannot replace it "
+                       "yet: %s: %s",
+                       data->path, options->to, strerror(-r), remedy(-r));
+        return REDEAL_E_FAILED;
+    }
+    log_write(LOG_INFO, "loops-changed records=%" PRIu64, records);
     return 0;
 }

@@ -21,7 +21,7 @@ void segment_name(uint64_t id, char ret_name[static SEGMENT_NAME_SIZE])
                    id < STORE_CHECKPOINT ? ".log" : ".index");
 }
 
-static bool name_id(const char *name, uint64_t *ret_id)
+bool segment_id(const char *name, uint64_t *ret_id)
 {
     char again[SEGMENT_NAME_SIZE];
     uint64_t id;
@@ -50,7 +50,7 @@ static int list(DIR *directory, struct store_segment **found, unsigned *count)
         struct stat status;
         uint64_t id;
 
-        if (!name_id(entry->d_name, &id))
+        if (!segment_id(entry->d_name, &id))
             continue;
         if (fstatat(dirfd(directory), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) < 0)
             return -errno;

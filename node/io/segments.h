@@ -61,4 +61,5 @@ void segments_release(struct segments *segments, struct segment *segment);
  * has failed, so it is of no more use. */
 bool segments_forget(struct segments *segments, uint64_t id);
 void segment_name(uint64_t id, char ret_name[static SEGMENT_NAME_SIZE]);
-void segments_fini(struct segments *segments); /* no job may be under way */
+MUST_CHECK bool segment_id(const char *name, uint64_t *ret_id); /* false: not such a name */
+void segments_fini(struct segments *segments);                  /* no job may be under way */

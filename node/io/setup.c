@@ -10,6 +10,7 @@
 #include "node/io/redeal.h"
 #include "node/io/segments.h"
 #include "node/io/shown.h"
+#include "node/io/store_parts.h"
 #include "node/io/store_reader.h"
 #include "node/store_file.h"
 #include "proto/memory.h"
@@ -238,7 +239,7 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
 static int check_loops(struct setup *setup, char *ret_error)
 {
     unsigned loops = 0;
-    int r = data_dir_loops(&setup->data, &loops, ret_error);
+    int r = store_parts_count(&setup->data, &loops, ret_error);
 
     if (r != 0 || loops == 0 || loops == setup->node.loops)
         return r;

@@ -197,7 +197,7 @@ def test_a_store_is_dealt_out_to_any_number_of_loops(cluster):
             restart_with(node, loops)
             wait_whole(nodes[:2])
             assert 'loops-changed records=' in node.log(), node.log_end()
-            assert not (node.data / 'store.new').exists() and not (node.data / 'store.old').exists()
+            assert not list(node.data.glob('store/copy.*'))
         for node in nodes[:2]:
             assert node.status()['catching_up'] is None, node.status()
             for port in loop_ports(node):
@@ -216,7 +216,7 @@ def test_a_store_is_dealt_out_to_any_number_of_loops(cluster):
         assert nodes[2].call('get', BUCKET, key, {'r': 'all'})['values'] == [value], key
 
 
-def test_a_change_of_loops_that_was_cut_off_is_begun_again_or_ended(cluster):
+def test_a_change_of_loops_that_an_older_version_began_is_undone_or_ended(cluster):
     nodes = started(cluster, [2, 2, 2])
     put_all(nodes[0], b'first ', {'w': 'all'})
     node = nodes[1]

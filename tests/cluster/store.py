@@ -3,10 +3,11 @@
 """The store of a single node: limits of the process, missing parts, mount points, full disks."""
 import os
 import resource
+import shutil
 import subprocess
 
-from cluster import (SHOALD, Refused, Skipped, environment, free_block, patiently, run, shoald,
-                     wait_until)
+from cluster import (SHOALD, Refused, Skipped, environment, free_block, mounted, patiently,
+                     refused, run, shoald, wait_until)
 
 BUCKET = 'store'
 KEYS = [f'key{number}' for number in range(40)]
@@ -76,6 +77,82 @@ def test_closed_standard_streams_do_not_lead_into_files(cluster):
     wait_until('it serves', node.serves)
     assert {os.readlink(f'/proc/{node.pid}/fd/{fd}') for fd in range(3)} == {'/dev/null'}
     assert (node.data / 'lock').read_bytes() == b''
+
+
+def test_a_missing_part_is_named_and_its_keys_are_never_not_found(cluster):
+    node = serve(single(cluster, loops=4))
+    key = next(key for key in map(str, range(1000))
+               if node.call('locate', BUCKET, key)['partition'] % 4 == 3)
+    patiently(node.call, 'put', BUCKET, key, b'v', {'dw': 1})
+    node.stop()
+    shutil.rmtree(node.data / 'store/loop3')
+    for loops in 3, 4:
+        check_refused(node, 'store/loop3 is missing', loops=loops)
+    assert 'store/loop3 is missing' in shoald('--check', node.data).stderr
+    (node.data / 'store/loop3').mkdir()
+    refused('unavailable', 'catching up', serve(node).call, 'get', BUCKET, key)
+
+
+def test_a_part_from_before_a_change_of_loops_is_refused(cluster):
+    node = serve(single(cluster, loops=2))
+    node.stop()
+    shutil.copytree(node.data / 'store/loop1', cluster.directory / 'backup')
+    serve(node, loops=3).stop()
+    shutil.copytree(cluster.directory / 'backup', node.data / 'store/loop1', dirs_exist_ok=True)
+    check_refused(node, 'different numbers of loops')
+
+
+def test_an_interrupted_first_start_does_not_block_the_next(cluster):
+    for loops in 1, 2, 4:
+        node = single(cluster, loops=loops)
+        for part in range(3):
+            (node.data / f'store/loop{part}').mkdir(parents=True)
+        put_all(serve(node))
+        node.kill()
+        check_all(serve(node))
+        assert 'loops-change' not in node.log(), node.log()
+        node.kill()
+
+
+def check_loops_change_on(node, disk):
+    (disk / 'lost+found').mkdir()
+    put_all(serve(node))
+    for loops, files in (2, 'loop?/*.log'), (1, '*.log'):
+        node.stop()
+        check_all(serve(node, loops=loops))
+        assert disk.samefile(node.data / 'store') and list(disk.glob(files))
+    node.stop()
+    assert [path.name for path in disk.iterdir() if path.is_dir()] == ['lost+found']
+
+
+def test_loops_change_behind_a_symbolic_link(cluster):
+    node, disk = single(cluster), cluster.directory / 'disk'
+    disk.mkdir()
+    node.data.mkdir()
+    (node.data / 'store').symlink_to(disk)
+    check_loops_change_on(node, disk)
+
+
+def test_loops_change_on_a_mount_point(cluster):
+    node = single(cluster)
+    with mounted(node.data / 'store', '-t', 'tmpfs', '-o', 'size=64m', 'none') as disk:
+        check_loops_change_on(node, disk)
+        shutil.copytree(disk, node.data / 'store.new')  # older versions got stuck like this
+        (node.data / 'store.new/COMPLETE').touch()
+        check_all(serve(node))
+        node.stop()
+        assert not list(node.data.glob('store.new/*.log'))
+
+
+def test_a_part_on_another_disk_is_not_moved(cluster):
+    node = single(cluster, loops=2)
+    (cluster.directory / 'disk').mkdir()
+    (node.data / 'store').mkdir(parents=True)
+    (node.data / 'store/loop1').symlink_to(cluster.directory / 'disk')
+    put_all(serve(node))
+    node.stop()
+    check_refused(node, 'loop1 is a mount point or a symbolic link', loops=3)
+    check_all(serve(node, loops=2))
 
 
 if __name__ == '__main__':
