@@ -3,9 +3,10 @@
 
 #include "proto/auth.h"
 #include "proto/client/dispatch.h"
+#include "proto/client/greeting.h"
+#include "proto/client/refresh.h"
+#include "proto/client/timing.h"
 #include "proto/memory.h"
-
-#include <stdio.h>
 
 /* An answer of so many bytes is taken only if there is memory: for the buffer that holds it, which
  * may be twice its size, and for its copy. */
@@ -50,6 +51,15 @@ void client_fini(struct client *client)
     mem_free(client->token);
 }
 
+int client_expect_cluster(struct client *client, const char *cluster_id)
+{
+    if (client->pending.serial > 0 ||
+        (*cluster_id && !cluster_id_valid(bytes_of_string(cluster_id))))
+        return SHOAL_E_OPTIONS;
+    memcpy(client->cluster_id, cluster_id, strlen(cluster_id) + 1);
+    return 0;
+}
+
 static void close_link(struct client_turn *turn, unsigned index, struct link *link,
                        const char *reason)
 {
@@ -57,10 +67,6 @@ static void close_link(struct client_turn *turn, unsigned index, struct link *li
     const uint64_t id = link->id;
 
     link_reset(link);
-    if (client->layout_link == id) {
-        client->layout_link = 0;
-        client->layout_wanted = true;
-    }
     for (unsigned i = 0; i < client->pending.capacity; i++) {
         struct pending *pending = &client->pending.at[i];
 
@@ -74,6 +80,7 @@ static void break_link(struct client_turn *turn, unsigned index, struct link *li
                        const char *reason)
 {
     endpoint_failed(&turn->client->endpoints.at[index], reason, turn->now_us);
+    turn->client->refresh_us = 0; /* it may have a new address */
     close_link(turn, index, link, reason);
 }
 
@@ -81,41 +88,6 @@ static void hang_up(struct client_turn *turn, unsigned index, struct link *link,
 {
     dispatch_emit(turn, CLIENT_HANG_UP, link->id, 0);
     break_link(turn, index, link, reason);
-}
-
-static void adopt_route(struct client *client, struct route *route)
-{
-    for (unsigned i = 0; i < client->endpoints.count; i++)
-        client->endpoints.at[i].member = false;
-    for (unsigned i = 0; i < route->node_count; i++) {
-        struct route_node *node = &route->nodes[i];
-
-        node->endpoint = endpoint_address_valid(node->address)
-                             ? endpoints_add(&client->endpoints, node->address)
-                             : -1;
-        if (node->endpoint >= 0)
-            client->endpoints.at[node->endpoint].member = true;
-    }
-    route_fini(&client->route);
-    client->route = *route;
-    *route = (struct route){0};
-}
-
-static void take_layout(struct client_turn *turn, const struct rpc_response *response)
-{
-    CLEANUP(route_fini) struct route route = {0};
-    struct client *client = turn->client;
-
-    client->layout_link = 0;
-    if (response->failed || route_decode(&route, response->result)) {
-        client->layout_wanted = true; /* a cluster that is not formed yet, mostly: ask again */
-        dispatch_wake(client, client->layout_us);
-        return;
-    }
-    client->layout_wanted = false;
-    /* A node that lags behind tells an older one. */
-    if (route.version >= client->route.version && route.digest != client->route.digest)
-        adopt_route(client, &route);
 }
 
 /* Nodes that left the layout and were not named by the user. */
@@ -142,21 +114,10 @@ static void greeted(struct client_turn *turn, unsigned index, struct link *link)
 {
     struct endpoint *endpoint = &turn->client->endpoints.at[index];
 
-    if (link->state != LINK_GREETING)
-        return;
     link->state = LINK_UP;
     link->since_us = turn->now_us;
     endpoint->failures = 0;
     endpoint->retry_us = 0;
-}
-
-/* It says why, which is worth more to the user than that it cannot be used. */
-static void note_refusal(struct link *link, const struct rpc_response *response)
-{
-    link->refused = true;
-    (void)snprintf(link->refusal, sizeof(link->refusal), "refused this client: %.*s",
-                   (int)MIN(response->message.size, sizeof(link->refusal)),
-                   (const char *)response->message.data);
 }
 
 static void take_response(struct client_turn *turn, unsigned index, struct link *link,
@@ -164,25 +125,22 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
 {
     struct pending *pending;
 
-    if (response->id == (DISPATCH_OWN_MSGID | RPC_HELLO)) {
-        if (response->failed && rpc_error_of(response->code) == RPC_UNAUTHORIZED)
-            note_refusal(link, response);
-        else
+    if (response->id & DISPATCH_OWN_MSGID) {
+        if (link->state == LINK_GREETING && greeting_answer(turn, link, response))
             greeted(turn, index, link);
-        return;
-    }
-    if (response->id == (DISPATCH_OWN_MSGID | RPC_LAYOUT)) {
-        if (turn->client->layout_link == link->id)
-            take_layout(turn, response);
+        if (response->id == (DISPATCH_OWN_MSGID | RPC_LAYOUT))
+            refresh_answer(turn, link, response);
+        else if (response->id == TIMING_MSGID)
+            timing_answer(turn, link, response);
         return;
     }
     pending = pending_find(&turn->client->pending, response->id);
     if (!pending || pending->link != link->id)
-        return; /* it expired, or is the answer to a ping */
+        return; /* it expired */
     assert(link->under_way > 0);
     link->under_way--;
     link->under_way_bytes -= pending->size;
-    dispatch_answer(turn, pending, index, response);
+    dispatch_answer(turn, pending, index, link, response);
 }
 
 /* Takes the messages that are complete. False: what came is not an answer. */
@@ -190,7 +148,7 @@ static bool take_messages(struct client_turn *turn, unsigned index, struct link 
 {
     size_t at = 0;
 
-    while (link->in.size - at >= MAX(link->need, (size_t)1)) {
+    while (!link->refusal[0] && link->in.size - at >= MAX(link->need, (size_t)1)) {
         const struct bytes rest = bytes_of(link->in.data + at, link->in.size - at);
         struct rpc_response response;
         size_t size;
@@ -210,16 +168,6 @@ static bool take_messages(struct client_turn *turn, unsigned index, struct link 
     return true;
 }
 
-static void connected(struct client_turn *turn, struct link *link)
-{
-    if (link->state != LINK_DIALLING)
-        return;
-    link->state = LINK_GREETING;
-    link->since_us = turn->now_us;
-    dispatch_ask(turn, link, RPC_HELLO);
-    dispatch_wake(turn->client, turn->now_us + CLIENT_GREET_US);
-}
-
 static void received(struct client_turn *turn, unsigned index, struct link *link,
                      struct bytes bytes)
 {
@@ -233,12 +181,13 @@ static void received(struct client_turn *turn, unsigned index, struct link *link
         hang_up(turn, index, link, "answered something that is not MessagePack-RPC");
     } else if (link->need > ANSWER_SIZE_LARGE && !mem_available(3 * link->need)) {
         hang_up(turn, index, link, "began an answer that is larger than the memory left here");
-    } else if (link->refused) {
+    } else if (link->refusal[0]) {
+        const bool unauthorized = link->unauthorized;
         char reason[ENDPOINT_REASON_SIZE];
 
         memcpy(reason, link->refusal, sizeof(reason));
         hang_up(turn, index, link, reason);
-        turn->client->endpoints.at[index].unauthorized = true;
+        turn->client->endpoints.at[index].unauthorized = unauthorized;
     }
 }
 
@@ -336,7 +285,11 @@ int client_submit(struct client *client, const struct shoal_request *request, ui
     if (r)
         return r;
     *ret_id = pending->id;
+    /* Fixed now: a repeated attempt must not overtake writes that were submitted later. */
+    pending->request.options.after_us = client->timestamp_us;
+    client->layout_wanted |= now_us >= client->refresh_us;
     dispatch_wake(client, pending->deadline_us);
+    refresh_ask(&turn);
     dispatch_waiting(&turn);
     return 0;
 }
@@ -353,7 +306,8 @@ void client_step(struct client *client, const struct client_event *event,
         return; /* the driver had not heard yet that it was given up */
     switch (event->kind) {
     case CLIENT_CONNECTED:
-        connected(&turn, link);
+        if (link->state == LINK_DIALLING)
+            greeting_begin(&turn, link);
         break;
     case CLIENT_BYTES:
         received(&turn, index, link, event->bytes);
@@ -367,7 +321,7 @@ void client_step(struct client *client, const struct client_event *event,
     }
     if (client->route.partitions)
         forget_nodes(&turn);
-    dispatch_layout(&turn);
+    refresh_ask(&turn);
     dispatch_waiting(&turn);
 }
 

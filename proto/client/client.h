@@ -11,8 +11,8 @@
  *
  * What is repeated, unless a request says `once`: reads, when their link breaks; writes, only under
  * their request id and with `retry` (R-retry), when their link breaks or the coordinator is
- * `unknown`; both, when a node is `not_ready`. Nothing is repeated after its deadline or more than
- * PENDING_ATTEMPTS_MAX times. */
+ * `unknown`; both, when a node is `not_ready`, or refuses for a reason that another node may not
+ * have. Nothing is repeated after its deadline or more than PENDING_ATTEMPTS_MAX times. */
 #pragma once
 
 #include "proto/client/endpoint.h"
@@ -20,14 +20,18 @@
 #include "proto/client/route.h"
 
 enum {
-    CLIENT_DIAL_US = 2000 * 1000,   /* to connect */
-    CLIENT_GREET_US = 1000 * 1000,  /* to answer the greeting */
-    CLIENT_SILENCE_US = 300 * 1000, /* of a link that owes answers, before it is asked */
-    CLIENT_PROBE_US = 1000 * 1000,  /* to answer that */
-    CLIENT_GRACE_US = 500 * 1000,   /* past a request's deadline, for the answer's way home */
-    CLIENT_PAUSE_US = 20 * 1000,    /* before the first repetition; doubles */
-    CLIENT_LAYOUT_US = 500 * 1000,  /* between two questions for the layout */
-    CLIENT_DIALS_MAX = 3,           /* at once, while nobody answers yet */
+    CLIENT_DIAL_US = 2000 * 1000,     /* to connect */
+    CLIENT_GREET_US = 1000 * 1000,    /* to answer the greeting */
+    CLIENT_SILENCE_US = 300 * 1000,   /* of a link that owes answers, before it is asked */
+    CLIENT_PROBE_US = 1000 * 1000,    /* to answer that */
+    CLIENT_GRACE_US = 500 * 1000,     /* past a request's deadline, for the answer's way home */
+    CLIENT_PAUSE_US = 20 * 1000,      /* before the first repetition; doubles */
+    CLIENT_LAYOUT_US = 500 * 1000,    /* between two questions for the layout */
+    CLIENT_REFRESH_US = 30000 * 1000, /* age at which a request has the layout asked for again */
+    CLIENT_REFRESH_SOON_US = 2000 * 1000, /* the same for a layout that lacks addresses */
+    CLIENT_SHUN_US = 5000 * 1000, /* for which other nodes are preferred to one that refused */
+    CLIENT_CLUSTER_ID_SIZE = 17,
+    CLIENT_DIALS_MAX = 3, /* at once, while nobody answers yet */
 };
 
 enum client_effect_kind {
@@ -76,7 +80,9 @@ struct client_config {
 /* Public so that it can be embedded; its fields are the machine's own. */
 struct client {
     bool routing;
-    char *token; /* NULL: none */
+    char *token;                             /* NULL: none */
+    char cluster_id[CLIENT_CLUSTER_ID_SIZE]; /* "": not known yet */
+    uint64_t timestamp_us;                   /* that the next lww write must exceed */
     struct endpoints endpoints;
     struct pending_table pending;
     struct route route;
@@ -84,7 +90,8 @@ struct client {
     uint64_t epoch_us;
     uint64_t request_serial;
     unsigned turn;        /* whose turn it is, where any node will do */
-    uint64_t layout_link; /* that was asked for the layout; 0: none */
+    unsigned layout_turn; /* the endpoint that is asked for the layout next */
+    uint64_t refresh_us;  /* from then on a request makes the layout wanted */
     uint64_t layout_us;   /* not to be asked for before */
     bool layout_wanted;
     uint64_t wake_us; /* not later than anything is due */
@@ -93,6 +100,9 @@ struct client {
 /* SHOAL_E_NODES, or 0. */
 MUST_CHECK int client_init(struct client *client, const struct client_config *config);
 void client_fini(struct client *client);
+
+/* As shoal_expect_cluster. */
+MUST_CHECK int client_expect_cluster(struct client *client, const char *cluster_id);
 
 /* Takes a request. An outcome of enum shoal_outcome, -ENOMEM, or 0. */
 MUST_CHECK int client_submit(struct client *client, const struct shoal_request *request,

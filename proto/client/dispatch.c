@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/dispatch.h"
 
+#include "proto/client/greeting.h"
+#include "proto/client/pick.h"
+#include "proto/client/read_first.h"
 #include "proto/client/reply.h"
+#include "proto/client/timing.h"
 #include "proto/memory.h"
 
 #include <stdarg.h>
@@ -27,8 +31,9 @@ void dispatch_emit(struct client_turn *turn, enum client_effect_kind kind, uint6
         (struct client_effect){.kind = kind, .link = link, .attempt = attempt};
 }
 
-static void announce(struct client_turn *turn, struct link *link)
+void dispatch_write(struct client_turn *turn, struct link *link, const struct rpc_request *request)
 {
+    rpc_request_encode(request, &link->out);
     if (link->announced)
         return;
     link->announced = true;
@@ -37,113 +42,16 @@ static void announce(struct client_turn *turn, struct link *link)
 
 void dispatch_ask(struct client_turn *turn, struct link *link, enum rpc_method method)
 {
-    struct rpc_request request = {.id = DISPATCH_OWN_MSGID | method, .method = method};
+    const struct rpc_request request = {.id = DISPATCH_OWN_MSGID | method, .method = method};
 
-    rpc_options_default(&request.options);
-    if (method == RPC_HELLO && turn->client->token) {
-        request.options.token = bytes_of_string(turn->client->token);
-        request.options.set |= RPC_OPTION_TOKEN;
-    }
-    rpc_request_encode(&request, &link->out);
-    announce(turn, link);
+    dispatch_write(turn, link, &request);
 }
 
-void dispatch_layout(struct client_turn *turn)
+void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t pause_us)
 {
-    struct client *client = turn->client;
-
-    if (!client->routing || !client->layout_wanted || client->layout_link)
-        return;
-    if (turn->now_us < client->layout_us) {
-        dispatch_wake(client, client->layout_us);
-        return;
-    }
-    for (unsigned i = 0; i < client->endpoints.count; i++) {
-        struct link *link = endpoint_ready(&client->endpoints, i);
-
-        if (!link)
-            continue;
-        client->layout_link = link->id;
-        client->layout_us = turn->now_us + CLIENT_LAYOUT_US;
-        dispatch_ask(turn, link, RPC_LAYOUT);
-        return;
-    }
-}
-
-static bool dial(struct client_turn *turn, unsigned index)
-{
-    struct endpoints *endpoints = &turn->client->endpoints;
-    struct link *link = endpoint_spare(endpoints, index, turn->now_us);
-
-    if (!link)
-        return false;
-    link_dial(endpoints, index, link, turn->now_us);
-    dispatch_emit(turn, CLIENT_DIAL, link->id, endpoints->at[index].dials);
-    dispatch_wake(turn->client, turn->now_us + CLIENT_DIAL_US);
-    return true;
-}
-
-/* A link that is ready now. One that is busy makes a further one be dialled beside it. */
-static struct link *use(struct client_turn *turn, unsigned index)
-{
-    struct link *link = endpoint_ready(&turn->client->endpoints, index);
-
-    if (!link || link->under_way > 0)
-        (void)dial(turn, index);
-    return link;
-}
-
-static struct link *pick_owner(struct client_turn *turn, const struct pending *pending, int avoid)
-{
-    struct client *client = turn->client;
-    const struct rpc_request *request = &pending->request;
-    const uint16_t *owners;
-    unsigned first;
-
-    if (!client->routing || client->route.partitions == 0 || request->bucket.size == 0)
-        return NULL;
-    owners = route_owners(&client->route, request->bucket, request->key);
-    first = pending_writes(pending) ? 0 : client->turn++;
-    for (unsigned i = 0; i < client->route.owner_count; i++) {
-        const uint16_t owner = owners[(first + i) % client->route.owner_count];
-        const int index = client->route.nodes[owner].endpoint;
-        struct link *link = index < 0 || index == avoid ? NULL : use(turn, (unsigned)index);
-
-        if (link)
-            return link;
-    }
-    return NULL;
-}
-
-static struct link *pick_any(struct client_turn *turn, int avoid)
-{
-    struct client *client = turn->client;
-    const unsigned count = client->endpoints.count;
-    const unsigned first = client->turn++;
-
-    for (unsigned i = 0; i < count; i++) {
-        const unsigned index = (first + i) % count;
-        struct link *link;
-
-        if ((int)index == avoid)
-            continue;
-        /* Without routing the named nodes take turns, so all of them are wanted. */
-        link = client->routing ? endpoint_ready(&client->endpoints, index) : use(turn, index);
-        if (link)
-            return link;
-    }
-    return NULL;
-}
-
-static struct link *pick(struct client_turn *turn, const struct pending *pending)
-{
-    struct link *link = pick_owner(turn, pending, pending->avoid);
-
-    if (!link)
-        link = pick_any(turn, pending->avoid);
-    if (!link && pending->avoid >= 0)
-        link = pick_any(turn, -1);
-    return link;
+    pending->resume_us = turn->now_us + pause_us;
+    pending_move(&turn->client->pending, pending, PENDING_PAUSED);
+    dispatch_wake(turn->client, MIN(pending->resume_us, pending->deadline_us));
 }
 
 /* Writes are repeated under their id only, so each has one. Newer ones are greater (R-retry). */
@@ -168,6 +76,17 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     assert(turn->now_us < pending->deadline_us);
     if (pending_writes(pending))
         give_request_id(turn->client, options, turn->now_us);
+    read_first_decide(pending, link);
+    if (pending_sends_write(pending)) {
+        if (timing_postpones(turn, pending, link))
+            return;
+        timing_set_options(turn, pending, link);
+    }
+    if (pending->maybe_applied) { /* R-retry */
+        options->retry = true;
+        options->set |= RPC_OPTION_RETRY;
+    }
+    pending_clear_reply(pending);
     options->timeout_ms = (uint32_t)((left_us + 999) / 1000);
     options->set |= RPC_OPTION_TIMEOUT_MS;
     pending->generation++;
@@ -176,20 +95,30 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     pending->link = link->id;
     pending_move(&turn->client->pending, pending, PENDING_SENT);
 
-    rpc_request_encode(&pending->request, &link->out);
+    if (pending_reads_first(pending)) {
+        const struct rpc_request get = read_first_request(pending);
+
+        dispatch_write(turn, link, &get);
+    } else {
+        dispatch_write(turn, link, &pending->request);
+    }
     if (link->under_way == 0) {
         link->heard_us = turn->now_us;
         dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
     }
     link->under_way++;
     link->under_way_bytes += pending->size;
-    announce(turn, link);
     dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
 }
 
 static void finish(struct client_turn *turn, struct pending *pending)
 {
-    pending->reply.attempts = pending->attempts;
+    pending->reply.id = pending->id;
+    pending->reply.tag = pending->tag;
+    pending->reply.method = (enum shoal_method)pending->request.method;
+    if (pending->reply.failed && (pending->maybe_applied || pending_reads_first(pending)))
+        pending->reply.may_apply = pending->maybe_applied;
+    pending->reply.attempts = pending->attempts + pending->read_repeats;
     pending->reply.latency_us = turn->now_us - pending->submitted_us;
     if (pending_writes(pending))
         memcpy(pending->reply.request_id, pending->request.options.request_id.bytes,
@@ -211,6 +140,7 @@ static void fail(struct client_turn *turn, struct pending *pending, int index, c
     va_start(arguments, format);
     (void)vsnprintf(sentence, sizeof(sentence), format, arguments);
     va_end(arguments);
+    pending_clear_reply(pending);
     reply_fail(&pending->reply, code, node, sentence);
     if (pending_writes(pending))
         pending->reply.may_apply = pending->maybe_applied;
@@ -265,20 +195,26 @@ static void fail_hopeless(struct client_turn *turn)
     }
 }
 
-static void dial_some(struct client_turn *turn)
+/* The reply is final: it ends the request, or the read before its write. */
+static void settle(struct client_turn *turn, struct pending *pending, uint64_t layout)
 {
-    struct endpoints *endpoints = &turn->client->endpoints;
-    unsigned dialling = 0;
-
-    for (unsigned i = 0; i < endpoints->count; i++)
-        dialling += endpoint_dialling(endpoints, i);
-    for (unsigned i = 0; i < endpoints->count && dialling < CLIENT_DIALS_MAX; i++)
-        dialling += dial(turn, (turn->client->turn + i) % endpoints->count);
-    turn->client->turn++;
-    for (unsigned i = 0; i < endpoints->count; i++) {
-        if (endpoints->at[i].retry_us > turn->now_us)
-            dispatch_wake(turn->client, endpoints->at[i].retry_us);
+    if (!pending_reads_first(pending) || !read_first_continue(pending, layout)) {
+        finish(turn, pending);
+        return;
     }
+    pending_clear_reply(pending);
+    pending->read_repeats += pending->attempts - 1;
+    pending->attempts = pending->refusal_count = 0;
+    pending_move(&turn->client->pending, pending, PENDING_WAITING);
+}
+
+/* A node refused the request, and no other is ready. It waits briefly for one that is dialled. */
+static void await_another(struct client_turn *turn, struct pending *pending)
+{
+    if (turn->now_us < pending->refusal_final_us && pick_expects_another(turn, pending))
+        dispatch_pause(turn, pending, CLIENT_PAUSE_US / 4);
+    else
+        settle(turn, pending, 0);
 }
 
 void dispatch_waiting(struct client_turn *turn)
@@ -294,38 +230,33 @@ void dispatch_waiting(struct client_turn *turn)
             pending = pending_at(table, table->waiting.first);
             continue;
         }
-        link = pick(turn, pending);
-        if (!link)
+        link = pick_link(turn, pending);
+        if (link)
+            send_on(turn, pending, link);
+        else if (pending_holds_refusal(pending))
+            await_another(turn, pending);
+        else
             break;
-        send_on(turn, pending, link);
         pending = pending_at(table, table->waiting.first);
     }
     if (!pending)
         return;
-    dial_some(turn);
+    pick_dial_some(turn);
     fail_hopeless(turn);
 }
 
-/* Puts a request back; a write that may have been applied, as a retry (R-retry). The first time at
- * once, then after pauses that grow. */
+/* Puts a request back: the first time at once, then after pauses that grow. */
 static void repeat(struct client_turn *turn, struct pending *pending, unsigned index, bool at_once)
 {
     const unsigned shift = MIN(pending->attempts, (unsigned)REPEATS_SHIFT_MAX);
-    struct rpc_options *options = &pending->request.options;
 
     assert(pending->attempts > 0);
     pending->avoid = (int)index;
-    if (pending->maybe_applied) {
-        options->retry = true;
-        options->set |= RPC_OPTION_RETRY;
-    }
-    if (at_once && pending->attempts == 1) {
+    pending_clear_reply(pending);
+    if (at_once && pending->attempts == 1)
         pending_move(&turn->client->pending, pending, PENDING_WAITING);
-        return;
-    }
-    pending->resume_us = turn->now_us + ((uint64_t)CLIENT_PAUSE_US << (shift - 1));
-    pending_move(&turn->client->pending, pending, PENDING_PAUSED);
-    dispatch_wake(turn->client, MIN(pending->resume_us, pending->deadline_us));
+    else
+        dispatch_pause(turn, pending, (uint64_t)CLIENT_PAUSE_US << (shift - 1));
 }
 
 static bool may_repeat(const struct client_turn *turn, const struct pending *pending)
@@ -334,13 +265,54 @@ static bool may_repeat(const struct client_turn *turn, const struct pending *pen
            turn->now_us < pending->deadline_us;
 }
 
-/* Errors after which the same request may well succeed a moment later. */
-static bool worth_repeating(const struct pending *pending, const struct rpc_response *response)
+/* Errors that may be the node's own trouble: it cannot write, or it cannot reach the others.
+ * `overloaded` is not among them, because overload must not create load. */
+static bool cannot_write(enum rpc_error error)
 {
-    if (pending->request.method != RPC_GET && !pending_writes(pending))
+    return error == RPC_DISK_FULL || error == RPC_DISK_FAILED || error == RPC_MEMORY_FULL ||
+           error == RPC_CLOCK;
+}
+
+static bool cannot_serve(enum rpc_error error)
+{
+    return error == RPC_UNAVAILABLE || error == RPC_INCOMPLETE || error == RPC_STALE ||
+           error == RPC_REFUSED;
+}
+
+static void shun(struct endpoint *endpoint, enum rpc_error error, uint64_t now_us)
+{
+    const bool wholly = cannot_serve(error) || error == RPC_NOT_READY;
+
+    if (wholly)
+        endpoint->shunned_us[false] = now_us + CLIENT_SHUN_US;
+    if (wholly || cannot_write(error))
+        endpoint->shunned_us[true] = now_us + CLIENT_SHUN_US;
+}
+
+/* Takes a node's error for a get, put or delete. False: the error is final. */
+static bool try_again(struct client_turn *turn, struct pending *pending, unsigned index,
+                      struct link *link, enum rpc_error error)
+{
+    if (pending_sends_write(pending)) {
+        pending->maybe_applied |= error == RPC_UNKNOWN || pending->reply.may_apply == 1;
+        if (error == RPC_NOT_READY) /* perhaps its clock has jumped past the deadline */
+            timing_ask(turn, link);
+    }
+    shun(&turn->client->endpoints.at[index], error, turn->now_us);
+    if (!may_repeat(turn, pending))
         return false;
-    return bytes_equal(response->code, bytes_of_string(rpc_error_text(RPC_NOT_READY))) ||
-           bytes_equal(response->code, bytes_of_string(rpc_error_text(RPC_UNKNOWN)));
+    if (error == RPC_NOT_READY || error == RPC_UNKNOWN) {
+        repeat(turn, pending, index, false);
+        return true;
+    }
+    if (!(cannot_write(error) || cannot_serve(error)) ||
+        pending->refusal_count == PENDING_REFUSALS_MAX)
+        return false;
+    pending->refused_by[pending->refusal_count++] = (int)index;
+    pending->refusal_final_us =
+        turn->now_us + MIN((pending->deadline_us - turn->now_us) / 4, (uint64_t)CLIENT_GREET_US);
+    pending_move(&turn->client->pending, pending, PENDING_WAITING);
+    return true;
 }
 
 /* Answers that are not taken may be large. A single one is always kept. */
@@ -351,35 +323,35 @@ static bool room_for(const struct pending_table *table, size_t size)
 }
 
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
-                     const struct rpc_response *response)
+                     struct link *link, const struct rpc_response *response)
 {
+    const bool head = pending->request.options.head || pending_reads_first(pending);
     struct client *client = turn->client;
-    uint64_t layout;
+    struct reply_notes notes;
 
-    if (pending_writes(pending) &&
-        bytes_equal(response->code, bytes_of_string(rpc_error_text(RPC_UNKNOWN))))
-        pending->maybe_applied = true;
-    if (response->failed && worth_repeating(pending, response) && may_repeat(turn, pending)) {
-        repeat(turn, pending, index, false);
-        return;
-    }
     if (!room_for(&client->pending, response->result.size)) {
-        pending->maybe_applied = pending_writes(pending);
+        pending->maybe_applied |= pending_sends_write(pending);
         fail(turn, pending, (int)index, "no_room",
              "answers that nobody took fill the handle: take them, then repeat this");
         return;
     }
-    reply_fill(&pending->reply, response, pending->request.options.head,
-               client->endpoints.at[index].address, &layout);
-    if (layout && layout != client->route.digest)
+    notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
+    if (response->failed && (pending->request.method == RPC_GET || pending_writes(pending)) &&
+        try_again(turn, pending, index, link, rpc_error_of(response->code)))
+        return;
+    if (notes.layout && notes.layout != client->route.digest) {
         client->layout_wanted = true;
-    finish(turn, pending);
+        greeting_saw_layout(turn, link, notes.layout);
+    }
+    if (notes.timestamp_us && pending_sends_write(pending))
+        timing_note_timestamp(client, pending, notes.timestamp_us);
+    settle(turn, pending, notes.layout);
 }
 
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
                    const char *reason)
 {
-    pending->maybe_applied = pending_writes(pending);
+    pending->maybe_applied |= pending_sends_write(pending);
     if (may_repeat(turn, pending)) {
         repeat(turn, pending, index, true);
         return;
@@ -418,8 +390,8 @@ static void fail_repeated(struct client_turn *turn, struct pending *pending, uns
 
     fail(turn, pending, pending->avoid, "timeout",
          "no node could complete the request within %u ms, in %u attempts%s%s%s%s", timeout_ms,
-         pending->attempts, lost ? "; the last asked, " : "", lost ? last->address : "",
-         lost ? ", " : "", lost ? last->reason : "");
+         pending->attempts + pending->read_repeats, lost ? "; the last asked, " : "",
+         lost ? last->address : "", lost ? ", " : "", lost ? last->reason : "");
 }
 
 void dispatch_expired(struct client_turn *turn, struct pending *pending)
@@ -429,10 +401,12 @@ void dispatch_expired(struct client_turn *turn, struct pending *pending)
 
     if (pending->state == PENDING_SENT &&
         endpoints_link(&turn->client->endpoints, pending->link, &index)) {
-        pending->maybe_applied = pending_writes(pending);
+        pending->maybe_applied |= pending_sends_write(pending);
         fail(turn, pending, (int)index, "timeout", "%s did not answer within %u ms",
              turn->client->endpoints.at[index].address, timeout_ms);
-    } else if (pending->attempts > 0) {
+    } else if (pending_holds_refusal(pending)) {
+        finish(turn, pending);
+    } else if (pending->avoid >= 0) {
         fail_repeated(turn, pending, timeout_ms);
     } else {
         fail_unsent(turn, pending, timeout_ms);

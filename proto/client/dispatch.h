@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The part of the client machine that decides which request goes where, and what becomes of one
- * whose node failed. Only client.c calls this. */
+ * The part of the client machine that sends requests, and decides what becomes of one whose node
+ * failed or refused it. */
 #pragma once
 
 #include "proto/client/client.h"
@@ -22,15 +22,15 @@ void dispatch_wake(struct client *client, uint64_t at_us); /* not later than thi
 
 /* Asks something on the machine's own behalf. */
 void dispatch_ask(struct client_turn *turn, struct link *link, enum rpc_method method);
-/* Asks for the layout, if it is wanted and nobody was asked. */
-void dispatch_layout(struct client_turn *turn);
+void dispatch_write(struct client_turn *turn, struct link *link, const struct rpc_request *request);
+void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t pause_us);
 
 /* Sends what waits to links that have room; dials where there are none; fails what is hopeless. */
 void dispatch_waiting(struct client_turn *turn);
 
 /* Ends a request with what the node answered, or has it repeated. */
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
-                     const struct rpc_response *response);
+                     struct link *link, const struct rpc_response *response);
 /* Its link broke: repeats it, or fails it. */
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
                    const char *reason);

@@ -187,6 +187,7 @@ void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, u
 
 void link_reset(struct link *link)
 {
+    buffer_fini(&link->lww_buckets);
     buffer_fini(&link->in);
     buffer_fini(&link->out);
     *link = (struct link){0};

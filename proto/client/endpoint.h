@@ -7,6 +7,7 @@
 
 #include "proto/bytes.h"
 #include "proto/client/shoal.h"
+#include "proto/remote_clock.h"
 
 enum {
     ENDPOINTS_MAX = 1024 + SHOAL_NODES_MAX,
@@ -23,9 +24,12 @@ enum {
 enum link_state {
     LINK_NONE,
     LINK_DIALLING, /* the driver connects */
-    LINK_GREETING, /* connected; no byte has come yet, so it may be a stopped process */
+    LINK_GREETING, /* connected, perhaps to a stopped process or to another cluster */
     LINK_UP,
 };
+
+/* The answer that a link in LINK_GREETING waits for (greeting.h). */
+enum greeting_step { GREETING_CLUSTER, GREETING_TOKEN, GREETING_LAYOUT };
 
 struct link {
     uint64_t id; /* 0: none; never used twice */
@@ -35,8 +39,18 @@ struct link {
     uint64_t probe_us; /* when it was asked whether it lives; 0: no question is open */
     unsigned under_way;
     uint64_t under_way_bytes;
-    bool refused; /* this client, by its answer to the greeting */
-    char refusal[ENDPOINT_REASON_SIZE];
+    bool layout_asked;
+    struct remote_clock clock;
+    uint64_t clock_asked_us; /* 0: no question is open */
+
+    enum greeting_step step;
+    bool tells_cluster;                 /* its `hello` has the key `cluster_id` */
+    bool verified;                      /* it belongs to the handle's cluster */
+    bool read_only;                     /* the token allows no writes */
+    struct buffer lww_buckets;          /* packed names */
+    char refusal[ENDPOINT_REASON_SIZE]; /* why the greeting failed; "": it did not */
+    bool unauthorized;                  /* because of the token */
+
     bool announced; /* the driver knows that `out` has bytes */
     size_t need;    /* bytes `in` must have before it is worth looking again */
     struct buffer in, out;
@@ -47,11 +61,12 @@ struct endpoint {
     bool seed;                     /* named by the user: never forgotten */
     bool member;                   /* in the layout */
     unsigned dials;
-    unsigned addresses; /* of its name, as far as is known; 0 or 1: nothing to choose */
-    unsigned failures;  /* since it last answered */
-    uint64_t failed_us; /* the last one */
-    uint64_t retry_us;  /* not before */
-    bool unauthorized;  /* it failed by refusing this client */
+    unsigned addresses;     /* of its name, as far as is known; 0 or 1: nothing to choose */
+    unsigned failures;      /* since it last answered */
+    uint64_t failed_us;     /* the last one */
+    uint64_t retry_us;      /* not before */
+    bool unauthorized;      /* it failed by refusing this client */
+    uint64_t shunned_us[2]; /* until then reads [0] and writes [1] prefer other nodes */
     char reason[ENDPOINT_REASON_SIZE];
     struct link *links; /* [lanes] */
 };

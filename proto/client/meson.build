@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-client_lib = static_library('shoal_client', 'client.c', 'dispatch.c', 'endpoint.c', 'outcome.c',
-  'pending.c', 'reply.c', 'route.c', include_directories: root,
+client_lib = static_library('shoal_client', 'client.c', 'dispatch.c', 'endpoint.c', 'greeting.c',
+  'outcome.c', 'pending.c', 'pick.c', 'read_first.c', 'refresh.c', 'reply.c', 'route.c', 'timing.c',
+  include_directories: root,
   dependencies: [proto_dep, dep_msgpack], gnu_symbol_visibility: 'hidden')
 client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
 
@@ -40,4 +41,5 @@ executable('shoal-demo', 'tool/demo.c', 'tool/demo_records.c', 'tool/demo_status
   'tool/demo_storm.c', 'io/process.c', dependencies: [tool_dep, dep_msgpack])
 
 unit_tests += {'client': client_dep, 'client_repeat': client_dep, 'client_reply': client_dep,
+  'client_cluster': client_dep, 'client_write': client_dep,
   'client_route': client_dep, 'client_tool': tool_dep}

@@ -36,6 +36,7 @@ void pending_fini(struct pending_table *table)
 {
     for (unsigned i = 0; i < table->capacity; i++) {
         mem_free(table->at[i].memory);
+        buffer_fini(&table->at[i].context);
         shoal_reply_fini(&table->at[i].reply);
     }
     mem_free(table->at);
@@ -155,7 +156,7 @@ int pending_check(const struct shoal_request *request)
     r = check_sizes(request);
     if (r)
         return r;
-    if ((options->set & ~(uint32_t)OPTIONS_ALL) || forgotten(options))
+    if ((options->set & ~(uint32_t)(OPTIONS_ALL | SHOAL_OPTION_NODE_READS)) || forgotten(options))
         return SHOAL_E_OPTIONS;
     for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
         if (counts[i] < SHOAL_ALL || counts[i] > COPIES_MAX)
@@ -181,7 +182,7 @@ static struct bytes copy_part(uint8_t **at, struct shoal_bytes part)
 static void copy_options(struct rpc_options *options, const struct shoal_options *from)
 {
     rpc_options_default(options);
-    options->set = from->set;
+    options->set = from->set & OPTIONS_ALL;
     options->n = from->n;
     options->r = from->r;
     options->w = from->w;
@@ -267,8 +268,13 @@ int pending_add(struct pending_table *table, const struct shoal_request *request
     copy_request(pending, request);
     pending->deadline_us = now_us + (uint64_t)pending->request.options.timeout_ms * 1000;
     reply_init(&pending->reply, request->method);
-    pending->reply.id = pending->id;
-    pending->reply.tag = request->tag;
+    pending->tag = request->tag;
+    if (pending_writes(pending)) {
+        pending->maybe_applied =
+            (request->options.set & SHOAL_OPTION_RETRY) && request->options.retry;
+        if (!request->once && !(request->options.set & SHOAL_OPTION_NODE_READS))
+            pending->read = READ_UNDECIDED;
+    }
     *ret_pending = pending;
     return 0;
 }
@@ -299,6 +305,7 @@ void pending_take(struct pending_table *table, struct pending *pending,
     reply_init(&pending->reply, pending->reply.method);
     mem_free(pending->memory);
     pending->memory = NULL;
+    buffer_fini(&pending->context);
     pending_move(table, pending, PENDING_FREE);
     table->used--;
     table->bytes -= pending->size;
@@ -308,4 +315,11 @@ void pending_take(struct pending_table *table, struct pending *pending,
 bool pending_writes(const struct pending *pending)
 {
     return pending->request.method == RPC_PUT || pending->request.method == RPC_DELETE;
+}
+
+void pending_clear_reply(struct pending *pending)
+{
+    shoal_reply_fini(&pending->reply);
+    pending->reply.method =
+        pending_reads_first(pending) ? SHOAL_GET : (enum shoal_method)pending->request.method;
 }

@@ -10,6 +10,7 @@
 enum {
     PENDING_NONE = UINT16_MAX, /* no place */
     PENDING_ATTEMPTS_MAX = 8,
+    PENDING_REFUSALS_MAX = 3, /* after which another node is asked; the next one is final */
 };
 
 static_assert(SHOAL_REQUESTS_MAX <= 1 << 15, "a place is 15 bits of a msgid");
@@ -22,11 +23,19 @@ enum pending_state {
     PENDING_DONE, /* the reply waits to be taken */
 };
 
+/* The read before an overwrite or a delete (read_first.h). */
+enum pending_read {
+    READ_NONE, /* it needs none, or has its context now */
+    READ_UNDECIDED,
+    READ_QUORUM,
+    READ_ANY, /* the quorum failed: one answer will do */
+};
+
 struct pending {
     enum pending_state state;
     uint16_t generation; /* of this place: tells late answers from those that are awaited */
     uint16_t next, previous;
-    uint64_t id;
+    uint64_t id, tag;
     struct rpc_request request; /* its views look into `memory` */
     uint8_t *memory;
     uint64_t submitted_us;
@@ -38,6 +47,16 @@ struct pending {
     bool maybe_applied; /* a write that was sent and got no answer, or `unknown` */
     bool once;          /* never to be repeated */
     unsigned attempts;
+    unsigned clock_waits; /* for the clock of `link`, since the last attempt (timing.h) */
+
+    enum pending_read read;
+    unsigned read_repeats;
+    struct buffer context; /* that was read */
+
+    int refused_by[PENDING_REFUSALS_MAX]; /* endpoints */
+    unsigned refusal_count;
+    uint64_t refusal_final_us; /* it waits for another node until then */
+
     struct shoal_reply reply;
 };
 
@@ -80,6 +99,24 @@ void pending_take(struct pending_table *table, struct pending *pending,
                   struct shoal_reply *ret_reply);
 
 bool pending_writes(const struct pending *pending); /* put or delete */
+/* Empties the reply for the answer to the next attempt. */
+void pending_clear_reply(struct pending *pending);
+
+static inline bool pending_reads_first(const struct pending *pending)
+{
+    return pending->read == READ_QUORUM || pending->read == READ_ANY;
+}
+
+static inline bool pending_sends_write(const struct pending *pending)
+{
+    return pending_writes(pending) && !pending_reads_first(pending);
+}
+
+/* A request that looks for another node keeps the refusal, for the case that it finds none. */
+static inline bool pending_holds_refusal(const struct pending *pending)
+{
+    return pending->reply.failed;
+}
 
 static inline struct pending *pending_at(struct pending_table *table, uint16_t place)
 {

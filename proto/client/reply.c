@@ -241,15 +241,21 @@ static void fill_failure(struct shoal_reply *reply, const struct rpc_response *r
     fill_details(reply, details);
 }
 
-void reply_fill(struct shoal_reply *reply, const struct rpc_response *response, bool head,
-                const char *node, uint64_t *ret_layout)
+static uint64_t find_note(const msgpack_object *map, const char *key, uint64_t max)
+{
+    const msgpack_object *found = unpack_find(map, key);
+    uint64_t value;
+
+    return found && unpack_uint(found, max, &value) ? value : 0;
+}
+
+struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_response *response,
+                              bool head, const char *node)
 {
     CLEANUP(unpacked_fini) struct unpacked unpacked;
-    const msgpack_object *layout;
     struct parts parts;
     bool valid;
 
-    *ret_layout = 0;
     reply->failed = response->failed;
     valid = unpack_part(&unpacked, response->result);
     if (valid && response->failed) {
@@ -264,11 +270,10 @@ void reply_fill(struct shoal_reply *reply, const struct rpc_response *response, 
         reply_fail(reply, "malformed", node, "the answer is not what the protocol says");
         if (reply->method == SHOAL_PUT || reply->method == SHOAL_DELETE)
             reply->may_apply = 1;
-        return;
+        return (struct reply_notes){0};
     }
-    layout = unpack_find(&unpacked.root, "layout");
-    if (layout && !unpack_uint(layout, UINT64_MAX, ret_layout))
-        *ret_layout = 0;
+    return (struct reply_notes){find_note(&unpacked.root, "layout", UINT64_MAX),
+                                find_note(&unpacked.root, "timestamp_us", RPC_TIME_MAX)};
 }
 
 void reply_fail(struct shoal_reply *reply, const char *code, const char *node, const char *message)

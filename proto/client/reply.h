@@ -9,13 +9,18 @@
 /* Everything unknown or empty; `ok` for reply_fail or reply_fill, and for shoal_reply_fini. */
 void reply_init(struct shoal_reply *reply, enum shoal_method method);
 
+/* What an answer tells the client machine; 0: not told. */
+struct reply_notes {
+    uint64_t layout;       /* digest of the layout that the node answered under */
+    uint64_t timestamp_us; /* of an lww write */
+};
+
 /* Fills in what the node answered, as rpc_response_decode found it. Copies `response`, whose views
  * may die afterwards. Numbers and words that are missing or of another type than PROTOCOL.md says
  * stay unknown; an answer whose values are not there or not bytes (`head`: sizes) is a failure,
- * `malformed`. `ret_layout` is the digest of the layout that the node answered under; 0: it did not
- * say. */
-void reply_fill(struct shoal_reply *reply, const struct rpc_response *response, bool head,
-                const char *node, uint64_t *ret_layout);
+ * `malformed`. */
+struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_response *response,
+                              bool head, const char *node);
 
 /* A failure of the client's own. */
 void reply_fail(struct shoal_reply *reply, const char *code, const char *node, const char *message);

@@ -33,6 +33,12 @@
  * changed; it is asked for again. Connections are dialled, watched and dialled anew by the handle;
  * there is no "connection lost" to handle, only requests that fail.
  *
+ * ONE CLUSTER. A handle belongs to the cluster of the first node that answers, or to the one named
+ * with shoal_expect_cluster. It checks each new connection, and sends a node of another cluster
+ * neither the token nor a request. (A node older than `cluster_id` can be checked only after it has
+ * got the token.) A cluster that is formed anew is another cluster: open a new handle for it. While
+ * in use, the handle asks for the members' addresses every 30 s and after a connection has failed.
+ *
  * TWO WAYS TO USE IT, which mix. Call and wait: shoal_get, shoal_put, shoal_delete, shoal_call. Or
  * pipelined: shoal_submit as many as you like, let shoal_step do the work, take what is answered
  * with shoal_next, in whatever order it comes; `tag` is yours to tell them apart. There are no
@@ -56,6 +62,15 @@
  * may still happen: 0 is a promise that it did not. To repeat a write by hand after that, give it
  * the `request_id` of the reply and set `retry`; a put repeated without them may come back as a
  * sibling of itself. A delete with a context may be repeated as it is.
+ *
+ * A node may have a full or failed disk, or be cut off. So after `unavailable`, `incomplete`,
+ * `stale`, `refused`, `disk_full`, `disk_failed`, `memory_full` and `clock_skew` up to three other
+ * nodes are asked, and later requests prefer other nodes for 5 s.
+ *
+ * LATE ATTEMPTS. Each write carries its deadline, and no node begins it after that. For a put with
+ * `overwrite` and a delete without a context, the handle first reads the key's context. So all
+ * attempts replace the same values, and one that arrives late removes nothing newer. With `once` or
+ * `lww` the handle does not read.
  *
  * OWNERSHIP. What you pass in is borrowed for the call and copied. A reply is yours: its views and
  * strings live until shoal_reply_fini, also after shoal_close. It is filled only if the call
@@ -188,7 +203,11 @@ enum shoal_option {
     SHOAL_OPTION_OVERWRITE = 1 << 14,
     SHOAL_OPTION_REQUEST_ID = 1 << 15,
     SHOAL_OPTION_RETRY = 1 << 16,
-    SHOAL_OPTION_TTL_MS = 1 << 17
+    SHOAL_OPTION_TTL_MS = 1 << 17,
+    /* Has no member. The read before an `overwrite` or a delete is left to the node, which saves a
+     * round trip. Danger: if the request is repeated, its first attempt may arrive after the reply
+     * (though within the timeout) and remove a newer value. */
+    SHOAL_OPTION_NODE_READS = 1 << 30
 };
 
 struct shoal_options {
@@ -223,7 +242,7 @@ struct shoal_options {
     bool return_body; /* put, delete: the reply has the values that are there now */
     bool head;        /* get: sizes only; values[i].data is NULL, values[i].size is the size */
     bool explain;     /* get, put, delete: the reply says who was asked and what became of it */
-    /* put: the node reads first (at r) and replaces what it saw. Danger: so values disappear that
+    /* put: reads first (at r) and replaces what it saw. Danger: so values disappear that
      * *you* have not seen. Not together with `context`. */
     bool overwrite;
     /* put, delete: this may have been done before under the same request_id, which must be given.
@@ -379,6 +398,19 @@ SHOAL_MUST_CHECK int shoal_put(struct shoal *shoal, struct shoal_bytes bucket,
 SHOAL_MUST_CHECK int shoal_delete(struct shoal *shoal, struct shoal_bytes bucket,
                                   struct shoal_bytes key, const struct shoal_options *options,
                                   struct shoal_reply *ret_reply);
+
+/* The handle's cluster: 16 hexadecimal digits, or "" until a node has told it. Lives as long as the
+ * handle. */
+const char *shoal_cluster_id(const struct shoal *shoal);
+/* Accepts only nodes of this cluster; "": the first that answers. SHOAL_E_OPTIONS: that is no
+ * cluster id, or a request was submitted already. */
+SHOAL_MUST_CHECK int shoal_expect_cluster(struct shoal *shoal, const char *cluster_id);
+
+/* An `lww` write gets a higher timestamp than all that the handle had been answered when it was
+ * submitted. To keep that order across handles or processes, pass shoal_timestamp_us of one (Unix
+ * microseconds; 0: none yet) to shoal_write_after of the other. */
+uint64_t shoal_timestamp_us(const struct shoal *shoal);
+SHOAL_MUST_CHECK int shoal_write_after(struct shoal *shoal, uint64_t timestamp_us);
 
 const char *shoal_outcome_text(int outcome); /* of any int above: a phrase, never NULL */
 const char *shoal_version(void);             /* of the library: "0.1.0" */

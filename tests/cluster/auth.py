@@ -128,6 +128,21 @@ def attempt(node, token):
     raise AssertionError('a fourth token was looked at')
 
 
+def test_a_node_of_another_cluster_gets_no_request(cluster):
+    (other,), tokens = start(cluster, 'x')  # it would accept the token
+    nodes = cluster.add_group('ab', client_auth_file=tokens.path)
+    nodes[1].settings['advertise_client'] = other.address
+    for node in nodes:
+        node.token = other.token
+        node.start()
+    wait_whole(nodes)
+    result = shoal('load', 'carts.x', '-', '--node', nodes[0].address, '--token-file',
+                   tokens.file('app'), stdin=''.join(f'k{i};v\n' for i in range(200)))
+    assert result.returncode == 0, result
+    assert (nodes[0].status()['keys'], other.status()['keys']) == (200, 0)
+    assert 'unauthorized' not in nodes[0].log()  # asking for the cluster is no error
+
+
 def test_wrong_tokens_end_the_connection_and_fill_no_log(cluster):
     nodes, tokens = start(cluster, 'a')
     right = tokens.tokens['app']

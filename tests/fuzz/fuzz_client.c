@@ -179,6 +179,8 @@ static void submit(struct world *world)
         request.options.set |= SHOAL_OPTION_TIMEOUT_MS;
     request.options.r = (bits & 32) ? SHOAL_ALL : 0;
     request.options.set |= (bits & 32) ? SHOAL_OPTION_R : 0;
+    request.options.overwrite = bits & 64;
+    request.options.set |= (bits & 64) ? SHOAL_OPTION_OVERWRITE : 0;
     request.tag = request.options.head;
     world->taken +=
         client_submit(&world->client, &request, world->now_us, &world->effects, &id) == 0;
@@ -216,10 +218,16 @@ static void pack_layout(struct world *world, struct buffer *buffer)
     pack_bin(buffer, bytes_of(owners, (size_t)16 * owner_count * 2));
 }
 
-/* A get's or a put's, from a node with this or another layout. */
+/* To hello, ping, get or put, from a node of this or another cluster or layout. */
 static void pack_values(struct world *world, struct buffer *buffer)
 {
-    pack_map(buffer, 4);
+    pack_map(buffer, 7);
+    pack_str(buffer, "cluster_id");
+    pack_str(buffer, reader_u8(&world->script) < 200 ? "0000000000000001" : "0000000000000002");
+    pack_str(buffer, "clock_ms");
+    pack_uint(buffer, UINT64_C(1) << reader_u8(&world->script) % 64);
+    pack_str(buffer, "sizes");
+    pack_array(buffer, 0);
     pack_str(buffer, "values");
     pack_array(buffer, 2);
     pack_bin(buffer, reader_bytes(&world->script, reader_u8(&world->script) % 8));

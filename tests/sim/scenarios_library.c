@@ -148,12 +148,12 @@ static bool late_lww(struct cluster *cluster)
 }
 
 const struct scenario scenarios_library[] = {
-    {.name = "library_outlives_its_seed", .run = outlives_its_seed, .pending = true},
-    {.name = "library_failed_disk", .run = failed_disk, .pending = true},
-    {.name = "library_full_disk", .run = full_disk, .pending = true},
-    {.name = "library_cut_off", .run = node_cut_off, .pending = true},
-    {.name = "library_late_delete", .run = late_delete, .pending = true},
-    {.name = "library_cut_delete", .run = cut_delete, .pending = true},
+    {.name = "library_outlives_its_seed", .run = outlives_its_seed},
+    {.name = "library_failed_disk", .run = failed_disk},
+    {.name = "library_full_disk", .run = full_disk},
+    {.name = "library_cut_off", .run = node_cut_off},
+    {.name = "library_late_delete", .run = late_delete},
+    {.name = "library_cut_delete", .run = cut_delete},
     {.name = "library_late_lww", .run = late_lww},
     {0},
 };

@@ -17,6 +17,7 @@ enum { SECOND = 1000 * 1000, NODES = 3, PARTITIONS = 16 };
 static const uint64_t epoch_us = UINT64_C(1700000000000000);
 
 static const char *const node_names[NODES] = {"n1:1", "n2:2", "n3:3"};
+static const char own_cluster[] = "00000000000003e9"; /* the digest of layout 1 */
 
 /* What the machine sent last, taken off its link. */
 struct heard {
@@ -143,6 +144,44 @@ static inline void answer_error(struct fixture *f, uint64_t link, uint32_t id, e
     answer_bytes(f, link, &buffer);
 }
 
+static inline void refuse_next(struct fixture *f, enum rpc_error error, int may_apply)
+{
+    const struct rpc_details details = {-1, -1, may_apply, -1};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    assert_non_null(hear(f));
+    rpc_error_encode(&buffer, f->heard.request.id, error, "no", &details);
+    answer_bytes(f, f->heard.link, &buffer);
+}
+
+static inline void pack_str_or_nil(struct buffer *buffer, const char *text)
+{
+    if (text)
+        pack_str(buffer, text);
+    else
+        pack_nil(buffer);
+}
+
+/* Answers the hello that was heard last. */
+static inline void answer_hello(struct fixture *f, const char *cluster_id)
+{
+    static const char *const path[] = {"buckets", "latest", "lww"};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    assert_int_equal(f->heard.request.method, RPC_HELLO);
+    rpc_answer_begin(&buffer, f->heard.request.id);
+    pack_map(&buffer, 2);
+    pack_str(&buffer, "cluster_id");
+    pack_str_or_nil(&buffer, cluster_id);
+    pack_str(&buffer, "defaults");
+    for (unsigned i = 0; i < ARRAY_SIZE(path); i++) {
+        pack_map(&buffer, 1);
+        pack_str(&buffer, path[i]);
+    }
+    pack_bool(&buffer, true);
+    answer_bytes(f, f->heard.link, &buffer);
+}
+
 /* Node i + k (mod NODES) owns partition i as number k, two owners each. */
 static inline void answer_layout(struct fixture *f, uint64_t link, uint32_t id, uint64_t version,
                                  unsigned node_count)
@@ -191,8 +230,7 @@ static inline uint64_t let_connect(struct fixture *f)
     f->heard.link = link;
     request = hear(f);
     assert_non_null(request);
-    assert_int_equal(request->method, RPC_HELLO);
-    answer(f, link, request->id);
+    answer_hello(f, own_cluster);
     return link;
 }
 

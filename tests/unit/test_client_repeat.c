@@ -110,7 +110,7 @@ static void test_two_writes_have_different_request_ids(void **state)
     (void)start_with_one(&f);
     (void)submit(&f, SHOAL_PUT, "k");
     request_id = hear(&f)->options.request_id;
-    (void)submit(&f, SHOAL_DELETE, "k");
+    (void)submit(&f, SHOAL_PUT, "k");
     assert_memory_not_equal(&hear(&f)->options.request_id, &request_id, sizeof(request_id));
     finish(&f);
 }
@@ -217,6 +217,7 @@ static void test_asks_another_owner_when_one_is_not_ready(void **state)
     id = submit(&f, SHOAL_PUT, "k");
     assert_non_null(hear(&f));
     assert_int_equal(f.heard.link, links[owner_of(&f, "k", 0)]);
+    f.client.endpoints.at[owner_of(&f, "k", 1)].shunned_us[true] = UINT64_MAX; /* even then */
     answer_error(&f, f.heard.link, f.heard.request.id, RPC_NOT_READY);
     wait_us(&f, CLIENT_PAUSE_US);
     assert_int_equal(hear(&f)->method, RPC_PUT);

@@ -16,7 +16,7 @@ static uint64_t fill_as(struct buffer *buffer, enum shoal_method method, bool he
 
     reply_init(reply, method);
     assert_int_equal(rpc_response_decode(buffer_bytes(buffer), &response), 0);
-    reply_fill(reply, &response, head, "node:1", &layout);
+    layout = reply_fill(reply, &response, head, "node:1").layout;
     memset(buffer->data, 0xee, buffer->size);
     buffer_fini(buffer);
     return layout;

@@ -375,3 +375,29 @@ unsigned shoal_under_way(const struct shoal *shoal)
 {
     return shoal ? client_under_way(&shoal->client) : 0;
 }
+
+const char *shoal_cluster_id(const struct shoal *shoal)
+{
+    return shoal ? shoal->client.cluster_id : "";
+}
+
+int shoal_expect_cluster(struct shoal *shoal, const char *cluster_id)
+{
+    return shoal && cluster_id ? client_expect_cluster(&shoal->client, cluster_id)
+                               : SHOAL_E_ARGUMENT;
+}
+
+uint64_t shoal_timestamp_us(const struct shoal *shoal)
+{
+    return shoal ? shoal->client.timestamp_us : 0;
+}
+
+int shoal_write_after(struct shoal *shoal, uint64_t timestamp_us)
+{
+    if (!shoal)
+        return SHOAL_E_ARGUMENT;
+    if (timestamp_us > RPC_TIME_MAX)
+        return SHOAL_E_OPTIONS;
+    shoal->client.timestamp_us = MAX(shoal->client.timestamp_us, timestamp_us);
+    return 0;
+}

@@ -35,6 +35,7 @@ struct arguments {
     bool json, verbose, no_route, help, version;
 
     struct shoal_options options;
+    uint64_t after_us;
     struct buffer context; /* of --context, decoded; `options` looks into it */
     bool sibling;          /* put: no overwrite */
     const char *file, *token_file;

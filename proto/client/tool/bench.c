@@ -84,7 +84,7 @@ static void make_put(const struct bench *bench, struct shoal_request *request)
     request->options.set &= ~(uint32_t)SHOAL_OPTION_NOTFOUND_OK;
     if (bench->mode == MODE_MIXED && !arguments->sibling && !arguments->options.lww) {
         request->options.overwrite = true;
-        request->options.set |= SHOAL_OPTION_OVERWRITE;
+        request->options.set |= SHOAL_OPTION_OVERWRITE | SHOAL_OPTION_NODE_READS;
     } else {
         request->options.set &=
             ~(uint32_t)(SHOAL_OPTION_R | SHOAL_OPTION_PR | SHOAL_OPTION_OVERWRITE);

@@ -55,6 +55,9 @@ static void print_details(const struct tool *tool, const struct shoal_reply *rep
         print_count("fallbacks", reply->counts.fallbacks);
         print_count("unknown", reply->counts.unknown);
         print_count("durable", reply->counts.durable);
+        if (shoal_timestamp_us(tool->shoal) != tool->arguments.after_us)
+            (void)fprintf(stderr, ", timestamp_us %llu",
+                          (unsigned long long)shoal_timestamp_us(tool->shoal));
         (void)fputc('\n', stderr);
     }
     if (tool->arguments.verbose && reply->context.size) {

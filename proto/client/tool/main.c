@@ -172,7 +172,8 @@ static enum exit_code open_and_run(struct tool *tool)
     r = shoal_open(&config, &tool->shoal);
     if (r)
         return tool_refused(r);
-    code = run(tool);
+    r = shoal_write_after(tool->shoal, arguments->after_us);
+    code = r ? tool_refused(r) : run(tool);
     shoal_close(tool->shoal);
     return code;
 }

@@ -263,7 +263,7 @@ static bool ask_reload(struct tool *tool, const char *node, const char *name)
         .method = SHOAL_RELOAD, .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = 1000}};
     struct shoal_reply reply;
     struct shoal *shoal;
-    bool done = false, again = true;
+    bool done = false, again;
 
     if (!*node) {
         (void)complain("%s has not been heard of: give it the new file before it starts", name);
@@ -271,6 +271,8 @@ static bool ask_reload(struct tool *tool, const char *node, const char *name)
     }
     if (shoal_open(&config, &shoal))
         return false;
+    /* A member's address may lead to another cluster, which must not see the token. */
+    again = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal)) == 0;
     for (unsigned i = 0; i < PATIENCE && again; i++) {
         if (shoal_call(shoal, &request, &reply))
             break;
