@@ -136,6 +136,8 @@ static void refuse(struct node *node, const struct client *client,
     rpc_unauthorized_encode(answer, request->id, message, needs,
                             writes ? request->options.retry : -1,
                             request->method == RPC_HELLO ? cluster_id : NULL);
+    if (request->method == RPC_HELLO && !request->options.token.data)
+        return; /* nothing to report: every careful client first asks which cluster this is */
     audit(node, client, request, needs);
     client_note_error(node, RPC_UNAUTHORIZED, message, client->id);
     node->counters.requests[request->method][RPC_UNAUTHORIZED]++;
