@@ -126,7 +126,8 @@ struct client {
     uint64_t bytes;    /* of those requests, and what they are expected to take besides */
     /* What the next one may take besides: objects, its answer. [1]: if it is blind (request.h). */
     uint64_t expected[2];
-    bool known; /* one was answered: `expected` is more than a guess */
+    bool known;         /* one was answered: `expected` is more than a guess */
+    bool string_errors; /* as its hello asked */
     bool paused;
     bool finished; /* it sends no more: closed when all is answered */
     int token;     /* index in node->auth; -1: it has shown none */

@@ -361,6 +361,8 @@ void requests_client_bytes(struct node *node, const struct event *event)
                     bytes_of(NULL, 0));
         return;
     }
+    if (decoded.options.set & RPC_OPTION_STRING_ERRORS)
+        client->string_errors = decoded.options.string_errors;
     if (!authorize_request(node, client, &decoded, answer)) {
         if (answer->size > 0)
             client_send(node, event->from, answer, (struct after){0});

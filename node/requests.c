@@ -61,11 +61,16 @@ void client_answered(struct node *node, struct client *client)
 void client_send(struct node *node, uint64_t client, const struct buffer *buffer,
                  struct after after)
 {
-    if (map_get(&node->clients, client)) {
-        effects_add(node->effects,
-                    &(struct effect){.kind = EFFECT_CLIENT_SEND, .to = client, .after = after},
-                    buffer_bytes(buffer));
-    }
+    const struct client *to = map_get(&node->clients, client);
+    CLEANUP(buffer_fini) struct buffer scratch = {0};
+    struct bytes answer = buffer_bytes(buffer);
+
+    if (!to)
+        return;
+    if (to->string_errors)
+        answer = rpc_with_string_error(answer, &scratch);
+    effects_add(node->effects,
+                &(struct effect){.kind = EFFECT_CLIENT_SEND, .to = client, .after = after}, answer);
 }
 
 void request_charge(struct node *node, struct request *request, uint64_t bytes)

@@ -139,6 +139,29 @@ bool packed_any_uint(struct reader *reader, uint64_t max, uint64_t *ret_number)
     return true;
 }
 
+static double float_of(struct bytes bytes)
+{
+    const uint64_t bits = read_big(&(struct reader){.rest = bytes}, (unsigned)bytes.size);
+    const uint32_t short_bits = (uint32_t)bits;
+    double wide;
+    float narrow;
+
+    memcpy(&wide, &bits, sizeof(wide));
+    memcpy(&narrow, &short_bits, sizeof(narrow));
+    return bytes.size == sizeof(wide) ? wide : narrow;
+}
+
+void packed_float_to_uint(struct packed *value)
+{
+    double number;
+
+    if (value->type != PACKED_FLOAT)
+        return;
+    number = float_of(value->bytes);
+    if (number >= 0 && number <= 0x1p53 && number == (double)(uint64_t)number)
+        read_head(PACKED_UINT, (uint64_t)number, value);
+}
+
 const char *packed_type_text(enum packed_type type)
 {
     static const char *const texts[] = {

@@ -75,6 +75,10 @@ static inline bool packed_is_bytes(const struct packed *value)
     return value->type == PACKED_BIN || value->type == PACKED_STR;
 }
 
+/* Turns a float that is a whole number from 0 to 2^53 into a PACKED_UINT. JavaScript's encoders
+ * send integers from 2^32 as floats, and some of Lua's send every number so. */
+void packed_float_to_uint(struct packed *value);
+
 /* Whether the bytes are exactly one value, within the limits. */
 MUST_CHECK bool packed_whole(struct bytes bytes, const struct scan_limits *limits);
 

@@ -175,6 +175,17 @@ static int decode_call(struct reader *reader, struct rpc_request *ret_request,
     return r;
 }
 
+static bool decode_whole_number(struct reader *reader, uint64_t max, uint64_t *ret_number)
+{
+    struct packed value = {0};
+
+    if (!packed_next(reader, &value))
+        return false;
+    packed_float_to_uint(&value);
+    *ret_number = value.number;
+    return value.type == PACKED_UINT && value.number <= max;
+}
+
 int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
                        struct rpc_refusal *ret_refusal)
 {
@@ -186,13 +197,13 @@ int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
     *ret_request = (struct rpc_request){0};
     rpc_options_default(&ret_request->options);
     if (bytes.size > scan_request.size_max || !packed_next(&reader, &root) ||
-        root.type != PACKED_ARRAY || !packed_uint(&reader, TYPE_NOTIFICATION, &type))
+        root.type != PACKED_ARRAY || !decode_whole_number(&reader, TYPE_NOTIFICATION, &type))
         return RPC_E_GARBAGE;
     if (type == TYPE_NOTIFICATION && root.number == 3) {
         ret_request->notification = true;
         return packed_whole(bytes, &scan_request) ? 0 : RPC_E_GARBAGE;
     }
-    if (type != TYPE_REQUEST || root.number != 4 || !packed_uint(&reader, UINT32_MAX, &id))
+    if (type != TYPE_REQUEST || root.number != 4 || !decode_whole_number(&reader, UINT32_MAX, &id))
         return RPC_E_GARBAGE;
     ret_request->id = (uint32_t)id;
     r = decode_call(&reader, ret_request, ret_refusal);

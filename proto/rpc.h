@@ -57,6 +57,7 @@ enum rpc_option {
     RPC_OPTION_DEADLINE_MS = 1 << 20,
     RPC_OPTION_SENT_MS = 1 << 21,
     RPC_OPTION_AFTER_US = 1 << 22,
+    RPC_OPTION_STRING_ERRORS = 1 << 23,
 };
 
 struct rpc_options {
@@ -70,6 +71,7 @@ struct rpc_options {
     struct bytes context; /* data NULL: none (or nil) */
     struct request_id request_id;
     struct bytes token;            /* of a client; data NULL: none */
+    bool string_errors;            /* hello: see rpc_with_string_error */
     bool clock;                    /* ping: answer with the node's monotonic clock */
     uint64_t deadline_ms, sent_ms; /* on that clock; 0: not told */
     uint64_t after_us;             /* lww: the timestamp must be higher */
@@ -161,6 +163,10 @@ void rpc_error_encode(struct buffer *buffer, uint32_t id, enum rpc_error error, 
  * NULL is left out. */
 void rpc_unauthorized_encode(struct buffer *buffer, uint32_t id, const char *message,
                              const char *needs, int may_apply, const char *cluster_id);
+
+/* The answer with its error as one string, "code: message [name=value ...]": a view into `scratch`.
+ * An answer without an error is returned unchanged. */
+struct bytes rpc_with_string_error(struct bytes answer, struct buffer *scratch);
 
 /* What travels back from a coordinator, to clients and between nodes: enough to make the client's
  * answer at the node that the client is connected to. */

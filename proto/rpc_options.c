@@ -56,6 +56,8 @@ static const struct option table[] = {
      RPC_TIME_MAX},
     {NAME("sent_ms"), RPC_OPTION_SENT_MS, OPTION_TIME, M_WRITE, AT(sent_ms), 1, RPC_TIME_MAX},
     {NAME("after_us"), RPC_OPTION_AFTER_US, OPTION_TIME, M_WRITE, AT(after_us), 0, RPC_TIME_MAX},
+    {NAME("string_errors"), RPC_OPTION_STRING_ERRORS, OPTION_BOOL, M_HELLO, AT(string_errors), 0,
+     0},
 };
 
 static const struct {
@@ -237,6 +239,7 @@ static int decode_option(struct reader *reader, enum rpc_method method, struct r
                           option->name, rpc_method_text(method));
     if (!packed_next(reader, &value))
         return RPC_E_GARBAGE;
+    packed_float_to_uint(&value);
     options->set |= option->bit;
     return decode_value(option, &value, options, ret_refusal);
 }
@@ -295,7 +298,8 @@ int rpc_options_decode(struct reader *reader, enum rpc_method method, struct rpc
 
     if (!packed_next(reader, &map))
         return RPC_E_GARBAGE;
-    if (map.type == PACKED_NIL)
+    /* Lua and PHP cannot tell an empty map from an empty array. */
+    if (map.type == PACKED_NIL || (map.type == PACKED_ARRAY && map.number == 0))
         return 0;
     if (map.type != PACKED_MAP)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the options of %s must be a map; got %s",

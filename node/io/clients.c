@@ -50,6 +50,7 @@ static void refuse_surplus(struct connection *connection, struct bytes message)
 {
     const struct rpc_details details = {-1, -1, 0, SURPLUS_RETRY_MS};
     CLEANUP(buffer_fini) struct buffer answer = {0};
+    CLEANUP(buffer_fini) struct buffer scratch = {0};
     char words[RPC_MESSAGE_SIZE_MAX], address[ADDRESS_TEXT_SIZE];
     struct rpc_request request;
     struct rpc_refusal refusal;
@@ -63,7 +64,9 @@ static void refuse_surplus(struct connection *connection, struct bytes message)
               words);
     if (rpc_request_decode(message, &request, &refusal) != RPC_E_GARBAGE) {
         rpc_error_encode(&answer, request.id, RPC_OVERLOADED, words, &details);
-        connection_send(connection, buffer_bytes(&answer));
+        connection_send(connection, request.options.string_errors
+                                        ? rpc_with_string_error(buffer_bytes(&answer), &scratch)
+                                        : buffer_bytes(&answer));
     }
     connection_close(connection);
 }

@@ -76,6 +76,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     r = rpc_response_decode(bytes, &response);
     must(r == 0 || r == RPC_E_GARBAGE);
     if (r == 0) {
+        CLEANUP(buffer_fini) struct buffer scratch = {0};
+
+        must((rpc_with_string_error(bytes, &scratch).data != data) == response.failed);
         check_view(response.code, bytes);
         check_view(response.message, bytes);
         check_view(response.result, bytes);
