@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The inside of the gossip machine, for the files that share it: gossip.c (the public calls, the
- * step, what a record changes, spreading), probe.c (failure detection) and push_pull.c (push-pull,
- * asking for payloads, seeds, reconnection). Nothing outside this folder includes it. */
+ * step, what a record changes, spreading), gate.c, probe.c (failure detection) and push_pull.c
+ * (push-pull, asking for payloads, seeds, reconnection). Nothing outside this folder includes it.
+ */
 #pragma once
 
 #include "gossip/member.h"
@@ -63,6 +64,7 @@ struct gossip {
     struct gossip_counters counters;
     struct address seeds[GOSSIP_SEEDS_MAX];
     unsigned seeds_count;
+    struct gate *gate; /* contacts the seeds; NULL: there is none */
 
     uint64_t now_ms;
     uint64_t wake_ms;
@@ -108,6 +110,9 @@ static inline bool gossip_is_alone(const struct gossip *gossip)
     return members_live(&gossip->members) <= 1;
 }
 
+/* gate.c */
+void gate_knock_at_seed(struct gate *gate, const struct address *seed);
+
 /* probe.c */
 void probe_run(struct gossip *gossip);
 uint64_t probe_wake_ms(const struct gossip *gossip);
@@ -123,10 +128,14 @@ void probe_on_nack(struct gossip *gossip, const struct datagram *datagram);
 /* push_pull.c */
 void push_pull_run(struct gossip *gossip);
 uint64_t push_pull_wake_ms(const struct gossip *gossip);
+void push_pull_open(struct gossip *gossip, const struct address *to);
 /* An ack showed the digest of a peer's table. */
 void push_pull_compare(struct gossip *gossip, uint32_t digest, const struct address *from);
 void push_pull_on_digest(struct gossip *gossip, const struct datagram *datagram,
                          const struct address *from);
+/* Answers the digest with a summary of all members. */
+void push_pull_send_table(struct gossip *gossip, const struct datagram *digest,
+                          const struct address *to);
 void push_pull_before_summary(struct gossip *gossip, const struct datagram *datagram,
                               const struct address *from);
 void push_pull_on_ask(struct gossip *gossip, const struct datagram *datagram,

@@ -22,6 +22,11 @@ static void send_digest(struct gossip *gossip, const struct address *to, const s
     gossip_send(gossip, to);
 }
 
+void push_pull_open(struct gossip *gossip, const struct address *to)
+{
+    send_digest(gossip, to, NULL);
+}
+
 static bool is_members_address(const struct gossip *gossip, const struct address *address)
 {
     for (unsigned i = 0; i < gossip->members.count; i++) {
@@ -49,7 +54,10 @@ static void seeds_run(struct gossip *gossip)
             continue;
         if (!alone && is_members_address(gossip, seed))
             continue;
-        send_digest(gossip, seed, NULL);
+        if (gossip->gate != NULL)
+            gate_knock_at_seed(gossip->gate, seed);
+        else
+            send_digest(gossip, seed, NULL);
         sent++;
     }
 }
@@ -162,6 +170,12 @@ static void send_summary(struct gossip *gossip, const struct datagram *digest, u
         low = members->by_id[at]->is.id;
     }
     gossip_send(gossip, to);
+}
+
+void push_pull_send_table(struct gossip *gossip, const struct datagram *digest,
+                          const struct address *to)
+{
+    send_summary(gossip, digest, 0, UINT64_MAX, to);
 }
 
 void push_pull_on_digest(struct gossip *gossip, const struct datagram *datagram,

@@ -70,8 +70,25 @@ const struct layout_member *control_unseen(const struct control *control, unsign
 
 /* --- the cluster file ------------------------------------------------------------------------ */
 
+static void append_address(struct buffer *file, const struct address *address)
+{
+    buffer_append(file, address->ip, sizeof(address->ip));
+    buffer_append_u16(file, address->port);
+}
+
+static struct address read_address(struct reader *reader)
+{
+    struct address address;
+
+    for (size_t i = 0; i < sizeof(address.ip); i++)
+        address.ip[i] = reader_u8(reader);
+    address.port = reader_u16(reader);
+    return address;
+}
+
 void control_persist(struct control *control)
 {
+    bool moving = control_has_moved(control) && !control->has_served;
     CLEANUP(buffer_fini) struct buffer file = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0};
 
@@ -82,6 +99,10 @@ void control_persist(struct control *control)
     buffer_append_u8(&file, control->formed);
     buffer_append_u32(&file, (uint32_t)layout.size);
     buffer_append(&file, layout.data, layout.size);
+    append_address(&file, moving ? &control->served_at : &control->config.node_address);
+    buffer_append_u8(&file, (uint8_t)control->banned.count);
+    for (unsigned i = 0; i < control->banned.count; i++)
+        append_address(&file, &control->banned.at[i]);
     small_file_replace(control->effects, NODE_FILE_CLUSTER, &file);
 }
 
@@ -89,6 +110,8 @@ struct cluster_file {
     uint64_t incarnation;
     bool formed, cut;
     struct bytes layout; /* encoded */
+    struct address served_at;
+    struct gate_addresses banned;
 };
 
 static bool read_cluster(struct bytes bytes, struct cluster_file *ret_file)
@@ -101,6 +124,13 @@ static bool read_cluster(struct bytes bytes, struct cluster_file *ret_file)
     ret_file->incarnation = reader_u64(&reader);
     ret_file->formed = reader_u8(&reader);
     ret_file->layout = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0) { /* older versions end here */
+        ret_file->served_at = read_address(&reader);
+        ret_file->banned.count = reader_u8(&reader);
+        reader.failed |= ret_file->banned.count > ARRAY_SIZE(ret_file->banned.at);
+        for (unsigned i = 0; i < ret_file->banned.count && !reader.failed; i++)
+            ret_file->banned.at[i] = read_address(&reader);
+    }
     ret_file->cut = reader.failed;
     return true;
 }
@@ -156,6 +186,8 @@ static bool load_cluster(struct control *control, struct bytes bytes, char *ret_
     }
     control->kept_incarnation = file.incarnation;
     control->formed = file.formed;
+    control->served_at = file.served_at;
+    control->banned = file.banned;
     if (file.cut || (file.layout.size && layout_decode(file.layout, &control->layout) != 0)) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "the layout in the file \"cluster\" was written by another version of "
@@ -476,6 +508,7 @@ void control_free(struct control *control)
     while (map_next(&control->metas, &cursor, &entry))
         mem_free(entry.value);
     map_fini(&control->metas);
+    gate_free(control->gate);
     gossip_free(control->gossip);
     layout_free(control->layout);
     buffer_fini(&control->expect);

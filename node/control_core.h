@@ -3,7 +3,7 @@
  * The inside of the control, shared by node/control*.c and by nobody else. */
 #pragma once
 
-#include "gossip/gossip.h"
+#include "gossip/gate.h"
 #include "node/control.h"
 #include "node/map.h"
 #include "node/member.h"
@@ -31,18 +31,27 @@ struct control {
     struct loop_facts loops[LOOPS_MAX];
     uint64_t incarnation, kept_incarnation;
     struct gossip *gossip; /* NULL: some loop has not begun */
+    struct gate *gate;     /* stands before gossip */
     struct layout *layout; /* NULL: none yet */
     struct map metas;      /* node id: struct member_meta */
     bool formed;           /* the layout was acked by all its members once */
     bool form_due;         /* gossip brought news: look at the formation after the step */
     struct buffer expect;  /* sorted names of `expect`, each ended by a newline */
     char forming[FORMATION_WHY_SIZE]; /* what formation waits for or objects to */
-    bool has_twin; /* another process has this identity and was there first: be still */
     uint64_t forming_log_ms;
     uint64_t unseen_log_ms; /* when to tell who was not heard of; 0: that is done */
     uint64_t refused_ms;    /* the loops are told of no refusal before */
     unsigned seed_count;
     struct address seeds[GOSSIP_SEEDS_MAX];
+
+    /* control_identity.c; the first two are kept in the cluster file */
+    struct address served_at;     /* where the previous run served; port 0: unknown */
+    struct gate_addresses banned; /* seeds that belong to another copy of this cluster */
+    bool has_served;              /* in this run */
+    bool has_twin;  /* another process has this identity and was there first: be still */
+    uint64_t twins; /* how often such a process was seen */
+    char doubt[FORMATION_WHY_SIZE]; /* why a seed was last refused */
+    uint64_t doubt_until_ms, gossip_started_ms, twin_log_ms, gate_log_ms;
 };
 
 /* control.c */
@@ -65,6 +74,15 @@ void control_tell_unseen(struct control *control);                   /* to the l
 void control_learned(struct control *control, struct bytes encoded); /* that a peer sent */
 /* Who does not fit, and why: for the status, which the loops tell. */
 void control_refused(struct control *control, const struct address *address, struct bytes why);
+/* The name that a member announces, or else the one in the layout; NULL: neither is known. */
+const char *control_name_of(const struct control *control, uint64_t id);
+
+/* control_identity.c */
+bool control_has_moved(const struct control *control); /* since the previous run */
+/* Why this process must not serve yet, as it could be a copy; NULL: it may serve. */
+const char *control_identity_doubt(const struct control *control);
+void control_meet_twin(struct control *control, const struct address *twin, bool may_give_way);
+void control_gate_refused(void *context, const struct gate_refusal *refusal);
 
 /* control_keys.c */
 void control_keys(struct control *control, struct bytes secrets);

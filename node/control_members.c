@@ -10,8 +10,7 @@
 #include <stdio.h>
 
 enum {
-    NEWCOMER_MS = 5000, /* whoever runs for longer does not give way to a twin */
-    SETTLE_MS = 500,    /* what passes sooner is no news: others have not been heard yet */
+    SETTLE_MS = 500, /* what passes sooner is no news: others have not been heard yet */
     FORMING_LOG_MS = 5000,
     REFUSED_MS = 500, /* strangers may send many, and one is shown */
     ALONE_MS = 3000,  /* seeds that are there have answered long before */
@@ -169,6 +168,7 @@ static void set_serving(struct control *control)
     if (control->phase != JOINING)
         return;
     control->phase = SERVING;
+    control->has_served = true;
     effects_log(control->effects, LOG_INFO, "serving layout=%016" PRIx64, control->layout->digest);
     if (!control->formed) {
         control->formed = true;
@@ -176,6 +176,8 @@ static void set_serving(struct control *control)
     }
     control_tell_state(control);
     control_publish(control);
+    if (control_has_moved(control)) /* last: no request has to wait for this file */
+        control_persist(control);
 }
 
 /* For a node that knows nobody: what is wrong with its seeds. */
@@ -213,9 +215,15 @@ void control_form(struct control *control)
                                     .self_id = control->config.node_id,
                                     .layout = control->layout,
                                     .formed = control->formed};
+    const char *doubt;
 
     if (control->has_twin || control->phase != JOINING)
         return;
+    doubt = control_identity_doubt(control);
+    if (doubt) {
+        note_forming(control, doubt, false);
+        return;
+    }
     memcpy(parameters.ring_seed, control->keys.ring_seed, HASH_KEY_SIZE);
     memcpy(parameters.tree_key, control->keys.tree_key, HASH_KEY_SIZE);
     members = mem_alloc(gossip_count(control->gossip) * sizeof(*members));
@@ -291,8 +299,7 @@ static void log_differs(struct control *control, const struct member_meta *meta,
     }
 }
 
-/* Who has not said its name yet has that of the layout; NULL: none. */
-static const char *name_of(const struct control *control, uint64_t id)
+const char *control_name_of(const struct control *control, uint64_t id)
 {
     const struct member_meta *meta = map_get(&control->metas, id);
     int at = control->layout ? layout_find(control->layout, id) : -1;
@@ -308,16 +315,16 @@ static void gossip_tells(void *context, const struct gossip_member *member)
     struct control *control = context;
     const char *states[] = {"alive", "suspect", "dead", "left", "removed"};
     const struct member_meta *meta = map_get(&control->metas, member->id);
-    bool news = member->changed_ms == control->now_ms || !name_of(control, member->id);
+    bool news = member->changed_ms == control->now_ms || !control_name_of(control, member->id);
     struct member_meta decoded;
 
     if (member->payload.size && member_meta_decode(member->payload, &decoded)) {
         log_differs(control, &decoded, meta);
         *meta_of(control, member->id) = decoded;
     }
-    if (news && name_of(control, member->id) && member->id != control->config.node_id)
+    if (news && control_name_of(control, member->id) && member->id != control->config.node_id)
         effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=%s",
-                    name_of(control, member->id), member->id, states[member->state]);
+                    control_name_of(control, member->id), member->id, states[member->state]);
     tell_member(control, member);
     control->form_due = true;
 }
@@ -354,45 +361,23 @@ static void refuse_datagram(struct control *control, const struct gossip_event *
     gossip_sends(control, &event->from, buffer_bytes(&answer));
 }
 
-/* Two processes with one identity: whoever has served for a while stays, the newcomer falls still.
- * A dead one cannot be taken for a twin: it does not answer the refutation. */
-static void meet_twin(struct control *control, const struct gossip_counters *counters)
-{
-    char address[ADDRESS_TEXT_SIZE];
-
-    address_text(&counters->twin, address);
-    effects_log(control->effects, LOG_ERROR,
-                "identity-refused id=%016" PRIx64 " address=%s reason=\"another process has this "
-                "node's identity: its data directory was copied, or it was started twice\"",
-                control->config.node_id, address);
-    if (counters->twins < 2 || control->now_ms > control->started_ms + NEWCOMER_MS)
-        return;
-    control->has_twin = true;
-    if (control->phase == SERVING)
-        control->phase = JOINING;
-    (void)snprintf(control->forming, sizeof(control->forming),
-                   "another process, at %s, has this node's identity: its data directory was "
-                   "copied, or it was started twice; this one stays out, end one of them",
-                   address);
-    control_tell_state(control);
-}
-
 void control_gossip(struct control *control, const struct gossip_event *event)
 {
-    struct gossip_effects effects = gossip_effects(control);
+    const struct gate_effects effects = {gossip_effects(control), control_gate_refused};
     struct gossip_counters before, after;
 
     if (!control->gossip || control->has_twin || control->phase == STOPPED)
         return;
     before = gossip_counters(control->gossip);
-    gossip_step(control->gossip, event, &effects);
+    gate_step(control->gate, event, &effects);
     after = gossip_counters(control->gossip);
     if (after.wrong_cluster > before.wrong_cluster) {
         refuse_datagram(control, event,
                         "it is of another cluster: `cluster_name` differs from this node's");
     }
+    /* Two twins can pass the gates of different members. A dead one answers no refutation. */
     if (after.twins > before.twins)
-        meet_twin(control, &after);
+        control_meet_twin(control, &after.twin, after.twins >= 2);
     if (after.wrong_version > before.wrong_version)
         refuse_datagram(control, event, "it speaks another version of the protocol");
     if (control->form_due) {
@@ -414,6 +399,8 @@ void control_start_gossip(struct control *control)
     describe(control, meta);
     member_meta_encode(meta, &payload);
     control->gossip = gossip_new(&config, buffer_bytes(&payload), control->now_ms);
+    control->gate = gate_new(control->gossip, &control->banned);
+    control->gossip_started_ms = control->now_ms;
     gossip_set_seeds(control->gossip, control->seeds, control->seed_count);
     control->unseen_log_ms = control->now_ms + UNSEEN_MS;
     tell_self(control);
@@ -443,7 +430,7 @@ void control_metrics(const struct control *control, struct metrics *metrics)
     metrics->gossip.probes = gossip.probes;
     metrics->gossip.probes_failed = gossip.probes_failed;
     metrics->gossip.refutations = gossip.refutations;
-    metrics->gossip.twins = gossip.twins;
+    metrics->gossip.twins = control->twins;
     metrics->gossip.health = gossip.health;
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
         struct gossip_member member;

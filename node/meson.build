@@ -6,7 +6,7 @@ store_sources = files('crc32c.c', 'store.c', 'store_check.c', 'store_checkpoint.
 exposition_lib = static_library('exposition', 'exposition.c', include_directories: root, dependencies: proto_dep)
 exposition_dep = declare_dependency(link_with: exposition_lib, dependencies: proto_dep)
 
-node_lib = static_library('node', store_sources, 'authorize.c', 'call.c', 'control.c', 'control_keys.c', 'control_members.c', 'effect.c', 'get_coordinator.c', 'handoff.c',
+node_lib = static_library('node', store_sources, 'authorize.c', 'call.c', 'control.c', 'control_identity.c', 'control_keys.c', 'control_members.c', 'effect.c', 'get_coordinator.c', 'handoff.c',
   'hybrid_clock.c', 'link.c', 'map.c', 'member.c', 'membership.c', 'metrics.c', 'node.c', 'node_config.c', 'note.c', 'observe.c', 'overload.c', 'peers.c',
   'put_coordinator.c', 'recent.c', 'reload.c', 'replica.c', 'replica_link.c', 'request_admit.c', 'request_explain.c', 'request_get.c',
   'request_note.c', 'request_put.c', 'request_route.c', 'requests.c', 'sibling.c', 'small_file.c', 'status.c', 'timers.c',

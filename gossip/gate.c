@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gossip/gate.h"
+
+#include "gossip/machine.h"
+#include "proto/memory.h"
+
+enum {
+    KNOCK_PAUSE_MS = 100,       /* between knocks that a stranger's datagrams cause */
+    KNOCK_BACK_PAUSE_MS = 2000, /* between knocks that a member's knocks cause */
+    RETRY_MS = 500,             /* until a seed that was not admitted is asked again */
+    /* So many conflicts in a row take a minute. Gossip suspects a dead process much sooner. */
+    CONFLICTS_CERTAIN = 120,
+    HELD_SIZE_MAX = 4096,
+    STRANGERS_MAX = GOSSIP_MEMBERS_MAX,
+};
+
+struct stranger {
+    struct address address; /* where this node knocks */
+    bool is_seed;
+    uint32_t sequence; /* of the knocks, and so of the answers */
+    uint64_t used_ms;
+    uint64_t knocked_ms; /* in reaction to a datagram; 0: never */
+    uint64_t retry_ms;   /* 0: none is due */
+    struct buffer held;  /* its datagrams since that knock, each after its size (u16) */
+
+    /* A view may take several datagrams. What they have shown so far: */
+    struct view {
+        uint64_t next_id;       /* all members below it are checked */
+        uint32_t seeds;         /* bit i: some member has the address of seed i */
+        bool moved;             /* this node's identity has ended at another address */
+        struct address address; /* of the stranger's own record */
+    } view;
+
+    unsigned conflicts; /* in a row, at most one in RETRY_MS */
+    uint64_t conflict_ms;
+    struct address twin; /* where it sees this node's identity alive; port 0: nowhere */
+
+    /* Once it is admitted. The addresses differ behind NAT, or with several interfaces. */
+    uint64_t id;
+    struct address source, advertised;
+};
+
+static_assert(GOSSIP_SEEDS_MAX <= 32, "a view has a bit for each seed");
+
+struct gate {
+    struct gossip *gossip;
+    const struct gate_addresses *banned;
+    uint64_t started_ms, now_ms;
+    struct stranger *strangers[STRANGERS_MAX];
+    unsigned count;
+    const struct gate_effects *effects; /* during a step */
+};
+
+bool gate_addresses_hold(const struct gate_addresses *addresses, const struct address *address)
+{
+    for (unsigned i = 0; i < addresses->count; i++)
+        if (address_equal(&addresses->at[i], address))
+            return true;
+    return false;
+}
+
+/* Strangers */
+
+/* If the table is full, a new stranger replaces the one that was used least recently. */
+static struct stranger *stranger_at(struct gate *gate, const struct address *address)
+{
+    struct stranger *place = NULL;
+
+    for (unsigned i = 0; i < gate->count; i++) {
+        struct stranger *stranger = gate->strangers[i];
+
+        if (address_equal(&stranger->address, address))
+            return stranger;
+        if (place == NULL || stranger->used_ms < place->used_ms)
+            place = stranger;
+    }
+    if (gate->count < STRANGERS_MAX)
+        place = gate->strangers[gate->count++] = mem_alloc(sizeof(*place));
+    buffer_fini(&place->held);
+    *place = (struct stranger){.address = *address, .sequence = ++gate->gossip->sequence};
+    return place;
+}
+
+static struct stranger *stranger_with(const struct gate *gate, uint32_t sequence)
+{
+    for (unsigned i = 0; i < gate->count; i++)
+        if (gate->strangers[i]->sequence == sequence)
+            return gate->strangers[i];
+    return NULL;
+}
+
+static bool lives_elsewhere(const struct member *member, const struct address *address)
+{
+    return member != NULL && member->is.state <= GOSSIP_SUSPECT &&
+           !address_equal(&member->is.address, address);
+}
+
+static bool may_pass(const struct gate *gate, uint64_t id, const struct address *source)
+{
+    const struct member *member = members_find(&gate->gossip->members, id);
+
+    if (member != NULL && address_equal(&member->is.address, source))
+        return true;
+    for (unsigned i = 0; i < gate->count; i++) {
+        const struct stranger *stranger = gate->strangers[i];
+
+        if (stranger->id == id && address_equal(&stranger->source, source) &&
+            !lives_elsewhere(member, &stranger->advertised))
+            return true;
+    }
+    return false;
+}
+
+/* Knocks */
+
+/* A knock is a digest that matches no table and has no records. So a node without a gate answers
+ * it with its whole table, too, and learns nothing from it. */
+static void knock(struct gate *gate, struct stranger *stranger)
+{
+    struct datagram datagram = {
+        .kind = DATAGRAM_DIGEST, .push_pull = true, .sequence = stranger->sequence};
+
+    memset(datagram.buckets, 0xff, sizeof(datagram.buckets));
+    stranger->used_ms = gate->now_ms;
+    stranger->retry_ms = 0;
+    gossip_begin(gate->gossip, &datagram);
+    gossip_send(gate->gossip, &stranger->address);
+}
+
+static struct stranger *knock_paced(struct gate *gate, const struct address *address,
+                                    uint64_t pause_ms)
+{
+    struct stranger *stranger = stranger_at(gate, address);
+
+    if (stranger->knocked_ms == 0 || gate->now_ms >= stranger->knocked_ms + pause_ms) {
+        stranger->knocked_ms = MAX(gate->now_ms, 1);
+        buffer_clear(&stranger->held);
+        knock(gate, stranger);
+    }
+    return stranger;
+}
+
+void gate_knock_at_seed(struct gate *gate, const struct address *seed)
+{
+    struct stranger *stranger = stranger_at(gate, seed);
+
+    stranger->is_seed = true;
+    knock(gate, stranger);
+}
+
+static void report(const struct gate *gate, const struct gate_refusal *refusal)
+{
+    gate->effects->refused(gate->effects->gossip.context, refusal);
+}
+
+static void report_twin(const struct gate *gate, const struct address *twin,
+                        const struct address *stranger, bool is_seed)
+{
+    report(gate, &(struct gate_refusal){.stranger = *stranger,
+                                        .is_seed = is_seed,
+                                        .id = gate->gossip->config.self_id,
+                                        .here = gate->gossip->config.address,
+                                        .there = *twin,
+                                        .certain = true});
+}
+
+static void on_knock(struct gate *gate, const struct datagram *datagram, const struct address *from)
+{
+    bool same_identity = datagram->from == gate->gossip->config.self_id;
+
+    if (same_identity && stranger_with(gate, datagram->sequence) != NULL)
+        return; /* this node's own knock: it has more than one address */
+    push_pull_send_table(gate->gossip, datagram, from);
+    if (same_identity)
+        report_twin(gate, from, from, false);
+    else if (may_pass(gate, datagram->from, from)) /* it may know another process in our place */
+        (void)knock_paced(gate, from, KNOCK_BACK_PAUSE_MS);
+}
+
+/* Views */
+
+/* A process with this node's identity has answered a knock. */
+static void on_twin(const struct gate *gate, const struct stranger *twin)
+{
+    for (unsigned i = 0; i < gate->count; i++) {
+        const struct stranger *stranger = gate->strangers[i];
+
+        if (stranger == twin || address_equal(&stranger->twin, &twin->address))
+            report_twin(gate, &twin->address, &stranger->address, stranger->is_seed);
+    }
+}
+
+/* A record that is alive here at another address; this node's own before any other. NULL: none. */
+static const struct record *find_conflict(const struct gossip *gossip, const struct datagram *part)
+{
+    const struct record *found = NULL;
+
+    for (unsigned i = 0; i < part->records_count; i++) {
+        const struct record *record = &part->records[i];
+
+        if (record->state <= GOSSIP_SUSPECT &&
+            lives_elsewhere(members_find(&gossip->members, record->id), &record->address) &&
+            (found == NULL || record->id == gossip->config.self_id))
+            found = record;
+    }
+    return found;
+}
+
+static void put_off(const struct gate *gate, struct stranger *stranger)
+{
+    stranger->view = (struct view){0};
+    stranger->id = 0;
+    buffer_clear(&stranger->held);
+    if (stranger->is_seed)
+        stranger->retry_ms = gate->now_ms + RETRY_MS;
+}
+
+static void refuse(struct gate *gate, struct stranger *stranger, const struct record *record)
+{
+    const struct member *member = members_find(&gate->gossip->members, record->id);
+
+    put_off(gate, stranger);
+    if (record->state != GOSSIP_ALIVE || member->is.state != GOSSIP_ALIVE) {
+        stranger->conflicts = 0;
+    } else if (gate->now_ms >= stranger->conflict_ms + RETRY_MS) {
+        stranger->conflicts++;
+        stranger->conflict_ms = gate->now_ms;
+    }
+    report(gate, &(struct gate_refusal){.stranger = stranger->address,
+                                        .is_seed = stranger->is_seed,
+                                        .id = record->id,
+                                        .here = member->is.address,
+                                        .there = record->address,
+                                        .certain = stranger->conflicts >= CONFLICTS_CERTAIN});
+    if (member == gate->gossip->self) {
+        stranger->twin = record->address;
+        (void)knock_paced(gate, &record->address, KNOCK_PAUSE_MS);
+    }
+}
+
+static uint32_t seeds_at(const struct gossip *gossip, const struct address *address)
+{
+    uint32_t seeds = 0;
+
+    for (unsigned i = 0; i < gossip->seeds_count; i++)
+        seeds |= (uint32_t)address_equal(&gossip->seeds[i], address) << i;
+    return seeds;
+}
+
+/* True: the view is complete. A part behind a gap is ignored; the next knock brings it again. */
+static bool view_add(const struct gossip *gossip, struct view *view, const struct datagram *part)
+{
+    if (part->low > view->next_id || part->high < view->next_id)
+        return false;
+    for (unsigned i = 0; i < part->records_count; i++) {
+        const struct record *record = &part->records[i];
+
+        view->seeds |= seeds_at(gossip, &record->address);
+        if (record->id == part->from)
+            view->address = record->address;
+        if (record->id == gossip->config.self_id)
+            view->moved = !address_equal(&record->address, &gossip->config.address);
+    }
+    view->next_id = part->high + 1;
+    return part->high == UINT64_MAX;
+}
+
+/* A copy whose original is down looks like a node that has moved. But its other seeds lead to the
+ * rest of the copied cluster: once it has joined those nodes, the conflict shows. */
+static bool waits_for_seeds(const struct gate *gate, const struct view *view)
+{
+    const struct gossip *gossip = gate->gossip;
+    uint32_t known = view->seeds | seeds_at(gossip, &gossip->config.address);
+
+    return view->moved && gate->now_ms < gate->started_ms + GATE_SEEDS_WAIT_MS &&
+           (unsigned)__builtin_popcount(known) < gossip->seeds_count;
+}
+
+/* True: the stranger is admitted now. */
+static bool on_view(struct gate *gate, struct stranger *stranger, const struct datagram *part,
+                    const struct address *source)
+{
+    const struct record *conflict = find_conflict(gate->gossip, part);
+
+    if (part->from == gate->gossip->config.self_id) {
+        on_twin(gate, stranger);
+        return false;
+    }
+    if (conflict != NULL) {
+        refuse(gate, stranger, conflict);
+        return false;
+    }
+    if (stranger->is_seed && gate_addresses_hold(gate->banned, &stranger->address)) {
+        report(gate, &(struct gate_refusal){.stranger = stranger->address, .is_seed = true});
+        return false;
+    }
+    if (!view_add(gate->gossip, &stranger->view, part))
+        return false;
+    if (waits_for_seeds(gate, &stranger->view)) {
+        put_off(gate, stranger);
+        return false;
+    }
+    stranger->id = part->from;
+    stranger->source = *source;
+    stranger->advertised = stranger->view.address;
+    stranger->view = (struct view){0};
+    stranger->twin = (struct address){0};
+    stranger->conflicts = 0;
+    return true;
+}
+
+/* The step */
+
+static void pass(struct gate *gate, const struct gossip_event *event)
+{
+    gossip_step(gate->gossip, event, &gate->effects->gossip);
+}
+
+/* Holding datagrams spares the stranger the timeouts after which it would repeat them. */
+static void hold(struct stranger *stranger, struct bytes datagram)
+{
+    if (stranger->held.size + datagram.size > HELD_SIZE_MAX)
+        return;
+    buffer_append_u16(&stranger->held, (uint16_t)datagram.size);
+    buffer_append(&stranger->held, datagram.data, datagram.size);
+}
+
+/* `event` brought `part`, the last of the view. If there were others, a push-pull fetches them. */
+static void let_in(struct gate *gate, struct stranger *stranger, const struct datagram *part,
+                   struct gossip_event event)
+{
+    CLEANUP(buffer_fini) struct buffer held = stranger->held;
+    struct reader reader = {.rest = buffer_bytes(&held)};
+    bool fresh = gate->now_ms < stranger->knocked_ms + RETRY_MS; /* else maybe another process's */
+
+    stranger->held = (struct buffer){0};
+    if (part->low > 0)
+        push_pull_open(gate->gossip, &event.from);
+    pass(gate, &event);
+    while (fresh && reader.rest.size > 0) {
+        event.bytes = reader_bytes(&reader, reader_u16(&reader));
+        pass(gate, &event);
+    }
+}
+
+static void on_datagram(struct gate *gate, const struct gossip_event *event)
+{
+    struct datagram datagram;
+    struct stranger *asked;
+
+    if (datagram_decode(event->bytes, gate->gossip->config.cluster, &datagram) != 0) {
+        pass(gate, event); /* gossip counts it and drops it */
+        return;
+    }
+    asked = datagram.kind == DATAGRAM_SUMMARY ? stranger_with(gate, datagram.sequence) : NULL;
+    if (asked != NULL) {
+        if (on_view(gate, asked, &datagram, &event->from))
+            let_in(gate, asked, &datagram, *event);
+    } else if (datagram.kind == DATAGRAM_DIGEST && datagram.records_count == 0) {
+        on_knock(gate, &datagram, &event->from);
+    } else if (may_pass(gate, datagram.from, &event->from)) {
+        pass(gate, event);
+    } else {
+        hold(knock_paced(gate, &event->from, KNOCK_PAUSE_MS), event->bytes);
+    }
+}
+
+void gate_step(struct gate *gate, const struct gossip_event *event,
+               const struct gate_effects *effects)
+{
+    struct gossip *gossip = gate->gossip;
+    uint64_t received = gossip->counters.received + (event->kind == GOSSIP_DATAGRAM);
+
+    if (gossip_is_silent(gossip)) {
+        gossip_step(gossip, event, &effects->gossip);
+        return;
+    }
+    gate->effects = effects;
+    gate->now_ms = event->now_ms;
+    gossip->effects = &effects->gossip;
+    if (event->kind == GOSSIP_DATAGRAM) {
+        on_datagram(gate, event);
+    } else {
+        for (unsigned i = 0; i < gate->count; i++)
+            if (gate->strangers[i]->retry_ms != 0 && gate->strangers[i]->retry_ms <= gate->now_ms)
+                knock(gate, gate->strangers[i]);
+        pass(gate, event);
+    }
+    gossip->counters.received = received; /* each once, whether it passes now, later or never */
+    gossip->effects = NULL;
+    gate->effects = NULL;
+}
+
+struct gate *gate_new(struct gossip *gossip, const struct gate_addresses *banned)
+{
+    struct gate *gate = mem_alloc(sizeof(*gate));
+
+    gate->gossip = gossip;
+    gate->banned = banned;
+    gate->started_ms = gossip->now_ms;
+    gossip->gate = gate;
+    return gate;
+}
+
+void gate_free(struct gate *gate)
+{
+    if (gate == NULL)
+        return;
+    for (unsigned i = 0; i < gate->count; i++) {
+        buffer_fini(&gate->strangers[i]->held);
+        mem_free(gate->strangers[i]);
+    }
+    gate->gossip->gate = NULL;
+    mem_free(gate);
+}

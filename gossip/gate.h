@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The gate stands before gossip and keeps a cluster apart from copies of it. A copy has the same
+ * name, key and identities, so only one thing shows it: an identity is alive at two addresses.
+ *
+ * A known member at its known address passes. Any other process is a stranger. The gate *knocks* at
+ * a stranger, which answers with its member table, its *view*. Neither side merges anything yet.
+ * The gate admits the stranger if no identity is alive in both tables at different addresses.
+ * Pure. PROTOCOL.md, "Admission". */
+#pragma once
+
+#include "gossip/gossip.h"
+
+/* How long after its start a process waits for seeds that have not answered. */
+enum { GATE_SEEDS_WAIT_MS = 2000 };
+
+struct gate_addresses {
+    unsigned count;
+    struct address at[GOSSIP_SEEDS_MAX];
+};
+
+bool gate_addresses_hold(const struct gate_addresses *addresses, const struct address *address);
+
+/* Why a stranger is not admitted. */
+struct gate_refusal {
+    struct address stranger;
+    bool is_seed;
+    uint64_t id;                /* the identity that is alive twice; 0: the seed is banned */
+    struct address here, there; /* its addresses in this node's table and in the stranger's */
+    bool certain; /* both processes run; otherwise the node may have crashed and moved just now */
+};
+
+struct gate_effects {
+    struct gossip_effects gossip; /* its context is also that of `refused` */
+    void (*refused)(void *context, const struct gate_refusal *refusal);
+};
+
+struct gate;
+
+/* From now on gossip contacts no seed by itself, and its events go to gate_step. No seed in
+ * `banned` is admitted; the caller may change that list. Both arguments must outlive the gate. */
+struct gate *gate_new(struct gossip *gossip, const struct gate_addresses *banned);
+void gate_free(struct gate *gate);
+
+void gate_step(struct gate *gate, const struct gossip_event *event,
+               const struct gate_effects *effects);
