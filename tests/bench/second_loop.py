@@ -12,6 +12,8 @@ import sys
 import tempfile
 import threading
 
+from rounds import undisturbed
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / 'tests' / 'cluster'))
 KEYS, ROUNDS, SECONDS = 1000000, 7, 2
@@ -52,18 +54,18 @@ def main():
         started = {count: start(pathlib.Path(path), count) for count in (1, 2)}
         for mode in ('get', 'update'):
             for depth in (1, 16):
-                rows = {count: [] for count in started}
-                for _ in range(ROUNDS):
-                    for count, (_, generators) in started.items():
-                        rows[count].append(measure(
-                            generators, f'--mode {mode} --depth {depth * count} '
-                            f'--seconds {SECONDS} {SIZES}'))
+                line = f'--mode {mode} --seconds {SECONDS} {SIZES}'
+                rounds, note = undisturbed(
+                    lambda: {count: measure(generators, f'{line} --depth {depth * count}')
+                             for count, (_, generators) in started.items()}, ROUNDS, 3 * ROUNDS)
+                rows = {count: [each[count] for each in rounds] for count in started}
                 cpu = {count: statistics.median(each[0] for each in row)
                        for count, row in rows.items()}
                 print(f'{mode:7} depth {depth:2}', *(
                     f'  {count} loops: {cpu[count]:5.2f} us/op '
                     f'{statistics.median(each[1] for each in row):7,.0f}/s'
-                    for count, row in rows.items()), f'  ratio {cpu[2] / cpu[1]:.2f}', flush=True)
+                    for count, row in rows.items()), f'  ratio {cpu[2] / cpu[1]:.2f}{note}',
+                    flush=True)
         for group, generators in started.values():
             for generator in generators:
                 generator.end()

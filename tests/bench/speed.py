@@ -29,6 +29,8 @@ import sys
 import tempfile
 import time
 
+from rounds import undisturbed
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / 'tests' / 'cluster'))
 CONNECTIONS = 17  # to each of three nodes
@@ -127,21 +129,22 @@ def measure(arguments, systems):
             continue
         for depth in depths:
             # The first of all rows fills the stores.
-            bound = (f'--requests {inserts}' if insert and depth == 16
-                     else f'--seconds {arguments.seconds}')
+            fills = insert and depth == 16
+            bound = f'--requests {inserts}' if fills else f'--seconds {arguments.seconds}'
             line = f'{flags} {bound} --depth {depth} --keys {arguments.keys} ' \
                    f'--value-size {VALUE_SIZE}'
-            results = {system: [] for system in systems}
             perf = profiled(arguments, f'{name}-{depth}'.replace(' ', '-'),
                             systems['shoal'].pids)
-            for _ in range(arguments.rounds):
-                for system, all_results in results.items():
-                    all_results.append(systems[system].run(line))
+            # Further inserts would change the number of keys.
+            rounds, note = undisturbed(
+                lambda: {system: systems[system].run(line) for system in systems},
+                arguments.rounds, arguments.rounds * (1 if insert else 3))
+            results = {system: [each[system] for each in rounds] for system in systems}
             if perf:
                 perf.terminate()
                 perf.wait()
-            measured.append((name, depth, results))
-            show(name, depth, results)
+            measured.append((name + note, depth, results))
+            show(name, depth, results, note)
     return measured
 
 
@@ -154,12 +157,12 @@ def cells(results):
             *(f'{middle(results, key):,.0f}' for key in ('p50', 'p99', 'p999')))
 
 
-def show(name, depth, results):
+def show(name, depth, results, note):
     for system, rounds in results.items():
         cpu, rate, *latencies = cells(rounds)
         ratio = ''
         if system == 'shoal':
-            ratio = f'  {middle(rounds, "cpu") / middle(results["floor"], "cpu"):.2f} x floor'
+            ratio = f'  {middle(rounds, "cpu") / middle(results["floor"], "cpu"):.2f} x floor{note}'
         spread = '..'.join(f'{edge(r["cpu"] for r in rounds):.1f}' for edge in (min, max))
         print(f'{name:14} depth {depth:2} {system:6} CPU us/op {cpu:>7} ({spread})  {rate:>9}/s  '
               f'p50 {latencies[0]:>7} p99 {latencies[1]:>7} p99.9 {latencies[2]:>7} us  '
