@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # Folders add to `unit_tests` where they make their library: unit_tests += {'clock': proto_dep}.
 subdir('bench')
+subdir('cluster')
+if not dep_cmocka.found()
+  subdir_done()
+endif
 subdir('sim')
 subdir('fuzz')
-subdir('cluster')
 exposition_check_lib = static_library('exposition_check', 'unit/exposition_check.c', include_directories: root,
   dependencies: proto_dep)
 exposition_check_dep = declare_dependency(link_with: exposition_check_lib)

@@ -95,14 +95,12 @@ class Copy:
         self.seconds = {}
         self.tree.mkdir(parents=True, exist_ok=True)
         copy_tree(self.tree)
-        if not (self.build / 'build.ninja').exists():
-            shutil.rmtree(self.build, ignore_errors=True)
-            # gcc: both compilers see the tree without a warning. A mutant may leave things unused.
-            setup = run(['meson', 'setup', str(self.build), str(self.tree), '-Doptimization=0',
-                         '-Ddebug=false', '-Dc_args=-Wno-unused'], self.tree,
-                        env={**os.environ, 'CC': 'gcc'})
-            if setup.returncode != 0:
-                sys.exit(setup.stdout)
+        # gcc: both compilers see the tree without a warning. A mutant may leave things unused.
+        setup = run([self.tree / 'deploy/configure', self.build, '-Doptimization=0',
+                     '-Ddebug=false', '-Dc_args=-Wno-unused'], self.tree,
+                    env={**os.environ, 'CC': 'gcc'})
+        if setup.returncode != 0:
+            sys.exit(setup.stdout)
         try:
             self.compile([])
         except Broken as broken:

@@ -14,6 +14,7 @@ libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib], link
   dependencies: [dep_msgpack, dep_sodium], version: meson.project_version(), soversion: '0.1',
   install: true)
 install_headers('shoal.h')
+meson.add_install_script('ldconfig.sh')
 libdir = get_option('prefix') / get_option('libdir')
 libshoal_a = custom_target('libshoal.a', output: 'libshoal.a',
   input: [proto_lib, client_lib, client_io_lib],

@@ -1,9 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
+# Preloaded, so it has no sanitizer of its own. Benchmarks use it too.
+faults = shared_library('faults', 'faults.c', name_prefix: '', override_options: ['b_sanitize=none'],
+  build_by_default: dep_cmocka.found())
+if not dep_cmocka.found()
+  subdir_done()
+endif
+
 # Real processes on loopback: Python programs that start nodes.
 cluster_tests = {
   'refusals': 'what does not fit is refused in clear words', # the longest
   'admin': 'the admin port tells what is',
   'auth': 'clients do what their tokens allow',
+  'build_scripts': 'a release build is configured right',
   'clients': 'crowds of clients are bounded',
   'config': 'settings come from where they should',
   'disk': 'disks that fail, fill up or hang are survived',
@@ -30,8 +38,6 @@ cluster_tests = {
 # Compiled by its test, against the library as it is installed; here so that it is linted.
 executable('libshoal_user', 'libshoal_user.c', link_with: libshoal, build_by_default: false,
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
-# Preloaded, so it has no sanitizer of its own.
-faults = shared_library('faults', 'faults.c', name_prefix: '', override_options: ['b_sanitize=none'])
 # Longer ones, which `tests/run --quick` leaves out.
 soak_tests = {
   'overload': 'ten times too much load is refused early',
