@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs clang-format and clang-tidy over the C files of the tree.
+"""Runs clang-format and clang-tidy over the C files, flake8 and shellcheck over the scripts.
 
     tests/lint.py BUILD [--changed]
 
@@ -13,6 +13,7 @@ import hashlib
 import json
 import os
 import pathlib
+import re
 import shlex
 import subprocess
 import sys
@@ -36,6 +37,21 @@ def c_files():
 def check_format(path):
     result = run(['clang-format-14', '--dry-run', '-Werror', path])
     return result.returncode == 0, f'{path}: differs from what clang-format-14 -i makes of it'
+
+
+def script_checks() -> list[list[str]]:
+    """The linters' commands. A script's suffix or first line tells its language."""
+    files = sorted(path for folder in [*FOLDERS, 'deploy', '.ci']
+                   for path in (ROOT / folder).rglob('*') if path.is_file())
+    python = [str(path) for path in files if path.suffix == '.py']
+    shell = [str(path) for path in files
+             if path.suffix == '.sh' or re.match(rb'#!.*\b(ba)?sh\b', path.read_bytes())]
+    return [['flake8', '--max-line-length=110', *python], ['shellcheck', '--format=gcc', *shell]]
+
+
+def check_script(command: list[str]) -> tuple[bool, str]:
+    result = run(command)
+    return result.returncode == 0, result.stdout or result.stderr
 
 
 def preprocess(entry):
@@ -95,6 +111,7 @@ def main():
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         checks = [pool.submit(check_format, path) for path in files]
         checks += [pool.submit(check_tidy, build, path, commands[path]) for path in sorted(linted)]
+        checks += [pool.submit(check_script, command) for command in script_checks()]
         for check in checks:
             good, output = check.result()
             if not good:

@@ -2,14 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Where a node has client_auth_file, clients show a token, and do what it allows."""
 import os
-import pathlib
 import signal
 import socket
 import time
 
 import msgpack
 
-from cluster import (Client, Refused, free_port, refused, run, shoal, shoald, wait_until,
+from cluster import (Client, refused, run, shoal, shoald, wait_until,
                      wait_whole)
 
 BUCKET = 'carts.ann'
