@@ -4,7 +4,6 @@
  * they ask of each other. During a step `effects` and the three clocks are those of the event. */
 #pragma once
 
-#include "node/hybrid_clock.h"
 #include "node/latency.h"
 #include "node/map.h"
 #include "node/member.h"
@@ -176,7 +175,7 @@ struct node {
     char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
     enum node_phase phase;
     struct effects *effects;
-    uint64_t now_ms, now_us, wall_ms, busy_us, started_ms;
+    uint64_t now_ms, now_us, wall_ms, wall_us, busy_us, started_ms;
     struct prng prng;
     struct timers timers;
     struct counters counters;
@@ -200,7 +199,6 @@ struct node {
     bool disk_failed;
     bool sync_in_doubt; /* a sync failed, and none came to pass since */
     uint64_t note_ms;   /* when store/state was last told that history is lost */
-    struct hybrid_clock hybrid;
     struct recent *recent;
     struct map reads;             /* token: struct replica_op */
     struct latency disk_latency;  /* of those that it took */
@@ -215,7 +213,7 @@ struct node {
     struct request *first_synced, *last_synced;   /* waiting for EVENT_SYNCED */
     /* what one step works on: memory that the next one takes over */
     struct buffer scratch;
-    struct buffer news;             /* request ids that another's object brought */
+    struct buffer news;             /* struct recent_put: what another's object brought */
     struct buffer answer;           /* of a request */
     struct object local, incoming;  /* a record, and what a peer sent for it */
     struct object changed;          /* what a request makes of a record */

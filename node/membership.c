@@ -26,7 +26,6 @@ void membership_persist_state(struct node *node, bool clean)
     struct store_status status = {.log_end = node->log_end};
     struct store_file file = {.store_id = node->store_id,
                               .incarnation = node->incarnation,
-                              .clock_mark = node->hybrid.mark,
                               .loops = node->config.loops,
                               .clean = clean && !node->crash_unnoted,
                               .lost_history = node->lost_history};
@@ -130,7 +129,6 @@ static bool load_state(struct node *node, char *ret_error)
     }
     node->store_id = file.store_id;
     node->incarnation = file.incarnation;
-    node->hybrid.mark = node->hybrid.last = file.clock_mark;
     node->lost_history = file.lost_history;
     node->log_end = file.log_end;
     node->has_state = true;

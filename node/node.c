@@ -414,6 +414,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
     node->now_ms = event->now_ms;
     node->now_us = event->now_us;
     node->wall_ms = event->wall_ms;
+    node->wall_us = event->wall_ms * 1000 + event->wall_extra_us;
     node->busy_us = event->busy_us;
     if (event->kind == EVENT_TURN_END) {
         end_turn(node, event->again);

@@ -8,15 +8,20 @@ enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS };
 
 static_assert(RECENT_TABLE_IDS <= PLACES / 4 * 3, "a free place is a few steps away");
 
+struct __attribute__((packed)) place {
+    uint64_t mark; /* 0: free */
+    uint16_t variant;
+};
+
 /* Open addressing: an id lies at the place that its mark says, or in the next free one. */
 struct table {
     uint64_t last_ms; /* when it took its last id */
     uint32_t count;
-    uint64_t marks[PLACES]; /* 0: free */
+    struct place places[PLACES];
 };
 
 /* Tables are filled one after the other and never rearranged: growing costs no pause, and what is
- * written lies in one MiB. Only a retry looks at all of them. */
+ * written lies in one table. Only a retry looks at all of them. */
 struct recent {
     uint8_t key[HASH_KEY_SIZE];
     uint64_t lost_ms; /* the newest id that is in no table any more */
@@ -46,7 +51,7 @@ static uint32_t place_of(const struct table *table, uint64_t mark)
 {
     uint32_t place = home_of(mark);
 
-    while (table->marks[place] != 0 && table->marks[place] != mark)
+    while (table->places[place].mark != 0 && table->places[place].mark != mark)
         place = (place + 1) % PLACES;
     return place;
 }
@@ -95,40 +100,52 @@ static void turn_over(struct recent *recent, uint64_t now_ms)
 
 void recent_expect(const struct recent *recent, uint64_t position, const struct request_id *id)
 {
-    __builtin_prefetch(&recent->tables[0]->marks[home_of(mark_of(recent, position, id))], 1);
+    __builtin_prefetch(&recent->tables[0]->places[home_of(mark_of(recent, position, id))], 1);
 }
 
-void recent_add(struct recent *recent, uint64_t position, const struct request_id *id,
+struct recent_put recent_put_of(const struct version *version)
+{
+    struct recent_put put = {.id = version->request_id};
+
+    if (version->flags & VERSION_NAMED) {
+        put.variant = request_id_variant(&put.id);
+        request_id_set_variant(&put.id, 0);
+    }
+    return put;
+}
+
+void recent_add(struct recent *recent, uint64_t position, const struct recent_put *put,
                 uint64_t now_ms)
 {
-    uint64_t mark = mark_of(recent, position, id);
+    uint64_t mark = mark_of(recent, position, &put->id);
     struct table *table;
 
     if (recent->tables[0]->count == RECENT_TABLE_IDS)
         turn_over(recent, now_ms);
     table = recent->tables[0];
-    table->marks[place_of(table, mark)] = mark;
+    table->places[place_of(table, mark)] = (struct place){mark, put->variant};
     table->last_ms = now_ms;
     table->count++;
 }
 
 /* Stands at the complement of the position, and outlives all ids that came before it. */
-static const struct request_id forgotten;
+static const struct recent_put forgotten;
 
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)
 {
     recent_add(recent, ~position, &forgotten, now_ms);
 }
 
-static bool has(const struct recent *recent, uint64_t mark)
+static const struct place *find(const struct recent *recent, uint64_t mark)
 {
     for (unsigned i = 0; i < recent->count; i++) {
         const struct table *table = recent->tables[i];
+        const struct place *place = &table->places[place_of(table, mark)];
 
-        if (table->marks[place_of(table, mark)] == mark)
-            return true;
+        if (place->mark == mark)
+            return place;
     }
-    return false;
+    return NULL;
 }
 
 bool recent_forgot(const struct recent *recent, const struct request_id *id, uint64_t now_ms,
@@ -139,6 +156,13 @@ bool recent_forgot(const struct recent *recent, const struct request_id *id, uin
 
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id)
 {
-    return has(recent, mark_of(recent, position, id)) &&
-           !has(recent, mark_of(recent, ~position, &forgotten));
+    return find(recent, mark_of(recent, position, id)) &&
+           !find(recent, mark_of(recent, ~position, &forgotten.id));
+}
+
+bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put)
+{
+    const struct place *place = find(recent, mark_of(recent, position, &put->id));
+
+    return place && place->variant == put->variant && recent_has(recent, position, &put->id);
 }

@@ -271,25 +271,25 @@ void replica_find_news(struct node *node, const struct store_key *key, struct ob
     for (unsigned i = 0; i < incoming->version_count; i++) {
         const struct version *version = &incoming->versions[i];
         const struct request_id *id = &version->request_id;
+        const struct recent_put put = recent_put_of(version);
 
         if (clock_covers(&local->clock, version->dot))
             continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
-            !object_has_request(local, id, NULL) && replica_took(node, key, id))
+            !object_has_request(local, id, NULL) && key->space == STORE_OWN &&
+            recent_has_put(node->recent, key->position, &put))
             object_bury(local, id);
-        recent_expect(node->recent, key->position, id);
-        buffer_append(&node->news, id, REQUEST_ID_SIZE);
+        recent_expect(node->recent, key->position, &put.id);
+        buffer_append(&node->news, &put, sizeof(put));
     }
 }
 
 void replica_remember_news(struct node *node, const struct store_key *key)
 {
-    struct request_id id;
+    const struct recent_put *news = (const struct recent_put *)node->news.data;
 
-    for (size_t at = 0; at < node->news.size; at += REQUEST_ID_SIZE) {
-        memcpy(id.bytes, node->news.data + at, REQUEST_ID_SIZE);
-        recent_add(node->recent, key->position, &id, node->now_ms);
-    }
+    for (size_t i = 0; i < node->news.size / sizeof(*news); i++)
+        recent_add(node->recent, key->position, &news[i], node->now_ms);
 }
 
 /* Adds `target` to those a kept copy is for. True: it was not among them. */

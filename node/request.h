@@ -72,8 +72,10 @@ struct request {
     uint64_t written;  /* write number of the local copy */
     bool waits_written, waits_synced;
     struct request *wait_next, *wait_previous;
-    uint32_t siblings; /* live versions after the write */
-    bool join_only;    /* a retry that was done before: spread what was read, mint nothing */
+    uint32_t siblings;      /* live versions after the write */
+    bool was_applied;       /* by another attempt: spread what was read, change nothing */
+    bool reads_for_owner;   /* an overwrite at a node that forwards it */
+    struct request_id name; /* the id under which the write is stored, but for its variant */
     struct request *next, *previous;
 
     /* From here on memory that the next request takes over (request_new): empty, or undefined where
@@ -81,7 +83,7 @@ struct request {
     struct context context;
     struct buffer block;
     struct buffer object; /* encoded: what the others are sent */
-    struct buffer body;   /* packed: the values of the map "context", and "values" if asked for */
+    struct buffer body;   /* packed: "context", and "values" and "timestamp_us" if they are due */
     struct get_coordinator get;
     struct put_coordinator put;
     struct call *get_calls[PREFLIST_MAX], *put_calls[PREFLIST_MAX]; /* as many as in the list */
@@ -113,7 +115,8 @@ MUST_CHECK bool request_open_context(struct node *node, struct request *request)
 void request_draw_id(struct node *node, struct request *request);
 void request_unqueue(struct node *node, struct request *request);
 void request_route(struct node *node, struct request *request);
-void request_hop(struct node *node, struct request *request); /* to the sibling */
+void request_forward(struct node *node, struct request *request); /* to the next best coordinator */
+void request_hop(struct node *node, struct request *request);     /* to the sibling */
 void request_forward_reply(struct node *node, struct request *request,
                            const struct message *message);
 void request_forward_lost(struct node *node, struct request *request);
@@ -148,6 +151,15 @@ void request_explain_text(struct node *node, const struct request *request, stru
 
 /* request_note.c: counts it, and logs it if it was slow; when its answer is there */
 void request_note_end(struct node *node, const struct request *request, enum rpc_error code);
+
+/* request_change.c */
+void request_name(struct node *node, struct request *request); /* sets request->name */
+/* Whether the object shows that another attempt of this write was applied. */
+bool request_was_applied(const struct request *request, const struct object *object);
+/* Applies the write to `object`, which `record` (NULL: none) holds, and fills node->news. Sets
+ * `ret_mint` if it adds a version. */
+void request_change(struct node *node, struct request *request, const struct store_record *record,
+                    struct object *object, struct actor *ret_mint);
 
 /* request_put.c */
 void request_put_start(struct node *node, struct request *request);

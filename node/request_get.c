@@ -35,7 +35,7 @@ static void local_read_run(struct node *node, struct replica_op *op, int outcome
             .kind = GET_FAILED, .target = read->target, .outcome = MESSAGE_UNREADABLE};
     }
     if (request->options.retry)
-        event.applied = replica_took(node, &op->key, &request->options.request_id);
+        event.applied = replica_took(node, &op->key, &request->name);
     assert(request->busy > 0);
     request_get_event(node, request, &event);
     request->busy--;
@@ -71,7 +71,7 @@ static bool read_there(struct node *node, struct request *request, unsigned targ
 
     if (request->options.retry) {
         message.flags |= MESSAGE_REQUEST_ID;
-        message.request_id = request->options.request_id;
+        message.request_id = request->name;
     }
     request->get_calls[target] =
         peer_call(node, request_peer(node, request, target),

@@ -2,6 +2,7 @@
  *
  * Writes at their coordinator: the read that some need first, the read-modify-write of the own
  * copy (mint, merge, write), the copies for the others, the answer. */
+#include "node/lww.h"
 #include "node/request.h"
 #include "proto/memory.h"
 
@@ -79,7 +80,8 @@ static void answer_put(struct node *node, struct request *request)
 {
     struct buffer *answer = request_answer_begin(node, request);
 
-    pack_map(answer, 4U + request->options.return_body + request->options.explain);
+    pack_map(answer,
+             4U + request->options.return_body + request->options.lww + request->options.explain);
     pack_str(answer, "layout");
     pack_uint(answer, node->layout->digest);
     pack_str(answer, "siblings");
@@ -132,9 +134,8 @@ static uint32_t count_siblings(const struct node *node, const struct object *obj
  * the client knows everything that it covers; a retry may find its version replaced by others. */
 static void describe(struct node *node, struct request *request, const struct object *object)
 {
-    const struct request_id *own = &request->options.request_id;
-    bool alone =
-        object->version_count == 1 && request_id_compare(&object->versions[0].request_id, own) == 0;
+    bool alone = object->version_count == 1 &&
+                 request_id_same_name(&object->versions[0].request_id, &request->name);
     bool knows = alone || request->options.return_body;
 
     request->siblings = count_siblings(node, object);
@@ -142,14 +143,18 @@ static void describe(struct node *node, struct request *request, const struct ob
     pack_str(&request->body, "context");
     if (request->method == RPC_DELETE && request->options.context.data)
         pack_bin(&request->body, request->options.context);
-    else if (request->method == RPC_DELETE)
+    else if (request->method == RPC_DELETE && !request->was_applied && !request->options.lww)
         request_pack_context(node, request, &request->get.merged, &request->body);
-    else if (knows)
+    else if (request->method == RPC_PUT && knows)
         request_pack_context(node, request, object, &request->body);
     else
         pack_nil(&request->body);
     if (request->options.return_body)
         request_pack_values(node, request, object, &request->body);
+    if (request->options.lww) {
+        pack_str(&request->body, "timestamp_us");
+        pack_uint(&request->body, lww_us_of_stamp(object_stamp(object)));
+    }
 }
 
 /* --- the own copy ---------------------------------------------------------------------------- */
@@ -163,94 +168,14 @@ static void fail_local(struct node *node, struct request *request, enum rpc_erro
     request->done = true;
 }
 
-/* Last write wins: takes a timestamp above all that `covered` covers, which may be more than is
- * held here (R-lww). False: the request was failed. */
-static bool stamp(struct node *node, struct request *request, const struct context *covered,
-                  struct version *version)
-{
-    bool mark;
-
-    if (hybrid_clock_make(&node->hybrid, covered->stamp, node->wall_ms, &version->stamp, &mark) !=
-        0) {
-        fail_local(node, request, RPC_CLOCK,
-                   "this node's clock is behind the timestamps of this key by more than 500 ms; "
-                   "set the clocks right");
-        return false;
-    }
-    if (mark)
-        membership_persist_state(node, false);
-    version->flags |= VERSION_LWW;
-    if (request->method == RPC_DELETE)
-        version->flags |= VERSION_DELETED;
-    return true;
-}
-
-/* R-actor: counts on under the record's actor if this run may, else under a new one. */
-static struct actor actor_for(struct node *node, const struct store_record *record)
-{
-    if (replica_may_mint(node, record)) {
-        assert(record != NULL);
-        return record->mint;
-    }
-    if (node->next_e == UINT32_MAX)
-        replica_new_run(node);
-    return (struct actor){.run = node->run, .e = ++node->next_e};
-}
-
-static bool mint(struct node *node, struct request *request, const struct store_record *record,
-                 struct object *object, struct actor *ret_mint)
-{
-    struct context *all = &node->replaced;
-    const struct context *context = request->has_context ? &request->context : NULL;
-    struct version version = {.request_id = request->options.request_id,
-                              .value =
-                                  request->method == RPC_PUT ? request->value : bytes_of(NULL, 0)};
-
-    if (request->options.lww) {
-        context_of(all, object);
-        if (context)
-            context_join(all, context);
-        context = all;
-        if (!stamp(node, request, context, &version))
-            return false;
-    }
-    recent_expect(node->recent, request->position, &version.request_id);
-    /* Once a kept copy went home, only its object still says that the request was done. */
-    if (request->options.retry || request->write_op.key.space == STORE_KEPT)
-        version.flags |= VERSION_RETRY;
-    if (request->options.ttl_ms && request->method == RPC_PUT)
-        version.expires_ms = node->wall_ms + request->options.ttl_ms;
-    version.dot.actor = actor_for(node, record);
-    version.dot.counter = object_next_counter(object, context, version.dot.actor);
-    if (object_put(object, context, &version))
-        *ret_mint = version.dot.actor;
-    return true;
-}
-
 /* Changes the object as the request says. False: the request was failed. */
 static bool change(struct node *node, struct request *request, const struct store_record *record,
                    struct object *object, struct actor *ret_mint)
 {
     size_t bytes_before = object_value_bytes(object);
     unsigned count_before = object->version_count;
-    const struct request_id *id = &request->options.request_id;
-    bool was_done =
-        request_mints(request) &&
-        (object_has_request(object, id, NULL) || /* or since the others were asked: */
-         (request->options.retry && record && replica_took(node, &request->write_op.key, id)));
 
-    if (request->has_context)
-        replica_check_evidence(node, record, object, &request->context.clock);
-    if (request->get_started)
-        replica_check_evidence(node, record, object, &request->get.merged.clock);
-    if (request->join_only) {
-        replica_find_news(node, &request->write_op.key, object, &request->get.merged);
-        object_join(object, &request->get.merged);
-    } else if (!request_mints(request)) {
-        object_delete(object, &request->context);
-    } else if (!was_done && !mint(node, request, record, object, ret_mint)) {
-        return false;
-    }
+    request_change(node, request, record, object, ret_mint);
     (void)object_expire(object, node->wall_ms - MIN(node->wall_ms, (uint64_t)EXPIRED_MS));
     if (!object_fits(object)) {
         fail_local(node, request, RPC_TOO_LARGE,
@@ -258,8 +183,8 @@ static bool change(struct node *node, struct request *request, const struct stor
                    "siblings");
         return false;
     }
-    if (request->join_only)
-        return true; /* it was accepted before */
+    if (request->was_applied)
+        return true;
     if (object->version_count > node->config.siblings_max && object->version_count > count_before) {
         fail_local(node, request, RPC_TOO_MANY_SIBLINGS,
                    "the key has as many siblings as are allowed; read it and put one value with "
@@ -322,10 +247,8 @@ static bool store_object(struct node *node, struct request *request,
     node->counters.hints_stored += r == 0 && record.key.space == STORE_KEPT;
     if (r != 0)
         fail_store(node, request, r);
-    else if (request->join_only)
+    else
         replica_remember_news(node, &record.key);
-    else if (minted.e) /* not before: a retry must not find done what was refused */
-        recent_add(node->recent, request->position, &request->options.request_id, node->now_ms);
     request->written = node->appended;
     return r == 0;
 }
@@ -337,6 +260,14 @@ static void answer_nothing_to_delete(struct node *node, struct request *request)
     request->put.acks.fallbacks = request->get.answers.fallbacks;
     answer_put(node, request);
     request->done = true;
+}
+
+/* R-lww: no clock orders the writes of a key whose timestamp lies in the future. A read does. */
+static bool must_read_timestamps(const struct node *node, const struct request *request,
+                                 const struct object *object)
+{
+    return request->options.lww && !request->get_started &&
+           lww_us_of_stamp(object_stamp(object)) > node->wall_us + LWW_SKEW_US;
 }
 
 static void write_local(struct node *node, struct request *request,
@@ -354,6 +285,10 @@ static void write_local(struct node *node, struct request *request,
         request_forward_on(node, request, MESSAGE_UNREADABLE);
         return;
     }
+    if (must_read_timestamps(node, request, object)) {
+        request_get_start(node, request);
+        return;
+    }
     if (!change(node, request, record, object, &minted))
         return;
     if (replica_no_room(node, &request->write_op.key, object)) {
@@ -363,7 +298,7 @@ static void write_local(struct node *node, struct request *request,
     describe(node, request, object);
     if (object_empty(object) && request_mints(request)) {
         fail_local(node, request, RPC_UNAVAILABLE,
-                   "`context` shows this very put, and nobody who can be reached has it");
+                   "this put was applied before, and no node that can be reached has it");
         return;
     }
     if (object_empty(object)) {
@@ -429,12 +364,12 @@ void request_put_start(struct node *node, struct request *request)
 {
     struct rpc_options *options = &request->options;
     bool blind_delete = !request_mints(request) && !options->context.data;
+    bool reads = (options->retry && request_mints(request)) || options->overwrite || blind_delete;
 
     if (request_forward_unwritable(node, request) || !request_open_context(node, request))
         return;
-    if (!(options->set & RPC_OPTION_REQUEST_ID))
-        request_draw_id(node, request);
-    if ((options->retry && request_mints(request)) || options->overwrite || blind_delete)
+    request_name(node, request);
+    if (reads && !request->get_started)
         request_get_start(node, request);
     else
         begin_write(node, request);
@@ -455,12 +390,11 @@ void request_put_read(struct node *node, struct request *request)
         request->done = true;
         return;
     }
+    request->was_applied = get->applied || request_was_applied(request, &get->merged);
     if (request_mints(request) && request->options.retry) {
-        request->join_only =
-            get->applied || object_has_request(&get->merged, &request->options.request_id, NULL);
         forgotten = get->forgotten || recent_forgot(node->recent, &request->options.request_id,
                                                     node->now_ms, node->wall_ms);
-        if (!request->join_only && forgotten) { /* and what it put may have been deleted since */
+        if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */
             fail_local(node, request, RPC_UNKNOWN,
                        "this was first sent too long ago to say whether it was done; read the key, "
                        "and put under a new 'request_id' what is still wanted");
@@ -471,7 +405,10 @@ void request_put_read(struct node *node, struct request *request)
         context_of(&request->context, &get->merged);
         request->has_context = true;
     }
-    begin_write(node, request);
+    if (request->reads_for_owner)
+        request_forward(node, request);
+    else
+        begin_write(node, request);
 }
 
 static bool put_there(struct node *node, struct request *request, unsigned target, int stands_for)

@@ -117,10 +117,25 @@ static void translate_times(const struct request *request, const struct remote_c
     onward->sent_ms = remote_clock_latest(clock, request->sent_ms);
 }
 
+/* R-retry: an overwrite goes on with the context of the read that was done here, so that all its
+ * attempts replace the same values. After an incomplete read the owner may see more. */
+static void fix_overwrite(const struct node *node, const struct request *request,
+                          struct buffer *token, struct rpc_options *onward)
+{
+    if (!onward->overwrite || onward->lww || !request->has_context || request->was_applied ||
+        request->get.outcome != GET_OK)
+        return;
+    onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
+    onward->set |= RPC_OPTION_CONTEXT;
+    token_seal(&node->keys, request->bucket, request->key, &request->context, token);
+    onward->context = buffer_bytes(token);
+}
+
 /* The request as it is handed on: with a request id, so that it can be tried again elsewhere. */
 static void encode_for_owner(struct node *node, struct request *request, unsigned target,
                              struct buffer *ret_raw)
 {
+    CLEANUP(buffer_fini) struct buffer token = {0};
     struct rpc_request onward = {.id = request->id,
                                  .method = request->method,
                                  .bucket = request->bucket,
@@ -133,6 +148,7 @@ static void encode_for_owner(struct node *node, struct request *request, unsigne
     }
     onward.options = request->options;
     translate_times(request, &request_peer(node, request, target)->clock, &onward.options);
+    fix_overwrite(node, request, &token, &onward.options);
     rpc_request_encode(&onward, ret_raw);
 }
 
@@ -212,7 +228,7 @@ static bool nobody_has_room(const struct request *request)
     return full && (request->forward_tried & owners) == owners;
 }
 
-static void forward(struct node *node, struct request *request)
+void request_forward(struct node *node, struct request *request)
 {
     int target;
 
@@ -247,7 +263,7 @@ void request_forward_on(struct node *node, struct request *request, enum message
         request->forwarded_us[request->self] = 0;
     }
     request->self = -1;
-    forward(node, request);
+    request_forward(node, request);
 }
 
 bool request_forward_slow(struct node *node, struct request *request)
@@ -305,7 +321,7 @@ void request_forward_reply(struct node *node, struct request *request,
     assert(!request->hop || message->outcome == MESSAGE_DONE);
     if (message->outcome != MESSAGE_DONE || message->payload.size == 0) {
         request->refusal = message->outcome;
-        forward(node, request); /* it did nothing: another may */
+        request_forward(node, request); /* it did nothing: another may */
         return;
     }
     buffer_append(&answer, message->payload.data, message->payload.size);
@@ -329,7 +345,7 @@ void request_forward_lost(struct node *node, struct request *request)
 
     request->forward_lost = true;
     if (request_repeatable(request) && node->now_ms < request->deadline_ms) {
-        forward(node, request);
+        request_forward(node, request);
         return;
     }
     request_fail(node, request, RPC_UNKNOWN, &details,
@@ -381,8 +397,13 @@ void request_route(struct node *node, struct request *request)
         return;
     }
     request_arm(node, request);
-    if (request->self >= 0 && request->self < (int)request->list.owner_count)
+    if (request->self >= 0 && request->self < (int)request->list.owner_count) {
         request_put_start(node, request);
-    else
-        forward(node, request);
+    } else if (request->options.overwrite && !request->options.lww) {
+        request->reads_for_owner = true;
+        request_name(node, request);
+        request_get_start(node, request);
+    } else {
+        request_forward(node, request);
+    }
 }

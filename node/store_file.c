@@ -26,7 +26,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     small_file_begin(buffer, STORE_STATE_MAGIC);
     buffer_append_u64(buffer, file->store_id);
     buffer_append_u64(buffer, file->incarnation);
-    buffer_append_u64(buffer, file->clock_mark);
+    buffer_append_u64(buffer, 0); /* unused */
     buffer_append_u8(buffer, file->clean);
     buffer_append_u8(buffer, file->lost_history);
     buffer_append_u8(buffer, (uint8_t)boot_size);
@@ -48,7 +48,7 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         return STORE_FILE_E_DAMAGED;
     file.store_id = reader_u64(&reader);
     file.incarnation = reader_u64(&reader);
-    file.clock_mark = reader_u64(&reader);
+    (void)reader_u64(&reader);
     file.clean = reader_u8(&reader);
     file.lost_history = reader_u8(&reader);
     boot = reader_bytes(&reader, reader_u8(&reader));

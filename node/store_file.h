@@ -10,7 +10,7 @@ enum { STORE_BOOT_SIZE = 64 };
 #define STORE_STATE_MAGIC UINT64_C(0x3165746174737331) /* "1sstate1" */
 
 struct store_file {
-    uint64_t store_id, incarnation, clock_mark;
+    uint64_t store_id, incarnation;
     struct store_log_end log_end;
     unsigned loops; /* parts of the store; 0: an older version did not say */
     bool clean, lost_history;

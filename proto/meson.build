@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 proto_lib = static_library('proto', 'address.c', 'auth.c', 'bytes.c', 'channel.c', 'clock.c', 'hash.c', 'identity.c',
-  'key_ring.c', 'memory.c', 'message.c', 'noise.c', 'object.c', 'object_codec.c', 'pack.c', 'packed.c', 'rpc.c',
+  'key_ring.c', 'memory.c', 'message.c', 'noise.c', 'object.c', 'object_codec.c', 'pack.c', 'packed.c', 'request_id.c', 'rpc.c',
   'rpc_options.c', 'rpc_string_error.c', 'seal.c', 'siphash.c', 'token.c', 'unpack.c', include_directories: root,
   dependencies: [dep_msgpack, dep_sodium], gnu_symbol_visibility: 'hidden')
 proto_dep = declare_dependency(link_with: proto_lib, include_directories: root)

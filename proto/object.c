@@ -5,138 +5,37 @@
 
 enum { KEPT_MAX = 64 }; /* entries of which object_clear keeps the memory */
 
-/* The dead ids of an object or the marked ones of a context: sorted, each once. */
-struct id_set {
-    struct request_id **at;
-    unsigned *count, *capacity;
-};
-
 static struct id_set dead_of(struct object *object)
 {
-    return (struct id_set){
-        .at = &object->dead, .count = &object->dead_count, .capacity = &object->dead_capacity};
+    return (struct id_set){&object->dead, &object->dead_count, &object->dead_capacity};
 }
 
 static struct id_set marked_of(struct context *context)
 {
-    return (struct id_set){.at = &context->marked,
-                           .count = &context->marked_count,
-                           .capacity = &context->marked_capacity};
+    return (struct id_set){&context->marked, &context->marked_count, &context->marked_capacity};
 }
 
-int request_id_compare(const struct request_id *a, const struct request_id *b)
+static struct ids dead_ids(const struct object *object)
 {
-    return memcmp(a->bytes, b->bytes, REQUEST_ID_SIZE);
+    return (struct ids){object->dead, object->dead_count};
 }
 
-void request_id_stamp(struct request_id *id, uint64_t unix_ms)
+static struct ids marked_ids(const struct context *context)
 {
-    for (unsigned i = 0; i < 6; i++)
-        id->bytes[i] = (uint8_t)(unix_ms >> (40 - 8 * i));
-}
-
-uint64_t request_id_unix_ms(const struct request_id *id)
-{
-    uint64_t unix_ms = 0;
-
-    for (unsigned i = 0; i < 6; i++)
-        unix_ms = unix_ms << 8 | id->bytes[i];
-    return unix_ms;
+    return (struct ids){context->marked, context->marked_count};
 }
 
 static bool request_id_equal(const struct request_id *a, const struct request_id *b)
 {
-    return memcmp(a->bytes, b->bytes, REQUEST_ID_SIZE) == 0;
+    return request_id_compare(a, b) == 0;
 }
 
-/* Where `id` is in the sorted `ids`, or would be inserted. */
-static unsigned ids_find(const struct request_id *ids, unsigned count, const struct request_id *id)
+/* Whether `ids` say that the version was replaced. */
+static bool version_dead(const struct version *version, struct ids ids)
 {
-    unsigned low = 0;
-    unsigned high = count;
-
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (request_id_compare(&ids[middle], id) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
-static bool ids_have(const struct request_id *ids, unsigned count, const struct request_id *id)
-{
-    unsigned index = ids_find(ids, count, id);
-
-    return index < count && request_id_equal(&ids[index], id);
-}
-
-/* Whether the sorted `ids` have all of the sorted `others`. */
-static bool ids_cover(const struct request_id *ids, unsigned count, const struct request_id *others,
-                      unsigned other_count)
-{
-    unsigned at = 0;
-
-    for (unsigned i = 0; i < other_count; i++) {
-        while (at < count && request_id_compare(&ids[at], &others[i]) < 0)
-            at++;
-        if (at == count || !request_id_equal(&ids[at], &others[i]))
-            return false;
-    }
-    return true;
-}
-
-static void id_set_add(struct id_set set, const struct request_id *id)
-{
-    unsigned index = ids_find(*set.at, *set.count, id);
-
-    if (index < *set.count && request_id_equal(&(*set.at)[index], id))
-        return;
-    if (*set.count == *set.capacity) {
-        *set.capacity = MAX(*set.capacity * 2, 4U);
-        *set.at = mem_resize(*set.at, *set.capacity, sizeof(**set.at));
-    }
-    memmove(*set.at + index + 1, *set.at + index, (*set.count - index) * sizeof(**set.at));
-    (*set.at)[index] = *id;
-    (*set.count)++;
-}
-
-static void id_set_join(struct id_set set, const struct request_id *others, unsigned other_count)
-{
-    struct request_id *united;
-    unsigned i = 0;
-    unsigned j = 0;
-    unsigned count = 0;
-
-    if (ids_cover(*set.at, *set.count, others, other_count))
-        return;
-    united = mem_resize(NULL, (size_t)*set.count + other_count, sizeof(*united));
-    while (i < *set.count || j < other_count) {
-        int order = i == *set.count    ? 1
-                    : j == other_count ? -1
-                                       : request_id_compare(&(*set.at)[i], &others[j]);
-
-        united[count++] = order <= 0 ? (*set.at)[i] : others[j];
-        i += order <= 0;
-        j += order >= 0;
-    }
-    *set.capacity = *set.count + other_count;
-    mem_free(*set.at);
-    *set.at = united;
-    *set.count = count;
-}
-
-/* What is the greatest of a union does not depend on the order in which it was made. */
-static void id_set_cut(struct id_set set)
-{
-    unsigned excess = *set.count - MIN(*set.count, (unsigned)OBJECT_DEAD_IDS_MAX);
-
-    if (excess == 0)
-        return;
-    *set.count -= excess;
-    memmove(*set.at, *set.at + excess, *set.count * sizeof(**set.at));
+    return ids.count > 0 &&
+           (ids_have(ids, &version->request_id) ||
+            ((version->flags & VERSION_NAMED) && ids_have_trace(ids, &version->request_id)));
 }
 
 void object_fini(struct object *object)
@@ -181,7 +80,7 @@ void object_check(const struct object *object)
 
         assert(covers_next(&object->clock, &cursor, version->dot));
         assert(i == 0 || dot_compare(version[-1].dot, version->dot) < 0);
-        assert(!ids_have(object->dead, object->dead_count, &version->request_id));
+        assert(!ids_have(dead_ids(object), &version->request_id));
     }
     assert(object->dead_count <= OBJECT_DEAD_IDS_MAX);
     for (unsigned i = 1; i < object->dead_count; i++)
@@ -210,24 +109,12 @@ static void apply_dead(struct object *object)
     for (unsigned i = 0; object->dead_count > 0 && i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
 
-        if (!ids_have(object->dead, object->dead_count, &version->request_id))
+        if (!version_dead(version, dead_ids(object)))
             object->versions[kept++] = *version;
     }
     if (object->dead_count > 0)
         object->version_count = kept;
-    id_set_cut(dead_of(object));
-}
-
-/* Whether uniting with the dead ids of `other` would leave those of `object` as they are. */
-static bool dead_cover(const struct object *object, const struct object *other)
-{
-    unsigned cut = 0;
-
-    if (other->dead_count == 0)
-        return true;
-    if (object->dead_count == OBJECT_DEAD_IDS_MAX)
-        cut = ids_find(other->dead, other->dead_count, object->dead);
-    return ids_cover(object->dead, object->dead_count, other->dead + cut, other->dead_count - cut);
+    id_set_cut(dead_of(object), REQUEST_TRACES_MAX);
 }
 
 /* Whether joining `other` would leave `object` as it is. */
@@ -238,12 +125,12 @@ static bool object_covers(const struct object *object, const struct object *othe
 
     if (!clock_descends(&object->clock, &other->clock))
         return false;
-    if (!dead_cover(object, other))
+    if (!ids_cover(dead_ids(object), dead_ids(other)))
         return false;
     for (unsigned i = 0; i < object->version_count; i++) {
         struct dot dot = object->versions[i].dot;
 
-        if (ids_have(other->dead, other->dead_count, &object->versions[i].request_id))
+        if (version_dead(&object->versions[i], dead_ids(other)))
             return false;
         while (j < other->version_count && dot_compare(other->versions[j].dot, dot) < 0)
             j++;
@@ -305,7 +192,7 @@ void object_join(struct object *object, const struct object *other)
         return;
     join_versions(object, other);
     clock_join(&object->clock, &other->clock);
-    id_set_join(dead_of(object), other->dead, other->dead_count);
+    id_set_join(dead_of(object), dead_ids(other));
     apply_dead(object);
     object_check(object);
 }
@@ -356,19 +243,19 @@ static void supersede(struct object *object, const struct context *context)
             object->versions[kept++] = *version;
     }
     object->version_count = kept;
-    id_set_join(dead_of(object), context->marked, context->marked_count);
+    id_set_join(dead_of(object), marked_ids(context));
     clock_join(&object->clock, &context->clock);
     apply_dead(object);
 }
 
 /* Whether the request was done and superseded, or would be once `context` is applied. */
 static bool request_superseded(const struct object *object, const struct context *context,
-                               const struct request_id *id)
+                               const struct version *version)
 {
-    if (ids_have(object->dead, object->dead_count, id))
+    if (version_dead(version, dead_ids(object)))
         return true;
-    return context && (ids_have(context->marked, context->marked_count, id) ||
-                       covers_request(object, context, id));
+    return context && (version_dead(version, marked_ids(context)) ||
+                       covers_request(object, context, &version->request_id));
 }
 
 bool object_put(struct object *object, const struct context *context, const struct version *version)
@@ -377,7 +264,7 @@ bool object_put(struct object *object, const struct context *context, const stru
 
     assert(version->dot.actor.e > 0);
     assert(version->dot.counter == object_next_counter(object, context, version->dot.actor));
-    if (request_superseded(object, context, &version->request_id))
+    if (request_superseded(object, context, version))
         return false;
     if (context)
         supersede(object, context);
@@ -413,7 +300,32 @@ bool object_has_request(const struct object *object, const struct request_id *id
     }
     if (ret_version)
         *ret_version = NULL;
-    return ids_have(object->dead, object->dead_count, id);
+    return ids_have(dead_ids(object), id);
+}
+
+static enum attempt attempt_of(const struct version *version)
+{
+    return version->flags & VERSION_RETRY ? ATTEMPT_RETRY : ATTEMPT_FIRST;
+}
+
+unsigned object_attempts(const struct object *object, const struct request_id *id)
+{
+    unsigned attempts = ids_attempts(dead_ids(object), id);
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        if (request_id_same_name(&object->versions[i].request_id, id))
+            attempts |= attempt_of(&object->versions[i]);
+    }
+    return attempts;
+}
+
+uint64_t object_stamp(const struct object *object)
+{
+    uint64_t stamp = 0;
+
+    for (unsigned i = 0; i < object->version_count; i++)
+        stamp = MAX(stamp, object->versions[i].stamp);
+    return stamp;
 }
 
 void object_bury(struct object *object, const struct request_id *id)
@@ -430,9 +342,19 @@ static bool version_visible(const struct version *version, uint64_t wall_ms)
     return version->expires_ms == 0 || version->expires_ms > wall_ms;
 }
 
-/* Order of last-write-wins. */
-static bool version_wins(const struct version *a, const struct version *b)
+/* Another attempt of its write was replaced. */
+static bool version_outdated(const struct object *object, const struct version *version)
 {
+    return (version->flags & VERSION_NAMED) &&
+           (ids_attempts(dead_ids(object), &version->request_id) & ATTEMPT_RETRY);
+}
+
+/* Order of last-write-wins. A late attempt of a replaced write may have the highest stamp. */
+static bool version_wins(const struct object *object, const struct version *a,
+                         const struct version *b)
+{
+    if (version_outdated(object, a) != version_outdated(object, b))
+        return version_outdated(object, b);
     if (a->stamp != b->stamp)
         return a->stamp > b->stamp;
     return dot_compare(a->dot, b->dot) > 0;
@@ -444,13 +366,21 @@ static unsigned shown_winner(const struct object *object, uint64_t wall_ms,
     const struct version *winner = NULL;
 
     for (unsigned i = 0; i < object->version_count; i++) {
-        if (!winner || version_wins(&object->versions[i], winner))
+        if (!winner || version_wins(object, &object->versions[i], winner))
             winner = &object->versions[i];
     }
     if (!winner || !version_visible(winner, wall_ms))
         return 0;
     ret_shown[0] = winner;
     return 1;
+}
+
+/* Older nodes stored different values under one id. */
+static bool same_write(const struct version *a, const struct version *b)
+{
+    if (a->flags & b->flags & VERSION_NAMED)
+        return request_id_same_name(&a->request_id, &b->request_id);
+    return request_id_equal(&a->request_id, &b->request_id) && bytes_equal(a->value, b->value);
 }
 
 unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
@@ -467,7 +397,7 @@ unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
         if (!version_visible(version, wall_ms))
             continue;
         for (unsigned j = 0; j < count && !repeated; j++)
-            repeated = request_id_equal(&ret_shown[j]->request_id, &version->request_id);
+            repeated = same_write(ret_shown[j], version);
         if (!repeated)
             ret_shown[count++] = version;
     }
@@ -539,26 +469,43 @@ void context_clear(struct context *context)
     context->stamp = 0;
 }
 
+void context_mark(struct context *context, const struct request_id *id, enum attempt attempt)
+{
+    struct request_id mark = *id;
+
+    if (attempt == ATTEMPT_FIRST) {
+        uint64_t writes = 0; /* orders the traces of a key without a wall clock */
+
+        for (unsigned i = 0; i < context->clock.count; i++)
+            writes += context->clock.at[i].counter;
+        mark = request_id_trace(id, writes);
+    }
+    id_set_add(marked_of(context), &mark);
+    id_set_cut(marked_of(context), REQUEST_IDS_MAX);
+}
+
 void context_of(struct context *context, const struct object *object)
 {
     clock_copy(&context->clock, &object->clock);
     context->marked_count = 0;
-    context->stamp = 0;
-    id_set_join(marked_of(context), object->dead, object->dead_count);
+    context->stamp = object_stamp(object);
+    id_set_join_retries(marked_of(context), dead_ids(object));
     for (unsigned i = 0; i < object->version_count; i++) {
-        context->stamp = MAX(context->stamp, object->versions[i].stamp);
-        if (object->versions[i].flags & VERSION_RETRY)
-            id_set_add(marked_of(context), &object->versions[i].request_id);
+        const struct version *version = &object->versions[i];
+        /* A last write needs no trace: timestamps order its attempts. */
+        bool traced = (version->flags & (VERSION_NAMED | VERSION_LWW)) == VERSION_NAMED;
+
+        if (traced || (version->flags & VERSION_RETRY))
+            context_mark(context, &version->request_id, attempt_of(version));
     }
-    id_set_cut(marked_of(context));
 }
 
 void context_join(struct context *context, const struct context *other)
 {
     clock_join(&context->clock, &other->clock);
-    id_set_join(marked_of(context), other->marked, other->marked_count);
+    id_set_join(marked_of(context), marked_ids(other));
     context->stamp = MAX(context->stamp, other->stamp);
-    id_set_cut(marked_of(context));
+    id_set_cut(marked_of(context), REQUEST_IDS_MAX);
 }
 
 bool context_covered(const struct context *context, const struct object *object)

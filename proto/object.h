@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * An object: everything that is known of one key. A clock, the live versions, and the ids of
- * retried requests whose first attempt may still surface (R-retry, "dead ids"). A tombstone is an
- * object without a live version.
+ * replaced writes of which another attempt may still surface (R-retry, "dead ids"). A tombstone is
+ * an object without a live version.
  *
  * Values are views: into the bytes an object was decoded from, or into whatever the caller put in.
  * They must outlive the object; a join borrows from both sides. R-whole: the unit of replication
@@ -10,36 +10,33 @@
  *
  * Of the dead ids only the greatest are kept, so that a key whose every put is a retry stays small
  * and writable. Ids begin with the time at which they were drawn (request_id_stamp): what is
- * forgotten is the oldest, and its first attempt can come back if it surfaces only then. */
+ * forgotten is the oldest, and its first attempt can come back if it surfaces only then. A
+ * replaced first attempt leaves a trace among them (request_id.h), of which fewer are kept. */
 #pragma once
 
 #include "proto/clock.h"
-#include "proto/hash.h"
+#include "proto/request_id.h"
 
 enum {
     BUCKET_SIZE_MAX = 255,
     KEY_SIZE_MAX = 1024,
-    REQUEST_ID_SIZE = 16,
     OBJECT_VERSIONS_MAX = 4096, /* what decoding accepts; clients are limited far below */
     /* 4 KiB. Beyond it is only who had more retried puts replaced than this while the first attempt
      * of one of them was still on its way. */
-    OBJECT_DEAD_IDS_MAX = 256,
+    OBJECT_DEAD_IDS_MAX = REQUEST_IDS_MAX,
 };
 
 enum version_flag {
     VERSION_RETRY = 1 << 0,   /* by a retry, or a fallback: superseded, its id is a dead id */
     VERSION_DELETED = 1 << 1, /* the empty version that a last-write-wins delete puts */
-    VERSION_LWW = 1 << 2,     /* `stamp` is a hybrid timestamp */
-};
-
-struct request_id {
-    uint8_t bytes[REQUEST_ID_SIZE];
+    VERSION_LWW = 1 << 2,     /* it has a `stamp` */
+    VERSION_NAMED = 1 << 3,   /* its write can be repeated; its id has a name and a variant */
 };
 
 struct version {
     struct dot dot;
     struct request_id request_id;
-    uint64_t stamp;      /* hybrid timestamp (48 bits of ms, 16 of counter); 0: none */
+    uint64_t stamp;      /* Unix time (48 bits of ms, 16 of their fraction); 0: none */
     uint64_t expires_ms; /* Unix time; 0: never. Hides at read time only */
     uint8_t flags;       /* enum version_flag; unknown ones are kept */
     uint8_t type;        /* 0: plain bytes; room for counters, sets, maps */
@@ -56,22 +53,17 @@ struct object {
 };
 
 /* What a client was shown: the clock, and the ids of the retried versions it covers, those that
- * are live and those that were superseded already (dead ids). Where it is applied all of them are
- * dead ids, so it has as many at most, the greatest. */
+ * are live and those that were superseded already (dead ids); and traces of the live first
+ * attempts. Where it is applied all of them are dead ids, so it has as many at most, the greatest.
+ */
 struct context {
     struct clock clock;
-    uint64_t stamp; /* the highest hybrid timestamp that it covers; 0: none */
+    uint64_t stamp; /* the highest timestamp that it covers; 0: none */
     unsigned marked_count, marked_capacity;
     struct request_id *marked; /* sorted */
 };
 
 enum object_order { OBJECT_EQUAL, OBJECT_NEWER, OBJECT_OLDER, OBJECT_CONCURRENT };
-
-int request_id_compare(const struct request_id *a, const struct request_id *b);
-/* Puts the Unix time into the first 48 bits of an id of random bits, as in a UUIDv7: of two ids the
- * greater is the newer. */
-void request_id_stamp(struct request_id *id, uint64_t unix_ms);
-uint64_t request_id_unix_ms(const struct request_id *id);
 
 void object_fini(struct object *object);
 void object_clear(struct object *object);       /* empties it; keeps some memory for the next one */
@@ -96,8 +88,7 @@ void object_join(struct object *object, const struct object *other);
  * version of a request that was done twice.
  *
  * False, and nothing is changed: the version's request was done already and superseded since (its
- * id is dead, or `context` makes it so). Added, it would vanish in the next join: R-retry answers
- * such a put with "done". Ask object_has_request first. */
+ * id is dead, or `context` makes it so). Added, it would vanish in the next join. */
 MUST_CHECK bool object_put(struct object *object, const struct context *context,
                            const struct version *version);
 uint64_t object_next_counter(const struct object *object, const struct context *context,
@@ -118,6 +109,11 @@ enum object_order object_compare(const struct object *a, const struct object *b)
  * live, is stored in `ret_version` (may be NULL). */
 bool object_has_request(const struct object *object, const struct request_id *id,
                         const struct version **ret_version);
+
+/* enum attempt: the attempts of a named write that were applied, live or replaced. */
+unsigned object_attempts(const struct object *object, const struct request_id *id);
+/* The highest timestamp of the live versions; 0: none. */
+uint64_t object_stamp(const struct object *object);
 
 /* The request was done and superseded: from now on its id is a dead id. */
 void object_bury(struct object *object, const struct request_id *id);
@@ -146,6 +142,8 @@ void context_fini(struct context *context);
 void context_clear(struct context *context); /* empties it; keeps some memory for the next one */
 /* `context` is replaced: it covers exactly `object`. */
 void context_of(struct context *context, const struct object *object);
+/* Where the context is applied, this attempt counts as replaced. */
+void context_mark(struct context *context, const struct request_id *id, enum attempt attempt);
 void context_join(struct context *context, const struct context *other);
 /* Whether the object's clock covers the context's. */
 bool context_covered(const struct context *context, const struct object *object);

@@ -27,14 +27,8 @@ static void append_ids(struct buffer *buffer, const struct request_id *ids, unsi
     buffer_append(buffer, ids, count * sizeof(*ids));
 }
 
-/* Where a list of ids lies. */
-struct id_list {
-    struct request_id **at;
-    unsigned *count, *capacity;
-};
-
 /* A sorted list of ids, in the memory of the former one. False: it is not one, or too long. */
-static bool read_ids(struct reader *reader, struct id_list list)
+static bool read_ids(struct reader *reader, struct id_set list)
 {
     unsigned count = reader_u16(reader);
     struct bytes bytes = reader_bytes(reader, (size_t)count * REQUEST_ID_SIZE);
@@ -44,9 +38,9 @@ static bool read_ids(struct reader *reader, struct id_list list)
     if (reader->failed || count > OBJECT_DEAD_IDS_MAX)
         return false;
     for (unsigned i = 1; i < count; i++) {
-        const uint8_t *id = bytes.data + (size_t)i * REQUEST_ID_SIZE;
+        const struct request_id *id = (const struct request_id *)bytes.data + i;
 
-        if (memcmp(id - REQUEST_ID_SIZE, id, REQUEST_ID_SIZE) >= 0)
+        if (request_id_compare(id - 1, id) >= 0)
             return false;
     }
     if (count > *list.capacity) {
@@ -189,7 +183,7 @@ static bool read_versions(struct object *object, struct reader *reader)
 
 static bool read_object(struct object *object, struct reader *reader)
 {
-    struct id_list dead = {&object->dead, &object->dead_count, &object->dead_capacity};
+    struct id_set dead = {&object->dead, &object->dead_count, &object->dead_capacity};
 
     if (reader_u8(reader) != OBJECT_FORMAT || !clock_decode(&object->clock, reader) ||
         !read_ids(reader, dead))
@@ -241,7 +235,7 @@ void context_encode(const struct context *context, struct buffer *buffer)
 
 bool context_decode(struct context *context, struct reader *reader)
 {
-    struct id_list marked = {&context->marked, &context->marked_count, &context->marked_capacity};
+    struct id_set marked = {&context->marked, &context->marked_count, &context->marked_capacity};
 
     if (clock_decode(&context->clock, reader) && read_ids(reader, marked)) {
         bool stamped = reader->rest.size > 0;

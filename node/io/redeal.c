@@ -229,7 +229,6 @@ static int merge_state(struct redealing *redealing, struct data_dir *part, unsig
     sum->clean = sum->clean && file.clean;
     sum->lost_history = sum->lost_history || file.lost_history || file.store_id != sum->store_id;
     sum->incarnation = MAX(sum->incarnation, file.incarnation);
-    sum->clock_mark = MAX(sum->clock_mark, file.clock_mark);
     return 0;
 }
 

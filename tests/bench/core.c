@@ -204,6 +204,10 @@ static void send_request(struct bench *bench, unsigned slot)
         request.value = bytes_of(bench->value, bench->options.value_size);
         request.options.context = bytes_of(key->context, key->context_size);
         request.options.set = key->context_size ? RPC_OPTION_CONTEXT : 0;
+        request.options.set |= RPC_OPTION_REQUEST_ID; /* as libshoal sends it */
+        request_id_stamp(&request.options.request_id,
+                         UINT64_C(1700000000000) + bench->now_us / 1000);
+        bytes_store64(request.options.request_id.bytes + 8, bench->begun);
     }
     buffer_clear(&bench->scratch);
     rpc_request_encode(&request, &bench->scratch);

@@ -44,17 +44,19 @@ def test_a_clock_that_is_off_or_jumps_disturbs_only_what_asks_for_it(cluster):
             node.resume()
     assert 0.5 < time.monotonic() - begun < 3.
     wait_whole(nodes)
-    # R-lww: a stamp of the hour to come is kept, and refused when one above it is to be made.
+    # R-lww: a stamp of the hour to come does not block later writes of its key.
     stamped = ahead.call('put', BUCKET, 'last', b'from the future', {'lww': True, 'w': 'all'})
     assert stamped['siblings'] == 1
-    error = refused('clock_skew', 'clock', right.call, 'put', BUCKET, 'last', b'now', {'lww': True})
-    assert error.details['may_apply'] is False, error
-    assert right.call('get', BUCKET, 'last', {'lww': True})['values'] == [b'from the future']
+    later = right.call('put', BUCKET, 'last', b'now', {'lww': True})
+    assert later['timestamp_us'] == stamped['timestamp_us'] + 1, later
+    assert right.call('get', BUCKET, 'last', {'lww': True})['values'] == [b'now']
     # Expiry is the coordinator's now and its ttl; each node hides by its own clock.
     right.call('put', BUCKET, 'brief', b'v', {'ttl_ms': HOUR_S * 500, 'w': 'all'})
     assert right.call('get', BUCKET, 'brief', {'r': 'all'})['values'] == [b'v']
     assert ahead.call('get', BUCKET, 'brief', {'r': 'all', 'notfound_ok': True})['values'] == []
     faults.clock_s = 0
+    stamps = [ahead.call('put', BUCKET, f'other{i}', b'v', {'lww': True})['timestamp_us'] for i in range(5)]
+    assert max(stamps) <= time.time() * 1e6 and any(stamp % 1000 for stamp in stamps), stamps
     assert ahead.call('get', BUCKET, 'brief', {'r': 'all'})['values'] == [b'v']
 
 

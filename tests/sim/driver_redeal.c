@@ -159,7 +159,6 @@ static bool merge_state(struct redealing *redealing, unsigned loop)
     sum->clean = sum->clean && file.clean;
     sum->lost_history |= file.lost_history || file.store_id != sum->store_id;
     sum->incarnation = MAX(sum->incarnation, file.incarnation);
-    sum->clock_mark = MAX(sum->clock_mark, file.clock_mark);
     return true;
 }
 

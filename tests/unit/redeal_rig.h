@@ -167,7 +167,7 @@ static void write_files(struct data_dir *data, struct store_file state)
 }
 
 static const struct store_file plain = {
-    .store_id = STORE_ID, .incarnation = INCARNATION, .clock_mark = 3, .boot_id = "boot"};
+    .store_id = STORE_ID, .incarnation = INCARNATION, .boot_id = "boot"};
 
 /* Makes a store of so many parts; the state of the last one is `state`. */
 static void write_parts(struct fixture *fixture, unsigned loops, const struct store_file *state)

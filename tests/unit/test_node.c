@@ -470,12 +470,14 @@ static void test_a_last_write_is_above_what_its_context_covers(void **state)
         token_open(&keys, text("b"), text("k"), node_rig_context(&f->rig, request), &context), 0);
     assert_true(context.stamp > stamp);
 
-    context.stamp = (wall_ms + 5000) << 16;
+    context.stamp = stamp = (wall_ms + 5000) << 16;
     buffer_clear(&token);
     token_seal(&keys, text("b"), text("k"), &context, &token);
     f->options.context = buffer_bytes(&token);
     request = node_rig_put(&f->rig, 0, "k", text("w"), &f->options);
-    assert_string_equal(code(f, request), "clock_skew");
+    assert_string_equal(code(f, request), "");
+    assert_int_equal(node_rig_number(&f->rig, request, "timestamp_us", NULL),
+                     (stamp >> 16) * 1000 + 1);
 }
 
 static void test_defaults_of_a_bucket_give_way_to_n(void **state)

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The small parts of a node: timers, map, recent request ids, hybrid timestamps. */
-#include "node/hybrid_clock.h"
+ * The small parts of a node: timers, map, recent request ids. */
 #include "node/latency.h"
 #include "node/map.h"
 #include "node/recent.h"
@@ -89,9 +88,9 @@ static struct request_id numbered(uint32_t number)
 static void add_recent(struct recent *recent, uint32_t from, uint32_t to, uint64_t now_ms)
 {
     for (uint32_t i = from; i < to; i++) {
-        struct request_id id = numbered(i);
+        struct recent_put put = {.id = numbered(i)};
 
-        recent_add(recent, i, &id, now_ms);
+        recent_add(recent, i, &put, now_ms);
     }
 }
 
@@ -115,25 +114,6 @@ static void test_recent_ids_reach_back_for_a_minute_at_70000_a_second(void **sta
     first = numbered(added - 1);
     assert_true(recent_has(recent, added - 1, &first));
     recent_free(recent);
-}
-
-static void test_timestamps_rise_above_what_they_cover_and_refuse_skew(void **state)
-{
-    struct hybrid_clock clock = {0};
-    uint64_t first, second, third;
-    bool mark;
-
-    (void)state;
-    assert_int_equal(hybrid_clock_make(&clock, 0, 1000, &first, &mark), 0);
-    assert_true(mark);
-    assert_int_equal(hybrid_clock_make(&clock, 0, 900, &second, &mark), 0); /* went back */
-    assert_true(second > first);
-    assert_false(mark);
-    assert_int_equal(hybrid_clock_make(&clock, UINT64_C(1400) << 16, 1000, &third, &mark), 0);
-    assert_true(third > UINT64_C(1400) << 16);
-    assert_int_equal(hybrid_clock_make(&clock, UINT64_C(1600) << 16, 1000, &third, &mark),
-                     HYBRID_E_SKEW);
-    assert_true(clock.mark >= clock.last);
 }
 
 static void test_p95_settles_where_one_sample_in_twenty_is_above(void **state)
@@ -161,7 +141,6 @@ int main(void)
         cmocka_unit_test(test_timers_fire_in_order_whatever_was_moved_or_cancelled),
         cmocka_unit_test(test_map_agrees_with_an_array),
         cmocka_unit_test(test_recent_ids_reach_back_for_a_minute_at_70000_a_second),
-        cmocka_unit_test(test_timestamps_rise_above_what_they_cover_and_refuse_skew),
         cmocka_unit_test(test_p95_settles_where_one_sample_in_twenty_is_above),
     };
 

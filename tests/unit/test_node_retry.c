@@ -146,6 +146,20 @@ static void test_a_put_that_only_a_damaged_record_had_is_done_again(void **state
     assert_int_equal(values_at(f, 0, key), 2);
 }
 
+/* Deletes the key so often that its object has no trace of earlier puts. */
+static void push_out_traces(struct fixture *f, unsigned machine, const char *key)
+{
+    for (uint8_t i = 0; i < REQUEST_TRACES_MAX; i++) {
+        default_options(f);
+        name_request(f, 100 + i);
+        set_quorum(f, RPC_OPTION_W, 1);
+        assert_string_equal(code(f, node_rig_put(&f->rig, machine, key, text("v"), &f->options)),
+                            "");
+        set_quorum(f, RPC_OPTION_R, 1);
+        assert_string_equal(code(f, node_rig_delete(&f->rig, machine, key, &f->options)), "");
+    }
+}
+
 static void put_and_delete(struct fixture *f, const char *key)
 {
     uint32_t gone;
@@ -154,6 +168,7 @@ static void put_and_delete(struct fixture *f, const char *key)
     gone = node_rig_delete(&f->rig, 0, key, NULL);
     node_rig_run(&f->rig, 100);
     assert_string_equal(code(f, gone), "");
+    push_out_traces(f, 0, key);
 }
 
 /* With this id a put at `mine` left the mark that says of `other` "what was applied here is gone"
@@ -191,7 +206,7 @@ static void forget_recent_puts(struct fixture *f, unsigned machine)
     struct recent *recent = f->rig.machines[machine].node->recent;
 
     for (uint32_t i = 0; i < 2 * RECENT_TABLE_IDS; i++)
-        recent_add(recent, i, &f->options.request_id,
+        recent_add(recent, i, &(struct recent_put){.id = f->options.request_id},
                    f->rig.now_ms + (i < RECENT_TABLE_IDS ? 0 : RECENT_MS + 1));
 }
 
@@ -253,6 +268,7 @@ static void overtake_retry(struct fixture *f, const char *key, bool deaf)
     gone = node_rig_delete(&f->rig, 0, key, NULL);
     node_rig_run(&f->rig, 100);
     assert_string_equal(code(f, gone), "");
+    push_out_traces(f, 0, key);
     assert_string_equal(code(f, retry), "no answer");
     f->rig.cut[2][1] = false;
     node_rig_release(&f->rig);
@@ -340,6 +356,7 @@ static void test_who_learned_of_a_put_from_its_retry_remembers_it(void **state)
     gone = node_rig_delete(&f->rig, 1, key, NULL);
     node_rig_run(&f->rig, 100);
     assert_string_equal(code(f, gone), "");
+    push_out_traces(f, 1, key);
     node_rig_kill(&f->rig, 0);
     node_rig_run(&f->rig, 100);
     assert_string_equal(code(f, put_named(f, 1, key, true)), "");
@@ -366,6 +383,7 @@ static void test_a_retry_brings_no_second_attempt_to_where_the_first_was_deleted
     gone = node_rig_delete(&f->rig, 0, key, &f->options);
     node_rig_run(&f->rig, 100);
     assert_string_equal(code(f, gone), "");
+    push_out_traces(f, 0, key);
     (void)put_named(f, 1, key, true);
     node_rig_run(&f->rig, 6000);
     assert_int_equal(values_at(f, 1, key), 1);

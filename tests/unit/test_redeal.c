@@ -17,7 +17,6 @@ static void test_everything_is_dealt_out(void **state)
     }
     assert_int_equal(file.store_id, STORE_ID);
     assert_int_equal(file.incarnation, INCARNATION);
-    assert_int_equal(file.clock_mark, 3);
     assert_string_equal(file.boot_id, "boot");
     assert_false(file.lost_history || file.clean);
 }

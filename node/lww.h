@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Timestamps of last-write-wins writes (R-lww). A timestamp is the coordinator's wall clock, raised
+ * above the timestamps of its own key if necessary. No state is kept beyond the key, so a wrong
+ * clock affects only the keys that were written with it. */
+#pragma once
+
+#include "proto/base.h"
+
+enum {
+    LWW_SKEW_US = 500000,        /* clocks that are set right differ by less */
+    LWW_AFTER_US_MAX = 60000000, /* an `after_us` further ahead comes from a wrong clock */
+};
+
+struct lww_write {
+    uint64_t now_us;   /* Unix time */
+    uint64_t age_us;   /* since the client sent the first attempt */
+    uint64_t key_us;   /* the highest timestamp of the key; 0: none */
+    uint64_t after_us; /* the highest that the client has seen of any key; 0: none */
+};
+
+/* The timestamp of the write. 0: it is a late attempt, and a newer write has replaced it. */
+uint64_t lww_timestamp_us(const struct lww_write *write);
+
+/* A version stores 48 bits of milliseconds and 16 bits of their fraction. */
+uint64_t lww_stamp_of_us(uint64_t unix_us);
+uint64_t lww_us_of_stamp(uint64_t stamp);
