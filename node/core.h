@@ -17,6 +17,7 @@
 #include "proto/message.h"
 #include "proto/prng.h"
 #include "proto/remote_clock.h"
+#include "repair/budget.h"
 
 struct request;
 struct apply;
@@ -263,6 +264,8 @@ struct node {
     struct request *spare_request; /* for reuse, chained by `next` */
     unsigned spare_count;
     struct overload overload;
+    struct budget budget;
+    uint64_t peer_requests;  /* reads and writes of peers since the start, without repair traffic */
     uint64_t inflight_bytes; /* of requests, until they are freed */
     uint64_t expected_bytes; /* what those that have begun may take besides, until their answers */
     struct request *first_queued, *last_queued; /* not begun: others must be answered first */

@@ -250,6 +250,9 @@ static void tick(struct node *node)
     if (node->now_ms < peers_wake_ms(node))
         return;
     peers_tick(node);
+    budget_tick(&node->budget, node->now_ms,
+                node->counters.gets + node->counters.puts + node->counters.deletes +
+                    node->peer_requests);
     authorize_tick(node);
     if (node->store) {
         store_tick(node->store, node->now_ms, node->effects);

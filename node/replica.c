@@ -564,6 +564,7 @@ void replica_on_message(struct node *node, struct link *link, const struct messa
         return;
     }
     op = keep_message(node, link, message, &key);
+    node->peer_requests += link->id && !(message->flags & (MESSAGE_HANDOFF | MESSAGE_REPAIR));
     node->peer_bytes += op->size;
     replica_begin(node, &op->op);
 }

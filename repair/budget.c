@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "repair/budget.h"
+
+enum {
+    SMOOTHING_MS = 100,
+    FULL_LOAD = 10000, /* operations per second from which only the minimum is left */
+};
+
+void budget_tick(struct budget *budget, uint64_t now_ms, uint64_t operations)
+{
+    assert(now_ms >= budget->ticked_ms && operations >= budget->operations);
+    budget->load = (budget->load * SMOOTHING_MS + (operations - budget->operations) * 1000) /
+                   (SMOOTHING_MS + now_ms - budget->ticked_ms);
+    budget->operations = operations;
+    budget->ticked_ms = now_ms;
+}
+
+static bool idle(const struct budget *budget)
+{
+    return budget->load <= BUDGET_IDLE_LOAD;
+}
+
+unsigned budget_records(const struct budget *budget)
+{
+    return idle(budget) ? BUDGET_RECORDS_MAX : BUDGET_RECORDS_MIN;
+}
+
+uint64_t budget_bytes(const struct budget *budget)
+{
+    return (uint64_t)budget_records(budget) * BUDGET_RECORD_SIZE;
+}
+
+/* Records per second. */
+static uint64_t rate(const struct budget *budget)
+{
+    return (uint64_t)BUDGET_RATE_MIN * FULL_LOAD / MIN(budget->load, (uint64_t)FULL_LOAD);
+}
+
+unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes)
+{
+    uint64_t now_us = now_ms * 1000, work = MAX((uint64_t)records, bytes / BUDGET_RECORD_SIZE);
+    uint64_t pause_us = MAX(budget->booked_until_us, now_us) - now_us;
+
+    if (idle(budget))
+        return 0;
+    pause_us = MIN(pause_us + work * 1000000 / rate(budget), BUDGET_PAUSE_MS_MAX * UINT64_C(1000));
+    budget->booked_until_us = now_us + pause_us;
+    return (unsigned)(pause_us / 1000);
+}
