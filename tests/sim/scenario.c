@@ -23,10 +23,10 @@ struct workload_order library_order(enum rpc_method method)
     return order;
 }
 
-struct workload_order with_lww(struct workload_order order)
+struct workload_order on_key(unsigned key, struct workload_order order)
 {
-    order.key = LWW_KEY;
-    order.request.options.lww = true;
+    order.key = key;
+    order.request.options.lww = ledger_class(key) == KEY_LWW;
     order.request.options.set |= RPC_OPTION_LWW;
     return order;
 }
@@ -137,7 +137,7 @@ bool cluster_scenarios(const struct cluster_options *options, const char *only)
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {
         for (const struct scenario *scenario = lists[i]; scenario->name; scenario++) {
-            if (only ? strcmp(only, scenario->name) != 0 : scenario->pending)
+            if (only && strcmp(only, scenario->name) != 0)
                 continue;
             found = true;
             kept &= run(scenario, *options);

@@ -13,7 +13,6 @@ struct scenario {
     const char *name; /* NULL ends a list */
     bool (*run)(struct cluster *cluster);
     unsigned loops; /* of each node; 0: drawn from the seed */
-    bool pending;   /* shows a known fault: runs only by name */
 };
 
 extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_operations[];
@@ -21,7 +20,7 @@ extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_o
 /* A request of client 0 for KEY, with default options. */
 struct workload_order order_of(unsigned node, enum rpc_method method);
 struct workload_order library_order(enum rpc_method method); /* the same through libshoal */
-struct workload_order with_lww(struct workload_order order); /* for LWW_KEY */
+struct workload_order on_key(unsigned key, struct workload_order order); /* lww if the key is */
 bool expect(struct cluster *cluster, bool truth, const char *what);
 /* A request that must succeed. */
 const struct op *succeed(struct cluster *cluster, const struct workload_order *order,

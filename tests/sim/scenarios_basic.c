@@ -100,8 +100,7 @@ static bool power_loss(struct cluster *cluster)
         return false;
     value = op->value;
     for (unsigned i = 0; i < 20; i++) {
-        order = order_of(0, RPC_PUT);
-        order.key = (KEY + 1 + i) % LEDGER_KEYS;
+        order = on_key((KEY + 1 + i) % LEDGER_KEYS, order_of(0, RPC_PUT));
         if (order.key != KEY && !cluster_call(cluster, &order))
             return false;
     }

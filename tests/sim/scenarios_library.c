@@ -36,7 +36,7 @@ static bool puts_avoid(struct cluster *cluster, unsigned sick)
     struct workload_order direct = order_of(sick, RPC_PUT), routed = library_order(RPC_PUT);
 
     for (unsigned i = 0; i < 2 * LEDGER_KEYS; i++) { /* so that the node notices */
-        direct.key = i % LEDGER_KEYS;
+        direct = on_key(i % LEDGER_KEYS, direct);
         if (!cluster_call(cluster, &direct))
             return false;
     }
@@ -44,7 +44,8 @@ static bool puts_avoid(struct cluster *cluster, unsigned sick)
         return false;
     direct.node = (sick + 1) % DRIVER_NODES;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
-        direct.key = routed.key = key;
+        direct = on_key(key, direct);
+        routed = on_key(key, routed);
         if (!succeed(cluster, &direct, "a put through a healthy node") ||
             !succeed(cluster, &routed, "a put through libshoal"))
             return false;
@@ -132,11 +133,11 @@ static bool cut_delete(struct cluster *cluster)
 static bool late_lww(struct cluster *cluster)
 {
     const unsigned paused = cluster->first_owner[LWW_KEY], other = (paused + 1) % DRIVER_NODES;
-    struct workload_order first = with_lww(library_order(RPC_PUT)),
-                          second = with_lww(order_of(other, RPC_PUT));
+    struct workload_order first = on_key(LWW_KEY, library_order(RPC_PUT)),
+                          second = on_key(LWW_KEY, order_of(other, RPC_PUT));
     const struct op *op;
 
-    if (!warm_up(cluster, with_lww(library_order(RPC_GET))))
+    if (!warm_up(cluster, on_key(LWW_KEY, library_order(RPC_GET))))
         return false;
     driver_freeze(&cluster->driver, paused, cluster->heap.now_us + 10 * SECOND_US);
     first.request.options.timeout_ms = 20000;
@@ -144,7 +145,7 @@ static bool late_lww(struct cluster *cluster)
         return false;
     op = succeed(cluster, &second, "the second put");
     return op && rest(cluster, 15 * SECOND_US) &&
-           shows(cluster, with_lww(order_of(paused, RPC_GET)), op->value);
+           shows(cluster, on_key(LWW_KEY, order_of(paused, RPC_GET)), op->value);
 }
 
 const struct scenario scenarios_library[] = {

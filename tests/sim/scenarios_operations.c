@@ -22,13 +22,13 @@ static bool long_pause(struct cluster *cluster)
 static bool last_writes_win(struct cluster *cluster)
 {
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        struct workload_order order = with_lww(order_of(i, RPC_PUT));
+        struct workload_order order = on_key(LWW_KEY, order_of(i, RPC_PUT));
         const struct op *op;
 
         order.request.options.w = order.request.options.pw = RPC_QUORUM_ALL;
         order.request.options.set |= RPC_OPTION_W | RPC_OPTION_PW;
         op = succeed(cluster, &order, "an lww put");
-        if (!op || !shows(cluster, with_lww(order_of(i, RPC_GET)), op->value))
+        if (!op || !shows(cluster, on_key(LWW_KEY, order_of(i, RPC_GET)), op->value))
             return false;
     }
     return true;
@@ -151,9 +151,9 @@ static bool cloned_cluster(struct cluster *cluster)
 
 const struct scenario scenarios_operations[] = {
     {.name = "long_pause", .run = long_pause},
-    {.name = "clock_jump", .run = clock_jump, .pending = true},
+    {.name = "clock_jump", .run = clock_jump},
     {.name = "changed_addresses", .run = changed_addresses},
     {.name = "key_rotation", .run = key_rotation},
-    {.name = "cloned_cluster", .run = cloned_cluster, .pending = true},
+    {.name = "cloned_cluster", .run = cloned_cluster},
     {0},
 };
