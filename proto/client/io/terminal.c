@@ -47,7 +47,8 @@ static void write_escaped(struct output *output, bool last)
         char escape[sizeof("\\xNN")];
 
         if (size > 0) {
-            buffer_append(&shown, reader_bytes(&text, size).data, size);
+            buffer_append(&shown, at, size);
+            (void)reader_bytes(&text, size);
             continue;
         }
         if (!last && left < CHARACTER_SIZE_MAX && at[left - 1] >= 0x80)

@@ -21,6 +21,17 @@ static void set_problem(struct row *row, const char *problem)
         (void)snprintf(row->problem, sizeof(row->problem), "%s", problem);
 }
 
+/* Case is ignored, unless another column matches exactly. */
+static void match_column(struct dialect *dialect, struct bytes name, unsigned long column)
+{
+    const struct bytes wanted = bytes_of_string(dialect->key_name);
+
+    if (bytes_equal(name, wanted) ||
+        (!dialect->column && name.size == wanted.size &&
+         strncasecmp((const char *)name.data, dialect->key_name, name.size) == 0))
+        dialect->column = column;
+}
+
 static void take_field(struct rows *rows, struct bytes field)
 {
     struct dialect *dialect = &rows->dialect;
@@ -28,8 +39,8 @@ static void take_field(struct rows *rows, struct bytes field)
 
     row->columns++;
     row->empty &= line_trim(field).size == 0;
-    if (!dialect->column && bytes_equal(line_trim(field), bytes_of_string(dialect->key_name)))
-        dialect->column = row->columns;
+    if (rows->in_header && dialect->key_name)
+        match_column(dialect, line_trim(field), row->columns);
     if (row->columns == dialect->column)
         buffer_append(&row->key, field.data, field.size);
 }
@@ -107,8 +118,8 @@ static void split_csv(struct rows *rows, struct bytes line)
     struct csv_row csv = {.rows = rows};
 
     (void)csv_init(&csv.parser, CSV_STRICT);
-    if (rows->dialect.delimiter != '\n') /* one column: the default, a comma, was not found */
-        csv_set_delim(&csv.parser, (unsigned char)rows->dialect.delimiter);
+    csv_set_delim(&csv.parser,
+                  rows->dialect.delimiter == '\n' ? 0 : (uint8_t)rows->dialect.delimiter);
     if (!feed(&csv, line))
         take_unquoted(rows, line);
     else if (!read_more_lines(&csv))
@@ -205,7 +216,7 @@ void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
 {
     const struct row *header = &rows->row;
 
-    *rows = (struct rows){.lines = {.file = file}};
+    *rows = (struct rows){.lines = {.file = file}, .in_header = true};
     if (!dialect_choose(arguments, &rows->lines, &rows->dialect, rows->error) ||
         !rows->dialect.header || !read_row(rows) || rows->dialect.column)
         return;
@@ -218,6 +229,7 @@ const struct row *rows_next(struct rows *rows)
 {
     struct row *row = &rows->row;
 
+    rows->in_header = false;
     if (!read_row(rows))
         return NULL;
     if (row->key.size == 0)

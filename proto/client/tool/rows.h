@@ -18,6 +18,7 @@ struct rows {
     struct lines lines;
     struct dialect dialect;
     struct row row;
+    bool in_header;
     char *member;                   /* JSON Lines without --key: `dialect.key_name` points here */
     char error[DIALECT_ERROR_SIZE]; /* see rows_error */
 };
