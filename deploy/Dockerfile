@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Shoal from source: the two programs, the libraries they need, and a shell for the one line that
-# makes the cluster key. 3.3 MB; deploy/compose.yaml shows how it is run.
+# Shoal from source: the two programs, the libraries they need, and a shell for the script that
+# makes key and tokens. 3.3 MB; deploy/compose.yaml shows how it is run.
 #
 #   docker build -f deploy/Dockerfile -t shoal .
 FROM debian:bookworm-slim AS build
@@ -21,6 +21,7 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /bin/dash"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
     cp --parents --dereference $programs $libraries /image && \
+    install -m 755 /src/deploy/shoal-secrets /image/usr/bin/ && \
     ln -s dash /image/bin/sh && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
     for file in /bin/dash $(realpath $libraries); do \

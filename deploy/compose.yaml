@@ -8,8 +8,10 @@
 #
 # Clients of this machine find node N at 127.0.0.1:740N and are sent on to addresses of that kind,
 # which is why node N listens on that port inside its container too. For clients elsewhere, publish
-# another address than 127.0.0.1, and say it in SHOAL_ADVERTISE_CLIENT. They are not authenticated:
-# that takes SHOAL_CLIENT_AUTH_FILE.
+# another address than 127.0.0.1, and say it in SHOAL_ADVERTISE_CLIENT.
+#
+# OPERATIONS.md, "Containers", says how to choose other ports, how to require tokens, and how to
+# change one node at a time: `up -d` without a service restarts all changed nodes at once.
 #
 # Each container shows its metrics at 127.0.0.1:7601, to itself. For a Prometheus and a Grafana
 # beside the nodes add two services with their images, SHOAL_LISTEN_ADMIN: 0.0.0.0:7601 to the
@@ -25,6 +27,8 @@ x-settings: &settings
   SHOAL_SEED: node1:7501,node2:7501,node3:7501
   SHOAL_LISTEN_NODE: 0.0.0.0:7501
   SHOAL_CLIENT_OPEN: "true"   # to the containers; the ports below are only published on localhost
+  SHOAL_CLIENT_AUTH_FILE: ${SHOAL_CLIENT_AUTH_FILE:-}   # /etc/shoal/clients requires tokens
+  SHOAL_TOKEN_FILE: /etc/shoal/compose-health.token     # for the tool, as is SHOAL_NODES
 
 x-confined: &confined
   image: shoal:local
@@ -33,6 +37,9 @@ x-confined: &confined
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+  logging:
+    driver: json-file
+    options: {max-size: 10m, max-file: "3"}
 
 x-node: &node
   <<: *confined
@@ -41,15 +48,15 @@ x-node: &node
       condition: service_completed_successfully
   restart: unless-stopped
   stop_grace_period: 20s      # more than stop_timeout, within which a node drains
-
-x-health: &health
-  interval: 2s
-  timeout: 3s
-  retries: 3
-  start_period: 20s
+  healthcheck:
+    test: [CMD, shoal, health]
+    interval: 2s
+    timeout: 3s
+    retries: 3
+    start_period: 20s
 
 services:
-  # Makes the key that all nodes have, once: it is never written over.
+  # Makes the cluster key, and tokens for the health checks and for `keys`, unless they exist.
   keygen:
     <<: *confined
     build:
@@ -57,14 +64,24 @@ services:
       dockerfile: deploy/Dockerfile
     network_mode: none
     volumes: ["key:/etc/shoal"]
-    command: sh -c '[ -e /etc/shoal/cluster.key ] || exec shoald --make-key /etc/shoal/cluster.key'
+    command: [shoal-secrets, /etc/shoal, init]
+
+  # Tokens for applications: docker compose run -T --rm tokens add app --allow write >app.token
+  tokens:
+    <<: *confined
+    profiles: [tokens]
+    network_mode: none
+    volumes: ["key:/etc/shoal"]
+    entrypoint: [shoal-secrets, /etc/shoal]
 
   # shoal key, for the volume with the key: docker compose run --rm keys add /etc/shoal/cluster.key
   keys:
     <<: *confined
     profiles: [keys]
     environment:
-      SHOAL_NODES: node1:7401,node2:7402,node3:7403,node4:7404,node5:7405,node6:7406
+      SHOAL_NODES: "node1:${SHOAL_PORT_1:-7401},node2:${SHOAL_PORT_2:-7402},node3:${SHOAL_PORT_3:-7403},\
+        node4:${SHOAL_PORT_4:-7404},node5:${SHOAL_PORT_5:-7405},node6:${SHOAL_PORT_6:-7406}"
+      SHOAL_TOKEN_FILE: /etc/shoal/compose-keys.token
     volumes: ["key:/etc/shoal"]
     entrypoint: [shoal, key]
 
@@ -75,13 +92,11 @@ services:
       SHOAL_NAME: node1
       SHOAL_ZONE: a
       SHOAL_ADVERTISE_NODE: node1:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:7401
-      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:7401
-    ports: ["127.0.0.1:7401:7401"]
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_1:-7401}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_1:-7401}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_1:-7401}
+    ports: ["127.0.0.1:${SHOAL_PORT_1:-7401}:${SHOAL_PORT_1:-7401}"]
     volumes: ["key:/etc/shoal:ro", "data1:/var/lib/shoal"]
-    healthcheck:
-      <<: *health
-      test: [CMD, shoal, health, --node, "127.0.0.1:7401"]
 
   node2:
     <<: *node
@@ -90,13 +105,11 @@ services:
       SHOAL_NAME: node2
       SHOAL_ZONE: b
       SHOAL_ADVERTISE_NODE: node2:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:7402
-      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:7402
-    ports: ["127.0.0.1:7402:7402"]
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_2:-7402}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_2:-7402}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_2:-7402}
+    ports: ["127.0.0.1:${SHOAL_PORT_2:-7402}:${SHOAL_PORT_2:-7402}"]
     volumes: ["key:/etc/shoal:ro", "data2:/var/lib/shoal"]
-    healthcheck:
-      <<: *health
-      test: [CMD, shoal, health, --node, "127.0.0.1:7402"]
 
   node3:
     <<: *node
@@ -105,13 +118,11 @@ services:
       SHOAL_NAME: node3
       SHOAL_ZONE: c
       SHOAL_ADVERTISE_NODE: node3:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:7403
-      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:7403
-    ports: ["127.0.0.1:7403:7403"]
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_3:-7403}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_3:-7403}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_3:-7403}
+    ports: ["127.0.0.1:${SHOAL_PORT_3:-7403}:${SHOAL_PORT_3:-7403}"]
     volumes: ["key:/etc/shoal:ro", "data3:/var/lib/shoal"]
-    healthcheck:
-      <<: *health
-      test: [CMD, shoal, health, --node, "127.0.0.1:7403"]
 
   node4:
     <<: *node
@@ -120,13 +131,11 @@ services:
       SHOAL_NAME: node4
       SHOAL_ZONE: a
       SHOAL_ADVERTISE_NODE: node4:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:7404
-      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:7404
-    ports: ["127.0.0.1:7404:7404"]
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_4:-7404}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_4:-7404}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_4:-7404}
+    ports: ["127.0.0.1:${SHOAL_PORT_4:-7404}:${SHOAL_PORT_4:-7404}"]
     volumes: ["key:/etc/shoal:ro", "data4:/var/lib/shoal"]
-    healthcheck:
-      <<: *health
-      test: [CMD, shoal, health, --node, "127.0.0.1:7404"]
 
   node5:
     <<: *node
@@ -135,13 +144,11 @@ services:
       SHOAL_NAME: node5
       SHOAL_ZONE: b
       SHOAL_ADVERTISE_NODE: node5:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:7405
-      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:7405
-    ports: ["127.0.0.1:7405:7405"]
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_5:-7405}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_5:-7405}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_5:-7405}
+    ports: ["127.0.0.1:${SHOAL_PORT_5:-7405}:${SHOAL_PORT_5:-7405}"]
     volumes: ["key:/etc/shoal:ro", "data5:/var/lib/shoal"]
-    healthcheck:
-      <<: *health
-      test: [CMD, shoal, health, --node, "127.0.0.1:7405"]
 
   node6:
     <<: *node
@@ -150,13 +157,11 @@ services:
       SHOAL_NAME: node6
       SHOAL_ZONE: c
       SHOAL_ADVERTISE_NODE: node6:7501
-      SHOAL_LISTEN_CLIENT: 0.0.0.0:7406
-      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:7406
-    ports: ["127.0.0.1:7406:7406"]
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_6:-7406}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_6:-7406}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_6:-7406}
+    ports: ["127.0.0.1:${SHOAL_PORT_6:-7406}:${SHOAL_PORT_6:-7406}"]
     volumes: ["key:/etc/shoal:ro", "data6:/var/lib/shoal"]
-    healthcheck:
-      <<: *health
-      test: [CMD, shoal, health, --node, "127.0.0.1:7406"]
 
 volumes:
   key:

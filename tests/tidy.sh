@@ -119,7 +119,7 @@ check_files()
     local file lines
     while IFS= read -r file; do
         case $file in
-        *.json | *.hex | */corpus/* | */LICENSE) continue ;;
+        *.json | *.hex | */corpus/* | */LICENSE | deploy/.env) continue ;;
         esac
         head -n 3 "$file" | grep -q 'SPDX-License-Identifier: Apache-2\.0' ||
             echo "$file:1: no SPDX line"

@@ -22,7 +22,8 @@ import tarfile
 import time
 import traceback
 
-from cluster import Node, is_free, shoal, wait_delivered, wait_until, wait_whole
+from cluster import (Client, Node, free_port, is_free, refused, shoal, wait_delivered, wait_until,
+                     wait_whole)
 from engine import ROOT, Engine, Missing, compose_command, run
 from kill import WRITERS, Writer, check_present
 
@@ -165,6 +166,7 @@ def test_the_key_is_made_once_and_the_nodes_cannot_change_it(composed):
         mounts = {mount['Destination']: mount['RW'] for mount in state['Mounts']}
         assert mounts == {'/etc/shoal': False, '/var/lib/shoal': True}, mounts
         assert state['HostConfig']['ReadonlyRootfs'] and state['HostConfig']['Init']
+        assert state['HostConfig']['LogConfig']['Config'] == {'max-size': '10m', 'max-file': '3'}
     composed.compose('up', '-d', '--no-deps', '--force-recreate', 'keygen')
     wait_until('keygen has ended well', lambda: composed.inspect('keygen')[0]['State']['Status'] ==
                'exited')
@@ -187,24 +189,6 @@ def test_a_client_on_the_host_is_sent_to_nodes_that_it_reaches(composed):
     # Knowing one node, and a second later all of them.
     bench = shoal('bench', '--seconds', '1', '--node', '127.0.0.1:7401', '--json')
     assert bench.returncode == 0, bench.stderr
-
-
-def test_the_key_is_replaced_by_the_service_that_is_for_it(composed):
-    path = '/etc/shoal/cluster.key'
-    old = composed.nodes[0].status()['members'][0]['keys'][0]
-
-    def key(*words):
-        return composed.compose('run', '-T', '--rm', 'keys', *words)
-
-    new = re.search(r'([0-9a-f]{8}) is in ', key('add', path))[1]
-    for words, keys in ((('use', path, new), [int(new, 16), old]),
-                        (('remove', path, f'{old:08x}'), [int(new, 16)])):
-        key(*words)
-        wait_until(f'all did {words}', lambda now=keys: all(
-            member['keys'] == now for node in composed.nodes
-            for member in node.status()['members']))
-    entry, composed.key = composed.read_key('node1')
-    assert (entry.mode & 0o7777, entry.uid) == (0o400, USER), entry.get_info()
 
 
 def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(composed):
@@ -237,12 +221,46 @@ def test_stopping_under_load_drains(composed):
     print(f'# stopped in {took:.1f} s')
 
 
-def test_what_was_stored_is_there_after_down_and_up(composed):
+def test_what_was_stored_is_there_after_down_and_up_with_tokens_and_another_port(composed):
     composed.compose('down')
+    made = composed.compose('run', '-T', '--rm', 'tokens', 'add', 'app', '--allow', 'write')
+    Container.token = re.search(r'app\.[0-9a-f]{64}', made)[0]
+    composed.nodes[0].client_port = free_port()
+    os.environ.update(SHOAL_CLIENT_AUTH_FILE='/etc/shoal/clients',
+                      SHOAL_PORT_1=str(composed.nodes[0].client_port))
     composed.compose('up', '-d')
     took = composed.wait_healthy()
     assert composed.read_key('node1')[1] == composed.key
     print(f'# {composed.check_nothing_lost()} acknowledged writes; healthy in {took:.1f} s')
+
+
+def test_the_key_is_replaced_by_the_service_that_is_for_it(composed):
+    path = '/etc/shoal/cluster.key'
+    old = composed.nodes[0].status()['members'][0]['keys'][0]
+
+    def key(*words):
+        return composed.compose('run', '-T', '--rm', 'keys', *words)
+
+    new = re.search(r'([0-9a-f]{8}) is in ', key('add', path))[1]
+    for words, keys in ((('use', path, new), [int(new, 16), old]),
+                        (('remove', path, f'{old:08x}'), [int(new, 16)])):
+        key(*words)
+        wait_until(f'all did {words}', lambda now=keys: all(
+            member['keys'] == now for node in composed.nodes
+            for member in node.status()['members']))
+    entry, composed.key = composed.read_key('node1')
+    assert (entry.mode & 0o7777, entry.uid) == (0o400, USER), entry.get_info()
+
+
+def test_a_token_is_needed_and_can_be_revoked(composed):
+    node = composed.nodes[0]
+    with Client(node.client_port) as client:
+        refused('unauthorized', 'token', client.call, 'ping')
+    composed.compose('run', '-T', '--rm', 'tokens', 'remove', 'app')
+    composed.compose('exec', '-T', node.name, 'sh', '-c', 'kill -HUP 1')
+    wait_until('it has reloaded', lambda: 'tokens-changed tokens=2' in run(
+        'docker', 'logs', *composed.ids_of([node.name])).stdout)
+    refused('unauthorized', 'token', node.call, 'ping')
 
 
 def test_down_with_volumes_leaves_nothing(composed):

@@ -7,10 +7,11 @@ import pathlib
 import re
 import resource
 import signal
+import subprocess
 
-from admin import metrics
+from admin import ROOT, metrics
 from auth import Tokens, needs
-from cluster import (Client, Skipped, free_port, patiently, refused, run, shoal, shoald,
+from cluster import (SHOALD, Client, Skipped, free_port, patiently, refused, run, shoal, shoald,
                      wait_until)
 from faults import Faults
 
@@ -149,6 +150,25 @@ def test_a_node_dumps_no_core_unless_it_is_allowed_to(cluster):
     size, mappings = limits(cluster.start('a')[0].pid)
     assert size in (0, 1) and mappings == 0, (size, mappings)
     assert limits(cluster.start('b', core_dumps='true')[0].pid) == limits(os.getpid())
+
+
+def test_the_secrets_of_compose_serve_health_checks_and_key_changes(cluster):
+    def secrets(*words):  # with no other programs than the image has
+        return subprocess.run([ROOT / 'deploy/shoal-secrets', cluster.directory, *words], text=True,
+                              env={'PATH': os.path.dirname(SHOALD)}, capture_output=True)
+    clients = cluster.directory / 'clients'
+    assert secrets('init').returncode == 0
+    first = clients.read_text()
+    node = cluster.add('a', client_auth_file=clients)
+    node.token = secrets('add', 'app', '--allow', 'write').stdout.split()[-1]
+    assert 'already' in secrets('add', 'app').stderr and secrets('init').returncode == 0
+    serving(node.start()).call('put', 'b', 'k', b'v')
+    for name, words, code in (('health', ['health'], 0), ('health', ['get', 'b', 'k'], 2),
+                              ('keys', ['key', 'add', cluster.key_file], 0)):
+        done = shoal(*words, '--node', node.address,
+                     '--token-file', cluster.directory / f'compose-{name}.token')
+        assert done.returncode == code, done
+    assert secrets('remove', 'app').returncode == 0 and clients.read_text() == first
 
 
 if __name__ == '__main__':
