@@ -59,11 +59,12 @@ void reload_event(struct node *node, const struct event *event)
 {
     if (event->kind == EVENT_KEYS)
         take_keys(node, event->bytes);
-    else if (event->kind == EVENT_TOKENS && event->error != 0)
+    else if (event->kind == EVENT_TOKENS && event->error != 0) {
         (void)snprintf(node->tokens_error, sizeof(node->tokens_error), "%.*s",
                        (int)event->bytes.size, (const char *)event->bytes.data);
-    else if (event->kind == EVENT_TOKENS)
+    } else if (event->kind == EVENT_TOKENS) {
         authorize_reload(node, event->bytes);
-    else
+    } else {
         answer(node, event);
+    }
 }

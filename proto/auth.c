@@ -154,6 +154,15 @@ static unsigned split(struct bytes line, struct bytes *words)
     return count;
 }
 
+static bool is_ascii(struct bytes line)
+{
+    for (size_t i = 0; i < line.size; i++) {
+        if (line.data[i] >= 0x80)
+            return false;
+    }
+    return true;
+}
+
 static int decode_prefix(struct bytes word, struct auth_token *token)
 {
     const bool quoted = word.size >= 2 && (word.data[0] == '"' || word.data[0] == '\'') &&
@@ -216,7 +225,7 @@ int auth_decode(struct bytes text, struct auth *ret_auth, unsigned *ret_line)
             return AUTH_E_CUT;
         if (count == 0 || words[0].data[0] == '#')
             continue;
-        r = decode_token(words, count, &token);
+        r = is_ascii(line) ? decode_token(words, count, &token) : AUTH_E_NOT_ASCII;
         if (r == 0)
             r = add(&auth, &token);
         if (r != 0)

@@ -40,6 +40,7 @@ enum auth_outcome {
     AUTH_E_EMPTY,         /* no token: nobody could do anything */
     AUTH_E_CUT,           /* the last line has no newline */
     AUTH_E_AMBIGUOUS,     /* a prefix without quotes that may be a comment */
+    AUTH_E_NOT_ASCII,     /* outside a comment */
 };
 
 struct auth_token {

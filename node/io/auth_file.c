@@ -30,8 +30,10 @@ static const char *why(int outcome)
     case AUTH_E_EMPTY:
         return "it holds no token, so nobody could do anything";
     case AUTH_E_CUT:
-        return "the last line has no newline, so the file may be cut off; if it is complete, add "
-               "one";
+        return "the last line has no newline (LF or CRLF), so the file may be cut off; "
+               "if it is complete, add one";
+    case AUTH_E_NOT_ASCII:
+        return "a character is not ASCII: an accent, a no-break space or a typographic quote?";
     case AUTH_E_AMBIGUOUS:
         return "a comment or a comma follows the token: give comments a line of their own, "
                "separate buckets by spaces, or quote the bucket";

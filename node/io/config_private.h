@@ -42,7 +42,7 @@ const char *setting_suggest(const char *key);        /* the closest key, or NULL
 bool setting_is_list(const struct setting *setting);
 
 /* Sets a value, or adds to a list, unless a higher rank has set it. */
-int config_set(struct config *config, const struct setting *setting, const char *text,
+int config_set(struct config *config, const struct setting *setting, const char *written,
                const struct source *source, char *errors);
 
 /* One line of a section [bucket NAME]. */

@@ -100,9 +100,9 @@ bool value_percent(const char *text, uint64_t *ret_per_million)
 
 bool value_boolean(const char *text, bool *ret_boolean)
 {
-    bool yes = strcmp(text, "true") == 0;
+    bool yes = strcasecmp(text, "true") == 0;
 
-    if (!yes && strcmp(text, "false") != 0)
+    if (!yes && strcasecmp(text, "false") != 0)
         return false;
     *ret_boolean = yes;
     return true;

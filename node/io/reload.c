@@ -84,9 +84,10 @@ void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SI
 
     if (reload_tokens(loop, tokens) == 0)
         (void)snprintf(ret_error, NODE_ERROR_SIZE, "%s", keys_failed ? keys : "");
-    else if (keys_failed)
+    else if (keys_failed) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "the old tokens and keys stay valid: %.230s; %.230s", tokens, keys);
-    else
+    } else {
         (void)snprintf(ret_error, NODE_ERROR_SIZE, "the old tokens stay valid: %.480s", tokens);
+    }
 }

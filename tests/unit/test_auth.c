@@ -60,6 +60,7 @@ static void test_refuses_what_is_no_line_and_names_it(void **state)
     (void)state;
     assert_int_equal(decode("", 0), AUTH_E_EMPTY);
     assert_int_equal(decode("# nobody\n\n", 0), AUTH_E_EMPTY);
+    assert_int_equal(decode("# \u00e9\na\u00a0read " DIGITS "f\n", 2), AUTH_E_NOT_ASCII);
     assert_int_equal(decode("a read\n", 1), AUTH_E_MALFORMED);
     assert_int_equal(decode("\na root " DIGITS "f\n", 2), AUTH_E_MALFORMED);
     assert_int_equal(decode("a read " DIGITS "\n", 1), AUTH_E_MALFORMED);

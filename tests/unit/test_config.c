@@ -384,7 +384,7 @@ static void test_buckets_keep_what_they_set(void **state)
     const struct node_bucket *bucket;
 
     assert_int_equal(read_text(fixture, "[bucket a b]\nr = all\ndw = 0\nttl_ms = 86400000\n"
-                                        "[bucket c]\nsloppy = false\n[bucket  a b ]\nw = 2\n"),
+                                        "[bucket c]\nsloppy = False\n[bucket  a b ]\nw = 2\n"),
                      0);
     assert_int_equal(fixture->config.bucket_count, 2);
     bucket = &fixture->config.buckets[0];
