@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Shoal from source: the two programs, the libraries they need, and a shell for the script that
-# makes key and tokens. 3.3 MB; deploy/compose.yaml shows how it is run.
+# makes key and tokens. 3.7 MB; deploy/compose.yaml shows how it is run.
 #
 #   docker build -f deploy/Dockerfile -t shoal .
 FROM debian:bookworm-slim AS build
