@@ -170,6 +170,10 @@ def test_strangers_who_take_all_connections_keep_no_client_out(cluster):
             strangers[-1].send('hello')
         with tokens.connect(node, 'app') as client:
             assert client.call('ping') == {}
+            # It holds the last place until the node has closed it and has run one more turn.
+            client.socket.shutdown(socket.SHUT_WR)
+            assert client.socket.recv(1) == b''
+        known[0].call('ping')
     assert [client.call('ping') for client in known] == [{}] * 18
     assert 'code=crowded client=127.0.0.1:' in node.log()
     for client in known + strangers:

@@ -110,7 +110,7 @@ def test_a_token_sees_the_names_of_its_own_buckets_only(cluster):
 def test_a_client_of_another_protocol_is_logged_by_its_address(cluster):
     node = cluster.start('a')[0]
     with Client(node.client_port) as client:
-        client.socket.sendall(b'GET / HTTP/1.1\r\n\r\n')
+        client.socket.sendall(b'\xc1')  # no MessagePack value begins so
         wait_until('it is refused', lambda: 'client-refused' in node.log())
         assert f'client-refused client={address_of(client)} ' in node.log()
 
