@@ -42,7 +42,8 @@ def check_format(path):
 def script_checks() -> list[list[str]]:
     """The linters' commands. A script's suffix or first line tells its language."""
     files = sorted(path for folder in [*FOLDERS, 'deploy', '.ci']
-                   for path in (ROOT / folder).rglob('*') if path.is_file())
+                   for path in (ROOT / folder).rglob('*')
+                   if path.is_file() and 'node_modules' not in path.parts)
     python = [str(path) for path in files if path.suffix == '.py']
     shell = [str(path) for path in files
              if path.suffix == '.sh' or re.match(rb'#!.*\b(ba)?sh\b', path.read_bytes())]

@@ -141,7 +141,8 @@ check()
             echo "$entry:1: the top level is fixed:$top_level"
     done
     local files
-    files=$(find . \( -path './build*' -o -path ./.git -o -path ./.shoal -o -name __pycache__ \) \
+    files=$(find . \( -path './build*' -o -path ./.git -o -path ./.shoal -o -name __pycache__ \
+        -o -name node_modules -o -name '*.egg-info' -o -name .mypy_cache \) \
         -prune -o -type f -print | sed 's|^\./||' | sort)
     check_files <<<"$files"
     grep -E '\.[ch]$' <<<"$files" | xargs -r awk "$rules"

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// The errors of requests; index.d.ts describes them.
+
+export class ShoalError extends Error {
+  /** @param {string} code @param {string} message @param {Record<string, unknown>} [details] */
+  constructor(code, message, details) {
+    super(message);
+    this.name = new.target.name;
+    this.code = code;
+    this.mayApply = false;
+    this.details = details ?? {};
+  }
+}
+
+export class BadRequest extends ShoalError {}
+export class ContextExpired extends ShoalError {}
+export class Full extends ShoalError {}
+export class Overloaded extends ShoalError {}
+export class Timeout extends ShoalError {}
+export class TooLarge extends ShoalError {}
+export class TooManySiblings extends ShoalError {}
+export class Unauthorized extends ShoalError {}
+export class Unavailable extends ShoalError {}
+
+const CLASSES = new Map(Object.entries({
+  bad_request: BadRequest, context_expired: ContextExpired, disk_full: Full, memory_full: Full,
+  overloaded: Overloaded, timeout: Timeout, too_large: TooLarge,
+  too_many_siblings: TooManySiblings, unauthorized: Unauthorized, unavailable: Unavailable,
+  unreachable: Unavailable, incomplete: Unavailable, stale: Unavailable, not_ready: Unavailable,
+  refused: Unavailable, disk_failed: Unavailable, unknown: Unavailable,
+}));
+
+/** @param {string} code @param {string} message @param {Record<string, unknown>} [details] */
+export function errorOf(code, message, details) {
+  return new (CLASSES.get(code) ?? ShoalError)(code, message, details);
+}
+
+/**
+ * Arguments are checked beforehand, so any other error comes from reading a malformed answer.
+ * @param {unknown} cause
+ * @returns {ShoalError}
+ */
+export function asShoalError(cause) {
+  if (cause instanceof ShoalError) return cause;
+  return Object.assign(errorOf('malformed', 'the answer is not what the protocol says'), { cause });
+}

@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The errors of requests."""
+from typing import Any
+
+
+class ShoalError(Exception):
+    """A request failed. If `may_apply` is False, it has changed nothing and never will."""
+
+    def __init__(self, code: str, message: str, details: dict[str, Any] | None = None) -> None:
+        super().__init__(code, message, details)
+        self.code = code
+        self.message = message
+        self.details = details or {}
+        self.may_apply = False
+
+    def __str__(self) -> str:
+        return f'{self.code}: {self.message}'
+
+
+class BadRequest(ShoalError):
+    """The request is wrong; the message says how."""
+
+
+class ContextExpired(ShoalError):
+    """The cluster's key was replaced since the context was read: get again."""
+
+
+class Full(ShoalError):
+    """No owner of the key has room on its disk or in its memory."""
+
+
+class Overloaded(ShoalError):
+    """Try again after details['retry_after_ms']."""
+
+
+class Timeout(ShoalError):
+    """No answer came in time."""
+
+
+class TooLarge(ShoalError):
+    """The value passes a limit, or all values of the key together do."""
+
+
+class TooManySiblings(ShoalError):
+    """Merge the key's values with `update`."""
+
+
+class Unauthorized(ShoalError):
+    """The token is missing, unknown, or does not allow this."""
+
+
+class Unavailable(ShoalError):
+    """Too few nodes can be reached or can serve."""
+
+
+_CLASSES: dict[str, type[ShoalError]] = {
+    'bad_request': BadRequest, 'context_expired': ContextExpired, 'disk_full': Full,
+    'memory_full': Full, 'overloaded': Overloaded, 'timeout': Timeout, 'too_large': TooLarge,
+    'too_many_siblings': TooManySiblings, 'unauthorized': Unauthorized,
+    **dict.fromkeys(['unavailable', 'unreachable', 'incomplete', 'stale', 'not_ready', 'refused',
+                     'disk_failed', 'unknown'], Unavailable),
+}
+
+
+def error_of(code: str, message: str, details: dict[str, Any] | None = None) -> ShoalError:
+    return _CLASSES.get(code, ShoalError)(code, message, details)
+
+
+# What reading an answer raises if it does not have the shape that the protocol gives it.
+MALFORMED = (AttributeError, LookupError, TypeError, ValueError)

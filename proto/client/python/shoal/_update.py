@@ -1,0 +1,36 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rules of `update`, shared by both clients."""
+import random
+from collections.abc import Iterator, Mapping
+from typing import Self
+
+from ._errors import ShoalError
+from ._request import check_options, split_options
+from ._types import UpdateOptions, Written
+
+_ROUNDS = 8
+
+
+class Update:
+    """Surrounds the rounds of get, merge and put. Each round sets `done`."""
+    done: Written
+
+    def __init__(self, options: Mapping[str, object]) -> None:
+        check_options(options, UpdateOptions)
+        self.read, self.write = split_options(options)
+        self._stored = False
+
+    def pauses(self) -> Iterator[float]:
+        """Seconds to wait before each round: random, so that writers fall out of step."""
+        for number in range(_ROUNDS):
+            yield random.uniform(0, 0.002 * (2 ** number - 1))
+            self._stored = True
+            if self.done.siblings <= 1:
+                return
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        if isinstance(error, ShoalError) and self._stored:
+            error.may_apply = True

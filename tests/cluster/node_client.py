@@ -1,0 +1,136 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""The Node.js client, against real nodes. It is copied to the directory BUILD, where npm installs
+its dependencies."""
+import json
+import os
+import pathlib
+import queue
+import re
+import shutil
+import subprocess
+import threading
+import types
+
+from client_rules import CLIENTS, examples, execute, rules_for
+from cluster import SLOW_S, run, slow
+from proxy import spawn
+
+PACKAGE = pathlib.Path(os.environ['BUILD']) / 'node-client'
+NPM = 'npm', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'
+
+
+def prepare():
+    shutil.rmtree(PACKAGE / 'lib', ignore_errors=True)
+    shutil.copytree(CLIENTS / 'node', PACKAGE, dirs_exist_ok=True,
+                    ignore=shutil.ignore_patterns('node_modules'))
+    shutil.copy(pathlib.Path(__file__).with_suffix('.mjs'), PACKAGE)
+    lock, installed = PACKAGE / 'package-lock.json', PACKAGE / 'node_modules/installed.json'
+    if not installed.exists() or installed.read_bytes() != lock.read_bytes():
+        execute(PACKAGE, *NPM, 'ci')
+        shutil.copy(lock, installed)
+
+
+def camel_case(options):
+    return {re.sub('_(.)', lambda m: m[1].upper(), name): value for name, value in options.items()}
+
+
+class Client:
+    """The Node.js client in a process of its own, with the interface of the Python client."""
+
+    def __init__(self, nodes, **options):
+        self.process = subprocess.Popen(
+            ['node', PACKAGE / 'node_client.mjs', json.dumps([nodes, camel_case(options)])],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.inboxes = {}  # by thread
+        spawn(self._receive)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.stdin.close()
+        try:
+            assert self.process.wait(SLOW_S) == 0  # an idle client lets its process end
+        finally:
+            self.process.kill()
+
+    def __getattr__(self, method):
+        return lambda *arguments, **options: self._call(method, *arguments, camel_case(options))
+
+    def _receive(self):
+        for line in self.process.stdout:
+            thread, *message = json.loads(
+                line, object_hook=lambda it: bytes.fromhex(it['hex']) if 'hex' in it else it)
+            self.inboxes[thread].put(message)
+
+    def _send(self, *message):
+        line = json.dumps([threading.get_native_id(), *message],
+                          default=lambda it: None if callable(it) else {'hex': it.hex()})
+        self.process.stdin.write(f'{line}\n'.encode())
+        self.process.stdin.flush()
+
+    def _call(self, method, *arguments):
+        inbox = self.inboxes[threading.get_native_id()] = queue.Queue()
+        self._send(method, *arguments)
+        while True:
+            kind, content = inbox.get(timeout=2 * SLOW_S)
+            if kind == 'done':
+                return types.SimpleNamespace(**content)
+            if kind == 'failed':
+                raise type(content['name'], (Exception,), content)(content['message'])
+            self._send('merged', arguments[2](content))
+
+
+@slow
+def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
+    node, = cluster.start('a')
+    execute(cluster.directory, *NPM, 'install', '--prefix=.', '--install-links', CLIENTS / 'node')
+    (text, output), = examples(PACKAGE, node)
+    said = execute(cluster.directory, 'node', '--input-type=module', '-e', text)
+    assert said == output, said
+    (PACKAGE / 'lib/example.ts').write_text(text)
+    execute(PACKAGE, *NPM, 'run', 'check')
+
+
+PIPELINE = """
+import { deepEqual } from 'node:assert/strict';
+import { Client } from 'shoal-client';
+
+const db = new Client(process.argv[1], { timeoutMs: 30000 });
+const keys = Array.from({ length: 1500 }, (_, i) => `${i}`);
+await Promise.all(keys.map((key) => db.put('b', key, key)));
+deepEqual(await Promise.all(keys.map(async (key) => `${(await db.get('b', key)).values}`)), keys);
+"""
+
+FRAMES = """
+import { deepEqual, throws } from 'node:assert/strict';
+import { encode } from '@msgpack/msgpack';
+import { Framer } from './lib/framer.js';
+
+const sized = (size) => [Buffer.alloc(size), 'x'.repeat(size), Array(size).fill(size), -size];
+const messages = [null, true, 0.5, 2 ** 40, -(2 ** 40), { a: {} }, { ...Array(20).fill(1) },
+  ...[0, 15, 200, 300, 66000].flatMap(sized)].map((value) => Buffer.from(encode(value)));
+const stream = Buffer.concat(messages);
+for (const size of [1, 7, 1000, stream.length]) {
+  const [framer, found] = [new Framer(), []];
+  for (let at = 0; at < stream.length; at += size) found.push(...framer.feed(stream.subarray(at, at + size)));
+  deepEqual(found, messages);
+}
+for (const hex of ['c1', 'c67fffffff', 'df00ffffff']) {
+  throws(() => [...new Framer().feed(Buffer.from(hex, 'hex'))], RangeError);
+}
+"""
+
+
+def test_requests_are_pipelined(cluster):
+    execute(PACKAGE, 'node', '--input-type=module', '-e', PIPELINE, cluster.start('a')[0].address)
+
+
+def test_messages_are_found_wherever_the_stream_is_cut(_):
+    execute(PACKAGE, 'node', '--input-type=module', '-e', FRAMES)
+
+
+if __name__ == '__main__':
+    prepare()
+    run({**globals(), **rules_for(Client)})
