@@ -198,7 +198,8 @@ static void fail_hopeless(struct client_turn *turn)
 /* The reply is final: it ends the request, or the read before its write. */
 static void settle(struct client_turn *turn, struct pending *pending, uint64_t layout)
 {
-    if (!pending_reads_first(pending) || !read_first_continue(pending, layout)) {
+    if (!pending_reads_first(pending) ||
+        !read_first_continue(pending, layout, turn->client->route.owner_count)) {
         finish(turn, pending);
         return;
     }

@@ -114,7 +114,15 @@ static void answer_nothing_to_delete(struct pending *pending, uint64_t layout)
                      false, node);
 }
 
-bool read_first_continue(struct pending *pending, uint64_t layout)
+/* Then the node refuses the write, and says why. */
+static bool asks_too_many(const struct rpc_options *options, int32_t copies)
+{
+    return copies > 0 && (((options->set & RPC_OPTION_W) && options->w > copies) ||
+                          ((options->set & RPC_OPTION_PW) && options->pw > copies) ||
+                          ((options->set & RPC_OPTION_DW) && options->dw > copies));
+}
+
+bool read_first_continue(struct pending *pending, uint64_t layout, unsigned copies)
 {
     struct shoal_reply *reply = &pending->reply;
     const enum rpc_error error = rpc_error_of(bytes_of_string(reply->code));
@@ -127,7 +135,8 @@ bool read_first_continue(struct pending *pending, uint64_t layout)
         (void)snprintf(reply->code, sizeof(reply->code), "%s", rpc_error_text(RPC_INCOMPLETE));
         return false;
     }
-    if (pending->request.method == RPC_DELETE && reply->context.size == 0) {
+    if (pending->request.method == RPC_DELETE && reply->context.size == 0 &&
+        !asks_too_many(&pending->request.options, (int32_t)copies)) {
         answer_nothing_to_delete(pending, layout);
         return false;
     }

@@ -14,5 +14,5 @@ void read_first_decide(struct pending *pending, const struct link *link);
 /* The get that is sent in place of the write while it reads. */
 struct rpc_request read_first_request(const struct pending *pending);
 /* Takes the get's outcome from `pending->reply`. True: the request is to be sent again. False: it
- * is over, and the reply is the write's. */
-bool read_first_continue(struct pending *pending, uint64_t layout);
+ * is over, and the reply is the write's. `copies`: of each key; 0: not known. */
+bool read_first_continue(struct pending *pending, uint64_t layout, unsigned copies);

@@ -113,6 +113,24 @@ static void test_a_delete_that_read_nothing_is_not_sent(void **state)
     finish(&f);
 }
 
+static void test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete(void **state)
+{
+    const struct shoal_request request = {.method = SHOAL_DELETE,
+                                          .bucket = {"b", 1},
+                                          .key = {"k", 1},
+                                          .options = {.set = SHOAL_OPTION_W, .w = 9}};
+    uint64_t links[NODES];
+    struct fixture f;
+
+    (void)state;
+    start_with_all(&f, links);
+    submit_request(&f, &request);
+    answer_read(&f, NULL);
+    refuse_next(&f, RPC_BAD_REQUEST, 0);
+    expect_reply(&f, 0, "bad_request");
+    finish(&f);
+}
+
 static void test_some_overwrites_are_left_to_the_node(void **state)
 {
     struct shoal_request requests[] = {overwrite, overwrite, overwrite, overwrite};
@@ -203,6 +221,7 @@ int main(void)
         cmocka_unit_test(test_all_attempts_replace_what_was_read_first),
         cmocka_unit_test(test_an_overwrite_goes_on_with_what_can_be_read),
         cmocka_unit_test(test_a_delete_that_read_nothing_is_not_sent),
+        cmocka_unit_test(test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete),
         cmocka_unit_test(test_some_overwrites_are_left_to_the_node),
         cmocka_unit_test(test_a_write_has_a_deadline_if_the_node_told_its_clock),
         cmocka_unit_test(test_asks_for_the_clock_again_after_the_caller_has_slept),
