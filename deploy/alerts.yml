@@ -33,7 +33,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} refuses puts: make room on its disk"
+          summary: "{{ $labels.instance }} has a nearly full disk: make room"
       - alert: ShoalTokensStale
         expr: shoal_tokens_stale == 1
         for: 1m
