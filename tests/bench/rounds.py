@@ -6,6 +6,7 @@ import pathlib
 import re
 from typing import Callable, TypeVar
 
+REFAULTS_MAX = 256  # pages in a round; the counter is global, and other processes add a few a second
 Result = TypeVar('Result')
 
 
@@ -25,7 +26,7 @@ def undisturbed(measure: Callable[[], Result], wanted: int, attempts: int,
     while len(clean) < wanted and len(clean) + len(disturbed) < attempts:
         before = counter()
         result = measure()
-        (clean if counter() == before else disturbed).append(result)
+        (clean if counter() - before <= REFAULTS_MAX else disturbed).append(result)
     if not clean:
         return disturbed, ' (UNRELIABLE: page cache dropped in every round)'
     if disturbed:

@@ -51,9 +51,9 @@ def test_benchmarks_exclude_rounds_with_a_dropped_page_cache(_):
     def measure(costs, refaults):
         return undisturbed(iter(costs).__next__, 2, 3, iter(refaults).__next__)
 
-    assert measure([10, 11], [5, 5, 6, 6]) == ([10, 11], '')
-    assert measure([10, 30, 11], [5, 5, 5, 9, 9, 9]) == ([10, 11], ' (1 of 3 rounds excluded)')
-    assert 'UNRELIABLE' in measure([30, 31, 32], range(6))[1]
+    assert measure([10, 11], [5, 5, 900, 930]) == ([10, 11], '')
+    assert measure([10, 30, 11], [5, 5, 5, 900, 900, 900]) == ([10, 11], ' (1 of 3 rounds excluded)')
+    assert 'UNRELIABLE' in measure([30, 31, 32], range(0, 6000, 1000))[1]
 
 
 if __name__ == '__main__':
