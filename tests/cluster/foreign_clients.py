@@ -45,7 +45,7 @@ def test_the_python_and_the_lua_of_the_documents_work_as_written(cluster):
 
 
 THREADS = """
-import threading
+import asyncio, gc, threading
 from cart import resolve, shoal
 
 def add(item):
@@ -56,6 +56,9 @@ for thread in threads:
     thread.start()
 for thread in threads:
     thread.join()
+del threads, thread
+assert sum(not each.is_closed() for each in gc.get_objects()
+           if isinstance(each, asyncio.AbstractEventLoop)) == 1, 'a thread left its session open'
 print(shoal.request('get', 'carts', 'eve')['values'][0].decode())
 """
 
