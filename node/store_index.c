@@ -32,18 +32,18 @@ uint32_t store_index_fingerprint(uint64_t store_id, struct bytes bucket, struct 
     return (uint32_t)ring_position(secret, bucket, key);
 }
 
-static struct index_table table_new(uint32_t slots)
+static struct index_table table_new(uint32_t places, uint32_t slots)
 {
-    struct index_table table = {.slots = slots};
+    struct index_table table = {.slots = slots, .places = places};
 
-    table.at = mem_pages(INDEX_SHARDS * slots * sizeof(struct entry));
+    table.at = mem_pages((size_t)places * slots * sizeof(struct entry));
     return table;
 }
 
 /* Gives back what lies before `end`; NULL: all of it. */
 static void table_free(struct index_table *table, const struct entry *end)
 {
-    size_t to = INDEX_SHARDS * table->slots * sizeof(struct entry);
+    size_t to = (size_t)table->places * table->slots * sizeof(struct entry);
 
     if (end)
         to = (size_t)(end - table->at) * sizeof(*end) & ~(size_t)(MEM_PAGES_ALIGNMENT - 1);
@@ -207,7 +207,8 @@ static bool put_into_table(struct store_index *index, struct index_shard *shard)
                                  .slots = table->slots,
                                  .at = table->at + (size_t)table->used * table->slots};
 
-    if (shard->count > larger.capacity || (table->used > 0 && number <= table->last))
+    if (shard->count > larger.capacity || table->used == table->places ||
+        (table->used > 0 && number <= table->last))
         return false;
     table->used++;
     table->last = number;
@@ -237,12 +238,12 @@ static void begin_table(struct store_index *index)
         shards += index->shards[i].slots > 0; /* loops have a part of the ring each */
     slots = index->count * 100 / FULL_PERCENT * 9 / 8 / shards + OVERFLOW_SLOTS;
     index->former = index->table;
-    index->table = table_new((uint32_t)slots);
+    index->table = table_new((uint32_t)shards, (uint32_t)slots);
     index->full = slots * shards * FULL_PERCENT / 100;
     index->moved = 0;
 }
 
-void store_index_reserve(struct store_index *index, unsigned number, uint32_t count)
+void store_index_reserve(struct store_index *index, unsigned number, uint32_t count, uint64_t total)
 {
     struct index_shard *shard = &index->shards[number];
     uint32_t capacity = MAX((uint32_t)CAPACITY_MIN, count + count / 6);
@@ -250,11 +251,14 @@ void store_index_reserve(struct store_index *index, unsigned number, uint32_t co
     assert(shard->count == 0);
     if (count == 0)
         return;
-    if (!index->table.at) { /* the others have about as many */
-        index->table = table_new(capacity + OVERFLOW_SLOTS);
+    if (!index->table.at) { /* the others have about as many, unless this one is crowded */
+        uint64_t places = MIN(2 * total / count + 1, (uint64_t)INDEX_SHARDS);
+
+        index->table = table_new((uint32_t)places, capacity + OVERFLOW_SLOTS);
         index->moved = INDEX_SHARDS;
     }
-    index->full += (uint64_t)index->table.slots * FULL_PERCENT / 100;
+    if (index->table.used < index->table.places)
+        index->full += (uint64_t)index->table.slots * FULL_PERCENT / 100;
     if (count > index->table.slots || !put_into_table(index, shard))
         set_apart(index, shard, capacity, OVERFLOW_SLOTS);
 }

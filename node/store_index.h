@@ -54,6 +54,7 @@ struct index_shard {
 struct index_table {
     struct entry *at; /* NULL: there is none */
     uint32_t slots;   /* of each shard */
+    uint32_t places;  /* for so many shards */
     uint32_t used;    /* shards that were put here */
     uint32_t last;    /* the number of the newest of them */
     size_t freed;     /* bytes at its beginning that were given back */
@@ -92,8 +93,10 @@ struct entry *store_index_find_at(const struct store_index *index, uint64_t posi
 /* Adds a copy of `entry`, whose size is not 0; keys are not compared. */
 struct entry *store_index_add(struct store_index *index, const struct entry *entry);
 
-/* Makes room for this many entries in an empty shard, so that adding them grows nothing. */
-void store_index_reserve(struct store_index *index, unsigned number, uint32_t count);
+/* Makes room for this many entries in an empty shard, so that adding them grows nothing. `total`
+ * is about how many all shards will have, or more. */
+void store_index_reserve(struct store_index *index, unsigned number, uint32_t count,
+                         uint64_t total);
 
 void store_index_remove(struct store_index *index, struct entry *entry);
 

@@ -127,7 +127,7 @@ static void take_shard(struct store *store, struct store_load *load, struct read
         reader->failed = true;
         return;
     }
-    store_index_reserve(&store->index, shard, count);
+    store_index_reserve(&store->index, shard, count, load->end / CHECKPOINT_ENTRY_SIZE);
     for (uint32_t i = 0; i < count && !reader->failed; i++) {
         struct entry entry = decode_entry(entries.data + (size_t)i * CHECKPOINT_ENTRY_SIZE);
 

@@ -150,7 +150,7 @@ static void grow(uint64_t seed, unsigned part, bool reserved)
 
     for (unsigned i = 0; reserved && i < INDEX_SHARDS; i++) {
         if (i * PARTS / INDEX_SHARDS % part == 0)
-            store_index_reserve(index, i, 20);
+            store_index_reserve(index, i, 20, 20 * INDEX_SHARDS / part);
     }
     for (uint32_t i = 1; i <= KEYS; i++) {
         uint64_t at = prng_below(&prng, PARTS / part) * part * (UINT64_MAX / PARTS + 1) +
@@ -216,12 +216,36 @@ static void test_fingerprints_differ_between_stores(void **state)
                          store_index_fingerprint(1, key, bucket));
 }
 
+static void test_a_crowded_shard_maps_memory_for_its_own_keys_only(void **state)
+{
+    enum { KEYS = 70000 };
+
+    (void)state;
+    for (unsigned loaded = 0; loaded < 2; loaded++) {
+        struct store_index *index = mem_alloc(sizeof(*index));
+        struct prng prng = {.state = 1};
+
+        for (unsigned i = 0; loaded && i < INDEX_SHARDS; i++)
+            store_index_reserve(index, i, i == 0 ? KEYS : 1, KEYS + INDEX_SHARDS);
+        for (unsigned i = 0; i < KEYS; i++) {
+            uint64_t position = prng_below(&prng, UINT64_MAX >> INDEX_SHARD_BITS);
+
+            store_index_add(index, &(struct entry){.position = position, .size = 8});
+        }
+        assert_in_range((uint64_t)index->table.places * index->table.slots, KEYS, 5 * KEYS);
+        assert_in_range(index->slots, KEYS, 5 * KEYS);
+        store_index_fini(index);
+        mem_free(index);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_agrees_with_a_list_in_the_order_of_the_ring),
         cmocka_unit_test(test_crowded_ends_of_a_shard_hold),
         cmocka_unit_test(test_keys_that_were_chosen_to_crowd_take_no_time),
+        cmocka_unit_test(test_a_crowded_shard_maps_memory_for_its_own_keys_only),
         cmocka_unit_test(test_every_entry_moves_to_larger_tables),
         cmocka_unit_test(test_a_key_costs_at_most_48_bytes),
         cmocka_unit_test(test_fingerprints_differ_between_stores),
