@@ -34,6 +34,7 @@ struct store *store_new(const struct store_options *options, const struct store_
     assert(options->partitions <= UINT16_MAX);
     store->writer = (struct store_writer){
         .store_id = options->store_id,
+        .segment_bytes_min = store->options.segment_bytes,
         .segment_bytes = store->options.segment_bytes,
         .segments = &store->segments,
         .moved = store_state_follow,

@@ -19,7 +19,8 @@ void store_checkpoint_fini(struct store_checkpoint *checkpoint)
 
 uint64_t store_checkpoint_bytes(const struct store *store)
 {
-    return store->index.count * CHECKPOINT_ENTRY_SIZE;
+    return store->index.count * CHECKPOINT_ENTRY_SIZE +
+           (uint64_t)store->kept.count * CHECKPOINT_KEPT_SIZE + store->kept.name_bytes;
 }
 
 /* How much log a start may have to read: four segments, or what takes as long as the checkpoint. */
@@ -159,25 +160,34 @@ static void begin(struct store *store)
     store_writer_end(&store->writer, &checkpoint->replay_segment, &checkpoint->replay_offset);
 }
 
-static void cut(struct store *store)
+static void cut(struct store *store, struct effects *effects)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
     struct buffer *object = &checkpoint->object;
-    unsigned first = checkpoint->shard, last = first;
-    uint64_t entries = 0;
+    size_t head;
 
-    while (last < INDEX_SHARDS && entries * CHECKPOINT_ENTRY_SIZE < slice_bytes(store))
-        entries += store->index.shards[last++].count;
     store_writer_end(&store->writer, &checkpoint->cover_segment, &checkpoint->cover_offset);
     buffer_clear(object);
     buffer_append_u64(object, checkpoint->cover_segment);
     buffer_append_u64(object, checkpoint->cover_offset);
-    buffer_append_u32(object, first);
-    buffer_append_u32(object, last);
-    for (unsigned shard = first; shard < last; shard++)
-        encode_shard(store, shard, object);
-    checkpoint->shard = last;
-    checkpoint->entries += entries;
+    buffer_append_u32(object, checkpoint->shard);
+    buffer_append_u32(object, 0); /* the shard behind the last: filled in below */
+    head = object->size;
+    for (uint64_t end = head + slice_bytes(store);
+         checkpoint->shard < INDEX_SHARDS && object->size < end;) {
+        checkpoint->entries += store->index.shards[checkpoint->shard].count;
+        encode_shard(store, checkpoint->shard++, object);
+    }
+    (void)put32(object->data + head - sizeof(uint32_t), checkpoint->shard);
+    if (object->size > LOG_OBJECT_SIZE_MAX) {
+        effects_log(effects, LOG_WARNING,
+                    "checkpoint-skipped reason=\"too many keys lie in one 4,096th of the ring: the "
+                    "next start reads more of the log\"");
+        buffer_fini(object);
+        store_checkpoint_abandon(store, effects);
+        checkpoint->base = store->writer.appended;
+        return;
+    }
     append(store, LOG_SLICE);
     if (checkpoint->shard == INDEX_SHARDS)
         checkpoint->state = CHECKPOINT_COVER;
@@ -265,7 +275,7 @@ static void go_on(struct store *store, struct effects *effects)
     if (synced)
         checkpoint->ahead = 0;
     if (checkpoint->state == CHECKPOINT_CUT && checkpoint->ahead < ahead_max)
-        cut(store);
+        cut(store, effects);
     else if (checkpoint->state == CHECKPOINT_COVER && synced)
         close_round(store);
     else if (checkpoint->state == CHECKPOINT_CLOSED && synced)

@@ -5,7 +5,7 @@
 
 enum {
     HEAD_BITS_MIN = 6,
-    NAME_SIZE_USUAL = 64,
+    NAME_OVERHEAD = 24, /* of the allocator */
     CAPACITY_MIN = 64,
     WALK_MAX = 1 << 16, /* slots that one call looks at: a third of a millisecond */
 };
@@ -22,7 +22,8 @@ void store_kept_fini(struct store_kept *kept)
 
 static uint32_t *head_of(const struct store_kept *kept, uint64_t position)
 {
-    return &kept->heads[position >> (64 - kept->head_bits)];
+    /* Mixed, as keys may crowd in one part of the ring. */
+    return &kept->heads[position * UINT64_C(0x9e3779b97f4a7c15) >> (64 - kept->head_bits)];
 }
 
 static bool same_key(const struct kept *slot, const struct store_key *key)
@@ -147,6 +148,7 @@ static struct kept *add(struct store_kept *kept, const struct store_key *key)
     if (key->key.size)
         memcpy(slot->name + key->bucket.size, key->key.data, key->key.size);
     *head_of(kept, key->position) = kept->count;
+    kept->name_bytes += key->bucket.size + key->key.size;
     kept->bytes += cost(key->bucket.size, key->key.size, 0);
     return slot;
 }
@@ -187,6 +189,7 @@ static void drop(struct store_kept *kept, struct kept *slot)
 
     *link_to(kept, number) = slot->next;
     uncount_targets(kept, slot);
+    kept->name_bytes -= (uint64_t)slot->bucket_size + slot->key_size;
     kept->bytes -= cost(slot->bucket_size, slot->key_size, slot->size);
     mem_free(slot->name);
     if (number < kept->count) {
@@ -217,7 +220,7 @@ void store_kept_remove_sequence(struct store_kept *kept, uint64_t position, uint
 uint64_t store_kept_memory(const struct store_kept *kept)
 {
     return kept->capacity * sizeof(struct kept) + (sizeof(*kept->heads) << kept->head_bits) +
-           kept->count * NAME_SIZE_USUAL;
+           kept->name_bytes + (uint64_t)kept->count * NAME_OVERHEAD;
 }
 
 uint64_t store_kept_for(const struct store_kept *kept, uint64_t target)

@@ -10,7 +10,7 @@ struct kept {
     uint64_t sequence;
     uint64_t position;
     uint32_t size; /* of the record in the log */
-    uint32_t next; /* slot + 1 of the next with the same first bits */
+    uint32_t next; /* slot + 1 of the next with the same head */
     uint16_t partition, key_size;
     uint8_t bucket_size, target_count;
     uint64_t targets[STORE_TARGETS_MAX];
@@ -24,9 +24,10 @@ struct kept_target {
 struct store_kept {     /* all zeroes: none */
     struct kept *slots; /* without gaps */
     uint32_t count, capacity;
-    uint32_t *heads; /* slot + 1 by the position's first bits */
+    uint32_t *heads; /* slot + 1 by a hash of the position */
     unsigned head_bits;
-    uint64_t bytes; /* of the records, and of the keys in memory */
+    uint64_t bytes;      /* of the records, and of the keys in memory */
+    uint64_t name_bytes; /* of buckets and keys */
     unsigned target_count, target_capacity;
     struct kept_target *targets; /* whom copies are for */
 };

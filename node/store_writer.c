@@ -6,6 +6,9 @@
 /* Larger buffers are not kept for the next batch: between two syncs there are hundreds. */
 enum { BUFFER_KEPT_MAX = 64 << 10 };
 
+/* A segment is at least so many times as large as the list that opens it. */
+enum { LIST_FACTOR = 16 };
+
 static struct write *nth(const struct store_writer *writer, unsigned index)
 {
     return &writer->queue[(writer->first + index) % writer->capacity];
@@ -87,6 +90,8 @@ static void open_segment(struct store_writer *writer, struct write *write)
     buffer_clear(&writer->voided);
     buffer_clear(&writer->scratch);
     store_segments_encode(writer->segments, &writer->scratch);
+    writer->segment_bytes =
+        MAX(writer->segment_bytes_min, (uint64_t)LIST_FACTOR * writer->scratch.size);
     record.record.object = buffer_bytes(&writer->scratch);
     log_append_record(&write->bytes, place_in(writer, write, write->bytes.size), &record);
     write->record_count = 1;

@@ -18,7 +18,9 @@ struct write {
 };
 
 struct store_writer {
-    uint64_t store_id, segment_bytes;
+    uint64_t store_id;
+    uint64_t segment_bytes_min;      /* as configured */
+    uint64_t segment_bytes;          /* of the open segment: more in a log of thousands of them */
     struct store_segments *segments; /* borrowed */
     /* Hears where each record went that is written again. */
     void (*moved)(struct store *owner, const struct log_record *record, struct log_place from,
