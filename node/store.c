@@ -321,7 +321,7 @@ bool store_step(struct store *store, const struct event *event, struct effects *
     if (event->kind == EVENT_DISK_READ && store->recovery)
         store_recovery_step(store, event, effects);
     else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TOKEN_OWN))
-        store_compaction_read(store, event);
+        store_compaction_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ)
         return read_done(store, event, effects, ret_result);
     else if (event->kind == EVENT_WRITTEN)
@@ -376,7 +376,8 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
 
 bool store_has_work(const struct store *store)
 {
-    return !store->recovery && !store->failed && store_compaction_has_work(store);
+    return !store->recovery && !store->failed && !store->options.read_only &&
+           store_compaction_has_work(store);
 }
 
 bool store_stop(struct store *store)
@@ -427,6 +428,7 @@ int store_put(struct store *store, const struct store_record *record, uint64_t *
         return r;
     *ret_write = store_writer_append(&store->writer, &put, &segment, &offset);
     store_state_set(store, &put, segment, offset);
+    store->compaction.put_bytes += log_record_size(record);
     return 0;
 }
 

@@ -34,11 +34,21 @@ static uint64_t behind_max(const struct store *store)
     return store->stopping ? MIN(limit, segment / 16) : limit;
 }
 
+/* Compaction waits for the round. So the round writes at least as fast as the log grows. */
+static uint64_t lag_of(const struct store *store)
+{
+    const uint64_t grown = store->writer.appended - store->checkpoint.begun;
+
+    return grown - MIN(grown, store->checkpoint.offset);
+}
+
 static uint64_t slice_bytes(const struct store *store)
 {
     if (store->options.checkpoint_bytes)
         return MIN(store->options.checkpoint_bytes / 64, (uint64_t)SLICE_BYTES);
-    return store->stopping ? STOP_SLICE_BYTES : SLICE_BYTES;
+    if (store->stopping)
+        return STOP_SLICE_BYTES;
+    return MIN(MAX(lag_of(store), (uint64_t)SLICE_BYTES), (uint64_t)STOP_SLICE_BYTES);
 }
 
 /* It is what the last floor leaves, for this and for what makes room. */
@@ -52,6 +62,8 @@ static bool has_room(const struct store *store)
 bool store_checkpoint_due(const struct store *store)
 {
     if (store->failed || store->failed_once || store->options.checkpoint_bytes == UINT64_MAX)
+        return false;
+    if (store->compaction.first_passes > 0 && !store->stopping)
         return false;
     return store->writer.appended - store->checkpoint.base >= behind_max(store) && has_room(store);
 }
@@ -264,6 +276,8 @@ static void end(struct store *store, struct effects *effects)
     checkpoint->base = checkpoint->begun;
     checkpoint->state = CHECKPOINT_IDLE;
     store->checkpoints++;
+    store->compaction.first_passes = COMPACTION_FIRST_PASSES;
+    store->compaction.look = true;
 }
 
 static void go_on(struct store *store, struct effects *effects)
@@ -274,7 +288,7 @@ static void go_on(struct store *store, struct effects *effects)
 
     if (synced)
         checkpoint->ahead = 0;
-    if (checkpoint->state == CHECKPOINT_CUT && checkpoint->ahead < ahead_max)
+    if (checkpoint->state == CHECKPOINT_CUT && (checkpoint->ahead < ahead_max || lag_of(store) > 0))
         cut(store, effects);
     else if (checkpoint->state == CHECKPOINT_COVER && synced)
         close_round(store);
@@ -296,12 +310,8 @@ void store_checkpoint_turn(struct store *store, struct effects *effects)
     if (checkpoint->write == before)
         return;
     store_writer_emit(&store->writer, effects);
-    if (store->stopping) {
-        effects_add(effects,
-                    &(struct effect){.kind = EFFECT_DISK_SYNC,
-                                     .after = {.write = checkpoint->write, .synced = true}},
-                    bytes_of(NULL, 0));
-    }
+    if (store->stopping || checkpoint->state != CHECKPOINT_CUT)
+        store_writer_hurry(checkpoint->write, effects);
 }
 
 void store_checkpoint_abandon(struct store *store, struct effects *effects)

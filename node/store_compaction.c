@@ -8,8 +8,10 @@
 
 enum {
     REST_MS = 60 * 1000, /* of a segment that the disk refuses to read */
-    COUNT_TURN = 4096,   /* dead records that a turn can afford to look up */
-    COUNT_AHEAD = 8,     /* whose places in the index are fetched meanwhile */
+    PACE = 8, /* bytes read or copied for each byte put; 2 would do if no sync took time */
+    BUDGET_MAX = 32 << 20,
+    COUNT_COST = 32, /* to look up a dead record, in bytes of the budget */
+    COUNT_AHEAD = 8, /* records whose places in the index are fetched meanwhile */
 };
 
 void store_compaction_fini(struct store_compaction *compaction)
@@ -22,71 +24,25 @@ void store_compaction_fini(struct store_compaction *compaction)
     mem_free(compaction->dead);
 }
 
-/* --- The choice --- */
+/* --- The pace --- */
 
-/* The room a segment takes: what it was meant for, or more. A recovered one is never filled up. */
-static uint64_t room_of(const struct store *store, const struct segment *segment)
+static uint64_t debt_of(const struct store *store)
 {
-    return MAX(segment->size, store->options.segment_bytes);
+    return store->writer.appended - store->compaction.paid;
 }
 
-static bool is_victim(const struct store_compaction *compaction, uint64_t segment)
+/* What clients write comes first, until compaction has fallen behind. */
+static bool has_room(const struct store *store)
 {
-    for (unsigned i = 0; i < compaction->victim_count; i++) {
-        if (compaction->victims[i] == segment)
-            return true;
-    }
-    return false;
+    const uint64_t unsynced = store_writer_unsynced(&store->writer);
+    const uint64_t limit = store->options.unsynced_bytes_max;
+
+    return unsynced <= limit / 2 || debt_of(store) > limit / 2;
 }
 
-/* The sealed segment with the smallest live part, if giving it up is worth the copying: two thirds
- * of it dead, or a tenth where the disk is short. Under uniform overwrites the log then takes 1.65
- * times what is live, and a write has 0.5 records copied and 1.5 looked at; at a half it would be
- * 1.4 times, and 1 and 2 records. */
-static const struct segment *choose(const struct store *store)
+static void spend(struct store_compaction *compaction, uint64_t bytes)
 {
-    bool pressed = store_floor(store) != STORE_FLOOR_NONE;
-    const struct segment *best = NULL;
-
-    for (unsigned i = 0; i < store->segments.count; i++) {
-        const struct segment *segment = &store->segments.at[i];
-        uint64_t room = room_of(store, segment);
-        uint64_t live_max = pressed ? room / 10 * 9 : room / 3;
-
-        if (!store_writer_sealed(&store->writer, segment->id))
-            break;
-        if (segment->damaged || segment->stuck || segment->rests_until_ms > store->now_ms ||
-            is_victim(&store->compaction, segment->id))
-            continue;
-        if (segment->doubtful)
-            return segment;
-        if (segment->live >= live_max)
-            continue;
-        /* Products of segment sizes fit: 2^32 times 2^31. */
-        if (!best || segment->live * room_of(store, best) < best->live * room)
-            best = segment;
-    }
-    return best;
-}
-
-/* Several small rests make one large run in ring order: cold data becomes sequential. Returns how
- * many bytes live in them. */
-static uint64_t choose_all(struct store *store)
-{
-    struct store_compaction *compaction = &store->compaction;
-    uint64_t live = 0;
-
-    compaction->victim_count = 0;
-    while (compaction->victim_count < COMPACTION_VICTIMS_MAX) {
-        const struct segment *segment = choose(store);
-
-        if (!segment || (compaction->victim_count > 0 &&
-                         live + segment->live > store->options.segment_bytes / 2))
-            break;
-        live += segment->live;
-        compaction->victims[compaction->victim_count++] = segment->id;
-    }
-    return live;
+    compaction->budget -= MIN(compaction->budget, bytes);
 }
 
 /* --- Copies --- */
@@ -210,16 +166,16 @@ static void end(struct store_compaction *compaction)
 }
 
 /* Everything that the index shows in the segments was seen and copied, or they stay. */
-static void end_copies(struct store *store)
+static void end_copies(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
     unsigned kept = 0;
 
-    for (unsigned i = 0; i < compaction->victim_count; i++) {
-        struct segment *segment = store_segments_find(&store->segments, compaction->victims[i]);
+    for (unsigned i = 0; i < compaction->victims.count; i++) {
+        struct segment *segment = store_segments_find(&store->segments, compaction->victims.at[i]);
 
         if (segment->live == 0) {
-            compaction->victims[kept++] = segment->id;
+            compaction->victims.at[kept++] = segment->id;
             continue;
         }
         /* What was copied out of it, or is dead, is still there and will not be counted: now no
@@ -227,27 +183,31 @@ static void end_copies(struct store *store)
         segment->stuck = true;
         store->erasures_frozen = true;
     }
-    compaction->victim_count = kept;
+    compaction->victims.count = kept;
     forget_items(compaction);
     /* R-sync: what made the other records dead must be synced as well, not the copies alone. */
     compaction->write = store->writer.last_number;
     compaction->state = COMPACTION_COPIED;
     if (kept == 0)
         end(compaction);
+    else
+        store_writer_hurry(compaction->write, effects);
 }
 
-static void copy_on(struct store *store)
+static void copy_on(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
-    uint64_t before = store_writer_unsynced(&store->writer);
 
     while (compaction->bucket < ARRAY_SIZE(compaction->buckets)) {
+        const uint64_t before = store_writer_unsynced(&store->writer);
+
+        if (compaction->budget == 0)
+            return;
         copy_bucket(store, compaction->buckets[compaction->bucket]);
         compaction->buckets[compaction->bucket++] = 0;
-        if (store_writer_unsynced(&store->writer) - before >= SCAN_TURN_SIZE)
-            return;
+        spend(compaction, store_writer_unsynced(&store->writer) - before);
     }
-    end_copies(store);
+    end_copies(store, effects);
 }
 
 /* --- Reading --- */
@@ -266,7 +226,7 @@ static void hold(struct store_compaction *compaction, const struct scan_item *it
     }
     compaction->items[compaction->item_count++] = (struct compaction_item){
         .position = position,
-        .segment = compaction->victims[compaction->victim],
+        .segment = compaction->victims.at[compaction->victim],
         .offset = (uint32_t)item->offset,
         .at = (uint32_t)compaction->held.size,
         .next = *bucket,
@@ -282,7 +242,7 @@ static void take_record(struct store *store, const struct scan_item *item)
     struct store_compaction *compaction = &store->compaction;
     struct entry *entry = store_state_find(store, &item->record.record.key);
 
-    if (lies_at(entry, compaction->victims[compaction->victim], item->offset))
+    if (lies_at(entry, compaction->victims.at[compaction->victim], item->offset))
         hold(compaction, item);
     else
         take_dead(compaction, &item->record, item->object_damaged, entry);
@@ -306,7 +266,7 @@ static void begin_victim(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
     const struct segment *segment =
-        store_segments_find(&store->segments, compaction->victims[compaction->victim]);
+        store_segments_find(&store->segments, compaction->victims.at[compaction->victim]);
 
     store_scan_start(&compaction->scan, store->options.store_id, segment->id, segment->size,
                      SCAN_TURN_SIZE);
@@ -351,29 +311,31 @@ static void scan_on(struct store *store)
             compaction->state = COMPACTION_READ;
             return;
         } else if (item.kind == SCAN_END) {
-            if (++compaction->victim == compaction->victim_count)
+            if (++compaction->victim == compaction->victims.count)
                 break;
             begin_victim(store);
         }
     }
     compaction->bucket = 0;
     compaction->state = COMPACTION_COPY;
-    copy_on(store);
 }
 
 static void begin(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
-    uint64_t live;
+    struct store_victims *victims = &compaction->victims;
 
     if (!compaction->look || store_checkpoint_wanted(store))
         return;
     compaction->look = false;
-    live = choose_all(store);
-    if (compaction->victim_count == 0)
+    store_victims_choose(store, debt_of(store), victims);
+    compaction->paid += victims->more ? MIN(victims->room, debt_of(store)) : debt_of(store);
+    if (compaction->first_passes > 0)
+        compaction->first_passes = debt_of(store) > 0 ? compaction->first_passes - 1 : 0;
+    if (victims->count == 0)
         return;
     /* At once: to grow by steps, and page by page, took a third of the time. */
-    buffer_reserve(&compaction->held, live);
+    buffer_reserve(&compaction->held, victims->live);
     compaction->victim = 0;
     compaction->write = 0;
     begin_victim(store);
@@ -387,12 +349,35 @@ static void read_on(struct store *store, struct effects *effects)
 
     compaction->token = STORE_TOKEN_OWN | ++store->next_token;
     read.to = compaction->token;
+    compaction->scan.read_size =
+        MIN(MAX(compaction->budget, (uint64_t)SCAN_TURN_SIZE), (uint64_t)SCAN_READ_SIZE);
     store_scan_want(&compaction->scan, &read.offset, &read.size);
+    spend(compaction, MAX(read.size, (uint64_t)SCAN_TURN_SIZE));
     effects_add(effects, &read, bytes_of(NULL, 0));
     compaction->state = COMPACTION_WAIT;
 }
 
+static void work_on(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    if (compaction->budget == 0 || !has_room(store))
+        return;
+    if (compaction->state == COMPACTION_COPY)
+        copy_on(store, effects);
+    else if (compaction->state == COMPACTION_READ)
+        read_on(store, effects);
+}
+
 /* --- The end --- */
+
+/* Nothing was copied yet. */
+static void abandon(struct store_compaction *compaction)
+{
+    forget_items(compaction);
+    memset(compaction->buckets, 0, sizeof(compaction->buckets));
+    end(compaction);
+}
 
 static void give_up(struct store *store, struct effects *effects)
 {
@@ -401,14 +386,14 @@ static void give_up(struct store *store, struct effects *effects)
     uint64_t segment, offset;
 
     buffer_clear(&compaction->ids);
-    for (unsigned i = 0; i < compaction->victim_count; i++)
-        buffer_append_u64(&compaction->ids, compaction->victims[i]);
+    for (unsigned i = 0; i < compaction->victims.count; i++)
+        buffer_append_u64(&compaction->ids, compaction->victims.at[i]);
     record.record.object = buffer_bytes(&compaction->ids);
     append(store, &record, &segment, &offset);
-    for (unsigned i = 0; i < compaction->victim_count; i++) {
+    for (unsigned i = 0; i < compaction->victims.count; i++) {
         effects_add(effects,
                     &(struct effect){.kind = EFFECT_DISK_UNLINK,
-                                     .file = compaction->victims[i],
+                                     .file = compaction->victims.at[i],
                                      .after = {.write = compaction->write, .synced = true}},
                     bytes_of(NULL, 0));
     }
@@ -419,9 +404,9 @@ static void forget_segments(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
 
-    for (unsigned i = 0; i < compaction->victim_count; i++) {
-        store_segments_remove(&store->segments, compaction->victims[i]);
-        store_writer_note_void(&store->writer, compaction->victims[i]);
+    for (unsigned i = 0; i < compaction->victims.count; i++) {
+        store_segments_remove(&store->segments, compaction->victims.at[i]);
+        store_writer_note_void(&store->writer, compaction->victims.at[i]);
         store->compactions++;
     }
     compaction->state = COMPACTION_COUNT;
@@ -431,7 +416,8 @@ static void forget_segments(struct store *store)
 static void count_on(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
-    unsigned stop = compaction->dead_count - MIN(compaction->dead_count, (unsigned)COUNT_TURN);
+    unsigned stop = compaction->dead_count -
+                    MIN(compaction->dead_count, (unsigned)(compaction->budget / COUNT_COST));
 
     while (compaction->dead_count > stop) {
         const struct compaction_dead *dead = &compaction->dead[--compaction->dead_count];
@@ -447,16 +433,12 @@ static void count_on(struct store *store)
         end(compaction);
 }
 
-/* What clients write comes first. */
-static bool has_room(const struct store *store)
-{
-    return store_writer_unsynced(&store->writer) <= store->options.unsynced_bytes_max / 2;
-}
-
 bool store_compaction_has_work(const struct store *store)
 {
     enum compaction_state state = store->compaction.state;
 
+    if (state == COMPACTION_IDLE)
+        return store->compaction.look && !store_checkpoint_wanted(store);
     return state == COMPACTION_COUNT ||
            ((state == COMPACTION_READ || state == COMPACTION_COPY) && has_room(store));
 }
@@ -465,8 +447,12 @@ void store_compaction_turn(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
     bool synced = compaction->write <= store->writer.synced;
-    bool room = has_room(store);
 
+    compaction->budget =
+        MIN(MAX(PACE * compaction->put_bytes, (uint64_t)SCAN_TURN_SIZE), (uint64_t)BUDGET_MAX);
+    compaction->put_bytes = 0;
+    if (compaction->state == COMPACTION_READ && store->stopping)
+        abandon(compaction);
     if (compaction->state == COMPACTION_COPIED && synced)
         give_up(store, effects);
     else if (compaction->state == COMPACTION_VOID && synced)
@@ -475,10 +461,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
         count_on(store);
     if (compaction->state == COMPACTION_IDLE)
         begin(store);
-    if (compaction->state == COMPACTION_COPY && room)
-        copy_on(store);
-    else if (compaction->state == COMPACTION_READ && room)
-        read_on(store, effects);
+    work_on(store, effects);
 }
 
 /* What could not be read may be whole, and must not be taken for damage. */
@@ -488,12 +471,10 @@ static void let_rest(struct store *store)
 
     store_segments_find(&store->segments, compaction->scan.segment)->rests_until_ms =
         store->now_ms + REST_MS;
-    forget_items(compaction);
-    memset(compaction->buckets, 0, sizeof(compaction->buckets));
-    end(compaction);
+    abandon(compaction);
 }
 
-void store_compaction_read(struct store *store, const struct event *event)
+void store_compaction_read(struct store *store, const struct event *event, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
@@ -505,4 +486,5 @@ void store_compaction_read(struct store *store, const struct event *event)
     }
     store_scan_feed(&compaction->scan, event->bytes, 0);
     scan_on(store);
+    work_on(store, effects);
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Compaction: copies what is live out of the sealed segments that waste most, in ring order, then
- * gives the segments up. Up to four at a time, as far as what is live in them fits into half a
- * segment, which is held in memory; one read, or as many bytes of copies, a turn.
+ * gives the segments up. The live records of one pass are held in memory. The work of a turn grows
+ * with what was put in it, so that compaction keeps up with any rate of writes.
  *
  * R-sync: the copies are synced before the log says that the segments are void, and that is synced
  * before the files go. R-erase: a removal is left out only when no older record of its key is on
@@ -13,9 +13,10 @@
 #pragma once
 
 #include "node/store_scan.h"
+#include "node/store_victims.h"
 
 enum {
-    COMPACTION_VICTIMS_MAX = 4,
+    COMPACTION_FIRST_PASSES = 8, /* at most so many delay a checkpoint */
     COMPACTION_BUCKET_BITS = 10,
 };
 
@@ -47,8 +48,12 @@ struct compaction_dead {
 
 struct store_compaction {
     enum compaction_state state;
-    unsigned victim_count, victim; /* the one being read */
-    uint64_t victims[COMPACTION_VICTIMS_MAX];
+    struct store_victims victims;
+    unsigned victim; /* the one being read */
+    uint64_t paid;   /* of all bytes appended to the log, those that compaction has made up for */
+    unsigned first_passes; /* that still go before the next checkpoint; 0: it has caught up */
+    uint64_t put_bytes;    /* since the last turn */
+    uint64_t budget;       /* bytes that this turn may still read or copy */
     uint64_t write;
     uint64_t token;
     bool look; /* something changed since no segment was found worth it */
@@ -72,4 +77,4 @@ void store_compaction_fini(struct store_compaction *compaction);
 void store_compaction_turn(struct store *store, struct effects *effects);
 bool store_compaction_has_work(const struct store *store); /* it waits for the next turn only */
 /* An answer to a read of the store's own. */
-void store_compaction_read(struct store *store, const struct event *event);
+void store_compaction_read(struct store *store, const struct event *event, struct effects *effects);

@@ -223,6 +223,14 @@ void store_writer_emit(struct store_writer *writer, struct effects *effects)
         emit(nth(writer, writer->emitted++), effects);
 }
 
+void store_writer_hurry(uint64_t number, struct effects *effects)
+{
+    effects_add(
+        effects,
+        &(struct effect){.kind = EFFECT_DISK_SYNC, .after = {.write = number, .synced = true}},
+        bytes_of(NULL, 0));
+}
+
 void store_writer_written(struct store_writer *writer, uint64_t number)
 {
     writer->written = MAX(writer->written, number);

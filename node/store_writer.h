@@ -63,6 +63,9 @@ void store_writer_end(const struct store_writer *writer, uint64_t *ret_segment,
  * then on damage to the last records cannot pass for an unfinished write (R-torn). */
 void store_writer_emit(struct store_writer *writer, struct effects *effects);
 
+/* Asks the driver to sync this write at once. */
+void store_writer_hurry(uint64_t number, struct effects *effects);
+
 void store_writer_written(struct store_writer *writer, uint64_t number);
 void store_writer_synced(struct store_writer *writer, uint64_t number);
 

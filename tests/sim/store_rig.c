@@ -302,7 +302,8 @@ void rig_settle(struct rig *rig, unsigned turns)
         before = rig->steps + rig->reads;
         rig_turn(rig);
         rig_sync(rig);
-    } while (rig->steps + rig->reads != before && !rig->dead && --turns > 0);
+    } while ((rig->steps + rig->reads != before || store_has_work(rig->store)) && !rig->dead &&
+             --turns > 0);
 }
 
 void rig_stop(struct rig *rig)

@@ -108,6 +108,61 @@ static void test_a_put_writes_no_more_as_segments_become_many(void **state)
     assert_int_equal(status().keys, KEYS);
 }
 
+/* Returns the largest size of the log, in percent of what is live. */
+static uint64_t overwrite(unsigned keys, size_t size, unsigned per_turn, unsigned per_sync)
+{
+    struct prng prng = {.state = 1};
+    uint64_t largest = 0;
+
+    for (unsigned i = 1; i <= 6 * keys; i++) {
+        assert_int_equal(put(i <= keys ? i - 1 : (unsigned)prng_below(&prng, keys), size), 0);
+        if (i % per_turn == 0)
+            rig_turn(&rig);
+        if (i % per_sync == 0)
+            rig_sync(&rig);
+        largest = MAX(largest, status().log_bytes);
+    }
+    return largest * 100 / status().live_bytes;
+}
+
+static void test_compaction_and_checkpoints_keep_up_though_syncs_are_rare(void **state)
+{
+    (void)state;
+    start(64 * KIB);
+    assert_in_range(overwrite(1000, 4 * KIB, 10, 80), 100, 300);
+    assert_true(status().checkpoints >= 8);
+    restart();
+    assert_int_equal(status().keys, 1000);
+}
+
+static void test_compaction_keeps_up_though_turns_are_large(void **state)
+{
+    (void)state;
+    start(MIB);
+    assert_in_range(overwrite(200, 64 * KIB, 8, 8), 100, 300);
+}
+
+static void test_compaction_keeps_up_though_much_is_unsynced(void **state)
+{
+    (void)state;
+    start(64 * KIB);
+    rig.options.unsynced_bytes_max = 256 * KIB;
+    restart();
+    assert_in_range(overwrite(1000, 4 * KIB, 40, 40), 100, 400);
+}
+
+static void test_compaction_comes_to_rest_on_a_nearly_full_disk(void **state)
+{
+    (void)state;
+    start(64 * KIB);
+    for (unsigned key = 0; key < 35; key++)
+        assert_int_equal(put(key, 8 * KIB), 0); /* seven fit: an eighth stays unused */
+    assert_int_equal(put(0, 8), 0);
+    store_set_space(rig.store, 80 * MIB, 1000 * MIB);
+    rig_settle(&rig, 200);
+    assert_int_equal(status().compactions, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -115,6 +170,10 @@ int main(void)
         TEST(test_a_checkpoint_holds_many_hints_for_long_keys),
         TEST(test_a_shard_that_fits_no_record_costs_the_checkpoint_only),
         TEST(test_a_put_writes_no_more_as_segments_become_many),
+        TEST(test_compaction_and_checkpoints_keep_up_though_syncs_are_rare),
+        TEST(test_compaction_keeps_up_though_turns_are_large),
+        TEST(test_compaction_keeps_up_though_much_is_unsynced),
+        TEST(test_compaction_comes_to_rest_on_a_nearly_full_disk),
 #undef TEST
     };
 

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Which segments the next pass of compaction gives up. Private to node/store*.c. */
+#pragma once
+
+#include "proto/base.h"
+
+enum { STORE_VICTIMS_MAX = 1024 };
+
+struct store_victims {
+    unsigned count;
+    uint64_t live, room; /* sums, when they were chosen */
+    bool more;           /* other segments are worth it, too */
+    uint64_t at[STORE_VICTIMS_MAX];
+};
+
+struct store;
+
+/* `debt`: bytes that the log has grown by, and that compaction has yet to give back. */
+void store_victims_choose(const struct store *store, uint64_t debt,
+                          struct store_victims *ret_victims);
