@@ -198,6 +198,7 @@ struct node {
     char catching_up_why[96];
     struct store_log_end log_end; /* as store/state had it at the start */
     bool disk_failed;
+    bool disk_stalled;  /* store_stalled: no answer may wait for the disk */
     bool sync_in_doubt; /* a sync failed, and none came to pass since */
     uint64_t note_ms;   /* when store/state was last told that history is lost */
     struct recent *recent;

@@ -23,6 +23,9 @@
  * it says EFFECT_DISK_FAILED and the driver drops every effect that waits. Effects whose `after` is
  * dropped are never carried out.
  *
+ * A write that found no space is emitted again later, for the same place. A write without bytes
+ * touches no file.
+ *
  * R-sync: FILE_REPLACE is carried out when the driver meets it in the list, wholly (written new,
  * synced, renamed, directory synced) and before any effect behind it; it has no number and no
  * answer. If it fails, the driver says why and, unless the core gave up on the disk, ends the
@@ -142,6 +145,7 @@ struct event {
     int error;
     uint64_t took_us; /* DISK_READ: by the disk; 0: it came from memory */
     uint64_t free_bytes, total_bytes;
+    uint64_t allocated_bytes; /* DISK_SPACE: unused, in files that this loop has for its log */
     struct address address;
     struct bytes bytes; /* borrowed for the call */
 };

@@ -208,7 +208,8 @@ void handoff_tick(struct node *node)
         if (((struct peer *)entry.value)->handoff)
             check_time(node, entry.value);
     cursor = 0;
-    if (node->phase != NODE_SERVING || node->disk_failed || store_kept_count(node->store, 0) == 0)
+    if (node->phase != NODE_SERVING || node->disk_failed || node->disk_stalled ||
+        store_kept_count(node->store, 0) == 0)
         return;
     while (map_next(&node->peers, &cursor, &entry)) {
         struct peer *peer = entry.value;

@@ -127,13 +127,13 @@ static void follow_store(struct node *node)
     store_status(node->store, &status);
     node->written = status.written;
     node->synced = status.synced;
+    node->disk_stalled = store_stalled(node->store);
     if (status.failed && !node->disk_failed) {
         node->disk_failed = true;
         effects_log(
             node->effects, LOG_ERROR,
-            "disk-failed hint=\"this node writes nothing any more; if the disk is full, make "
-            "room and start it again; if it is broken, replace it and start on an empty "
-            "store\"");
+            "disk-failed hint=\"this node writes nothing any more; remove the cause and start it "
+            "again; if the disk is broken, replace it and start on an empty store\"");
         if (node->sync_in_doubt) /* what was acked as written may be gone when it starts again */
             note_lost_history(node);
         requests_close_clients(node);
@@ -183,6 +183,7 @@ static void begin(struct node *node, const struct note *note)
 
     membership_begin(node, note);
     options.partitions = node->config.partitions;
+    options.loops = node->config.loops;
     options.store_id = node->store_id;
     options.machine_crashed = node->machine_crashed;
     options.log_end = node->log_end;
@@ -197,7 +198,8 @@ static void begin(struct node *node, const struct note *note)
 static bool idle(const struct node *node)
 {
     return node->request_count == 0 && node->reads.count == 0 && node->starting.count == 0 &&
-           node->large.count == 0 && node->unsent == 0 && node->synced >= node->appended;
+           node->large.count == 0 && node->unsent == 0 &&
+           (node->synced >= node->appended || node->disk_failed);
 }
 
 static void drain(struct node *node)
@@ -319,8 +321,10 @@ static void take_space(struct node *node, const struct event *event)
 {
     node->free_bytes = event->free_bytes;
     node->total_bytes = event->total_bytes;
-    if (node->store)
-        store_set_space(node->store, event->free_bytes, event->total_bytes);
+    if (!node->store)
+        return;
+    store_set_space(node->store, event->free_bytes, event->total_bytes);
+    store_set_allocated(node->store, event->allocated_bytes);
 }
 
 /* What is read from memory is answered, and written, in this turn. */

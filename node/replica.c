@@ -389,8 +389,8 @@ static void apply_run(struct node *node, struct replica_op *op, int outcome,
                    ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_KEPT);
     int r = outcome;
 
-    if (node->disk_failed)
-        r = STORE_E_FAILED; /* even if nothing changes: what is there may not be written */
+    if (node->disk_failed || node->disk_stalled) /* even an unchanged copy may not be written */
+        r = node->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
     else if (outcome == 0 || outcome == STORE_E_ABSENT || replace)
         r = apply_object(node, apply, record);
     if (replace && r == 0) /* it may lack what the damaged one took */

@@ -238,7 +238,7 @@ static bool store_object(struct node *node, struct request *request,
     histogram_add(&node->counters.put_bytes, &histogram_bytes, request->object.size);
     record.object = buffer_bytes(&request->object);
     record.essential = replica_makes_room(object);
-    if (found && found->target_count == record.target_count &&
+    if (found && !node->disk_stalled && found->target_count == record.target_count &&
         bytes_equal(found->object, record.object)) {
         request->written = node->appended; /* nothing new: but the record may not be written yet */
         return true;

@@ -28,6 +28,8 @@ struct after node_after(const struct node *node, bool synced)
 
     if (node->disk_failed)
         return (struct after){0}; /* what is not written never will be, and nobody was shown it */
+    if (node->disk_stalled && !synced)
+        return (struct after){0}; /* the store shows only what is written */
     return (struct after){.write = node->appended > done ? node->appended : 0, .synced = synced};
 }
 

@@ -3,6 +3,7 @@
 
 #include "node/store_compaction.h"
 #include "node/store_recovery.h"
+#include "node/store_space.h"
 #include "proto/memory.h"
 
 #include <inttypes.h>
@@ -24,6 +25,7 @@ struct store *store_new(const struct store_options *options, const struct store_
     struct store *store = mem_alloc(sizeof(*store));
 
     store->options = *options;
+    store->options.loops = MAX(options->loops, 1U);
     store->options.segment_bytes = or_default(options->segment_bytes, SEGMENT_SIZE_DEFAULT);
     store->options.unsynced_bytes_max =
         or_default(options->unsynced_bytes_max, UINT64_C(256) << 20);
@@ -104,7 +106,7 @@ static int show(const struct store *store, const struct store_key *key, struct l
     return 0;
 }
 
-/* Of what is not on disk yet: 0 or STORE_E_ABSENT; STORE_E_PENDING: it is on disk. */
+/* Of what is not on disk yet: its outcome; STORE_E_PENDING: it is on disk. */
 static int read_memory(struct store *store, const struct store_key *key, const struct entry *entry,
                        struct store_record *ret_record)
 {
@@ -115,6 +117,9 @@ static int read_memory(struct store *store, const struct store_key *key, const s
 
     if (bytes.size == 0)
         return STORE_E_PENDING;
+    if (store_stalled(store) &&
+        store_writer_number(&store->writer, entry->segment, entry->offset) >= store->stalled_write)
+        return STORE_E_REFUSED;
     /* A copy: the batch may move when the caller puts what it was shown. */
     buffer_clear(&store->read_buffer);
     buffer_append(&store->read_buffer, bytes.data, bytes.size);
@@ -285,7 +290,7 @@ static bool read_done(struct store *store, const struct event *event, struct eff
 
 static void disk_failed(struct store *store, const struct event *event, struct effects *effects)
 {
-    if (store->failed)
+    if (store->failed || store_space_stall(store, event, effects))
         return;
     if (store->failed_once) {
         store->failed = true;
@@ -302,6 +307,12 @@ static void disk_failed(struct store *store, const struct event *event, struct e
     store_checkpoint_abandon(store, effects);
     store_writer_repeat(&store->writer, event->kind == EVENT_WRITE_FAILED ? event->write : 0,
                         effects);
+}
+
+static void disk_written(struct store *store, const struct event *event, struct effects *effects)
+{
+    store_writer_written(&store->writer, event->write);
+    store_space_written(store, event->write, effects);
 }
 
 static void disk_synced(struct store *store, const struct event *event)
@@ -325,7 +336,7 @@ bool store_step(struct store *store, const struct event *event, struct effects *
     else if (event->kind == EVENT_DISK_READ)
         return read_done(store, event, effects, ret_result);
     else if (event->kind == EVENT_WRITTEN)
-        store_writer_written(&store->writer, event->write);
+        disk_written(store, event, effects);
     else if (event->kind == EVENT_SYNCED)
         disk_synced(store, event);
     else if (event->kind == EVENT_WRITE_FAILED || event->kind == EVENT_SYNC_FAILED)
@@ -345,9 +356,14 @@ void store_turn_begin(struct store *store)
     store->turn_bytes = 0;
 }
 
+static bool can_write(const struct store *store)
+{
+    return !store->recovery && !store->failed && !store->options.read_only && !store_stalled(store);
+}
+
 void store_turn_end(struct store *store, bool again, struct effects *effects)
 {
-    if (store->recovery || store->failed || store->options.read_only)
+    if (!can_write(store))
         return;
     if (!again)
         store_compaction_turn(store, effects);
@@ -363,6 +379,8 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
     store->now_ms = MAX(store->now_ms, now_ms);
     if (store->recovery)
         store_recovery_tick(store, effects);
+    else if (!store->failed)
+        store_space_tick(store, effects);
     if (!store->reads_wait)
         return;
     store->reads_wait = false;
@@ -376,13 +394,12 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
 
 bool store_has_work(const struct store *store)
 {
-    return !store->recovery && !store->failed && !store->options.read_only &&
-           store_compaction_has_work(store);
+    return can_write(store) && store_compaction_has_work(store);
 }
 
 bool store_stop(struct store *store)
 {
-    if (store->recovery || store->failed || store->options.read_only)
+    if (!can_write(store))
         return true;
     store->stopping = true;
     return store->compaction.state == COMPACTION_IDLE && !store_checkpoint_due(store) &&
@@ -400,6 +417,8 @@ static int room_for(struct store *store, const struct store_record *record)
 
     if (store->failed || options->read_only)
         return STORE_E_FAILED;
+    if (store_stalled(store))
+        return STORE_E_FULL;
     /* Alone a record may be larger: later there would not be more room. */
     if (unsynced > 0 && unsynced + size > options->unsynced_bytes_max)
         return STORE_E_FULL;
@@ -457,6 +476,8 @@ int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_
     assert(!store->recovery);
     if (store->failed || store->options.read_only)
         return STORE_E_FAILED;
+    if (store_stalled(store))
+        return STORE_E_FULL;
     entry = store_state_find(store, key);
     if (!entry || (entry->flags & ENTRY_ERASED)) {
         /* A removal that is still under way is worth waiting for. */
@@ -490,26 +511,6 @@ bool store_kept_targets(const struct store *store, struct store_record *record)
     record->target_count = kept->target_count;
     memcpy(record->targets, kept->targets, sizeof(record->targets));
     return true;
-}
-
-void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes)
-{
-    store->free_bytes = free_bytes;
-    store->total_bytes = total_bytes;
-    store->compaction.look = true; /* less may be worth it now */
-}
-
-enum store_floor store_floor(const struct store *store)
-{
-    uint64_t segment = store->options.segment_bytes;
-
-    if (store->total_bytes == 0)
-        return STORE_FLOOR_NONE;
-    if (store->free_bytes < 3 * segment + MAX(segment, store_checkpoint_bytes(store)))
-        return STORE_FLOOR_RESERVE;
-    if (store->free_bytes < store->total_bytes / 20)
-        return STORE_FLOOR_REPLICA;
-    return store->free_bytes < store->total_bytes / 10 ? STORE_FLOOR_CLIENT : STORE_FLOOR_NONE;
 }
 
 uint64_t store_memory(const struct store *store)

@@ -82,6 +82,7 @@ struct store_options {
     uint64_t kept_bytes_max;     /* 0: 1 GiB: past it a fallback refuses to stand in (R-hint) */
     uint64_t checkpoint_bytes;   /* of log that a checkpoint may be behind; 0: as STORE.md says */
     unsigned partitions;
+    unsigned loops;       /* stores that share the disk; 0 is 1 */
     uint64_t store_id;    /* seeds checksums: records of another store are damage */
     bool machine_crashed; /* since the store was open last: of what was not synced any part may be
                              gone. Until the first write is synced, also at the next start */
@@ -194,10 +195,15 @@ enum store_floor {
     STORE_FLOOR_NONE,
     STORE_FLOOR_CLIENT,  /* below 10 %: no puts of clients */
     STORE_FLOOR_REPLICA, /* below 5 %: no hints, no transfers */
-    STORE_FLOOR_RESERVE, /* below 3 segments and a checkpoint: only what makes room */
+    STORE_FLOOR_RESERVE, /* below the reserve (STORE.md): only what makes room */
 };
 void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes);
+/* Unused bytes in files that the driver has allocated for this log: nobody else can take them. */
+void store_set_allocated(struct store *store, uint64_t bytes);
 enum store_floor store_floor(const struct store *store);
+/* A write found no space, and is tried again and again (store_tick). Until it succeeds nothing more
+ * is appended (STORE_E_FULL), and records that are not written are not shown (STORE_E_REFUSED). */
+bool store_stalled(const struct store *store);
 
 void store_status(const struct store *store, struct store_status *ret_status);
 /* What it takes in memory, about: the index, the keys of kept copies, what is not synced, what is

@@ -54,7 +54,8 @@ static uint64_t slice_bytes(const struct store *store)
 /* It is what the last floor leaves, for this and for what makes room. */
 static bool has_room(const struct store *store)
 {
-    uint64_t needed = store->options.segment_bytes + store_checkpoint_bytes(store);
+    uint64_t needed =
+        store->options.segment_bytes + store->options.loops * store_checkpoint_bytes(store);
 
     return store->total_bytes == 0 || store->free_bytes >= needed;
 }
@@ -312,6 +313,17 @@ void store_checkpoint_turn(struct store *store, struct effects *effects)
     store_writer_emit(&store->writer, effects);
     if (store->stopping || checkpoint->state != CHECKPOINT_CUT)
         store_writer_hurry(checkpoint->write, effects);
+}
+
+void store_checkpoint_discard(struct store *store, struct effects *effects)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+
+    if (checkpoint->state == CHECKPOINT_IDLE)
+        return;
+    unlink_file(checkpoint->file, 0, effects);
+    checkpoint->state = CHECKPOINT_IDLE;
+    checkpoint->base = store->writer.appended;
 }
 
 void store_checkpoint_abandon(struct store *store, struct effects *effects)

@@ -67,5 +67,7 @@ uint64_t store_checkpoint_bytes(const struct store *store); /* about: what one t
 bool store_checkpoint_due(const struct store *store);
 /* Compaction has to wait. */
 bool store_checkpoint_wanted(const struct store *store);
+/* There is no space for the round: its file goes at once, and the next round is not due soon. */
+void store_checkpoint_discard(struct store *store, struct effects *effects);
 /* What is not synced will be written again: the round is over. */
 void store_checkpoint_abandon(struct store *store, struct effects *effects);

@@ -336,6 +336,7 @@ static void begin(struct store *store)
         return;
     /* At once: to grow by steps, and page by page, took a third of the time. */
     buffer_reserve(&compaction->held, victims->live);
+    compaction->budget = SCAN_TURN_SIZE; /* the choice took the rest of this turn */
     compaction->victim = 0;
     compaction->write = 0;
     begin_victim(store);
@@ -361,7 +362,7 @@ static void work_on(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
-    if (compaction->budget == 0 || !has_room(store))
+    if (compaction->budget == 0 || !has_room(store) || store_stalled(store))
         return;
     if (compaction->state == COMPACTION_COPY)
         copy_on(store, effects);
@@ -439,6 +440,8 @@ bool store_compaction_has_work(const struct store *store)
 
     if (state == COMPACTION_IDLE)
         return store->compaction.look && !store_checkpoint_wanted(store);
+    if (state == COMPACTION_COPIED)
+        return store->compaction.write <= store->writer.synced;
     return state == COMPACTION_COUNT ||
            ((state == COMPACTION_READ || state == COMPACTION_COPY) && has_room(store));
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store_victims.h"
 
+#include "node/store_space.h"
 #include "node/store_state.h"
 #include "proto/memory.h"
 
@@ -80,6 +81,8 @@ static bool has_place(const struct store *store, const struct store_victims *vic
 {
     const uint64_t live = victims->live + segment->live, usual = store->options.segment_bytes / 2;
 
+    if (live > store_space_share(store))
+        return false; /* copies that find no space would hold up deletes */
     if (victims->count == 0 || (victims->count < USUAL_COUNT && live <= usual))
         return true;
     return victims->count < STORE_VICTIMS_MAX &&

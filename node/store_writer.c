@@ -319,6 +319,26 @@ void store_writer_repeat(struct store_writer *writer, uint64_t number, struct ef
         emit(nth(writer, i), effects);
 }
 
+void store_writer_take_back(struct store_writer *writer, uint64_t number)
+{
+    while (writer->emitted > 0 && nth(writer, writer->emitted - 1)->number >= number) {
+        struct write *write = nth(writer, --writer->emitted);
+
+        if (!write->aside)
+            continue;
+        writer->unsynced_bytes -= write->bytes.size;
+        buffer_clear(&write->bytes);
+    }
+}
+
+void store_writer_seal(struct store_writer *writer)
+{
+    if (writer->open)
+        close_write(writer);
+    writer->segment = 0;
+    (void)open_write(writer, 0);
+}
+
 static const struct write *find_write(const struct store_writer *writer, uint64_t segment,
                                       uint64_t offset)
 {

@@ -73,6 +73,13 @@ void store_writer_synced(struct store_writer *writer, uint64_t number);
  * segment. */
 void store_writer_repeat(struct store_writer *writer, uint64_t number, struct effects *effects);
 
+/* The writes from this number on were not carried out: store_writer_emit emits them again as they
+ * are. Writes aside lose their bytes. */
+void store_writer_take_back(struct store_writer *writer, uint64_t number);
+
+/* Goes on in a fresh segment. */
+void store_writer_seal(struct store_writer *writer);
+
 /* The bytes of a record that is not synced yet, or an empty view. */
 struct bytes store_writer_find(const struct store_writer *writer, uint64_t segment, uint64_t offset,
                                uint64_t size);

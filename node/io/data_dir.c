@@ -246,24 +246,23 @@ static int replace(struct data_dir *data, enum node_file file, struct bytes byte
     return 0;
 }
 
-/* Gives up a file of the reserve, whichever loop's it is. */
-static bool make_room(const struct data_dir *data)
+static int open_whole_store(const struct data_dir *data)
 {
-    bool dropped = false;
+    return open_directory(data->directory, "store", false);
+}
 
-    for (unsigned i = 0; i <= LOOPS_MAX && !dropped; i++) {
-        char path[32] = "store";
-        int store;
+uint64_t data_dir_spare_bytes(const struct data_dir *data)
+{
+    CLEANUP(store_place_close) int store = open_whole_store(data);
 
-        if (i > 0)
-            (void)snprintf(path, sizeof(path), "store/loop%u", i - 1);
-        store = open_directory(data->directory, path, false);
-        if (store < 0)
-            continue;
-        dropped = spares_drop(store);
-        (void)close(store);
-    }
-    return dropped;
+    return spares_node_bytes(store, data->store);
+}
+
+bool data_dir_make_room(const struct data_dir *data, int directory)
+{
+    CLEANUP(store_place_close) int store = open_whole_store(data);
+
+    return spares_node_drop(store, directory);
 }
 
 int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes bytes)
@@ -272,7 +271,7 @@ int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes by
 
     do
         r = replace(data, file, bytes);
-    while ((r == -ENOSPC || r == -EDQUOT) && make_room(data));
+    while ((r == -ENOSPC || r == -EDQUOT) && data_dir_make_room(data, file_directory(data, file)));
     return r;
 }
 

@@ -51,6 +51,11 @@ MUST_CHECK int data_dir_read(struct data_dir *data, enum node_file file, struct 
  * disk the spares (spares.h) make room. */
 MUST_CHECK int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes bytes);
 
+/* What the spares of all loops take on the file system of this `store`. */
+uint64_t data_dir_spare_bytes(const struct data_dir *data);
+/* Removes a spare of any loop from the file system of `directory`. False: there is none. */
+MUST_CHECK bool data_dir_make_room(const struct data_dir *data, int directory);
+
 /* Creates `path`, exclusively and readable by its owner only, with these bytes, synced: whole or
  * not at all. 0 or -errno. */
 MUST_CHECK int secret_file_create(int directory, const char *path, struct bytes bytes);

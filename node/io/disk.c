@@ -10,10 +10,9 @@
 #include <inttypes.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { STOP_S = 10, SEGMENTS_MIN = 4 /* below the last floor (store_floor) */ };
+enum { STOP_S = 10, LOOKS_PER_SEGMENT = 16 /* at the free space, where it is short */ };
 static const double background_sync_s = 0.1, space_s = 1., waits_check_s = 0.02;
 
 struct sync_item {
@@ -41,12 +40,6 @@ struct unlink_job {
     int error;
 };
 
-struct spare_job {
-    struct job job;
-    struct disk *disk;
-    int slot, error;
-};
-
 static void on_background(struct ev_loop *loop, ev_timer *timer, int events)
 {
     (void)loop;
@@ -54,64 +47,11 @@ static void on_background(struct ev_loop *loop, ev_timer *timer, int events)
     CONTAINER_OF(timer, struct disk, background)->sync_overdue = true;
 }
 
-static void run_spare(struct job *job)
-{
-    struct spare_job *spare = CONTAINER_OF(job, struct spare_job, job);
-
-    spare->error = -spares_make(&spare->disk->segments.spares, spare->slot);
-}
-
-static void done_spare(struct job *job)
-{
-    struct spare_job *spare = CONTAINER_OF(job, struct spare_job, job);
-
-    spares_done(&spare->disk->segments.spares, spare->slot, spare->error == 0);
-    spare->disk->spares_refused = spare->error == EOPNOTSUPP;
-    mem_free(spare);
-}
-
-/* What is free below the last floor is left to those who need it. */
-static void make_spares(struct disk *disk)
-{
-    struct segments *segments = &disk->segments;
-
-    while (!disk->spares_refused && spares_count(&segments->spares) < SPARES_READY &&
-           disk->free_bytes >= 2 * SPARES_READY * segments->size) {
-        int slot = spares_reserve(&segments->spares);
-        struct spare_job *spare;
-
-        if (slot < 0)
-            return;
-        disk->free_bytes -= segments->size;
-        spare = mem_alloc(sizeof(*spare));
-        *spare = (struct spare_job){
-            .job = {.run = run_spare, .done = done_spare}, .disk = disk, .slot = slot};
-        worker_add(&disk->syncer, &spare->job);
-    }
-}
-
-static void tell_space(struct disk *disk)
-{
-    struct statvfs status;
-
-    if (fstatvfs(disk->store, &status) < 0) {
-        log_write(LOG_WARNING, "disk-space-unknown error=\"%s\"", strerror(errno));
-        return;
-    }
-    disk->counters.free_bytes = status.f_bavail * status.f_frsize;
-    disk->counters.total_bytes = status.f_blocks * status.f_frsize;
-    feed_event(disk->feed, (struct event){.kind = EVENT_DISK_SPACE,
-                                          .free_bytes = disk->counters.free_bytes,
-                                          .total_bytes = disk->counters.total_bytes});
-    disk->free_bytes = disk->counters.free_bytes;
-    make_spares(disk);
-}
-
 static void on_space(struct ev_loop *loop, ev_timer *timer, int events)
 {
     (void)loop;
     (void)events;
-    tell_space(CONTAINER_OF(timer, struct disk, space));
+    disk_tell_space(CONTAINER_OF(timer, struct disk, space));
 }
 
 int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loop *loop,
@@ -119,7 +59,7 @@ int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loo
 {
     int r;
 
-    *disk = (struct disk){.loop = loop, .feed = feed, .store = store};
+    *disk = (struct disk){.loop = loop, .feed = feed, .store = store, .loops = 1};
     window_start();
     segments_init(&disk->segments, store, segment_size);
     ev_timer_init(&disk->background, on_background, background_sync_s, 0.);
@@ -128,21 +68,6 @@ int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loo
     if (r < 0)
         return r;
     return worker_start(&disk->reader, loop);
-}
-
-void disk_start(struct disk *disk)
-{
-    const struct disk_counters *counters = &disk->counters;
-
-    ev_timer_start(disk->loop, &disk->space);
-    tell_space(disk);
-    if (counters->total_bytes > 0 && counters->total_bytes < SEGMENTS_MIN * disk->segments.size) {
-        log_write(LOG_ERROR,
-                  "disk-small bytes=%" PRIu64 " segment_bytes=%" PRIu64
-                  " hint=\"no put fits: there "
-                  "must be room for %d segments; make segment_bytes smaller, or the disk larger\"",
-                  counters->total_bytes, disk->segments.size, SEGMENTS_MIN);
-    }
 }
 
 /* The descriptor's write, or why it cannot be carried out. */
@@ -162,7 +87,50 @@ static int write_segment(struct disk *disk, const struct effect *effect, struct 
     r = segment_write(segment, effect->offset, bytes);
     if (r == 0 && disk->reads_nowait)
         window_note(&segment->window, effect->offset, bytes.size);
+    if (r == 0 && effect->file < STORE_CHECKPOINT) {
+        disk->log_file = effect->file;
+        disk->log_end = effect->offset + bytes.size;
+    }
     return r;
+}
+
+static bool lacks_space(int r)
+{
+    return r == -ENOSPC || r == -EDQUOT;
+}
+
+/* The log may take the space of any loop's spares. A checkpoint can be done without. */
+static int write_with_room(struct disk *disk, const struct effect *effect, struct bytes bytes,
+                           bool *ret_created)
+{
+    int r;
+
+    if (bytes.size == 0)
+        return 0;
+    if (effect->offset == 0)
+        (void)disk_measure_space(disk); /* other loops may have begun segments just now */
+    do
+        r = write_segment(disk, effect, bytes, ret_created);
+    while (lacks_space(r) && effect->file < STORE_CHECKPOINT && disk->data &&
+           data_dir_make_room(disk->data, disk->store));
+    return r;
+}
+
+static void write_failed(struct disk *disk, const struct effect *effect, int r)
+{
+    const char *hint = "";
+
+    if (lacks_space(r))
+        hint = " hint=\"make room on this disk: writes then go on\"";
+    else if (r == -EFBIG)
+        hint = " hint=\"raise the file size limit (ulimit -f, LimitFSIZE)\"";
+    if (!disk->write_failed || !lacks_space(r)) /* not for each new attempt */
+        log_write(LOG_ERROR, "write-failed segment=%" PRIx64 " write=%" PRIu64 " error=\"%s\"%s",
+                  effect->file, effect->write, strerror(-r), hint);
+    disk->write_failed = true;
+    disk->counters.writes_failed++;
+    feed_event(disk->feed,
+               (struct event){.kind = EVENT_WRITE_FAILED, .write = effect->write, .error = -r});
 }
 
 /* After a failed sync what is in doubt may come again under its old numbers. */
@@ -184,16 +152,9 @@ void disk_write(struct disk *disk, const struct effect *effect, struct bytes byt
         assert(disk->write_failed || disk->in_doubt);
         return;
     }
-    r = write_segment(disk, effect, bytes, &created);
+    r = write_with_room(disk, effect, bytes, &created);
     if (r < 0) {
-        disk->write_failed = true;
-        disk->counters.writes_failed++;
-        log_write(LOG_ERROR, "write-failed segment=%" PRIx64 " write=%" PRIu64 " error=\"%s\"%s",
-                  effect->file, effect->write, strerror(-r),
-                  r == -ENOSPC || r == -EDQUOT ? " hint=\"make room, then start this node again\""
-                                               : "");
-        feed_event(disk->feed,
-                   (struct event){.kind = EVENT_WRITE_FAILED, .write = effect->write, .error = -r});
+        write_failed(disk, effect, r);
         return;
     }
     histogram_add(&disk->counters.write_us, &histogram_time, clock_us() - begun_us);
@@ -207,8 +168,10 @@ void disk_write(struct disk *disk, const struct effect *effect, struct bytes byt
     }
     feed_event(disk->feed, (struct event){.kind = EVENT_WRITTEN, .write = disk->written});
     /* A fast writer fills a small disk between two turns of the timer. */
-    if (created)
-        tell_space(disk);
+    if (created || (disk->segments.space != SEGMENTS_AMPLE &&
+                    disk->counters.write_bytes - disk->told_at_bytes >=
+                        disk->segments.size / LOOKS_PER_SEGMENT))
+        disk_tell_space(disk);
 }
 
 static void run_unlink(struct job *job)
@@ -216,14 +179,12 @@ static void run_unlink(struct job *job)
     struct unlink_job *unlinking = CONTAINER_OF(job, struct unlink_job, job);
     char name[SEGMENT_NAME_SIZE];
 
-    /* Synced too: compaction drops records on the strength of this file being gone (R-erase). */
     segment_name(unlinking->id, name);
     unlinking->kept = unlinking->slot >= 0 &&
                       spares_keep(&unlinking->disk->segments.spares, unlinking->slot, name) == 0;
     if (unlinking->kept)
         return;
-    if ((unlinkat(unlinking->disk->store, name, 0) < 0 && errno != ENOENT) ||
-        fsync(unlinking->disk->store) < 0)
+    if (unlinkat(unlinking->disk->store, name, 0) < 0 && errno != ENOENT)
         unlinking->error = errno;
 }
 
@@ -242,13 +203,17 @@ static void done_unlink(struct job *job)
 void disk_unlink(struct disk *disk, const struct effect *effect)
 {
     struct unlink_job *unlinking = mem_alloc(sizeof(*unlinking));
-    bool again = segments_forget(&disk->segments, effect->file) && effect->file < STORE_CHECKPOINT;
+    bool again = segments_forget(&disk->segments, effect->file) &&
+                 effect->file < STORE_CHECKPOINT && disk_wants_spare(disk);
 
     *unlinking = (struct unlink_job){.job = {.run = run_unlink, .done = done_unlink},
                                      .disk = disk,
                                      .id = effect->file,
                                      .slot = again ? spares_reserve(&disk->segments.spares) : -1};
     worker_add(&disk->syncer, &unlinking->job);
+    /* R-erase: compaction drops records because this file is gone. The next sync runs behind this
+     * job, and syncs the directory first. */
+    disk->directory_unsynced = true;
 }
 
 static void run_sync(struct job *job)

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "node/histogram.h"
+#include "node/io/data_dir.h"
 #include "node/io/feed.h"
 #include "node/io/segments.h"
 #include "node/io/worker.h"
@@ -43,7 +44,9 @@ struct disk {
     struct disk_counters counters;
     struct ev_loop *loop;
     struct feed *feed;
-    int store; /* descriptor of the store directory, the caller's */
+    int store;                   /* descriptor of the store directory, the caller's */
+    const struct data_dir *data; /* leads to the spares of other loops; NULL: there are none */
+    unsigned loops;              /* that share the file system */
     struct segments segments;
     uint64_t written, synced; /* write numbers */
     bool syncing;
@@ -55,8 +58,11 @@ struct disk {
     bool reads_nowait; /* it does: what was read or written may be read through windows */
     long waits;        /* pages that this thread had to wait for, when that was looked up */
     double waits_checked;
-    bool spares_refused; /* the file system cannot allocate */
-    uint64_t free_bytes; /* of the file system, when last looked at, less what spares will take */
+    bool spares_refused;   /* the file system cannot allocate */
+    uint64_t free_bytes;   /* of the file system, when last looked at, less what spares will take */
+    uint64_t usable_bytes; /* what the core is told: spares may count as free */
+    uint64_t told_at_bytes;     /* counters.write_bytes when it was told */
+    uint64_t log_file, log_end; /* of the last write to the log */
     uint64_t turn_reads, turn_read_bytes;
     struct coming_reads coming;
     struct read_job *first_read, *last_read; /* waiting for the helper */
@@ -79,6 +85,12 @@ void disk_read(struct disk *disk, const struct effect *effect);
  * call. */
 MUST_CHECK bool disk_next_read(struct disk *disk, bool all, struct event *ret_event);
 void disk_unlink(struct disk *disk, const struct effect *effect);
+
+/* Only for disk.c (disk_space.c): looks at the free space; tells the core, too, and makes spares.
+ */
+bool disk_measure_space(struct disk *disk);
+void disk_tell_space(struct disk *disk);
+bool disk_wants_spare(struct disk *disk); /* of a segment that is given up */
 
 void disk_drop_reads(struct disk *disk); /* only for disk_fini */
 

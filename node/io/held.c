@@ -169,6 +169,14 @@ bool held_last(const struct held *held, enum effect_kind kind, uint64_t to, stru
     return written || synced;
 }
 
+const struct effect *held_at(const struct held *held, unsigned index)
+{
+    if (index < held->written.count)
+        return &held->written.at[index].effect;
+    index -= held->written.count;
+    return index < held->synced.count ? &held->synced.at[index].effect : NULL;
+}
+
 static void drop(struct held *held, struct held_list *list)
 {
     for (unsigned i = 0; i < list->count; i++) {

@@ -43,6 +43,9 @@ bool held_wants_sync(const struct held *held, uint64_t written);
 MUST_CHECK bool held_last(const struct held *held, enum effect_kind kind, uint64_t to,
                           struct after *ret_after);
 
+/* One of the effects that wait, in no order; NULL past the last. */
+const struct effect *held_at(const struct held *held, unsigned index);
+
 /* Forgets all that waits, but for orders to close a client: they become ready. */
 void held_drop(struct held *held);
 

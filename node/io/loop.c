@@ -355,6 +355,17 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
         feed(loop, EVENT_TICK);
 }
 
+/* A full disk may hold up a write for hours. Clients whose answers wait for it should ask again. */
+static void close_stalled_clients(struct loop *loop)
+{
+    const struct effect *effect;
+
+    for (unsigned i = 0; loop->disk.write_failed && (effect = held_at(&loop->held, i)); i++) {
+        if (effect->kind == EFFECT_CLIENT_SEND)
+            clients_close(&loop->clients, effect->to);
+    }
+}
+
 static void on_sweep(struct ev_loop *ev, ev_timer *watcher, int events)
 {
     struct loop *loop = CONTAINER_OF(watcher, struct loop, sweep);
@@ -362,6 +373,7 @@ static void on_sweep(struct ev_loop *ev, ev_timer *watcher, int events)
 
     (void)ev;
     (void)events;
+    close_stalled_clients(loop);
     connections_sweep(&loop->clients.connections, now_ms);
     connections_sweep(&loop->links.connections, now_ms);
 }
@@ -491,6 +503,8 @@ int loop_init(struct loop *loop, const struct loop_options *options,
     if (r != 0)
         return r;
     r = disk_init(&loop->disk, options->data->store, options->segment_bytes, loop->ev, &loop->feed);
+    loop->disk.data = options->data;
+    loop->disk.loops = options->post->count - MACHINE_LOOP;
     loop->disk.segments.open_max = options->descriptors_max;
     return r < 0 ? loop_failed(ret_error, "helper thread", NULL, r) : 0;
 }

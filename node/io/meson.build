@@ -2,7 +2,7 @@
 # What needs no core is a library of its own: its tests link it.
 io_lib = static_library('io', 'admin.c', 'admin_host.c', 'auth_file.c', 'clock.c', 'clients.c', 'config.c', 'config_bucket.c',
   'config_print.c', 'config_sources.c', 'config_text.c', 'config_value.c', 'connection.c', 'connection_kept.c', 'control_loop.c', 'core_dump.c', 'data_dir.c',
-  'datagram.c', 'disk.c', 'disk_read.c', 'event_queue.c', 'held.c', 'http.c', 'io_metrics.c', 'links.c', 'listener.c', 'log.c',
+  'datagram.c', 'disk.c', 'disk_read.c', 'disk_space.c', 'event_queue.c', 'held.c', 'http.c', 'io_metrics.c', 'links.c', 'listener.c', 'log.c',
   'log_limit.c', 'loop.c', 'mailbox.c', 'memory_limit.c', 'net.c', 'reload.c', 'resolver.c', 'sealing.c', 'segments.c', 'spares.c', 'store_places.c', 'store_switch.c', 'stream.c', 'window.c', 'worker.c',
   include_directories: root, dependencies: [exposition_dep, proto_dep, dep_ev, dep_inih, dep_threads])
 io_dep = declare_dependency(link_with: io_lib, include_directories: root,

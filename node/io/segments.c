@@ -156,14 +156,15 @@ static int create_file(struct segments *segments, uint64_t id, const char *name)
 {
     int fd, r;
 
-    if (id < STORE_CHECKPOINT && spares_take(&segments->spares, name) == 0) {
+    if (id < STORE_CHECKPOINT && segments->space != SEGMENTS_SHORT &&
+        spares_take(&segments->spares, name) == 0) {
         fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
         return fd < 0 ? -errno : fd;
     }
     fd = openat(segments->directory, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    if (id >= STORE_CHECKPOINT)
+    if (id >= STORE_CHECKPOINT || segments->space != SEGMENTS_AMPLE)
         return fd;
     if (fallocate(fd, 0, 0, (off_t)segments->size) == 0 || errno == EOPNOTSUPP)
         return fd;

@@ -24,11 +24,19 @@ struct segment {
     struct window window;
 };
 
+/* How much space the disk has decides how the file of a new segment is made. */
+enum segments_space {
+    SEGMENTS_AMPLE,     /* of a spare, or allocated whole */
+    SEGMENTS_SHORT,     /* empty: it takes only what is written, so a start costs no space */
+    SEGMENTS_EXHAUSTED, /* less than a segment is free: of a spare, or empty */
+};
+
 /* Fields are private but for reading. */
 struct segments {
     int directory;     /* descriptor of the store directory, the caller's */
     uint64_t size;     /* of a segment: what is allocated when it is first written */
     unsigned open_max; /* with so many open another is closed first, if it can be; 0: no bound */
+    enum segments_space space; /* the caller sets it */
     unsigned count, capacity;
     struct segment **at; /* by id */
     struct spares spares;

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/spares.h"
 
+#include "node/io/store_places.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -124,6 +126,51 @@ bool spares_drop(int directory)
 
         spare_name(slot, name);
         if (unlinkat(directory, name, 0) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool same_file_system(int one, int other)
+{
+    struct stat a, b;
+
+    return one >= 0 && fstat(one, &a) == 0 && fstat(other, &b) == 0 && a.st_dev == b.st_dev;
+}
+
+static uint64_t bytes_in(int directory)
+{
+    uint64_t bytes = 0;
+
+    for (int slot = 0; slot < SPARES_MAX; slot++) {
+        char name[SPARE_NAME_SIZE];
+        struct stat status;
+
+        spare_name(slot, name);
+        if (fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0)
+            bytes += (uint64_t)status.st_size;
+    }
+    return bytes;
+}
+
+uint64_t spares_node_bytes(int store, int directory)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned place = 0; place < STORE_PLACES; place++) {
+        CLEANUP(store_place_close) int part = store_place_open(store, place);
+
+        bytes += same_file_system(part, directory) ? bytes_in(part) : 0;
+    }
+    return bytes;
+}
+
+bool spares_node_drop(int store, int directory)
+{
+    for (unsigned place = STORE_PLACES; place-- > 0;) {
+        CLEANUP(store_place_close) int part = store_place_open(store, place);
+
+        if (same_file_system(part, directory) && spares_drop(part))
             return true;
     }
     return false;

@@ -43,6 +43,10 @@ MUST_CHECK int spares_make(const struct spares *spares, int slot);
 
 /* Renames one that is ready to this name: 0; -ENOENT: there is none; -errno. */
 MUST_CHECK int spares_take(struct spares *spares, const char *name);
+/* Of all loops of a node, but only on the file system of `directory`. `store` is a descriptor of
+ * the directory `store`. Any thread may call these, at any time. */
+uint64_t spares_node_bytes(int store, int directory);
+MUST_CHECK bool spares_node_drop(int store, int directory); /* removes one; false: there is none */
 /* Removes one of a store's to make room on the disk; false: there is none. Any thread may, at any
  * time. */
 MUST_CHECK bool spares_drop(int directory);

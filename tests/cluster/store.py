@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """The store of a single node: limits of the process, missing parts, mount points, full disks."""
+import contextlib
 import os
 import resource
 import shutil
@@ -153,6 +154,66 @@ def test_a_part_on_another_disk_is_not_moved(cluster):
     node.stop()
     check_refused(node, 'loop1 is a mount point or a symbolic link', loops=3)
     check_all(serve(node, loops=2))
+
+
+def fill(node):
+    """Puts until the disk is full; returns the keys that were taken."""
+    taken = []
+    for key in map(str, range(1000)):
+        try:
+            patiently(node.call, 'put', BUCKET, key, bytes(100000), wanted='disk_full')
+        except Refused as error:
+            assert error.code == 'disk_full', error
+            return taken
+        taken.append(key)
+    raise AssertionError('it never filled up')
+
+
+def test_a_full_disk_with_many_loops_takes_restarts_and_deletes(cluster):
+    node = single(cluster, loops=8)
+    with mounted(node.data, '-t', 'tmpfs', '-o', 'size=26m', 'none') as disk:
+        taken = fill(serve(node))
+        assert len(taken) > 60, len(taken)
+        for part in range(3):
+            node.kill()
+            serve(node)
+            for key in taken[part::3]:
+                patiently(node.call, 'delete', BUCKET, key)
+            assert shutil.disk_usage(disk).free > MIB
+        for key in KEYS:
+            wait_until('space returns', lambda key=key: node.call(
+                'put', BUCKET, key, bytes(100000), {'overwrite': True}))
+        node.stop()
+        assert 'write-failed' not in node.log(), node.log()
+
+
+def take_all_space(disk):
+    with contextlib.suppress(OSError), open(disk / 'filler', 'wb', buffering=0) as filler:
+        for _ in range(64):
+            filler.write(bytes(MIB))
+    assert shutil.disk_usage(disk).free == 0
+
+
+def test_a_node_without_any_space_answers_reads_and_goes_on_by_itself(cluster):
+    node, keys = single(cluster), [letter * 1000 for letter in 'abcdefgh']
+    with mounted(node.data, '-t', 'tmpfs', '-o', 'size=6m', 'none') as disk:  # no spares fit
+        put_all(serve(node))
+        for key in keys:
+            node.call('put', BUCKET, key, b'v', {'dw': 1})
+        take_all_space(disk)
+        with node.connect() as client, contextlib.suppress(ConnectionError):  # but it never hangs
+            client.pipeline([(method, BUCKET, key, {'timeout_ms': 500})
+                             for method in ('delete', 'get') for key in keys])
+        assert 'No space left' in node.log(), node.log_end()
+        check_all(node)
+        refused('disk_full', '', node.call, 'delete', BUCKET, KEYS[0])
+        assert node.status()['disk_full'] and not node.status()['disk_failed']
+        (disk / 'filler').unlink()
+        wait_until('puts work', lambda: node.call('put', BUCKET, 'again', b'v', {'dw': 1}))
+        node.kill()
+        check_all(serve(node))
+        assert node.call('get', BUCKET, 'again')['values'] == [b'v']
+        node.stop()
 
 
 if __name__ == '__main__':

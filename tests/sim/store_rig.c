@@ -87,11 +87,12 @@ static bool carry_out_write(struct rig *rig, const struct effect *effect, struct
     if (failed) {
         /* Some of it may have been written all the same. */
         disk_write(&rig->disk, effect->file, effect->offset, bytes_of(bytes.data, bytes.size / 2));
-        rig->repeating = true;
+        rig->repeating |= !rig->full;
         event.kind = EVENT_WRITE_FAILED;
-        event.error = EIO;
+        event.error = rig->full ? ENOSPC : EIO;
     } else {
-        disk_write(&rig->disk, effect->file, effect->offset, bytes);
+        if (bytes.size > 0)
+            disk_write(&rig->disk, effect->file, effect->offset, bytes);
         rig->written = effect->write;
     }
     feed(rig, &event);

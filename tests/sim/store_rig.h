@@ -65,6 +65,7 @@ struct rig {
     uint64_t log_bytes_read;                   /* not of checkpoints */
     unsigned fail_write, fail_sync, fail_read; /* the k-th, from 1; 0: none */
     unsigned fail_count; /* and the ones after it: how many in a row; 0 is 1 */
+    bool full;           /* the writes that fail find no space */
     bool lies;           /* bits were flipped, reads fail: keys may be unreadable or lost */
     bool holes;          /* of unsynced writes a later one may be all that was left */
     struct buffer read;  /* the object that rig_get found */

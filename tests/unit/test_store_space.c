@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The store on a disk without space. */
+#include "tests/sim/store_rig.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEGMENT = 4096, KEYS = 8, DISK = 100 * SEGMENT };
+
+static struct rig rig;
+
+static void start(unsigned loops)
+{
+    rig_init(&rig, SEGMENT);
+    rig.options.loops = loops;
+    rig.key_count = KEYS;
+    rig.full = true;
+    rig_open(&rig);
+}
+
+static struct store_status status(void)
+{
+    struct store_status now;
+
+    store_status(rig.store, &now);
+    return now;
+}
+
+/* With compactions and checkpoints; stops when the store stalls. */
+static void work(void)
+{
+    for (unsigned i = 0; i < 40 && !store_stalled(rig.store); i++) {
+        assert_int_equal(rig_put(&rig, STORE_OWN, i < KEYS ? i : i % 3, 400), 0);
+        rig_turn(&rig);
+        if (i % 2)
+            rig_sync(&rig);
+    }
+}
+
+static void test_any_write_may_find_no_space_for_a_while(void **state)
+{
+    bool stalled = true;
+
+    (void)state;
+    for (unsigned run = 0; stalled; run++) {
+        const unsigned crash = run % (RIG_CRASHES + 1);
+
+        start(1);
+        rig.fail_write = 1 + run / (RIG_CRASHES + 1);
+        rig.fail_count = 3;
+        work();
+        stalled = store_stalled(rig.store);
+        assert_true(stalled || (status().compactions > 0 && status().checkpoints > 0));
+        for (unsigned i = 0; crash == RIG_CRASHES && i < rig.fail_count; i++)
+            rig_pass(&rig, 500);
+        rig.fail_write = 0;
+        if (crash == RIG_CRASHES) { /* none: space has returned */
+            work();
+            assert_false(store_stalled(rig.store) || status().failed);
+            assert_null(rig_check(&rig));
+        }
+        rig_end(&rig, (enum rig_crash)(crash % RIG_CRASHES));
+        rig_open(&rig);
+        assert_null(rig_check_opened(&rig));
+        rig_fini(&rig);
+    }
+}
+
+static void test_a_stalled_store_shows_only_what_is_written(void **state)
+{
+    uint32_t version;
+
+    (void)state;
+    start(1);
+    rig.fail_write = 2;
+    work();
+    assert_int_equal(rig_get(&rig, STORE_OWN, 0, &version), 0);
+    assert_int_equal(rig_get(&rig, STORE_OWN, 1, &version), STORE_E_REFUSED);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 2, 4), STORE_E_FULL);
+    assert_int_equal(rig_erase(&rig, STORE_OWN, 0), STORE_E_FULL);
+    rig_pass(&rig, 500);
+    assert_null(rig_check(&rig));
+    rig_fini(&rig);
+}
+
+static void test_the_reserve_is_for_all_loops(void **state)
+{
+    (void)state;
+    start(8);
+    store_set_space(rig.store, 11 * SEGMENT, DISK);
+    assert_int_equal(store_floor(rig.store), STORE_FLOOR_NONE);
+    store_set_space(rig.store, 11 * SEGMENT - 1, DISK);
+    assert_int_equal(store_floor(rig.store), STORE_FLOOR_RESERVE);
+    rig_fini(&rig);
+}
+
+static void test_compaction_copies_no_more_than_its_share_of_the_space(void **state)
+{
+    (void)state;
+    start(8);
+    for (unsigned i = 0; i < 4; i++)
+        assert_int_equal(rig_put(&rig, STORE_OWN, MIN(i, 1U), 1000), 0);
+    store_set_space(rig.store, SEGMENT, DISK);
+    rig_settle(&rig, 50);
+    assert_int_equal(status().compactions, 0);
+    store_set_allocated(rig.store, SEGMENT);
+    store_set_space(rig.store, 0, DISK);
+    rig_settle(&rig, 50);
+    assert_int_equal(status().compactions, 1);
+    rig_fini(&rig);
+}
+
+static void test_deletes_give_back_the_space_of_the_open_segment(void **state)
+{
+    (void)state;
+    start(1);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 0, 3000), 0);
+    assert_int_equal(rig_erase(&rig, STORE_OWN, 0), 0);
+    rig_turn(&rig);
+    store_set_space(rig.store, 3 * SEGMENT, DISK);
+    rig_pass(&rig, 50);
+    rig_settle(&rig, 50);
+    assert_in_range(status().log_bytes, 0, 1000);
+    assert_null(rig_check(&rig));
+    rig_fini(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_any_write_may_find_no_space_for_a_while),
+        cmocka_unit_test(test_a_stalled_store_shows_only_what_is_written),
+        cmocka_unit_test(test_the_reserve_is_for_all_loops),
+        cmocka_unit_test(test_compaction_copies_no_more_than_its_share_of_the_space),
+        cmocka_unit_test(test_deletes_give_back_the_space_of_the_open_segment),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
