@@ -6,6 +6,7 @@
 #include "node/store_space.h"
 #include "proto/memory.h"
 
+#include <errno.h>
 #include <inttypes.h>
 
 enum {
@@ -260,6 +261,14 @@ static void heal(struct store *store, const struct pending *pending)
         store_state_readable(store, entry);
 }
 
+/* A segment that was missing when the store opened is lost: peers may replace its records. */
+static bool is_refusal(const struct store *store, const struct pending *pending, int error)
+{
+    const struct segment *segment = store_segments_find(&store->segments, pending->segment);
+
+    return error != 0 && !(error == ENOENT && segment && segment->damaged);
+}
+
 static bool read_done(struct store *store, const struct event *event, struct effects *effects,
                       struct store_result *ret_result)
 {
@@ -274,7 +283,8 @@ static bool read_done(struct store *store, const struct event *event, struct eff
     if (event->error == 0 && event->bytes.size == pending->size)
         result.outcome = show(store, &pending->key, place, event->bytes, &result.record);
     if (result.outcome == STORE_E_UNREADABLE)
-        result.outcome = read_again(store, pending, event->error != 0, effects, &result.record);
+        result.outcome = read_again(store, pending, is_refusal(store, pending, event->error),
+                                    effects, &result.record);
     else if (result.outcome == 0 && store->unreadable > 0)
         heal(store, pending);
     if (result.outcome == STORE_E_PENDING)
