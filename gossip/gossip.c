@@ -240,6 +240,8 @@ void gossip_merge(struct gossip *gossip, const struct record *record, const stru
         return;
     }
     if (member == NULL) {
+        if (forget_is_stray(gossip, record->id, record->state))
+            return;
         add_member(gossip, record);
         member = members_find(&gossip->members, record->id);
         if (member == NULL)
@@ -409,6 +411,8 @@ void gossip_step(struct gossip *gossip, const struct gossip_event *event,
 
     wake_ms = UINT64_MAX;
     if (!gossip_is_silent(gossip)) {
+        if (event->kind == GOSSIP_TICK)
+            forget_run(gossip);
         probe_run(gossip);
         wake_ms = suspicion_run(gossip);
         push_pull_run(gossip);

@@ -18,6 +18,7 @@ enum {
     GOSSIP_PAYLOAD_SIZE_MAX = 640,
     GOSSIP_MEMBERS_MAX = 1024,
     GOSSIP_SEEDS_MAX = 32,
+    GOSSIP_FORGET_MS = 60000, /* much longer than the news of a death takes to spread */
 };
 
 /* Room for times in milliseconds, if a caller has no better counter. */
@@ -61,6 +62,10 @@ struct gossip_effects {
     void *context;
     void (*send)(void *context, const struct address *to, struct bytes datagram);
     void (*member)(void *context, const struct gossip_member *member);
+    /* Whether a member stays in the table when it is dead or has left; NULL: all do. Others are
+     * `forgotten` after GOSSIP_FORGET_MS. */
+    bool (*keeps)(void *context, uint64_t id);
+    void (*forgotten)(void *context, uint64_t id);
 };
 
 struct gossip_counters {

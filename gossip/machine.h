@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The inside of the gossip machine, for the files that share it: gossip.c (the public calls, the
- * step, what a record changes, spreading), gate.c, probe.c (failure detection) and push_pull.c
- * (push-pull, asking for payloads, seeds, reconnection). Nothing outside this folder includes it.
+ * step, what a record changes, spreading), forget.c, gate.c, probe.c (failure detection) and
+ * push_pull.c (push-pull, asking for payloads, seeds, reconnection). Nothing outside this folder
+ * includes it.
  */
 #pragma once
 
@@ -110,12 +111,18 @@ static inline bool gossip_is_alone(const struct gossip *gossip)
     return members_live(&gossip->members) <= 1;
 }
 
+/* forget.c */
+bool forget_is_stray(const struct gossip *gossip, uint64_t id, enum gossip_state state);
+void forget_run(struct gossip *gossip);
+
 /* gate.c */
 void gate_knock_at_seed(struct gate *gate, const struct address *seed);
 
 /* probe.c */
 void probe_run(struct gossip *gossip);
 uint64_t probe_wake_ms(const struct gossip *gossip);
+/* Whether a probe or relay under way points to the member. */
+bool probe_involves(const struct gossip *gossip, const struct member *member);
 void probe_shift(struct gossip *gossip, uint64_t late_ms);
 void probe_on_ping(struct gossip *gossip, const struct datagram *datagram,
                    const struct address *from);

@@ -79,6 +79,25 @@ struct member *members_add(struct members *members, const struct record *record,
     return member;
 }
 
+void members_drop(struct members *members, unsigned index)
+{
+    struct member *member = members->by_id[index];
+    unsigned place = 0;
+
+    while (members->probe_order[place] != member)
+        place++;
+    members->count--;
+    memmove(members->by_id + index, members->by_id + index + 1,
+            (members->count - index) * sizeof(struct member *));
+    memmove(members->probe_order + place, members->probe_order + place + 1,
+            (members->count - place) * sizeof(struct member *));
+    members->probe_next -= place < members->probe_next;
+    members->in_state[member->is.state]--;
+    members->digested = false;
+    mem_free(member->payload);
+    mem_free(member);
+}
+
 void members_set_state(struct members *members, struct member *member, enum gossip_state state,
                        uint64_t now_ms)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The table of members: what is believed about each, in order of id, and the order of probing.
- * Members are never dropped: a dead one still owns its data, a removed one must stay removed. */
+ * Only strays are dropped: a dead member still owns its data, a removed one must stay removed. */
 #pragma once
 
 #include "gossip/broadcast.h"
@@ -41,6 +41,7 @@ unsigned members_lower_bound(const struct members *members, uint64_t id); /* fir
  * NULL when the table is full. `prng` decides its place in the order of probing. */
 struct member *members_add(struct members *members, const struct record *record, struct prng *prng,
                            uint64_t now_ms);
+void members_drop(struct members *members, unsigned index); /* in by_id; frees it */
 
 void members_set_state(struct members *members, struct member *member, enum gossip_state state,
                        uint64_t now_ms);

@@ -158,6 +158,19 @@ uint64_t probe_wake_ms(const struct gossip *gossip)
     return wake_ms;
 }
 
+bool probe_involves(const struct gossip *gossip, const struct member *member)
+{
+    const struct probe *probe = &gossip->probe;
+
+    for (unsigned i = 0; probe->target != NULL && i < probe->helpers_count; i++)
+        if (probe->helpers[i] == member)
+            return true;
+    for (unsigned i = 0; i < RELAYS_MAX; i++)
+        if (gossip->relays[i].nack_ms != 0 && gossip->relays[i].target == member)
+            return true;
+    return probe->target == member;
+}
+
 void probe_shift(struct gossip *gossip, uint64_t late_ms)
 {
     gossip->probe.started_ms += late_ms;

@@ -57,6 +57,11 @@ void control_tell_layout(struct control *control)
     control_tell_all(control, &(struct note){.kind = NOTE_LAYOUT}, buffer_bytes(&layout));
 }
 
+bool control_is_stray(const struct control *control, uint64_t id)
+{
+    return control->layout && layout_find(control->layout, id) < 0;
+}
+
 const struct layout_member *control_unseen(const struct control *control, unsigned index)
 {
     const struct layout_member *member = &control->layout->members[index];
@@ -391,6 +396,7 @@ static void told(struct control *control, const struct event *event)
         break;
     case NOTE_BEGIN:
     case NOTE_MEMBER:
+    case NOTE_FORGET:
     case NOTE_LAYOUT:
     case NOTE_STATE:
     case NOTE_DRAIN:

@@ -59,7 +59,8 @@ void control_tell_all(struct control *control, const struct note *note, struct b
 bool control_some_say(const struct control *control, uint32_t flag); /* enum note_flag */
 void control_tell_state(struct control *control);
 void control_tell_layout(struct control *control);
-void control_persist(struct control *control); /* the cluster file */
+void control_persist(struct control *control);                     /* the cluster file */
+bool control_is_stray(const struct control *control, uint64_t id); /* the layout leaves it out */
 /* The layout's member at `index`, if it is another node and gossip has not shown it since this one
  * started; else NULL. Gossip begins with nobody, and who is down says nothing. */
 const struct layout_member *control_unseen(const struct control *control, unsigned index);

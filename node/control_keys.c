@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The cluster's keys. A new primary is taken only if every member has it, and a key is let go only
- * if every member uses another: else somebody could neither speak nor listen any more. */
+ * if every member uses another: else somebody could neither speak nor listen any more. Nodes
+ * outside the layout have no say: anyone with a leaked key can start one. */
 #include "node/control_core.h"
 #include "proto/key_ring.h"
 
@@ -47,7 +48,8 @@ static void ask_member(const struct control *control, const struct gossip_member
     const struct member_meta *meta = map_get(&control->metas, member->id);
     char name[NODE_NAME_SIZE_MAX + 1];
 
-    if (member->id == control->config.node_id || member->state == GOSSIP_REMOVED)
+    if (member->id == control->config.node_id || member->state == GOSSIP_REMOVED ||
+        control_is_stray(control, member->id))
         return;
     (void)snprintf(name, sizeof(name), "%016" PRIx64, member->id);
     if (!meta)

@@ -329,10 +329,30 @@ static void gossip_tells(void *context, const struct gossip_member *member)
     control->form_due = true;
 }
 
+static bool gossip_keeps(void *context, uint64_t id)
+{
+    return !control_is_stray(context, id);
+}
+
+static void gossip_forgets(void *context, uint64_t id)
+{
+    struct control *control = context;
+    const char *name = control_name_of(control, id);
+
+    if (name)
+        effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=forgotten",
+                    name, id);
+    mem_free(map_remove(&control->metas, id));
+    control_tell_all(control, &(struct note){.kind = NOTE_FORGET, .id = id}, bytes_of(NULL, 0));
+}
+
 static struct gossip_effects gossip_effects(struct control *control)
 {
-    return (struct gossip_effects){
-        .context = control, .send = gossip_sends, .member = gossip_tells};
+    return (struct gossip_effects){.context = control,
+                                   .send = gossip_sends,
+                                   .member = gossip_tells,
+                                   .keeps = gossip_keeps,
+                                   .forgotten = gossip_forgets};
 }
 
 void control_refused(struct control *control, const struct address *address, struct bytes why)

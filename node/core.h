@@ -330,11 +330,16 @@ void replica_count_unsent(struct node *node, struct replica_op *op, uint64_t siz
 void replica_link_sent(struct node *node, const struct event *event);
 void replica_link_free(struct node *node, struct link *link); /* NULL: nothing */
 
-/* peers.c */
+/* peer_table.c */
 struct peer *peer_find(const struct node *node, uint64_t id, unsigned loop);
 /* Any loop of that node that this one talks to; NULL: none. */
 struct peer *peer_of(const struct node *node, uint64_t id);
 void peers_member(struct node *node, const struct known *known);
+void peers_forget(struct node *node, uint64_t id); /* of a node outside the layout */
+void peer_free(struct peer *peer);
+
+/* peers.c */
+void peer_close(struct node *node, struct peer *peer); /* its link; its calls fail */
 bool peer_usable(const struct peer *peer);
 void peers_close(struct node *node);     /* all links that this node dialled */
 void peers_close_all(struct node *node); /* accepted ones too */
@@ -422,6 +427,8 @@ void membership_hello(struct node *node);
 void membership_begin(struct node *node, const struct note *note);
 void membership_tell(struct node *node); /* how this loop's store is */
 void membership_member(struct node *node, const struct note *note, struct bytes payload);
+bool membership_is_stray(const struct node *node, uint64_t id); /* the layout leaves it out */
+void membership_forget(struct node *node, uint64_t id);
 void membership_adopt(struct node *node, struct bytes encoded);
 void membership_state(struct node *node, const struct note *note, struct bytes forming);
 void membership_refused(struct node *node, const struct note *note, struct bytes why);

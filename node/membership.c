@@ -252,7 +252,9 @@ void membership_check_alone(struct node *node, bool heard)
     if (node->alone || node->awake_ms < node->heard_awake_ms + ALONE_MS)
         return;
     for (unsigned i = 0; i < node->known_count; i++)
-        others += node->known[i].id != node->config.node_id && node->known[i].state <= GOSSIP_DEAD;
+        others += node->known[i].id != node->config.node_id &&
+                  node->known[i].state <= GOSSIP_DEAD &&
+                  !membership_is_stray(node, node->known[i].id);
     if (others < 2)
         return;
     node->alone = true;
@@ -365,6 +367,21 @@ void membership_member(struct node *node, const struct note *note, struct bytes 
     }
     peers_member(node, known);
     membership_map_peers(node);
+}
+
+bool membership_is_stray(const struct node *node, uint64_t id)
+{
+    return node->layout && layout_find(node->layout, id) < 0;
+}
+
+void membership_forget(struct node *node, uint64_t id)
+{
+    struct known *known = known_of(node, id);
+
+    assert(membership_is_stray(node, id));
+    node->known_count--;
+    memmove(known, known + 1, (size_t)(node->known + node->known_count - known) * sizeof(*known));
+    peers_forget(node, id);
 }
 
 void membership_state(struct node *node, const struct note *note, struct bytes forming)

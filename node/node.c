@@ -285,6 +285,9 @@ static void told(struct node *node, const struct event *event)
         if (!node->store && node->phase == NODE_OPENING)
             begin(node, &note);
         break;
+    case NOTE_FORGET:
+        membership_forget(node, note.id);
+        break;
     case NOTE_MEMBER:
         membership_member(node, &note, bytes);
         break;

@@ -27,6 +27,7 @@ enum note_kind {
     /* the control to all loops */
     NOTE_BEGIN,  /* incarnation, kept_incarnation, store_id for a store without state; 0: its own */
     NOTE_MEMBER, /* CHANGED: just now; id, address, state, incarnation, bytes = payload */
+    NOTE_FORGET, /* id: a node outside the layout that has been gone for a while */
     NOTE_LAYOUT, /* bytes = the layout that is in force */
     NOTE_STATE,  /* SERVING, TWIN; bytes = what formation waits for or objects to */
     NOTE_DRAIN,  /* begin nothing new, and say DRAINED when nothing is under way */

@@ -2,7 +2,6 @@
  *
  * Peers: the links to them, and the first of the three verdicts (DESIGN: data path, gossip,
  * operator): believed down, by this node alone, within a second (R-slow). */
-#include "gossip/gossip.h"
 #include "node/core.h"
 #include "node/link.h"
 #include "proto/memory.h"
@@ -24,19 +23,6 @@ enum {
     CALL_AGE_MS = 70000,     /* longer than any request lives */
 };
 
-/* Ids are digests: that two of them differ in these bits only does not happen. */
-static uint64_t peer_key(uint64_t id, unsigned loop)
-{
-    uint64_t key = id ^ ((uint64_t)loop << 56);
-
-    return key ? key : 1;
-}
-
-struct peer *peer_find(const struct node *node, uint64_t id, unsigned loop)
-{
-    return map_get(&node->peers, peer_key(id, loop));
-}
-
 /* For the driver, who hands it back: which loop's link, and which of the two. */
 static unsigned lane_of(const struct peer *peer)
 {
@@ -48,19 +34,6 @@ static struct peer *find_dialled(const struct node *node, const struct event *ev
     struct peer *peer = event->peer ? peer_find(node, event->peer, event->lane / 2) : NULL;
 
     return peer && event->lane % 2 ? peer->bulk : peer;
-}
-
-struct peer *peer_of(const struct node *node, uint64_t id)
-{
-    struct peer *found = NULL;
-
-    for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
-        struct peer *peer = peer_find(node, id, loop);
-
-        if (peer && peer->needed && (!found || peer_usable(peer)))
-            found = peer;
-    }
-    return found;
 }
 
 bool peer_usable(const struct peer *peer)
@@ -117,82 +90,12 @@ static void lose_link(struct node *node, struct peer *peer)
     }
 }
 
-static void close_link(struct node *node, struct peer *peer)
+void peer_close(struct node *node, struct peer *peer)
 {
     if (peer->link)
         effects_add(node->effects, &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = peer->link},
                     bytes_of(NULL, 0));
     lose_link(node, peer);
-}
-
-/* Whether some partition is both this loop's here and that loop's there. */
-static bool loops_meet(const struct node *node, unsigned loop, unsigned loops)
-{
-    unsigned a = node->config.loops, b = loops;
-
-    while (b > 0) { /* Euclid */
-        unsigned rest = a % b;
-
-        a = b;
-        b = rest;
-    }
-    return node->config.loop % a == loop % a;
-}
-
-static struct peer *peer_new(struct node *node, uint64_t id, unsigned loop)
-{
-    struct peer *peer = mem_alloc(sizeof(*peer));
-
-    peer->id = id;
-    peer->loop = loop;
-    peer->bulk = mem_alloc(sizeof(*peer->bulk));
-    peer->bulk->id = id;
-    peer->bulk->loop = loop;
-    map_set(&node->peers, peer_key(id, loop), peer);
-    return peer;
-}
-
-static void follow_member(struct node *node, const struct known *known, struct peer *peer,
-                          bool gone)
-{
-    struct address address = known->address;
-
-    address.port = (uint16_t)(address.port + peer->loop * known->meta.port_step);
-    if ((!address_equal(&peer->address, &address) || peer->loops != known->meta.loops) &&
-        peer->link)
-        close_link(node, peer);
-    if (peer->loops != known->meta.loops)
-        peer->dial_failures = 0;
-    peer->address = address;
-    peer->loops = known->meta.loops;
-    if (gone && !peer->gone)
-        close_link(node, peer);
-    if (!gone && peer->gone) {
-        peer->dial_ms = node->now_ms;
-        peer->dial_failures = 0;
-        peer->refusal[0] = '\0'; /* of its former life */
-    }
-    peer->gone = gone;
-}
-
-void peers_member(struct node *node, const struct known *known)
-{
-    bool gone = known->state == GOSSIP_DEAD || known->state == GOSSIP_LEFT ||
-                known->state == GOSSIP_REMOVED;
-
-    if (known->id == node->config.node_id || !known->has_meta)
-        return;
-    for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
-        bool needed = loop < known->meta.loops && loops_meet(node, loop, known->meta.loops);
-        struct peer *peer = peer_find(node, known->id, loop);
-
-        if (!peer && needed)
-            peer = peer_new(node, known->id, loop);
-        if (!peer)
-            continue;
-        peer->needed = needed;
-        follow_member(node, known, peer, gone || !needed);
-    }
 }
 
 static void dial(struct node *node, struct peer *peer)
@@ -454,7 +357,7 @@ static void check_silence(struct node *node, struct peer *peer)
     if (quiet || peer->down || remote_clock_due(&peer->clock, node->now_ms))
         ping(node, peer);
     if (peer->down && peer->link && peer->heard_awake_ms + LINK_SILENCE_MS <= node->awake_ms)
-        close_link(node, peer);
+        peer_close(node, peer);
 }
 
 /* What a peer that answers others has forgotten. */
@@ -478,7 +381,7 @@ static void check_hellos(struct node *node)
             continue;
         if (link->dialled) {
             link->peer->dial_failures++;
-            close_link(node, link->peer);
+            peer_close(node, link->peer);
         } else {
             refuse_link(node, link, "it did not say hello within 1 s");
         }
@@ -493,8 +396,8 @@ void peers_close(struct node *node)
     while (map_next(&node->peers, &cursor, &entry)) {
         struct peer *peer = entry.value;
 
-        close_link(node, peer->bulk);
-        close_link(node, peer);
+        peer_close(node, peer->bulk);
+        peer_close(node, peer);
     }
 }
 
@@ -510,7 +413,7 @@ void peers_close_all(struct node *node)
         struct link *link = map_get(&node->links, ids[i]);
 
         if (link && link->dialled && !link->peer->sibling) {
-            close_link(node, link->peer);
+            peer_close(node, link->peer);
         } else if (link && !link->dialled) {
             effects_add(node->effects, &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = link->id},
                         bytes_of(NULL, 0));
@@ -534,7 +437,7 @@ static void check_bulk(struct node *node, struct peer *peer)
     const struct call *oldest = bulk->first_call;
 
     if (!peer->greeted || (oldest && oldest->late_awake_ms + CALL_AGE_MS <= node->awake_ms)) {
-        close_link(node, bulk);
+        peer_close(node, bulk);
         return;
     }
     bulk->address = peer->address;
@@ -574,13 +477,8 @@ void peers_fini(struct node *node)
     struct map_entry entry;
     unsigned cursor = 0;
 
-    while (map_next(&node->peers, &cursor, &entry)) {
-        struct peer *peer = entry.value;
-
-        handoff_fini(peer);
-        mem_free(peer->bulk);
-        mem_free(peer);
-    }
+    while (map_next(&node->peers, &cursor, &entry))
+        peer_free(entry.value);
     cursor = 0;
     while (map_next(&node->links, &cursor, &entry))
         mem_free(entry.value);

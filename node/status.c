@@ -367,7 +367,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
 
     if (member->address.port != 0)
         address_text(&member->address, address);
-    pack_map(buffer, 16);
+    pack_map(buffer, 17);
     pack_entry_uint(buffer, "id", member->id);
     pack_entry_str(buffer, "name", meta->name);
     pack_entry_str(buffer, "version", meta->version);
@@ -376,6 +376,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
     pack_entry_str(buffer, "address", meta->client);
     pack_entry_str(buffer, "node_address", address);
     pack_entry_str(buffer, "state", state_of(node, member->id));
+    pack_entry_bool(buffer, "stray", membership_is_stray(node, member->id));
     pack_entry_uint(buffer, "incarnation", member->incarnation);
     pack_entry_bool(buffer, "routed_around", routed_around(node, share, member->id));
     pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(node, peer) : 0);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Which keys a node takes while others have other ones. */
+#include "gossip/gossip.h"
 #include "proto/key_ring.h"
 #include "tests/sim/node_fixture.h"
 
@@ -127,6 +128,64 @@ static void test_who_was_not_heard_of_since_the_start_is_asked_too(void **state)
     assert_allowed(f, 0, "21", NULL);
 }
 
+/* A fourth node, which the others do not expect. */
+static void start_stray(struct fixture *f)
+{
+    f->rig.count = 4;
+    node_rig_start(&f->rig, 3);
+    give(f, 3, "1");
+}
+
+static void form_with_stray(struct fixture *f)
+{
+    node_rig_init(&f->rig, 4, 3);
+    f->rig.count = 3;
+    node_rig_form(&f->rig);
+    for (unsigned i = 0; i < 3; i++)
+        give(f, i, "12");
+    start_stray(f);
+}
+
+static bool status_names(struct fixture *f, unsigned machine, const char *name)
+{
+    const struct buffer *status = &f->rig.answers[node_rig_status(&f->rig, machine)].bytes;
+
+    return memmem(status->data, status->size, name, strlen(name)) != NULL;
+}
+
+static void test_a_stray_node_has_no_say(void **state)
+{
+    struct fixture *f = *state;
+
+    form_with_stray(f);
+    assert_true(status_names(f, 0, "delta"));
+    assert_allowed(f, 0, "21", NULL);
+    for (unsigned i = 0; i < 3; i++)
+        give(f, i, "21");
+    assert_allowed(f, 0, "2", NULL);
+}
+
+static void test_a_dead_stray_is_forgotten_and_a_dead_member_is_not(void **state)
+{
+    struct fixture *f = *state;
+
+    form_with_stray(f);
+    node_rig_kill(&f->rig, 2);
+    node_rig_kill(&f->rig, 3);
+    node_rig_run(&f->rig, GOSSIP_FORGET_MS);
+    assert_true(status_names(f, 0, "delta"));
+    node_rig_kill(&f->rig, 1); /* it must not learn the stray again, and hand it back later */
+    node_rig_start(&f->rig, 1);
+    give(f, 1, "12");
+    node_rig_run(&f->rig, GOSSIP_FORGET_MS / 2);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_false(status_names(f, i, "delta"));
+        assert_allowed(f, i, "21", NULL); /* gamma's keys are still known */
+    }
+    start_stray(f);
+    assert_true(status_names(f, 0, "delta"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -135,6 +194,8 @@ int main(void)
         TEST(test_a_key_is_removed_only_when_all_use_another),
         TEST(test_who_is_down_is_asked_too),
         TEST(test_who_was_not_heard_of_since_the_start_is_asked_too),
+        TEST(test_a_stray_node_has_no_say),
+        TEST(test_a_dead_stray_is_forgotten_and_a_dead_member_is_not),
     };
 #undef TEST
 

@@ -73,6 +73,8 @@ static void print_member(const json_t *member, const char *version)
         printf("%7.1f ms  ", (double)latency_us / 1000);
     else
         printf("%12s", "");
+    if (json_get_bool(member, "stray"))
+        printf("stray ");
     if (json_get_bool(member, "routed_around"))
         printf("routed around ");
     if (json_get_bool(member, "catching_up"))

@@ -144,6 +144,13 @@ static json_t *ask_members(struct tool *tool)
     return members;
 }
 
+/* A stray neither blocks a step nor is asked to reload: that would show it the admin token. */
+static bool takes_part(const json_t *member)
+{
+    return strcmp(json_get_string(member, "state"), "removed") != 0 &&
+           !json_get_bool(member, "stray");
+}
+
 static bool has_key(const json_t *member, uint32_t id)
 {
     const json_t *keys = json_object_get(member, "keys");
@@ -166,7 +173,7 @@ static bool uses_key(const json_t *member, uint32_t id)
            json_integer_value(json_array_get(keys, 0)) == (json_int_t)id;
 }
 
-/* The names of members that were not removed and that do not have (use) the key. */
+/* The names of members that take part and that do not have (use) the key. */
 static unsigned without_key(const json_t *members, uint32_t id, bool used,
                             char ret_names[static NAMES_SIZE])
 {
@@ -177,8 +184,7 @@ static unsigned without_key(const json_t *members, uint32_t id, bool used,
     ret_names[0] = '\0';
     json_array_foreach(members, i, member)
     {
-        if (strcmp(json_get_string(member, "state"), "removed") == 0 ||
-            (used ? uses_key(member, id) : has_key(member, id)))
+        if (!takes_part(member) || (used ? uses_key(member, id) : has_key(member, id)))
             continue;
         if (size < NAMES_SIZE) {
             size += (size_t)snprintf(ret_names + size, NAMES_SIZE - size, "%s%s (%s)",
@@ -331,7 +337,7 @@ static enum exit_code reload_all(struct key_work *work)
         const char *name = json_get_string(member, "name");
         const char *address = named_address(tool, names, name);
 
-        if (strcmp(json_get_string(member, "state"), "removed") != 0 &&
+        if (takes_part(member) &&
             !ask_reload(tool, address ? address : json_get_string(member, "address"), name))
             failed++;
     }
