@@ -79,3 +79,15 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "another process has the identity of {{ $labels.instance }}: end one of them"
+      - alert: ShoalNodeWithoutTokens
+        expr: shoal_members_differing{setting="client_auth_file"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} or a peer has no client_auth_file: it serves all data without a token"
+      - alert: ShoalSettingsDiffer
+        expr: shoal_members_differing{setting!="client_auth_file"} > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} and a peer differ in {{ $labels.setting }}: see shoal status"

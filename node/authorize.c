@@ -50,6 +50,8 @@ void authorize_reload(struct node *node, struct bytes text)
         if (client->showed_token)
             find_token(node, client);
     }
+    if (node->store) /* else the control hears of it when the store opens */
+        membership_tell(node);
     effects_log(node->effects, LOG_INFO, "tokens-changed tokens=%u", node->auth.count);
 }
 

@@ -354,7 +354,9 @@ static void check_stop(struct control *control)
 static void take_facts(struct control *control, struct loop_facts *loop, const struct note *note)
 {
     uint32_t news = loop->flags ^ note->flags;
+    bool new_tokens = loop->tokens_digest != note->tokens_digest;
 
+    loop->tokens_digest = note->tokens_digest;
     loop->flags = note->flags;
     loop->store_id = note->store_id;
     if (!control->gossip && all_say(control, NOTE_BEGUN))
@@ -365,7 +367,7 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
         control->phase = JOINING;
         control_publish(control);
         control_form(control);
-    } else if (news & NOTE_CATCHING_UP) {
+    } else if (news & NOTE_CATCHING_UP || new_tokens) {
         control_publish(control);
     }
     check_stop(control);

@@ -16,7 +16,7 @@ enum control_phase { OPENING, JOINING, SERVING, STOPPING, ENDING, STOPPED };
 struct loop_facts {
     bool said_hello;
     uint32_t flags; /* enum note_flag */
-    uint64_t incarnation, store_id;
+    uint64_t incarnation, store_id, tokens_digest;
 };
 
 struct control {

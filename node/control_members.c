@@ -37,6 +37,7 @@ static void describe(const struct control *control, struct member_meta *meta)
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
                   (control->phase >= STOPPING ? MEMBER_STOPPING : 0);
     meta->store_id = control->loops[0].store_id;
+    meta->tokens_digest = control->loops[0].tokens_digest;
     meta->expect_digest = formation_expect_digest(buffer_bytes(&control->expect));
     meta->layout_digest = control->layout ? control->layout->digest : 0;
     meta->bucket_digest = node_config_buckets(config);
@@ -434,6 +435,19 @@ void control_leave(struct control *control)
         gossip_leave(control->gossip, &effects);
 }
 
+static void count_differences(const struct control *control, const struct gossip_member *member,
+                              struct metrics *metrics)
+{
+    const struct member_meta *meta = map_get(&control->metas, member->id);
+    unsigned differs;
+
+    if (!meta || member->state > GOSSIP_SUSPECT || control_is_stray(control, member->id))
+        return;
+    differs = member_differs(map_get(&control->metas, control->config.node_id), meta);
+    for (unsigned i = 0; i < MEMBER_SETTINGS; i++)
+        metrics->differing[i] += differs >> i & 1;
+}
+
 void control_metrics(const struct control *control, struct metrics *metrics)
 {
     struct gossip_counters gossip;
@@ -457,6 +471,7 @@ void control_metrics(const struct control *control, struct metrics *metrics)
 
         gossip_at(control->gossip, i, &member);
         metrics->members[member.id == control->config.node_id ? GOSSIP_ALIVE : member.state]++;
+        count_differences(control, &member, metrics);
     }
     for (unsigned i = 0; control->layout && i < control->layout->member_count; i++)
         metrics->members[METRICS_UNSEEN] += control_unseen(control, i) != NULL;

@@ -230,11 +230,10 @@ struct node {
         unsigned loops;
         struct peer *at[LOOPS_MAX]; /* NULL: not needed here, or this node */
     } * member_peers;               /* by member index */
-    uint64_t bucket_digest;
-    struct buffer expect; /* sorted names of `expect`, each ended by a newline */
-    char forming[256];    /* what formation waits for or objects to */
-    bool has_twin;        /* another process has this identity and was there first: be still */
-    bool reached;         /* some other node, since this one started */
+    struct buffer expect;           /* sorted names of `expect`, each ended by a newline */
+    char forming[256];              /* what formation waits for or objects to */
+    bool has_twin; /* another process has this identity and was there first: be still */
+    bool reached;  /* some other node, since this one started */
     struct {
         uint64_t at_ms; /* 0: never */
         struct address address;

@@ -3,8 +3,11 @@
 
 #include "node/note.h"
 
-const char *const member_setting_names[MEMBER_SETTINGS] = {
-    [MEMBER_PARTITIONS] = "partitions", [MEMBER_N_MAX] = "n_max", [MEMBER_BUCKETS] = "bucket"};
+const char *const member_setting_names[MEMBER_SETTINGS] = {[MEMBER_PARTITIONS] = "partitions",
+                                                           [MEMBER_N_MAX] = "n_max",
+                                                           [MEMBER_BUCKETS] = "bucket",
+                                                           [MEMBER_AUTH_FILE] = "client_auth_file",
+                                                           [MEMBER_TOKENS] = "tokens"};
 
 unsigned member_differs(const struct member_meta *mine, const struct member_meta *theirs)
 {
@@ -16,7 +19,32 @@ unsigned member_differs(const struct member_meta *mine, const struct member_meta
         differs |= 1U << MEMBER_N_MAX;
     if (theirs->bucket_digest != mine->bucket_digest)
         differs |= 1U << MEMBER_BUCKETS;
+    if (theirs->tokens_digest && theirs->tokens_digest != mine->tokens_digest) {
+        bool open =
+            theirs->tokens_digest == MEMBER_NO_TOKENS || mine->tokens_digest == MEMBER_NO_TOKENS;
+
+        differs |= 1U << (open ? MEMBER_AUTH_FILE : MEMBER_TOKENS);
+    }
     return differs;
+}
+
+uint64_t member_tokens_digest(const struct auth *auth)
+{
+    CLEANUP(buffer_fini) struct buffer grant = {0};
+    uint64_t sum = MEMBER_NO_TOKENS;
+
+    for (unsigned i = 0; i < auth->count; i++) {
+        const struct auth_token *token = &auth->at[i];
+
+        for (unsigned k = 0; k < MAX(token->prefix_count, 1U); k++) {
+            buffer_clear(&grant);
+            buffer_append(&grant, token->digest, sizeof(token->digest));
+            buffer_append_u8(&grant, (uint8_t)token->role);
+            buffer_append_text(&grant, token->prefix_count ? token->prefixes[k] : "");
+            sum += digest64(buffer_bytes(&grant));
+        }
+    }
+    return sum;
 }
 
 void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
@@ -41,6 +69,7 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
     buffer_append_u8(buffer, (uint8_t)meta->loops);
     buffer_append_u16(buffer, (uint16_t)meta->port_step);
     buffer_append_text(buffer, meta->version);
+    buffer_append_u64(buffer, meta->tokens_digest);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -81,5 +110,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
     ret_meta->port_step = reader_u16(&reader);
     if (reader.rest.size > 0)
         reader_text(&reader, ret_meta->version, MEMBER_VERSION_SIZE_MAX);
+    if (reader.rest.size > 0)
+        ret_meta->tokens_digest = reader_u64(&reader);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

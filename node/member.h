@@ -5,6 +5,7 @@
 #pragma once
 
 #include "gossip/gossip.h"
+#include "proto/auth.h"
 #include "proto/hash.h"
 #include "ring/layout.h"
 
@@ -12,6 +13,7 @@ enum {
     MEMBER_CLIENT_SIZE_MAX = 255,
     MEMBER_VERSION_SIZE_MAX = 31,
     MEMBER_META_VERSION = 1,
+    MEMBER_NO_TOKENS = 1,
 };
 
 enum member_flag {
@@ -24,7 +26,9 @@ enum member_flag {
 enum member_setting {
     MEMBER_PARTITIONS,
     MEMBER_N_MAX,
-    MEMBER_BUCKETS, /* defaults of requests: only shown */
+    MEMBER_BUCKETS,   /* defaults of requests: only shown */
+    MEMBER_AUTH_FILE, /* one asks clients for tokens, the other does not: only shown */
+    MEMBER_TOKENS,    /* both ask, but their files allow different things: only shown */
     MEMBER_SETTINGS,
 };
 extern const char *const member_setting_names[MEMBER_SETTINGS];
@@ -46,10 +50,14 @@ struct member_meta {
     unsigned loops;                     /* that have its data: partition modulo `loops` */
     uint32_t port_step; /* loop i answers at the node's and the client's port plus i times this */
     char version[MEMBER_VERSION_SIZE_MAX + 1]; /* of its software; "": it does not say */
+    uint64_t tokens_digest; /* of its client tokens, or MEMBER_NO_TOKENS; 0: it does not say */
 };
 
 /* In which settings two nodes differ: bits of enum member_setting. `mine` says everything. */
 unsigned member_differs(const struct member_meta *mine, const struct member_meta *theirs);
+
+/* Of what the tokens allow. Comments and the order of lines do not change it. */
+uint64_t member_tokens_digest(const struct auth *auth);
 
 void member_meta_encode(const struct member_meta *meta, struct buffer *buffer);
 /* False: malformed, ignore the payload, and what of it is in `ret_meta`. Trailing bytes of later

@@ -284,6 +284,7 @@ void membership_tell(struct node *node)
                  (node->catching_up ? NOTE_CATCHING_UP : 0) | (node->drained ? NOTE_DRAINED : 0) |
                  (node->phase == NODE_STOPPED ? NOTE_ENDED : 0) |
                  (node->stopped_clean ? NOTE_CLEAN : 0),
+        .tokens_digest = member_tokens_digest(&node->auth),
         .store_id = node->store_id};
 
     note_tell(node->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "node/exposition.h"
+#include "node/member.h"
 #include "proto/message.h"
 #include "proto/rpc.h"
 #include "ring/layout.h"
@@ -68,6 +69,7 @@ struct metrics {
     unsigned floor; /* enum store_floor */
     uint64_t layout_version, memory_max, clients;
     uint64_t members[METRICS_MEMBER_STATES];
+    uint64_t differing[MEMBER_SETTINGS]; /* running members, by the setting that differs */
     struct {
         uint64_t sent, received, malformed, wrong_version, wrong_cluster;
         uint64_t probes, probes_failed, refutations, twins, health;

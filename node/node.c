@@ -28,7 +28,6 @@ int node_new(const struct node_config *config, struct node **ret_node,
     node->prng.state = config->seed;
     node->run = config->run;
     node->self_member = -1;
-    node->bucket_digest = node_config_buckets(&node->config);
     formation_expect(config->expect, config->expect_count, &node->expect);
     cluster_keys_derive(&node->keys, bytes_of_string(node->config.cluster_name),
                         node->config.cluster_key);

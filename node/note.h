@@ -20,7 +20,7 @@ enum {
 enum note_kind {
     /* a loop to the control */
     NOTE_HELLO = 1, /* what its store says: HAS_STATE, incarnation, store_id */
-    NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, DRAINED, ENDED, CLEAN */
+    NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, DRAINED, ENDED, CLEAN; tokens_digest */
     NOTE_LEARNED,   /* bytes = a layout that a peer sent */
     NOTE_REFUSED,   /* address, bytes = why a link or datagram from there does not fit; from the
                        control to all loops, too */
@@ -53,7 +53,7 @@ enum note_flag {
 struct note {
     enum note_kind kind;
     uint32_t flags;
-    uint64_t id, store_id;
+    uint64_t id, store_id, tokens_digest;
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */
     struct address address;

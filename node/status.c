@@ -360,9 +360,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
 {
     const struct member_meta *meta = &member->meta;
     const struct peer *peer = peer_of(node, member->id);
-    const struct member_meta mine = {.partitions = node->config.partitions,
-                                     .n_max = node->config.n_max,
-                                     .bucket_digest = node->bucket_digest};
+    const struct known *self = membership_find(node, node->config.node_id);
     char address[ADDRESS_TEXT_SIZE] = "";
 
     if (member->address.port != 0)
@@ -382,7 +380,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
     pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(node, peer) : 0);
     pack_entry_uint(buffer, "layout", meta->layout_digest);
     pack_entry_bool(buffer, "catching_up", meta->flags & MEMBER_CATCHING_UP);
-    pack_differs(member->has_meta ? member_differs(&mine, meta) : 0, buffer);
+    pack_differs(self && member->has_meta ? member_differs(&self->meta, meta) : 0, buffer);
     status_pack_keys(meta->key_ids, meta->key_count, buffer);
     pack_entry_str(buffer, "refusal", peer ? peer->refusal : "");
 }

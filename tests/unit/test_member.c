@@ -3,7 +3,8 @@
 #include "tests/unit/vector_file.h"
 
 enum {
-    VERSION_SIZE = 1 + 4,
+    TOKENS_SIZE = 8,
+    VERSION_SIZE = 1 + 4 + TOKENS_SIZE,
     LOOPS_SIZE = 3 + VERSION_SIZE,              /* loops, port step */
     TAIL_SIZE = 4 + 4 + 1 + 2 * 4 + LOOPS_SIZE, /* partitions, n_max, two keys */
 };
@@ -23,7 +24,8 @@ static const struct member_meta known = {.name = "node1",
                                          .key_ids = {0x1a2b3c4d, 0xfffefdfc},
                                          .loops = 4,
                                          .port_step = 10,
-                                         .version = "1.20"};
+                                         .version = "1.20",
+                                         .tokens_digest = 9};
 
 static void test_the_vector_comes_back_byte_by_byte(void **state)
 {
@@ -49,18 +51,20 @@ static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **stat
     for (size_t size = 0; size < buffer.size; size++) {
         bool fits = member_meta_decode(bytes_of(buffer.data, size), &decoded);
 
-        assert_int_equal(fits, size == buffer.size - TAIL_SIZE ||
-                                   size == buffer.size - LOOPS_SIZE ||
-                                   size == buffer.size - VERSION_SIZE);
+        assert_int_equal(
+            fits, size == buffer.size - TAIL_SIZE || size == buffer.size - LOOPS_SIZE ||
+                      size == buffer.size - VERSION_SIZE || size == buffer.size - TOKENS_SIZE);
     }
     /* A version that says nothing of partitions, n_max and keys. */
     assert_true(member_meta_decode(bytes_of(buffer.data, buffer.size - TAIL_SIZE), &decoded));
     older.partitions = older.n_max = older.key_count = 0;
     memset(older.key_ids, 0, sizeof(older.key_ids));
     older.loops = 1;
+    older.tokens_digest = 0;
     older.port_step = 0;
     memset(older.version, 0, sizeof(older.version));
     assert_memory_equal(&decoded, &older, sizeof(older));
+    assert_int_equal(member_differs(&known, &older), 0);
 
     buffer_append_u64(&buffer, 99); /* of a later version */
     assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));

@@ -57,6 +57,36 @@ static void print_alarms(const json_t *status, const json_t *layout)
         puts("  insecure       no cluster key: anyone who reaches the node ports can join");
 }
 
+static bool differs_in(const json_t *member, const char *setting)
+{
+    const json_t *differs = json_object_get(member, "differs");
+    const json_t *name;
+    size_t i;
+
+    json_array_foreach(differs, i, name)
+    {
+        if (json_is_string(name) && strcmp(json_string_value(name), setting) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void print_member_alarms(const json_t *member)
+{
+    const char *name = json_get_string(member, "name");
+
+    if (json_get_bool(member, "stray") || strcmp(json_get_string(member, "state"), "alive") != 0)
+        return;
+    if (differs_in(member, "client_auth_file"))
+        printf("  ALARM          either %s or this node has no client_auth_file, and serves all "
+               "data without a token\n",
+               name);
+    if (differs_in(member, "tokens"))
+        printf("  ALARM          %s has other tokens than this node: give both the same file, and "
+               "reload\n",
+               name);
+}
+
 /* `version`: of the node that was asked; in the middle of an upgrade others have another. */
 static void print_member(const json_t *member, const char *version)
 {
@@ -117,6 +147,7 @@ static void print_status(const json_t *status)
                (long long)json_get_number(layout, "n_max"));
     }
     print_alarms(status, layout);
+    json_array_foreach(members, i, member) print_member_alarms(member);
     printf("\n  %-12s %-8s %-8s %-22s %-22s %10s\n", "member", "zone", "state", "clients", "nodes",
            "answers in");
     json_array_foreach(members, i, member) print_member(member, json_get_string(status, "version"));
