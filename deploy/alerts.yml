@@ -91,3 +91,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} and a peer differ in {{ $labels.setting }}: see shoal status"
+      - alert: ShoalClocksDiffer
+        expr: shoal_peer_clock_difference_seconds > 0.5
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ: lww and expiry can drop the wrong value"

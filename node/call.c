@@ -225,9 +225,7 @@ bool call_answered(struct node *node, const struct peer *peer, const struct mess
         handoff_reply(node, call, message);
         break;
     case CALL_PING:
-        if (message->clock_ms)
-            remote_clock_sample(&call->peer->clock, message->clock_ms, call->sent_us / 1000,
-                                node->now_ms);
+        peer_clock_sample(node, call->peer, message, call->sent_us / 1000);
         call->peer->pinging = false;
         call_end(node, call);
         break;

@@ -24,6 +24,13 @@ struct apply;
 
 enum node_phase { NODE_OPENING, NODE_JOINING, NODE_SERVING, NODE_STOPPING, NODE_STOPPED };
 
+/* A peer's wall clock, compared with this node's. */
+struct peer_wall {
+    int64_t offset_ms; /* positive: the peer's is ahead */
+    bool known;
+    bool differs; /* so much that an operator should act */
+};
+
 /* A peer: one loop of another node, known from gossip, or a sibling. Requests go out on the link
  * that this node dialled; those that nobody waits for, on a second one, which is a peer of its
  * own. */
@@ -49,6 +56,7 @@ struct peer {
     struct latency latency;
     struct remote_clock clock;
     uint64_t store_id;
+    struct peer_wall wall;
     bool pinging;
     struct handoff *handoff; /* copies kept for it that are under way (node/handoff.c) */
     char refusal[256];       /* why it or we refused the link; "" none */
@@ -336,6 +344,12 @@ struct peer *peer_of(const struct node *node, uint64_t id);
 void peers_member(struct node *node, const struct known *known);
 void peers_forget(struct node *node, uint64_t id); /* of a node outside the layout */
 void peer_free(struct peer *peer);
+
+/* peer_clock.c */
+/* `answer`: a hello or pong, to a message that was sent at `asked_ms`. */
+void peer_clock_sample(struct node *node, struct peer *peer, const struct message *answer,
+                       uint64_t asked_ms);
+struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */
 
 /* peers.c */
 void peer_close(struct node *node, struct peer *peer); /* its link; its calls fail */

@@ -22,6 +22,7 @@ void link_hello(struct node *node, struct link *link)
         .loop = node->config.loop,
         .loops = node->config.loops,
         .clock_ms = node->now_ms,
+        .wall_ms = node->wall_ms,
     };
 
     link_send(node, link->id, &hello, (struct after){0});

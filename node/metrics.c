@@ -23,6 +23,7 @@ static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
     sum->routed_around = sum->routed_around || part->routed_around;
     sum->mean_us = MAX(sum->mean_us, part->mean_us);
     sum->p95_us = MAX(sum->p95_us, part->p95_us);
+    sum->clock_difference_us = MAX(sum->clock_difference_us, part->clock_difference_us);
     sum->outstanding += part->outstanding;
     sum->outstanding_bytes += part->outstanding_bytes;
 }
@@ -322,8 +323,9 @@ static void dropped_text(const struct metrics *metrics, struct buffer *text)
 
 static uint64_t peer_value(const struct metrics_peer *peer, unsigned which)
 {
-    const uint64_t values[] = {peer->routed_around, peer->mean_us, peer->p95_us, peer->outstanding,
-                               peer->outstanding_bytes};
+    const uint64_t values[] = {
+        peer->routed_around, peer->mean_us,           peer->p95_us,
+        peer->outstanding,   peer->outstanding_bytes, peer->clock_difference_us};
 
     return values[which];
 }
@@ -342,6 +344,9 @@ static void peers_text(const struct metrics *metrics, struct buffer *text)
          "95th percentile of the same, after which a read is hedged.", EXPOSITION_MICROSECONDS},
         {"shoal_peer_outstanding", "Calls to the peer without an answer yet.", EXPOSITION_NUMBER},
         {"shoal_peer_outstanding_bytes", "Their size.", EXPOSITION_NUMBER},
+        {"shoal_peer_clock_difference_seconds",
+         "How far its wall clock is ahead of or behind this node's; 0 if unknown.",
+         EXPOSITION_MICROSECONDS},
     };
 
     for (unsigned i = 0; i < ARRAY_SIZE(families); i++) {

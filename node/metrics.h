@@ -56,7 +56,7 @@ struct metrics_load {
 struct metrics_peer {
     char name[NODE_NAME_SIZE_MAX + 1];
     bool routed_around;
-    uint64_t mean_us, p95_us, outstanding, outstanding_bytes;
+    uint64_t mean_us, p95_us, outstanding, outstanding_bytes, clock_difference_us;
 };
 
 struct metrics {

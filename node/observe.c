@@ -63,6 +63,9 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
             continue;
         shown->routed_around = !peer_usable(peer);
         if (peer) {
+            int64_t offset_ms = peer_wall(peer).offset_ms;
+
+            shown->clock_difference_us = (uint64_t)MAX(offset_ms, -offset_ms) * 1000;
             shown->mean_us = peer->latency.mean_us;
             shown->p95_us = peer->latency.p95_us;
             shown->outstanding = peer->outstanding + peer->bulk->outstanding;

@@ -256,8 +256,7 @@ static void on_hello(struct node *node, struct link *link, const struct message 
     link->peer->heard_awake_ms = node->awake_ms;
     link->peer->dial_failures = 0;
     link->peer->clock = (struct remote_clock){0};
-    if (message->clock_ms)
-        remote_clock_sample(&link->peer->clock, message->clock_ms, link->opened_ms, node->now_ms);
+    peer_clock_sample(node, link->peer, message, link->opened_ms);
     link->peer->store_id = message->store_id;
     link->peer->incarnation = message->incarnation;
     link->peer->refusal[0] = '\0';
@@ -275,6 +274,7 @@ void peers_message(struct node *node, struct link *link, const struct message *m
     case MESSAGE_PING:
         reply.kind = MESSAGE_PONG;
         reply.clock_ms = node->now_ms;
+        reply.wall_ms = node->wall_ms;
         link_send(node, link->id, &reply, (struct after){0});
         break;
     case MESSAGE_APPLY:

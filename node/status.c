@@ -355,6 +355,16 @@ static bool routed_around(const struct node *node, const struct node_share *shar
     return share->routed_around[index / 64] & UINT64_C(1) << (index % 64);
 }
 
+static void pack_wall(struct peer_wall wall, struct buffer *buffer)
+{
+    pack_str(buffer, "clock_offset_ms");
+    if (wall.known)
+        pack_int(buffer, wall.offset_ms);
+    else
+        pack_nil(buffer);
+    pack_entry_bool(buffer, "clock_differs", wall.differs);
+}
+
 static void pack_member(const struct node *node, const struct node_share *share,
                         const struct known *member, struct buffer *buffer)
 {
@@ -365,7 +375,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
 
     if (member->address.port != 0)
         address_text(&member->address, address);
-    pack_map(buffer, 17);
+    pack_map(buffer, 19);
     pack_entry_uint(buffer, "id", member->id);
     pack_entry_str(buffer, "name", meta->name);
     pack_entry_str(buffer, "version", meta->version);
@@ -378,6 +388,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
     pack_entry_uint(buffer, "incarnation", member->incarnation);
     pack_entry_bool(buffer, "routed_around", routed_around(node, share, member->id));
     pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(node, peer) : 0);
+    pack_wall(peer_wall(peer), buffer); /* 2 */
     pack_entry_uint(buffer, "layout", meta->layout_digest);
     pack_entry_bool(buffer, "catching_up", meta->flags & MEMBER_CATCHING_UP);
     pack_differs(self && member->has_meta ? member_differs(&self->meta, meta) : 0, buffer);

@@ -35,6 +35,7 @@ enum field {
     FIELD_LOOP = 26,
     FIELD_LOOPS = 27,
     FIELD_CLOCK_MS = 28,
+    FIELD_WALL_MS = 29,
     FIELD_END
 };
 
@@ -87,6 +88,7 @@ static const struct field_rule fields[FIELD_END] = {
     [FIELD_LOOP] = {FIELD_U32, AT(loop), 0, UINT8_MAX},
     [FIELD_LOOPS] = {FIELD_U32, AT(loops), 0, UINT8_MAX},
     [FIELD_CLOCK_MS] = {FIELD_U64, AT(clock_ms), 0, UINT64_C(1) << 52},
+    [FIELD_WALL_MS] = {FIELD_U64, AT(wall_ms), 0, UINT64_C(1) << 52},
 };
 
 #define F(name) (UINT32_C(1) << FIELD_##name)
@@ -98,10 +100,10 @@ static const struct {
     [MESSAGE_HELLO] = {F(VERSION_MIN) | F(VERSION_MAX) | F(NODE_ID) | F(NAME) | F(CLUSTER) |
                            F(PARTITIONS) | F(N_MAX) | F(STORE_ID) | F(INCARNATION),
                        F(FEATURES) | F(PURGE_ROUND) | F(EXPECT) | F(LAYOUT) | F(FLAGS) | F(LOOP) |
-                           F(LOOPS) | F(CLOCK_MS)},
+                           F(LOOPS) | F(CLOCK_MS) | F(WALL_MS)},
     [MESSAGE_REFUSED] = {F(TEXT), 0},
     [MESSAGE_PING] = {F(ID), 0},
-    [MESSAGE_PONG] = {F(ID), F(CLOCK_MS)},
+    [MESSAGE_PONG] = {F(ID), F(CLOCK_MS) | F(WALL_MS)},
     [MESSAGE_APPLY] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY) | F(OBJECT),
                        F(FLAGS) | F(TARGET) | F(TIMEOUT_MS) | F(REQUEST_ID)},
     [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID), F(FLAGS) | F(LAYOUT)},
@@ -211,6 +213,7 @@ static uint32_t fields_set(const struct message *message)
     SET(LOOP, message->loop != 0);
     SET(LOOPS, message->loops != 0);
     SET(CLOCK_MS, message->clock_ms != 0);
+    SET(WALL_MS, message->wall_ms != 0);
 #undef SET
     return set;
 }

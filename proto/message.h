@@ -21,7 +21,7 @@ enum message_kind {
     MESSAGE_HELLO = 1,       /* first on each link, both ways: who, which cluster, which store */
     MESSAGE_REFUSED = 2,     /* text: why this link ends */
     MESSAGE_PING = 3,        /* id */
-    MESSAGE_PONG = 4,        /* id [clock_ms] */
+    MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms] */
     MESSAGE_APPLY = 5,       /* id, layout, bucket, key, object [flags, timeout_ms, request_id];
                                 target when for a fallback to keep */
     MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout] */
@@ -69,6 +69,7 @@ struct message {
     uint64_t target;     /* APPLY: node id of the owner the copy is kept for; 0: for you */
     uint32_t timeout_ms; /* remaining (R-deadline); 0: the receiver's default */
     uint64_t clock_ms;   /* HELLO, PONG, a hop: the sender's monotonic clock; 0: not told */
+    uint64_t wall_ms;    /* HELLO, PONG: the sender's Unix time; 0: not told */
     uint64_t store_id;
     struct bytes bucket, key;
     struct bytes object; /* encoded */

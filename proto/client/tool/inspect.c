@@ -74,9 +74,13 @@ static bool differs_in(const json_t *member, const char *setting)
 static void print_member_alarms(const json_t *member)
 {
     const char *name = json_get_string(member, "name");
+    const double offset_s = (double)json_get_number(member, "clock_offset_ms") / 1000;
 
     if (json_get_bool(member, "stray") || strcmp(json_get_string(member, "state"), "alive") != 0)
         return;
+    if (json_get_bool(member, "clock_differs"))
+        printf("  ALARM          the clock of %s is %.1f s %s this node's: check NTP\n", name,
+               MAX(offset_s, -offset_s), offset_s > 0 ? "ahead of" : "behind");
     if (differs_in(member, "client_auth_file"))
         printf("  ALARM          either %s or this node has no client_auth_file, and serves all "
                "data without a token\n",
