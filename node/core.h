@@ -47,8 +47,9 @@ struct peer {
     bool gone;              /* (b): gossip says dead, left or removed */
     uint64_t dial_ms;       /* not before */
     unsigned dial_failures;
-    uint64_t incarnation;    /* of the process that said hello on our link */
-    uint64_t heard_awake_ms; /* last byte on the link, in node->awake_ms */
+    uint64_t incarnation;       /* of the process that said hello on our link */
+    uint64_t heard_awake_ms;    /* last byte on the link, in node->awake_ms */
+    uint64_t orphaned_awake_ms; /* of a second link: when the first one was last missing */
     uint64_t ping_ms;
     struct call *first_call, *last_call; /* outstanding, oldest first */
     unsigned outstanding;

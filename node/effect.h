@@ -81,7 +81,7 @@ struct effect {
     uint64_t file;   /* segment id or enum node_file */
     uint64_t offset; /* in the file, bytes */
     uint64_t size;   /* DISK_READ, bytes; LINK_SEND */
-    unsigned lane;   /* LINK_OPEN: the core's, handed back */
+    unsigned lane;   /* LINK_OPEN: handed back; odd: a link for bulk */
     struct address address;
     size_t bytes_at, bytes_size; /* in struct effects.bytes */
 };

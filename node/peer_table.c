@@ -72,6 +72,7 @@ static void follow_member(struct node *node, const struct known *known, struct p
         peer->dial_failures = 0;
     peer->address = address;
     peer->loops = known->meta.loops;
+    peer->down |= known->state == GOSSIP_DEAD;
     if (gone && !peer->gone)
         peer_close(node, peer);
     if (!gone && peer->gone) {

@@ -429,17 +429,39 @@ static void keep_dialled(struct node *node, struct peer *peer)
         dial(node, peer);
 }
 
-/* Whoever takes a large copy says nothing until it has all of it: so this link lives and dies with
- * the other one, whose pings speak for both. */
-static void check_bulk(struct node *node, struct peer *peer)
+/* A peer that receives a large copy says nothing until it has all of it, so only the interactive
+ * link shows whether it lives. If that link ended because the peer was silent, the peer may only be
+ * paused: the bulk link and the copies on it wait. When the peer is back, the bulk link must answer
+ * soon. After a network split TCP could wait for a minute before it sends again. */
+static bool bulk_may_stay(struct node *node, struct peer *peer)
 {
     struct peer *bulk = peer->bulk;
     const struct call *oldest = bulk->first_call;
 
-    if (!peer->greeted || (oldest && oldest->late_awake_ms + CALL_AGE_MS <= node->awake_ms)) {
-        peer_close(node, bulk);
-        return;
+    if (oldest && oldest->late_awake_ms + CALL_AGE_MS <= node->awake_ms)
+        return false;
+    if (!peer->greeted) {
+        bulk->down = true; /* until its next byte */
+        bulk->orphaned_awake_ms = node->awake_ms;
+        return peer->down && bulk->greeted && node->awake_ms < peer->heard_awake_ms + CALL_AGE_MS;
     }
+    if (!bulk->greeted)
+        return true;
+    if (bulk->incarnation != peer->incarnation)
+        return false;
+    if (bulk->down)
+        ping(node, bulk);
+    return !bulk->down || node->awake_ms < bulk->orphaned_awake_ms + SILENCE_MS;
+}
+
+static void check_bulk(struct node *node, struct peer *peer)
+{
+    struct peer *bulk = peer->bulk;
+
+    if (!bulk_may_stay(node, peer))
+        peer_close(node, bulk);
+    if (!peer->greeted)
+        return;
     bulk->address = peer->address;
     bulk->loops = peer->loops;
     keep_dialled(node, bulk);

@@ -25,6 +25,8 @@ enum {
     /* What was sent and is not acknowledged for so long ends the link; TCP by itself goes on for a
      * quarter of an hour. The core gives up on links that it dialled after the same time. */
     UNACKNOWLEDGED_MS = 10000,
+    /* The kernel also counts the time in which a paused peer's receive buffer is full. */
+    UNACKNOWLEDGED_BULK_MS = 70000,
 };
 static const double dial_s = 1., shake_s = 2., timer_step_s = 0.25;
 
@@ -310,10 +312,9 @@ static void make_room(struct links *links)
 }
 
 static struct link *link_new(struct links *links, int fd, const struct address *address,
-                             enum connection_state state)
+                             enum connection_state state, unsigned limit_ms)
 {
     struct link *link = link_of(connection_new(&links->connections, fd, address, state));
-    const unsigned limit_ms = UNACKNOWLEDGED_MS;
 
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit_ms, sizeof(limit_ms));
     ev_init(&link->timer, on_timer);
@@ -323,7 +324,7 @@ static struct link *link_new(struct links *links, int fd, const struct address *
 static void on_accept(struct listener *listener, int fd, const struct address *address)
 {
     struct links *links = CONTAINER_OF(listener, struct links, listener);
-    struct link *link = link_new(links, fd, address, CONNECTION_OPEN);
+    struct link *link = link_new(links, fd, address, CONNECTION_OPEN, UNACKNOWLEDGED_MS);
 
     link->connection.stranger = true;
     links->strangers++;
@@ -384,7 +385,8 @@ void links_open(struct links *links, uint64_t peer, unsigned lane, const struct 
                                                .error = -fd});
         return;
     }
-    link = link_new(links, fd, address, CONNECTION_DIALLING);
+    link = link_new(links, fd, address, CONNECTION_DIALLING,
+                    lane % 2 ? UNACKNOWLEDGED_BULK_MS : UNACKNOWLEDGED_MS);
     link->peer = peer;
     link->lane = lane;
     link->connection.reads_on = true; /* else two nodes could wait for each other */

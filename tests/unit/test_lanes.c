@@ -205,6 +205,46 @@ static void test_a_bulk_link_does_not_outlive_the_other(void **state)
     run_until_home(f);
 }
 
+/* Returns the bulk link to a peer that has stood still for a minute. */
+static struct node_rig_link *pause_peer(struct fixture *f)
+{
+    struct node_rig_link *bulk;
+
+    form(f, 4, 3);
+    bulk = find_link(f, 1);
+    f->rig.machines[AWAY].frozen = true;
+    node_rig_run(&f->rig, 60000);
+    assert_null(find_link(f, 0));
+    assert_true(bulk->up[0]);
+    return bulk;
+}
+
+static void test_a_paused_peer_keeps_its_bulk_link_for_70_seconds(void **state)
+{
+    struct fixture *f = *state;
+    struct node_rig_link *bulk = pause_peer(f);
+
+    f->rig.machines[AWAY].frozen = false;
+    node_rig_run(&f->rig, 5000);
+    assert_non_null(find_link(f, 0));
+    assert_true(bulk->up[0]);
+    f->rig.machines[AWAY].frozen = true;
+    node_rig_run(&f->rig, 71000);
+    assert_false(bulk->up[0]);
+}
+
+static void test_a_bulk_link_that_stays_silent_after_the_pause_is_replaced(void **state)
+{
+    struct fixture *f = *state;
+    struct node_rig_link *bulk = pause_peer(f);
+
+    bulk->up[1] = false; /* nothing arrives any more */
+    f->rig.machines[AWAY].frozen = false;
+    node_rig_run(&f->rig, 5000);
+    assert_false(bulk->up[0]);
+    assert_non_null(find_link(f, 1));
+}
+
 /* Adds so many MiB to what the keeper alone has, for all owners. */
 static void put_siblings(struct fixture *f, const char *key, unsigned count)
 {
@@ -260,6 +300,8 @@ int main(void)
         TEST(test_a_copy_that_takes_long_to_send_is_sent_once),
         TEST(test_a_peer_whose_bulk_link_breaks_is_not_down),
         TEST(test_a_bulk_link_does_not_outlive_the_other),
+        TEST(test_a_paused_peer_keeps_its_bulk_link_for_70_seconds),
+        TEST(test_a_bulk_link_that_stays_silent_after_the_pause_is_replaced),
         TEST(test_a_link_lives_as_long_as_what_it_carries_may_take),
     };
 
