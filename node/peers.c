@@ -356,7 +356,7 @@ static void check_silence(struct node *node, struct peer *peer)
     }
     if (quiet || peer->down || remote_clock_due(&peer->clock, node->now_ms))
         ping(node, peer);
-    if (peer->down && peer->link && peer->heard_awake_ms + LINK_SILENCE_MS <= node->awake_ms)
+    if (peer->down && peer->greeted && peer->heard_awake_ms + LINK_SILENCE_MS <= node->awake_ms)
         peer_close(node, peer);
 }
 

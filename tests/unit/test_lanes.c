@@ -245,6 +245,21 @@ static void test_a_bulk_link_that_stays_silent_after_the_pause_is_replaced(void 
     assert_non_null(find_link(f, 1));
 }
 
+static void test_a_distant_peer_gets_a_link_again_after_its_pause(void **state)
+{
+    struct fixture *f = *state;
+    struct node_rig_link *link;
+
+    (void)pause_peer(f);
+    f->rig.bytes_per_ms = 1; /* hellos take longer than a tick */
+    f->rig.machines[AWAY].frozen = false;
+    node_rig_run(&f->rig, 5000);
+    link = find_link(f, 0);
+    assert_non_null(link);
+    node_rig_run(&f->rig, 1000);
+    assert_true(link->up[0]);
+}
+
 /* Adds so many MiB to what the keeper alone has, for all owners. */
 static void put_siblings(struct fixture *f, const char *key, unsigned count)
 {
@@ -302,6 +317,7 @@ int main(void)
         TEST(test_a_bulk_link_does_not_outlive_the_other),
         TEST(test_a_paused_peer_keeps_its_bulk_link_for_70_seconds),
         TEST(test_a_bulk_link_that_stays_silent_after_the_pause_is_replaced),
+        TEST(test_a_distant_peer_gets_a_link_again_after_its_pause),
         TEST(test_a_link_lives_as_long_as_what_it_carries_may_take),
     };
 
