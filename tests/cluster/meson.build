@@ -24,6 +24,7 @@ cluster_tests = {
   'kill': 'kill -9 loses nothing acknowledged',
   'loops': 'loops share a node and answer as one',
   'node_client': 'the Node.js client keeps the rules',
+  'members': 'copies, strays and differing members are noticed',
   'pause': 'a node that hangs is routed around',
   'protocol': 'answers are as documented',
   'python_client': 'the Python client keeps the rules',

@@ -34,6 +34,7 @@ struct side {
 };
 
 struct fixture {
+    unsigned lane;
     struct ev_loop *loop;
     ev_timer ticker; /* so that a turn ends even if nothing comes */
     struct side a, b;
@@ -153,7 +154,7 @@ static void dial(struct fixture *fixture, uint64_t id)
 {
     struct address address = address_of(&fixture->b);
 
-    links_open(&fixture->a.links, id, 0, &address);
+    links_open(&fixture->a.links, id, fixture->lane, &address);
 }
 
 static void connect_both(struct fixture *fixture)
@@ -177,19 +178,21 @@ static void test_a_link_is_up_when_both_have_proven_who_they_are(void **state)
     assert_int_equal(fixture->b.proven, fixture->a.identity.node_id);
 }
 
-static void test_a_link_whose_packets_are_lost_ends_in_ten_seconds(void **state)
+static void test_a_link_whose_packets_are_lost_ends_in_time(void **state)
 {
     struct fixture *fixture = *state;
-    struct side *both[] = {&fixture->a, &fixture->b};
 
-    connect_both(fixture);
-    for (unsigned i = 0; i < ARRAY_SIZE(both); i++) {
-        int fd = connection_find(&both[i]->links.connections, both[i]->up)->fd;
-        unsigned limit_ms = 0;
-        socklen_t size = sizeof(limit_ms);
+    for (fixture->lane = 0; fixture->lane < 2; fixture->lane++) {
+        connect_both(fixture);
+        for (unsigned dialled = 0; dialled < 2; dialled++) {
+            struct side *side = dialled ? &fixture->a : &fixture->b;
+            int fd = connection_find(&side->links.connections, side->up)->fd;
+            unsigned limit_ms = 0;
+            socklen_t size = sizeof(limit_ms);
 
-        assert_int_equal(getsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit_ms, &size), 0);
-        assert_int_equal(limit_ms, 10000);
+            assert_int_equal(getsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit_ms, &size), 0);
+            assert_int_equal(limit_ms, dialled && fixture->lane == 1 ? 70000 : 10000);
+        }
     }
 }
 
@@ -573,7 +576,7 @@ int main(void)
         TEST(test_a_link_is_up_when_both_have_proven_who_they_are),
         TEST(test_frames_of_any_size_pass_in_order),
         TEST(test_the_core_is_told_when_a_large_frame_has_left),
-        TEST(test_a_link_whose_packets_are_lost_ends_in_ten_seconds),
+        TEST(test_a_link_whose_packets_are_lost_ends_in_time),
         TEST(test_closing_lets_out_what_was_sent_before),
         TEST(test_another_node_than_the_one_dialled_is_refused),
         TEST(test_without_a_key_in_common_nobody_is_up),
