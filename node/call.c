@@ -46,7 +46,7 @@ struct call *call_find(const struct node *node, uint64_t id)
 /* What nobody waits for goes on a link of its own, so that requests and pings never wait for it. */
 static struct peer *lane_for(struct peer *peer, enum call_kind kind)
 {
-    bool bulk = kind == CALL_HANDOFF || kind == CALL_REPAIR;
+    bool bulk = kind == CALL_HANDOFF || kind == CALL_REPAIR || kind == CALL_EXCHANGE;
 
     return peer && bulk ? peer->bulk : peer;
 }
@@ -146,6 +146,9 @@ void call_fail(struct node *node, struct call *call, unsigned outcome)
     case CALL_FORWARD:
         requests_failed(node, call, outcome);
         break;
+    case CALL_EXCHANGE:
+        repair_driver_answer(node, NULL);
+        break;
     case CALL_HANDOFF:
         handoff_failed(node, call);
         break;
@@ -198,6 +201,8 @@ static enum message_kind answer_kind(enum call_kind kind)
         return MESSAGE_FORWARDED;
     case CALL_LAYOUT:
         return MESSAGE_LAYOUT;
+    case CALL_EXCHANGE:
+        return MESSAGE_EXCHANGED;
     case CALL_FREE:
     case CALL_ABANDONED:
         break;
@@ -220,6 +225,9 @@ bool call_answered(struct node *node, const struct peer *peer, const struct mess
     case CALL_PUT:
     case CALL_FORWARD:
         requests_reply(node, call, message);
+        break;
+    case CALL_EXCHANGE:
+        repair_driver_answer(node, message);
         break;
     case CALL_HANDOFF:
         handoff_reply(node, call, message);

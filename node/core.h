@@ -17,7 +17,7 @@
 #include "proto/message.h"
 #include "proto/prng.h"
 #include "proto/remote_clock.h"
-#include "repair/budget.h"
+#include "repair/repair.h"
 
 struct request;
 struct apply;
@@ -58,6 +58,8 @@ struct peer {
     struct remote_clock clock;
     uint64_t store_id;
     struct peer_wall wall;
+    uint64_t features; /* of its hello */
+    bool behind;       /* it may have missed writes, and has not compared since */
     bool pinging;
     struct handoff *handoff; /* copies kept for it that are under way (node/handoff.c) */
     char refusal[256];       /* why it or we refused the link; "" none */
@@ -72,6 +74,7 @@ enum call_kind {
     CALL_FORWARD,
     CALL_HANDOFF,
     CALL_LAYOUT,
+    CALL_EXCHANGE,
     CALL_ABANDONED, /* whose owner waits no more: its bytes may still be queued */
 };
 
@@ -157,6 +160,8 @@ struct known {
     unsigned state; /* enum gossip_state */
     uint64_t incarnation;
     uint64_t met; /* the incarnation that it last said hello with */
+    uint64_t met_store_id;
+    bool older; /* that process runs on an older copy of its data directory */
     bool has_meta;
     struct member_meta meta;
 };
@@ -196,7 +201,11 @@ struct node {
     uint32_t next_e;   /* R-actor: the next actor of this run */
     uint64_t appended; /* number of the newest write */
     uint64_t written, synced;
-    bool catching_up;     /* its replies do not count (R-vote) */
+    bool catching_up;    /* some partition does not vote (R-vote) */
+    bool recovered;      /* kept in store/state: it has caught up once */
+    bool told_older;     /* by a peer, in this run */
+    bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */
+    uint64_t recovery_write;
     bool lost_history;    /* kept in store/state: records are gone that peers may know */
     bool machine_crashed; /* the boot id changed without a clean stop */
     bool crash_unnoted;   /* and the log does not say yet what that took (store_options) */
@@ -237,10 +246,11 @@ struct node {
     int self_member;       /* index in the layout, or -1 */
     struct member_peers {
         unsigned loops;
-        struct peer *at[LOOPS_MAX]; /* NULL: not needed here, or this node */
-    } * member_peers;               /* by member index */
-    struct buffer expect;           /* sorted names of `expect`, each ended by a newline */
-    char forming[256];              /* what formation waits for or objects to */
+        struct peer *at[LOOPS_MAX];       /* NULL: not needed here, or this node */
+        uint64_t repair_links[LOOPS_MAX]; /* of those that repair knows to be up */
+    } * member_peers;                     /* by member index */
+    struct buffer expect;                 /* sorted names of `expect`, each ended by a newline */
+    char forming[256];                    /* what formation waits for or objects to */
     bool has_twin; /* another process has this identity and was there first: be still */
     bool reached;  /* some other node, since this one started */
     struct {
@@ -266,6 +276,11 @@ struct node {
     unsigned calls_open;
     uint64_t ticked_ms;
     uint64_t awake_ms; /* time that this node was not held up: peers' silence is measured in it */
+
+    /* anti-entropy */
+    struct repair *repair; /* NULL until the node serves */
+    struct call *repair_call;
+    struct repair_batch *repair_batches;
 
     /* requests */
     struct request *first_request;
@@ -330,6 +345,38 @@ struct bytes bytes_place(uint8_t **at, struct bytes bytes); /* copies into a blo
 void replica_list_add(struct replica_list *list, struct replica_op *op);
 struct replica_op *replica_list_take(struct replica_list *list);            /* the first */
 void replica_list_move(struct replica_list *to, struct replica_list *from); /* all, behind `to` */
+
+/* replica_write.c */
+/* Appends the record, and so updates the hash tree. A hint without targets is removed. */
+MUST_CHECK int replica_write(struct node *node, const struct store_record *record);
+struct replica_merge {
+    const struct store_key *key;
+    struct bytes object; /* encoded */
+    uint64_t target;     /* a hint for this owner; 0: none */
+    bool changed;        /* set if the record was written */
+};
+/* Joins the object with what was `found` (NULL: nothing readable). Fills node->news. */
+MUST_CHECK int replica_merge(struct node *node, struct replica_merge *merge,
+                             const struct store_record *found);
+
+/* votes.c */
+bool replica_votes(const struct node *node, const struct store_key *key);
+void votes_check(struct node *node); /* sets `catching_up`, and why */
+/* Data is gone that the store had. */
+void votes_lose(struct node *node, unsigned partition);
+void votes_lose_all(struct node *node);
+void votes_told_older(struct node *node, struct bytes peer_name);
+void votes_tick(struct node *node);
+
+/* repair_driver.c */
+void repair_driver_tick(struct node *node, uint64_t gap_ms); /* since the last tick */
+uint64_t repair_driver_wake_ms(const struct node *node);
+void repair_driver_wake(struct node *node);
+void repair_driver_note(struct node *node, struct repair_event event); /* one without effects */
+void repair_driver_question(struct node *node, const struct link *link,
+                            const struct message *message);
+void repair_driver_answer(struct node *node, const struct message *message); /* NULL: it is lost */
+void repair_driver_fini(struct node *node);
 
 /* replica_link.c */
 /* Whether the operation waits from now on until its link has room for a large record. */
@@ -452,7 +499,6 @@ void membership_tick(struct node *node);
 void membership_check_alone(struct node *node, bool heard); /* heard: some peer is usable */
 void membership_persist_state(struct node *node, bool clean);
 const struct known *membership_find(const struct node *node, uint64_t id); /* NULL: unknown */
-void membership_check_store(struct node *node);
 void membership_map_peers(struct node *node);
 void membership_fini(struct node *node);
 

@@ -7,8 +7,9 @@
 enum { REPLY_KEPT_MAX = 4096 }; /* bytes of which the memory is kept */
 
 struct tally {
-    unsigned owners;    /* caught-up owners whose state is known and merged */
-    unsigned fallbacks; /* stand-ins that answered, at most one for each absent owner */
+    unsigned owners;     /* caught-up owners whose state is known and merged */
+    unsigned fallbacks;  /* stand-ins that answered, at most one for each absent owner */
+    unsigned recovering; /* owners that answered and do not vote */
     unsigned pending_owners, pending_fallbacks; /* not those that are down or slow */
     unsigned slow_owners;                       /* they may still answer */
     unsigned asked_owners;
@@ -30,7 +31,7 @@ static bool is_pending(const struct get_target *target)
 static struct tally tally_of(const struct get_coordinator *get)
 {
     struct tally tally = {0};
-    unsigned answered_fallbacks = 0;
+    unsigned answered_fallbacks = 0, unasked_owners = 0;
 
     for (unsigned i = 0; i < get->count; i++) {
         const struct get_target *target = &get->targets[i];
@@ -43,7 +44,9 @@ static struct tally tally_of(const struct get_coordinator *get)
             tally.pending_owners += pending && !target->down && !target->slow;
             tally.slow_owners += pending && !target->down && target->slow;
             tally.absent_owners += away && !is_answer(target);
+            tally.recovering += is_answer(target) && !target->caught_up;
             tally.asked_owners += target->state != GET_UNASKED;
+            unasked_owners += target->state == GET_UNASKED && !target->down;
         } else {
             /* R-vote: one that lost what it kept has nothing to say about it. */
             bool counts = is_answer(target) && target->caught_up;
@@ -54,6 +57,10 @@ static struct tally tally_of(const struct get_coordinator *get)
         }
     }
     tally.fallbacks = MIN(answered_fallbacks, tally.absent_owners);
+    /* R-vote: an owner that is catching up stands in for itself, once no better owner is left. */
+    tally.asked_owners -= tally.recovering;
+    if (tally.pending_owners == 0 && (unasked_owners == 0 || tally.asked_owners >= get->options.n))
+        tally.fallbacks += tally.recovering;
     return tally;
 }
 
@@ -214,7 +221,7 @@ static void answer(struct get_coordinator *get, enum get_outcome outcome,
     for (unsigned i = 0; i < get->count; i++) {
         const struct get_target *target = &get->targets[i];
 
-        if (is_answer(target) && target->owner)
+        if (is_answer(target) && target->owner && target->caught_up)
             get->answers.owners++;
         else if (is_answer(target))
             get->answers.fallbacks++;

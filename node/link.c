@@ -4,10 +4,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-void link_hello(struct node *node, struct link *link)
+void link_hello(struct node *node, struct link *link, const struct known *greeter)
 {
     struct message hello = {
         .kind = MESSAGE_HELLO,
+        .features = MESSAGE_FEATURE_EXCHANGE,
+        .flags = greeter && greeter->older ? MESSAGE_OLDER : 0,
         .version_min = LINK_VERSION,
         .version_max = LINK_VERSION,
         .node_id = node->config.node_id,

@@ -8,7 +8,8 @@
 
 enum { LINK_REFUSAL_SIZE = 256 };
 
-void link_hello(struct node *node, struct link *link);
+/* `greeter`: the member whose hello this answers, or NULL. */
+void link_hello(struct node *node, struct link *link, const struct known *greeter);
 /* False: `ret_why` holds a sentence that names the field that differs and both values. */
 MUST_CHECK bool link_check_hello(const struct node *node, const struct link *link,
                                  const struct message *hello,

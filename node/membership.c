@@ -28,7 +28,8 @@ void membership_persist_state(struct node *node, bool clean)
                               .incarnation = node->incarnation,
                               .loops = node->config.loops,
                               .clean = clean && !node->crash_unnoted,
-                              .lost_history = node->lost_history};
+                              .lost_history = node->lost_history,
+                              .recovered = node->recovered};
 
     if (node->store)
         store_status(node->store, &status);
@@ -130,6 +131,7 @@ static bool load_state(struct node *node, char *ret_error)
     node->store_id = file.store_id;
     node->incarnation = file.incarnation;
     node->lost_history = file.lost_history;
+    node->recovered = file.recovered;
     node->log_end = file.log_end;
     node->has_state = true;
     node->has_served = file.layout.size > 0;
@@ -146,21 +148,6 @@ int membership_load(struct node *node, char *ret_error)
 }
 
 /* --- the layout ------------------------------------------------------------------------------ */
-
-/* R-vote: whether this store's answers count, and why not. */
-void membership_check_store(struct node *node)
-{
-    const struct layout_member *self =
-        node->self_member >= 0 ? &node->layout->members[node->self_member] : NULL;
-    const char *why = "";
-
-    if (node->lost_history)
-        why = "the store lost part of its history";
-    else if (self && self->store_id != node->store_id)
-        why = "the store is new: it was wiped, or it came after the layout";
-    node->catching_up = why[0] != '\0';
-    (void)snprintf(node->catching_up_why, sizeof(node->catching_up_why), "%s", why);
-}
 
 static struct peer *needed_peer(const struct node *node, uint64_t id, unsigned loop)
 {
@@ -196,7 +183,7 @@ void membership_adopt(struct node *node, struct bytes encoded)
         return;
     }
     membership_map_peers(node);
-    membership_check_store(node);
+    votes_check(node);
     if (node->store)
         membership_tell(node);
 }
@@ -297,7 +284,7 @@ void membership_begin(struct node *node, const struct note *note)
     node->incarnation = note->incarnation;
     if (!node->has_state && note->store_id)
         node->store_id = note->store_id;
-    membership_check_store(node);
+    votes_check(node);
     if (!node->config.format_file.data)
         persist_format(node);
     membership_persist_state(node, false);
@@ -321,20 +308,22 @@ const struct known *membership_find(const struct node *node, uint64_t id)
 void membership_met(struct node *node, const struct message *hello)
 {
     struct known *known = (struct known *)membership_find(node, hello->node_id);
-    int index = node->layout ? layout_find(node->layout, hello->node_id) : -1;
-    bool counts = index >= 0 && node->layout->members[index].store_id == hello->store_id;
 
+    if (hello->flags & MESSAGE_OLDER)
+        votes_told_older(node, hello->name);
     if (!known || known->met == hello->incarnation)
         return;
-    if (counts && node->config.loop == 0 &&
-        hello->incarnation / INCARNATION_STEP <= known->met / INCARNATION_STEP) {
+    known->older = known->met_store_id == hello->store_id &&
+                   hello->incarnation / INCARNATION_STEP <= known->met / INCARNATION_STEP;
+    if (known->older && node->config.loop == 0) {
         effects_log(node->effects, LOG_ERROR,
                     "peer-older peer=%016" PRIx64 " name=%s hint=\"it was started on an older copy "
-                    "of its data directory, and lacks writes that it acknowledged: stop it, move "
-                    "its store away, start it\"",
+                    "of its data directory, and lacks writes that it acknowledged: it is told to "
+                    "catch up\"",
                     known->id, known->meta.name);
     }
     known->met = hello->incarnation;
+    known->met_store_id = hello->store_id;
 }
 
 /* In order of id; there are a few hundred at most. */
@@ -397,11 +386,10 @@ void membership_state(struct node *node, const struct note *note, struct bytes f
             membership_persist_state(node, false);
         }
         if (node->catching_up) {
-            effects_log(
-                node->effects, LOG_WARNING,
-                "catching-up reason=\"%s\" loop=%u hint=\"it takes writes, but its answers do not "
-                "count toward r\"",
-                node->catching_up_why, node->config.loop);
+            effects_log(node->effects, LOG_WARNING,
+                        "catching-up reason=\"%s\" loop=%u hint=\"it takes writes, and each "
+                        "partition counts again once it was compared with its other owners\"",
+                        node->catching_up_why, node->config.loop);
         }
     }
     if (!(note->flags & NOTE_TWIN) || node->has_twin)

@@ -35,6 +35,7 @@ struct counters {
     uint64_t evidence; /* times this store was seen to be older than it should be */
     uint64_t fallback_reads, fallback_writes; /* fallbacks asked, by this coordinator */
     uint64_t hints_stored;
+    uint64_t repair_records, repair_failures, repair_tree_bytes;
     uint64_t slow;
     uint64_t garbage; /* clients cut off because they spoke another protocol */
     uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT]; /* of clients, answered with this code */

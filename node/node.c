@@ -55,6 +55,7 @@ void node_free(struct node *node)
         return;
     replica_fini(node); /* before requests_fini: requests own some of the operations it walks */
     requests_fini(node);
+    repair_driver_fini(node);
     peers_fini(node);
     membership_fini(node);
     store_free(node->store);
@@ -83,10 +84,11 @@ static void store_has_opened(struct node *node)
     store_status(node->store, &status);
     if (status.lost_keys && !node->lost_history) {
         node->lost_history = true;
-        effects_log(node->effects, LOG_ERROR,
-                    "store-damaged corrupt-bytes=%" PRIu64 " hint=\"records are unreadable whose "
-                    "keys are unknown: this node's answers do not count\"",
-                    status.corrupt_bytes);
+        effects_log(
+            node->effects, LOG_ERROR,
+            "store-damaged corrupt-bytes=%" PRIu64 " hint=\"records are unreadable whose "
+            "keys are unknown: this node compares all its partitions with their other owners\"",
+            status.corrupt_bytes);
         membership_persist_state(node, false);
     }
     if (status.torn_bytes && node->machine_crashed) {
@@ -98,14 +100,14 @@ static void store_has_opened(struct node *node)
     if (status.unreadable) {
         effects_log(node->effects, LOG_WARNING,
                     "store-damaged unreadable-keys=%" PRIu64 " hint=\"their values are damaged; "
-                    "peers' copies repair them when they are read\"",
+                    "peers' copies repair them\"",
                     status.unreadable);
     }
     node->phase = NODE_JOINING;
     effects_log(node->effects, LOG_INFO,
                 "store-open loop=%u keys=%" PRIu64 " kept=%" PRIu64 " bytes=%" PRIu64,
                 node->config.loop, status.keys, status.kept, status.live_bytes);
-    membership_check_store(node);
+    votes_check(node);
     membership_tell(node);
 }
 
@@ -244,10 +246,12 @@ static void check_ended(struct node *node)
 
 static void tick(struct node *node)
 {
+    const uint64_t gap_ms = node->now_ms - node->ticked_ms;
     struct timer *timer;
 
     while ((timer = timers_pop(&node->timers, node->now_ms)))
         requests_timer(node, timer);
+    repair_driver_wake(node);
     if (node->now_ms < peers_wake_ms(node))
         return;
     peers_tick(node);
@@ -258,6 +262,7 @@ static void tick(struct node *node)
     if (node->store) {
         store_tick(node->store, node->now_ms, node->effects);
         handoff_tick(node);
+        repair_driver_tick(node, gap_ms);
     }
     membership_tick(node);
     if (node->disk_failed && node->lost_history && node->now_ms >= node->note_ms + NOTE_MS)
@@ -437,7 +442,8 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
 
 uint64_t node_wake_ms(const struct node *node)
 {
-    return MIN(timers_next_ms(&node->timers), peers_wake_ms(node));
+    return MIN(timers_next_ms(&node->timers),
+               MIN(peers_wake_ms(node), repair_driver_wake_ms(node)));
 }
 
 bool node_has_work(const struct node *node)

@@ -137,7 +137,7 @@ void peers_link_up(struct node *node, const struct event *event)
         return;
     peer->link = link->id;
     peer->dialling = false;
-    link_hello(node, link);
+    link_hello(node, link, NULL);
 }
 
 static void tell_refused(struct node *node, const struct address *address, struct bytes why)
@@ -247,7 +247,7 @@ static void on_hello(struct node *node, struct link *link, const struct message 
     link->greeted = true;
     membership_met(node, message);
     if (!link->dialled) {
-        link_hello(node, link);
+        link_hello(node, link, membership_find(node, message->node_id));
         return;
     }
     node->reached = true;
@@ -257,6 +257,7 @@ static void on_hello(struct node *node, struct link *link, const struct message 
     link->peer->dial_failures = 0;
     link->peer->clock = (struct remote_clock){0};
     peer_clock_sample(node, link->peer, message, link->opened_ms);
+    link->peer->features = message->features;
     link->peer->store_id = message->store_id;
     link->peer->incarnation = message->incarnation;
     link->peer->refusal[0] = '\0';
@@ -284,6 +285,9 @@ void peers_message(struct node *node, struct link *link, const struct message *m
     case MESSAGE_FORWARD:
         requests_forward(node, link, message);
         break;
+    case MESSAGE_EXCHANGE:
+        repair_driver_question(node, link, message);
+        break;
     case MESSAGE_LAYOUT_GET:
         reply.kind = MESSAGE_LAYOUT;
         buffer_clear(&node->scratch);
@@ -297,6 +301,7 @@ void peers_message(struct node *node, struct link *link, const struct message *m
     case MESSAGE_READ_REPLY:
     case MESSAGE_FORWARDED:
     case MESSAGE_LAYOUT:
+    case MESSAGE_EXCHANGED:
         if (link->peer && !call_answered(node, link->peer, message))
             refuse_link(node, link, "it answered with a message of another kind");
         break;

@@ -6,6 +6,7 @@
 /* Copies that are there, or that may come: those that w, pw and dw ask for. */
 struct copies {
     unsigned all, owners, durable;
+    unsigned for_pw; /* of the owners */
 };
 
 /* An owner is covered by its own copy, or by one that a fallback keeps for it. Both for one owner
@@ -33,6 +34,9 @@ static struct copies count_copies(const struct put_coordinator *put, bool hoped)
         durably |= acked && !target->durable ? 0 : owner;
         copies.owners += target->owner;
     }
+    /* R-coordinator: an owner that has lost its disk finds every write that it acknowledged at the
+     * write's coordinator, but only if that is an owner. */
+    copies.for_pw = put->self < put->owner_count ? copies.owners : MIN(copies.owners, 1U);
     copies.all = MIN((unsigned)__builtin_popcount(covered), put->owner_count);
     copies.durable = MIN((unsigned)__builtin_popcount(durably), put->owner_count);
     return copies;
@@ -175,7 +179,7 @@ static void note(struct put_coordinator *put, const struct put_event *event,
 
 static bool satisfied(const struct put_options *options, const struct copies *copies)
 {
-    return copies->all >= options->w && copies->owners >= options->pw &&
+    return copies->all >= options->w && copies->for_pw >= options->pw &&
            copies->durable >= options->dw;
 }
 
@@ -187,10 +191,10 @@ static void name_lack(struct put_coordinator *put, const struct copies *best)
     put->lacks = PUT_LACKS_DW;
     put->needed = options->dw;
     put->got = best->durable;
-    if (best->owners < options->pw) {
+    if (best->for_pw < options->pw) {
         put->lacks = PUT_LACKS_PW;
         put->needed = options->pw;
-        put->got = best->owners;
+        put->got = best->for_pw;
     }
     if (best->all < options->w) {
         put->lacks = PUT_LACKS_W;

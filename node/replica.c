@@ -10,7 +10,6 @@ enum {
     SPARE_MAX = 4096,             /* operations of peers kept for reuse, */
     SPARE_BLOCK_SIZE = 512,       /* with this room for bucket, key and object */
     DIGEST_NOT_WORTH_SIZE = 1024, /* smaller objects are sent even where a digest would do */
-    OBJECT_SIZE_MAX = FRAME_SIZE_MAX - (64 << 10), /* encoded; beside it goes bucket, key, head */
 };
 
 static uint64_t lock_of(const struct store_key *key)
@@ -157,14 +156,11 @@ void replica_check_evidence(struct node *node, const struct store_record *record
         return;
     replica_new_run(node);
     node->counters.evidence++;
-    node->lost_history = true;
-    membership_check_store(node);
     effects_log(node->effects, LOG_ERROR,
                 "store-lost-history partition=%u hint=\"the data directory is older than it "
-                "should be; this node's answers no longer count towards r\"",
+                "should be; this node compares all its partitions with their other owners\"",
                 record->key.partition);
-    membership_persist_state(node, false);
-    membership_tell(node);
+    votes_lose_all(node);
 }
 
 struct bytes bytes_place(uint8_t **at, struct bytes bytes)
@@ -223,21 +219,6 @@ uint64_t replica_memory(const struct node *node)
            node->inflight_bytes + node->peer_bytes;
 }
 
-bool replica_makes_room(const struct object *object)
-{
-    for (unsigned i = 0; i < object->version_count; i++)
-        if (!(object->versions[i].flags & VERSION_DELETED))
-            return false;
-    return true;
-}
-
-bool replica_no_room(const struct node *node, const struct store_key *key,
-                     const struct object *object)
-{
-    return node->config.memory_max > 0 && !replica_makes_room(object) &&
-           replica_memory(node) > node->config.memory_max && store_size(node->store, key) == 0;
-}
-
 uint32_t replica_outcome(const struct node *node, int outcome)
 {
     switch (outcome) {
@@ -259,114 +240,6 @@ uint32_t replica_outcome(const struct node *node, int outcome)
     }
 }
 
-bool object_fits(const struct object *object)
-{
-    return object_within_limits(object) && object_encoded_size(object) <= OBJECT_SIZE_MAX;
-}
-
-void replica_find_news(struct node *node, const struct store_key *key, struct object *local,
-                       const struct object *incoming)
-{
-    buffer_clear(&node->news);
-    for (unsigned i = 0; i < incoming->version_count; i++) {
-        const struct version *version = &incoming->versions[i];
-        const struct request_id *id = &version->request_id;
-        const struct recent_put put = recent_put_of(version);
-
-        if (clock_covers(&local->clock, version->dot))
-            continue;
-        if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
-            !object_has_request(local, id, NULL) && key->space == STORE_OWN &&
-            recent_has_put(node->recent, key->position, &put))
-            object_bury(local, id);
-        recent_expect(node->recent, key->position, &put.id);
-        buffer_append(&node->news, &put, sizeof(put));
-    }
-}
-
-void replica_remember_news(struct node *node, const struct store_key *key)
-{
-    const struct recent_put *news = (const struct recent_put *)node->news.data;
-
-    for (size_t i = 0; i < node->news.size / sizeof(*news); i++)
-        recent_add(node->recent, key->position, &news[i], node->now_ms);
-}
-
-/* Adds `target` to those a kept copy is for. True: it was not among them. */
-static bool add_target(struct store_record *record, uint64_t target)
-{
-    if (target == 0)
-        return false;
-    for (unsigned i = 0; i < record->target_count; i++)
-        if (record->targets[i] == target)
-            return false;
-    if (record->target_count == STORE_TARGETS_MAX)
-        return false;
-    record->targets[record->target_count++] = target;
-    return true;
-}
-
-/* What the record holds, and what the peer sent for it: node->local, node->incoming. */
-static bool decode_both(struct node *node, const struct store_record *found, struct bytes incoming)
-{
-    object_clear(&node->local);
-    if (found && !object_decode(&node->local, found->object))
-        return false;
-    return object_decode(&node->incoming, incoming);
-}
-
-/* What the record holds from now on, encoded. Where the peer knows all that was known here, that is
- * what it sent. */
-static struct bytes merged_bytes(struct node *node, enum object_order order, struct bytes incoming)
-{
-    if (order == OBJECT_OLDER)
-        return incoming;
-    buffer_clear(&node->scratch);
-    object_encode(&node->local, &node->scratch);
-    return buffer_bytes(&node->scratch);
-}
-
-/* Merges the peer's object into the record and writes it if that changed anything. Also when its
- * time is over (R-deadline): the peer waits no more, but perhaps nobody sends it again. */
-static int apply_object(struct node *node, struct peer_op *apply, const struct store_record *found)
-{
-    struct object *local = &node->local, *incoming = &node->incoming;
-    struct store_record record = {.key = apply->op.key};
-    const struct object *merged;
-    enum object_order order;
-    bool changed = false;
-    int r;
-
-    if (!decode_both(node, found, apply->object))
-        return STORE_E_UNREADABLE;
-    if (found) {
-        record = *found;
-        record.key = apply->op.key;
-    } else {
-        changed = store_kept_targets(node->store, &record); /* it is damaged */
-    }
-    replica_check_evidence(node, found, local, &incoming->clock);
-    replica_find_news(node, &apply->op.key, local, incoming);
-    order = object_compare(local, incoming);
-    changed |= order == OBJECT_OLDER || order == OBJECT_CONCURRENT;
-    if (order == OBJECT_CONCURRENT)
-        object_join(local, incoming);
-    merged = order == OBJECT_OLDER ? incoming : local;
-    changed |= add_target(&record, apply->target);
-    if (!changed)
-        return 0;
-    if (replica_no_room(node, &record.key, merged))
-        return REPLICA_E_MEMORY;
-    if (!object_fits(merged))
-        return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */
-    record.essential = replica_makes_room(merged);
-    record.object = merged_bytes(node, order, apply->object);
-    r = store_put(node->store, &record, &node->appended);
-    if (r == 0)
-        replica_remember_news(node, &apply->op.key);
-    return r;
-}
-
 /* This node's own repairs come without a link: nobody asked for them. */
 static void note_operation(struct node *node, const struct peer_op *op,
                            enum metrics_operation operation, uint32_t outcome)
@@ -378,6 +251,8 @@ static void note_operation(struct node *node, const struct peer_op *op,
                   node->now_us - op->begun_us);
 }
 
+/* Also when its time is over (R-deadline): the peer waits no more, but perhaps nobody sends it
+ * again. */
 static void apply_run(struct node *node, struct replica_op *op, int outcome,
                       const struct store_record *record)
 {
@@ -387,12 +262,16 @@ static void apply_run(struct node *node, struct replica_op *op, int outcome,
      * the disk refuses to read (STORE_E_REFUSED) is not lost. */
     bool replace = outcome == STORE_E_UNREADABLE &&
                    ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_KEPT);
+    struct replica_merge merge = {
+        .key = &op->key, .object = apply->object, .target = apply->target};
     int r = outcome;
 
     if (node->disk_failed || node->disk_stalled) /* even an unchanged copy may not be written */
         r = node->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
     else if (outcome == 0 || outcome == STORE_E_ABSENT || replace)
-        r = apply_object(node, apply, record);
+        r = replica_merge(node, &merge, record);
+    if (merge.changed)
+        replica_remember_news(node, &op->key);
     if (replace && r == 0) /* it may lack what the damaged one took */
         recent_forget(node->recent, op->key.position, node->now_ms);
     reply.outcome = replica_outcome(node, r);
@@ -435,7 +314,7 @@ static void read_run(struct node *node, struct replica_op *op, int outcome,
     object_clear(object);
     reply.outcome = replica_outcome(node, outcome);
     reply.flags |= read->op.key.space == STORE_OWN ? MESSAGE_OWNER : 0;
-    reply.flags |= node->catching_up ? 0 : MESSAGE_CAUGHT_UP;
+    reply.flags |= replica_votes(node, &op->key) ? MESSAGE_CAUGHT_UP : 0;
     if (record && (digest || ask_request) && !object_decode(object, record->object))
         reply.outcome = MESSAGE_UNREADABLE;
     if (ask_request && (object_has_request(object, &read->request_id, NULL) ||

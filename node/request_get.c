@@ -12,6 +12,7 @@ enum {
     HEDGE_COST = 1000,          /* of node->hedge_credit */
     HEDGE_CREDIT_PER_READ = 30, /* so 3 % of them may ask one more */
     HEDGE_CREDIT_MAX = 20000,
+    BEHIND_COST = 1 << 30,  /* an owner that may have missed writes is asked last */
     LARGE_BYTES = 64 << 10, /* smaller gets are never given up for their size */
 };
 
@@ -23,7 +24,7 @@ static void local_read_run(struct node *node, struct replica_op *op, int outcome
     struct get_event event = {.kind = GET_REPLY,
                               .target = read->target,
                               .absent = outcome == STORE_E_ABSENT,
-                              .caught_up = !node->catching_up};
+                              .caught_up = replica_votes(node, &op->key)};
 
     if (node->disk_failed) {
         event = (struct get_event){
@@ -174,7 +175,7 @@ static void fail_quorum(struct node *node, struct request *request, struct rpc_d
 static void name_catching_up(const struct node *node, const struct request *request,
                              struct buffer *ret_words)
 {
-    const char *before = "; catching up, so that their answers do not count: ";
+    const char *before = "; catching up, so that they do not count as owners: ";
 
     for (unsigned i = 0; i < request->get.count; i++) {
         const struct get_target *target = &request->get.targets[i];
@@ -432,9 +433,11 @@ void request_get_start(struct node *node, struct request *request)
         const struct peer *peer = request_peer(node, request, i);
         uint64_t cost =
             peer ? peer_cost(node, peer) : node->disk_latency.mean_us * node->reads.count;
+        bool behind =
+            peer ? peer->behind : node->repair && repair_behind(node->repair, request->partition);
 
         down[i] = request_target_down(node, request, i);
-        costs[i] = (uint32_t)MIN(cost, (uint64_t)UINT32_MAX);
+        costs[i] = (uint32_t)MIN(cost, (uint64_t)BEHIND_COST - 1) + (behind ? BEHIND_COST : 0);
     }
     get_coordinator_init(&request->get, &options, &request->list, down, costs);
     request->stage = REQUEST_READING;

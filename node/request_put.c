@@ -243,7 +243,7 @@ static bool store_object(struct node *node, struct request *request,
         request->written = node->appended; /* nothing new: but the record may not be written yet */
         return true;
     }
-    r = store_put(node->store, &record, &node->appended);
+    r = replica_write(node, &record);
     node->counters.hints_stored += r == 0 && record.key.space == STORE_KEPT;
     if (r != 0)
         fail_store(node, request, r);

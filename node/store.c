@@ -44,6 +44,7 @@ struct store *store_new(const struct store_options *options, const struct store_
         .owner = store,
         .announced = true,
     };
+    store_tree_reset(&store->tree, options->partitions);
     store_recovery_start(store, segments, segment_count, effects);
     return store;
 }
@@ -76,6 +77,7 @@ void store_free(struct store *store)
     store_writer_fini(&store->writer);
     store_kept_fini(&store->kept);
     store_index_fini(&store->index);
+    mem_free(store->tree.leaves);
     store_segments_fini(&store->segments);
     buffer_fini(&store->read_buffer);
     mem_free(store->damage);
@@ -87,7 +89,7 @@ void store_free(struct store *store)
 static bool same_key(const struct store_key *a, const struct store_key *b)
 {
     return a->space == b->space && a->position == b->position &&
-           bytes_equal(a->bucket, b->bucket) && bytes_equal(a->key, b->key);
+           (b->nameless || (bytes_equal(a->bucket, b->bucket) && bytes_equal(a->key, b->key)));
 }
 
 /* Decodes what lies at an entry's place; the full key decides whose record it is. */
@@ -159,7 +161,7 @@ static struct pending *pending_new(struct store *store, const struct store_key *
     else
         pending = mem_alloc(sizeof(*pending));
     buffer_clear(&pending->name);
-    buffer_reserve(&pending->name, key->bucket.size + key->key.size);
+    buffer_reserve(&pending->name, key->bucket.size + key->key.size + 1); /* never NULL */
     buffer_append(&pending->name, key->bucket.data, key->bucket.size);
     buffer_append(&pending->name, key->key.data, key->key.size);
     pending->key = *key;
@@ -253,12 +255,12 @@ static int read_again(struct store *store, struct pending *pending, bool refused
 }
 
 /* What was thought to be damaged can be read after all. */
-static void heal(struct store *store, const struct pending *pending)
+static void heal(struct store *store, const struct pending *pending, struct bytes object)
 {
     struct entry *entry = store_state_find(store, &pending->key);
 
     if (entry && entry->segment == pending->segment && entry->offset == pending->offset)
-        store_state_readable(store, entry);
+        store_state_readable(store, entry, object);
 }
 
 /* A segment that was missing when the store opened is lost: peers may replace its records. */
@@ -286,7 +288,7 @@ static bool read_done(struct store *store, const struct event *event, struct eff
         result.outcome = read_again(store, pending, is_refusal(store, pending, event->error),
                                     effects, &result.record);
     else if (result.outcome == 0 && store->unreadable > 0)
-        heal(store, pending);
+        heal(store, pending, result.record.object);
     if (result.outcome == STORE_E_PENDING)
         return false;
     (void)map_remove(&store->pending, event->from);

@@ -12,6 +12,7 @@
 #include "node/effect.h"
 #include "proto/clock.h"
 #include "proto/object.h"
+#include "repair/tree.h"
 
 enum {
     STORE_TARGETS_MAX = 8,       /* owners one kept copy may be for */
@@ -40,6 +41,7 @@ struct store_key {
     uint64_t position; /* ring_position of (bucket, key) */
     struct bytes bucket, key;
     uint32_t fingerprint; /* by store_expect, valid while the store lives; 0: not known */
+    bool nameless;        /* a read of a struct tree_item: position and fingerprint alone find it */
 };
 
 /* One record. Views are borrowed: from the caller when put, from the store when read (until its
@@ -157,6 +159,9 @@ void store_expect(const struct store *store, struct store_key *key);
  * STORE_E_LATER. */
 MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint64_t token,
                           struct effects *effects, struct store_record *ret_record);
+
+/* The own records as a hash tree, which follows every change; for as long as the store lives. */
+struct tree_source store_tree_source(const struct store *store);
 
 /* What the record takes on disk; 0: there is none. */
 uint64_t store_size(const struct store *store, const struct store_key *key);

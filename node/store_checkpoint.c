@@ -97,7 +97,8 @@ static void encode_entry(uint8_t *at, const struct entry *entry)
     at = put32(at, entry->segment);
     at = put32(at, entry->offset);
     at = put32(at, entry->size);
-    (void)put32(at, entry->older);
+    at = put32(at, entry->older);
+    (void)put64(at, entry->hash);
 }
 
 static void encode_kept(struct buffer *object, const struct kept *kept)
@@ -251,6 +252,7 @@ static void close_round(struct store *store)
     encode_segments(store, object);
     append(store, LOG_CLOSE);
     buffer_clear(object);
+    buffer_append_u64(object, CHECKPOINT_WITH_HASHES);
     buffer_append_u64(object, checkpoint->offset);
     put(store, LOG_ROOT, 0, &size);
     assert(size <= CHECKPOINT_ROOT_SIZE);

@@ -15,10 +15,14 @@
 
 enum {
     CHECKPOINT_ROOT_SIZE = 4096, /* of the file: slices begin behind it */
-    CHECKPOINT_ENTRY_SIZE = 36,
+    CHECKPOINT_ENTRY_SIZE = 44,
     CHECKPOINT_KEPT_SIZE = 30, /* beside bucket and key, with three targets */
     CHECKPOINT_SEGMENT_SIZE = 25,
 };
+
+/* Begins the root. Checkpoints without hashes have their size there, so that each version of the
+ * node ignores those of the other. */
+#define CHECKPOINT_WITH_HASHES UINT64_MAX
 
 /* In a LOG_CLOSE record. */
 enum checkpoint_flag {

@@ -65,7 +65,7 @@ static void copy_live(struct store *store, const struct log_record *record, bool
         copy.kind = LOG_UNREADABLE;
         copy.record.object = bytes_of(NULL, 0);
     } else if (copy.kind == LOG_PUT) {
-        store_state_readable(store, entry);
+        store_state_readable(store, entry, copy.record.object);
     }
     append(store, &copy, &segment, &offset);
     store_state_move(store, entry, segment, offset, (uint32_t)log_record_size(&copy.record));

@@ -36,6 +36,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append_u32(buffer, (uint32_t)file->layout.size);
     buffer_append(buffer, file->layout.data, file->layout.size);
     buffer_append_u8(buffer, (uint8_t)file->loops);
+    buffer_append_u8(buffer, file->recovered);
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -60,6 +61,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         file.layout = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)
         file.loops = reader_u8(&reader);
+    if (reader.rest.size > 0)
+        file.recovered = reader_u8(&reader);
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

@@ -14,6 +14,7 @@ struct store_file {
     struct store_log_end log_end;
     unsigned loops; /* parts of the store; 0: an older version did not say */
     bool clean, lost_history;
+    bool recovered; /* it was compared with all other owners: the layout need not name its id */
     struct bytes layout; /* encoded: under which the node served from this store; empty: none */
     char boot_id[STORE_BOOT_SIZE];
 };

@@ -8,7 +8,7 @@ enum {
     OVERFLOW_SLOTS = 8, /* behind the last home, at first; grown by a quarter when they fill */
     TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
     TABLE_OVERFLOW_MAX = 32,
-    FULL_PERCENT = 88, /* of a table: 36 bytes an entry are 41 to 46 */
+    FULL_PERCENT = 88, /* of a table: 44 bytes an entry are 50 to 57 */
 };
 
 static struct index_shard *shard_of(const struct store_index *index, uint64_t position)
@@ -301,6 +301,13 @@ void store_index_remove(struct store_index *index, struct entry *entry)
     shard->at[end - 1] = (struct entry){0};
     shard->count--;
     index->count--;
+}
+
+struct index_cursor store_index_from(const struct store_index *index, uint64_t position)
+{
+    const struct index_shard *shard = shard_of(index, position);
+
+    return (struct index_cursor){(uint32_t)(shard - index->shards), seek(shard, position)};
 }
 
 struct entry *store_index_next(const struct store_index *index, struct index_cursor *cursor)

@@ -34,6 +34,7 @@ enum entry_flag {
 
 struct entry {
     uint64_t position;
+    uint64_t hash; /* tree_hash of the object */
     uint64_t sequence : 56;
     uint64_t flags : 8; /* enum entry_flag */
     uint32_t fingerprint;
@@ -41,7 +42,7 @@ struct entry {
     uint32_t older; /* records of the same key that this one replaced and that are still on disk */
 } __attribute__((packed, aligned(4)));
 
-static_assert(sizeof(struct entry) == 36, "what a key costs");
+static_assert(sizeof(struct entry) == 44, "what a key costs");
 
 struct index_shard {
     uint32_t count, capacity; /* `capacity` homes */
@@ -99,6 +100,9 @@ void store_index_reserve(struct store_index *index, unsigned number, uint32_t co
                          uint64_t total);
 
 void store_index_remove(struct store_index *index, struct entry *entry);
+
+/* From here store_index_next gives the entries at `position` and behind it. */
+struct index_cursor store_index_from(const struct store_index *index, uint64_t position);
 
 /* The next entry in the order of the ring, or NULL. Removing what it gave last needs
  * store_index_step_back before going on. */

@@ -28,6 +28,7 @@ void store_load_fini(struct store_load *load)
 void store_load_reject(struct store *store, struct store_load *load)
 {
     store_index_fini(&store->index);
+    store_tree_reset(&store->tree, store->options.partitions);
     store_kept_fini(&store->kept);
     mem_free(load->segments);
     load->segments = NULL;
@@ -80,6 +81,7 @@ static struct entry decode_entry(const uint8_t *at)
         .offset = get32(at + 24),
         .size = get32(at + 28),
         .older = get32(at + 32),
+        .hash = get64(at + 36),
     };
 }
 
@@ -242,6 +244,8 @@ static void take_root(struct store *store, struct store_load *load)
         record.kind != LOG_ROOT)
         return;
     reader = (struct reader){.rest = record.record.object};
+    if (reader_u64(&reader) != CHECKPOINT_WITH_HASHES)
+        return;
     load->file = current(load)->id;
     load->end = reader_u64(&reader);
     load->failed = reader.failed || load->end > current(load)->size;

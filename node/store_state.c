@@ -3,7 +3,7 @@
 
 uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key)
 {
-    return key->fingerprint
+    return key->fingerprint || key->nameless
                ? key->fingerprint
                : store_index_fingerprint(store->options.store_id, key->bucket, key->key);
 }
@@ -25,6 +25,7 @@ static void count(struct store *store, const struct entry *entry, bool added)
 
     if (!(entry->flags & (ENTRY_ERASED | ENTRY_KEPT)))
         store->own += one;
+    store_tree_count(&store->tree, entry, added);
     if (entry->flags & ENTRY_UNREADABLE)
         store->unreadable += one;
     if (store_state_hides_nothing(entry))
@@ -41,6 +42,7 @@ bool store_state_recount(struct store *store)
     const struct entry *entry;
 
     store->own = store->unreadable = 0;
+    store_tree_reset(&store->tree, store->options.partitions);
     while ((entry = store_index_next(&store->index, &cursor)) != NULL) {
         if (!store_segments_find(&store->segments, entry->segment))
             return false;
@@ -67,6 +69,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
         store_index_find(&store->index, key->position, key->space == STORE_KEPT, fingerprint);
     struct entry set = {
         .position = key->position,
+        .hash = tree_hash(key->position, record->record.object),
         .sequence = record->sequence & INDEX_SEQUENCE_MAX,
         .flags = flags_of(record),
         .fingerprint = fingerprint,
@@ -106,15 +109,20 @@ void store_state_unreadable(struct store *store, struct entry *entry)
     assert(!(entry->flags & ENTRY_ERASED));
     if (entry->flags & ENTRY_UNREADABLE)
         return;
+    store_tree_count(&store->tree, entry, false);
     entry->flags |= ENTRY_UNREADABLE;
+    store_tree_count(&store->tree, entry, true);
     store->unreadable++;
 }
 
-void store_state_readable(struct store *store, struct entry *entry)
+void store_state_readable(struct store *store, struct entry *entry, struct bytes object)
 {
     if (!(entry->flags & ENTRY_UNREADABLE))
         return;
+    store_tree_count(&store->tree, entry, false);
     entry->flags &= (uint8_t)~ENTRY_UNREADABLE;
+    entry->hash = tree_hash(entry->position, object);
+    store_tree_count(&store->tree, entry, true);
     store->unreadable--;
 }
 

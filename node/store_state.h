@@ -10,6 +10,7 @@
 #include "node/store_kept.h"
 #include "node/store_scan.h"
 #include "node/store_segments.h"
+#include "node/store_tree.h"
 #include "node/store_writer.h"
 
 #define STORE_TOKEN_OWN (UINT64_C(1) << 63) /* reads that the store asked for itself */
@@ -30,6 +31,7 @@ struct pending {
 struct store {
     struct store_options options;
     struct store_index index;
+    struct store_tree tree;
     struct store_segments segments;
     struct store_writer writer;
     struct store_kept kept;
@@ -80,7 +82,7 @@ void store_state_drop(struct store *store, struct entry *entry);
 void store_state_unreadable(struct store *store, struct entry *entry);
 
 /* It can be read after all. */
-void store_state_readable(struct store *store, struct entry *entry);
+void store_state_readable(struct store *store, struct entry *entry, struct bytes object);
 
 /* The entry's record was copied to another place. */
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,

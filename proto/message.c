@@ -115,6 +115,8 @@ static const struct {
     [MESSAGE_FORWARDED] = {F(ID) | F(OUTCOME), F(FLAGS) | F(LAYOUT) | F(PAYLOAD)},
     [MESSAGE_LAYOUT_GET] = {F(ID), 0},
     [MESSAGE_LAYOUT] = {F(ID), F(LAYOUT) | F(PAYLOAD)},
+    [MESSAGE_EXCHANGE] = {F(ID) | F(LAYOUT) | F(PAYLOAD), 0},
+    [MESSAGE_EXCHANGED] = {F(ID), F(OUTCOME) | F(FLAGS) | F(TIMEOUT_MS) | F(PAYLOAD)},
 };
 
 static_assert(FIELD_END <= 32, "a set of fields is 32 bits");
@@ -172,6 +174,8 @@ static bool consistent(const struct message *message, uint32_t present)
     case MESSAGE_FORWARD:
     case MESSAGE_LAYOUT_GET:
     case MESSAGE_LAYOUT:
+    case MESSAGE_EXCHANGE:
+    case MESSAGE_EXCHANGED:
         return true;
     case MESSAGE_KIND_END:
         break;

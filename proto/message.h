@@ -31,8 +31,12 @@ enum message_kind {
     MESSAGE_FORWARDED = 10,  /* id, outcome [layout, flags]; payload = the answer when DONE */
     MESSAGE_LAYOUT_GET = 11, /* id */
     MESSAGE_LAYOUT = 12,     /* id [layout]; payload = encoded layout, none if there is none */
+    MESSAGE_EXCHANGE = 13,   /* id, layout, payload = a question of repair/exchange.h */
+    MESSAGE_EXCHANGED = 14,  /* id [outcome, flags, timeout_ms = pause, payload = the answer] */
     MESSAGE_KIND_END
 };
+
+enum message_feature { MESSAGE_FEATURE_EXCHANGE = 1 << 0 };
 
 enum message_flag {
     MESSAGE_SYNC = 1 << 0,       /* APPLY: answer when synced; APPLIED: it is synced */
@@ -44,6 +48,8 @@ enum message_flag {
     MESSAGE_REQUEST_ID = 1 << 6, /* READ: request_id is asked for too; READ_REPLY: it was applied */
     MESSAGE_HOP = 1 << 7, /* FORWARD, within a node: as if the client had asked the receiver */
     MESSAGE_FORGOTTEN = 1 << 8, /* READ_REPLY: request_id is too old to say whether it was */
+    MESSAGE_BEHIND = 1 << 9, /* EXCHANGED: the sender may lack writes; reads should ask it last */
+    MESSAGE_OLDER = 1 << 10, /* HELLO: the receiver runs on an older copy of its data directory */
 };
 
 /* APPLIED, READ_REPLY, FORWARDED: why not. */

@@ -53,15 +53,24 @@ def restart(nodes, node):
     return node.status()
 
 
+def check_recovered(nodes, node):
+    def recovered():
+        status = node.status()
+        return (status['catching_up'], status['unreadable_keys'], status['keys']) == (None, 0, len(KEYS))
+
+    wait_until('it has recovered', recovered)
+    check_reads(nodes, {'r': 'all', 'pr': 'all'})
+
+
 def test_flipped_bits_are_never_served(cluster):
     noise = random.Random(5)
     nodes = cluster.start('abc')
     fill(nodes)
     nodes[1].kill()
     flip(segments(nodes[1])[0], 5, noise, 4096)
-    status = restart(nodes, nodes[1])
-    assert status['catching_up'] or status['unreadable_keys'] or status['corrupt_bytes'], status
+    restart(nodes, nodes[1])
     check_reads(nodes, {'r': 2})
+    check_recovered(nodes, nodes[1])
     assert 'store-damaged' in nodes[1].log(), nodes[1].log_end()
 
 
@@ -85,10 +94,10 @@ def test_a_node_whose_log_is_gone_does_not_serve_as_if_it_were_new(cluster):
     nodes[1].stop()
     for path in segments(nodes[1]):
         path.unlink()
-    status = restart(nodes, nodes[1])
-    assert 'lost part' in status['catching_up'], status
+    restart(nodes, nodes[1])
+    assert 'catching-up reason="the store lost part' in nodes[1].log()
     assert 'store-incomplete missing=1 first=0000000000000001.log' in nodes[1].log()
-    check_reads(nodes, {'r': 2})
+    check_recovered(nodes, nodes[1])
 
 
 @slow
@@ -153,11 +162,11 @@ def test_a_store_whose_state_is_lost_for_good_keeps_its_copies(cluster):
     node.stop()
     (node.data / 'store/state').write_bytes(b'')
     status = restart(nodes, node)
-    assert status['keys'] == len(KEYS) and 'lost part' in status['catching_up'], status
+    assert status['keys'] == len(KEYS) and 'lost part' in node.log(), status
     assert status['corrupt_bytes'] == 0, status
-    check_reads(nodes, {'r': 2})
+    check_recovered(nodes, node)
     node.stop()
-    assert 'lost part' in restart(nodes, node)['catching_up']
+    assert restart(nodes, node)['catching_up'] is None
     node.stop()
     node.wipe()  # the cluster file knows nothing of the store that comes now
     restart(nodes, node)

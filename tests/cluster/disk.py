@@ -85,12 +85,9 @@ def test_a_disk_that_fails_twice_takes_no_writes_and_its_answers_do_not_count_ag
     nodes[1].kill()
     faults.syncs_fail = 0
     restart(nodes, nodes[1])
-    assert 'lost part' in nodes[1].status()['catching_up'], nodes[1].status()
-    assert 'warning catching-up' in nodes[1].log()
-    error = refused('unavailable', 'catching up', nodes[0].call, 'get', BUCKET, mine,
-                    {'r': 'all', 'sloppy': False, 'timeout_ms': 1000})
-    assert 'b ' in error.message + ' ', error
-    check_reads(nodes, {'r': 2}, b'third ')
+    assert 'warning catching-up reason="the store lost part' in nodes[1].log()
+    wait_until('it has caught up', lambda: nodes[1].status()['catching_up'] is None)
+    check_reads(nodes, {'r': 'all', 'pr': 'all'}, b'third ')
 
 
 def test_reads_go_on_while_a_disk_blocks(cluster):
@@ -161,7 +158,7 @@ def test_what_is_no_file_in_place_of_a_segment_keeps_the_store_closed(cluster):
     nodes[1].stop()
     nodes[1].wipe()
     restart(nodes, nodes[1])
-    assert nodes[1].status()['catching_up'], nodes[1].status()
+    assert 'warning catching-up' in nodes[1].log()
     check_reads(nodes, {'r': 2})
 
 
@@ -294,7 +291,7 @@ def test_a_store_that_is_removed_while_it_runs_ends_in_words(cluster):
     else:
         nodes[1].wait_ended()
     restart(nodes, nodes[1])
-    assert nodes[1].status()['catching_up']
+    assert 'warning catching-up' in nodes[1].log()
     check_reads(nodes, {'r': 2})
 
 

@@ -157,6 +157,7 @@ static bool merge_state(struct redealing *redealing, unsigned loop)
     else if (!file.clean && strcmp(sum->boot_id, file.boot_id) != 0)
         memset(sum->boot_id, 0, sizeof(sum->boot_id)); /* one is not this boot's: nor is this */
     sum->clean = sum->clean && file.clean;
+    sum->recovered &= file.recovered;
     sum->lost_history |= file.lost_history || file.store_id != sum->store_id;
     sum->incarnation = MAX(sum->incarnation, file.incarnation);
     return true;

@@ -43,6 +43,13 @@ static inline void form(struct fixture *f, unsigned count, unsigned n_max)
     node_rig_form(&f->rig);
 }
 
+/* For tests of what holds until the owners have compared. */
+static inline void form_without_exchange(struct fixture *f, unsigned count, unsigned n_max)
+{
+    form(f, count, n_max);
+    f->rig.no_exchange = true;
+}
+
 static inline const char *code(struct fixture *f, uint32_t request)
 {
     const char *text = node_rig_code(&f->rig, request);
@@ -105,6 +112,8 @@ static inline void set_quorum(struct fixture *f, enum rpc_option option, int32_t
     f->options.set |= option;
     if (option == RPC_OPTION_R)
         f->options.r = value;
+    else if (option == RPC_OPTION_PR)
+        f->options.pr = value;
     else if (option == RPC_OPTION_W)
         f->options.w = value;
     else if (option == RPC_OPTION_DW)

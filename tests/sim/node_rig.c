@@ -200,7 +200,7 @@ static void send_frame(struct node_rig *rig, unsigned machine, const struct effe
     rig->last[message.kind] = message;
     if (rig->filter && !rig->filter(rig->filter_context, machine, link->ends[to], &message))
         return;
-    if (link->up[to])
+    if (link->up[to] && !(rig->no_exchange && message.kind == MESSAGE_EXCHANGE))
         deliver_on(rig, link, to, &event);
 }
 

@@ -316,7 +316,8 @@ static void test_a_store_that_is_catching_up_does_not_count(void **state)
     assert_int_equal(f->effects.asks[0].target, 2);
     reply(f, 2, &f->a);
     assert_int_equal(f->get.outcome, GET_OK);
-    assert_int_equal(f->get.answers.owners, 3); /* it did answer, and was merged */
+    assert_int_equal(f->get.answers.owners, 2);
+    assert_int_equal(f->get.answers.fallbacks, 1); /* it did answer, and was merged */
 }
 
 static void test_a_context_keeps_it_asking(void **state)

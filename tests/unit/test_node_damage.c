@@ -10,7 +10,7 @@ static void test_a_damaged_record_is_repaired_by_a_read(void **state)
     char key[NODE_RIG_KEY_SIZE];
     uint32_t request;
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     request = node_rig_put(&f->rig, 0, key, text("precious"), NULL);
     assert_string_equal(code(f, request), "");
@@ -38,7 +38,7 @@ static void test_a_damaged_record_is_fetched_when_it_keeps_writes_out(void **sta
     char key[NODE_RIG_KEY_SIZE];
     uint32_t request;
 
-    form(f, 4, 3);
+    form_without_exchange(f, 4, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     request = node_rig_put(&f->rig, 0, key, text("precious"), NULL);
     assert_string_equal(code(f, request), "");
@@ -63,7 +63,7 @@ static void test_a_damaged_record_is_repaired_without_room_for_new_keys(void **s
     char key[NODE_RIG_KEY_SIZE];
     uint32_t request;
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     request = node_rig_put(&f->rig, 0, key, text("precious"), NULL);
     assert_string_equal(code(f, request), "");
@@ -75,6 +75,8 @@ static void test_a_damaged_record_is_repaired_without_room_for_new_keys(void **s
     node_rig_run(&f->rig, 5000);
     request = node_rig_get(&f->rig, 0, key, NULL);
     assert_int_equal(node_rig_values(&f->rig, request), 1);
+    set_quorum(f, RPC_OPTION_R, RPC_QUORUM_ALL); /* a node that has just returned is asked last */
+    (void)node_rig_get(&f->rig, 0, key, &f->options);
     node_rig_run(&f->rig, 100);
     request = node_rig_status(&f->rig, 0);
     assert_int_equal(node_rig_number(&f->rig, request, "unreadable_keys", NULL), 0);
@@ -86,7 +88,7 @@ static void damage_kept(struct fixture *f, char ret_key[static NODE_RIG_KEY_SIZE
     static const unsigned owners[] = {0, 1, 2};
     uint32_t request;
 
-    form(f, 4, 3);
+    form_without_exchange(f, 4, 3);
     node_rig_key(&f->rig, owners, 3, 0, ret_key);
     node_rig_kill(&f->rig, 2);
     node_rig_run(&f->rig, 100);
@@ -143,7 +145,7 @@ static void test_a_damaged_copy_that_nobody_else_has_ends(void **state)
     char key[NODE_RIG_KEY_SIZE];
     uint32_t request;
 
-    form(f, 4, 3);
+    form_without_exchange(f, 4, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     for (unsigned i = 0; i < 3; i++)
         node_rig_kill(&f->rig, i);
@@ -173,7 +175,7 @@ static void keep_one(struct fixture *f, char ret_key[static NODE_RIG_KEY_SIZE])
     static const unsigned owners[] = {0, 1, 2};
     uint32_t request;
 
-    form(f, 4, 3);
+    form_without_exchange(f, 4, 3);
     node_rig_key(&f->rig, owners, 3, 0, ret_key);
     node_rig_kill(&f->rig, 1);
     node_rig_kill(&f->rig, 2);
@@ -237,7 +239,7 @@ static void test_no_repair_replaces_a_record_that_the_disk_refuses(void **state)
     char key[NODE_RIG_KEY_SIZE];
     uint32_t request;
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     node_rig_kill(&f->rig, 1);
     node_rig_kill(&f->rig, 2);

@@ -283,7 +283,7 @@ static void test_a_disk_whose_syncs_failed_does_not_count_at_the_next_start(void
     struct fixture *f = *state;
     char key[NODE_RIG_KEY_SIZE];
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     for (unsigned failures = 1; failures <= 2; failures++) {
         f->rig.machines[1].syncs_fail = failures;
@@ -292,10 +292,10 @@ static void test_a_disk_whose_syncs_failed_does_not_count_at_the_next_start(void
         node_rig_kill(&f->rig, 1);
         node_rig_start(&f->rig, 1);
         node_rig_run(&f->rig, 5000);
-        set_quorum(f, RPC_OPTION_R, 3);
+        set_quorum(f, RPC_OPTION_PR, 3);
         assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, &f->options)),
                             failures == 1 ? "" : "unavailable");
-        set_quorum(f, RPC_OPTION_R, 2);
+        set_quorum(f, RPC_OPTION_PR, 2);
         assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, &f->options)), "");
     }
 }
@@ -309,7 +309,7 @@ static void test_a_node_that_lost_its_log_does_not_count_at_the_next_start(void 
     struct disk *disk = &f->rig.machines[1].disk;
     char key[NODE_RIG_KEY_SIZE];
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");
     node_rig_run(&f->rig, 500);
@@ -318,9 +318,9 @@ static void test_a_node_that_lost_its_log_does_not_count_at_the_next_start(void 
         disk_unlink(disk, segments[i - 1].id);
     node_rig_start(&f->rig, 1);
     node_rig_run(&f->rig, 5000);
-    set_quorum(f, RPC_OPTION_R, 3);
+    set_quorum(f, RPC_OPTION_PR, 3);
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, &f->options)), "unavailable");
-    set_quorum(f, RPC_OPTION_R, 2);
+    set_quorum(f, RPC_OPTION_PR, 2);
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, &f->options)), "");
 }
 
@@ -390,7 +390,7 @@ static void test_a_failed_disk_is_told_again_that_history_is_lost(void **state)
     struct fixture *f = *state;
     char key[NODE_RIG_KEY_SIZE];
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     f->rig.machines[1].syncs_fail = 2;
     f->rig.machines[1].replaces_fail = 2;
@@ -401,7 +401,7 @@ static void test_a_failed_disk_is_told_again_that_history_is_lost(void **state)
     node_rig_kill(&f->rig, 1);
     node_rig_start(&f->rig, 1);
     node_rig_run(&f->rig, 5000);
-    set_quorum(f, RPC_OPTION_R, 3);
+    set_quorum(f, RPC_OPTION_PR, 3);
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, &f->options)), "unavailable");
 }
 

@@ -48,7 +48,7 @@ static void test_a_fallback_that_handed_its_copy_off_says_nothing_of_it(void **s
     char key[NODE_RIG_KEY_SIZE];
     uint32_t other;
 
-    form(f, 3, 2);
+    form_without_exchange(f, 3, 2);
     node_rig_key(&f->rig, owners, 3, 0, key);
     node_rig_kill(&f->rig, 0);
     node_rig_run(&f->rig, 100);
@@ -75,7 +75,7 @@ static void test_a_retry_undoes_no_delete_at_a_fallback(void **state)
     char key[NODE_RIG_KEY_SIZE];
     uint32_t get, gone;
 
-    form(f, 3, 2);
+    form_without_exchange(f, 3, 2);
     node_rig_key(&f->rig, owners, 3, 0, key);
     node_rig_kill(&f->rig, 0);
     node_rig_kill(&f->rig, 1);
@@ -101,7 +101,7 @@ static void test_a_retry_that_was_done_needs_the_acks_it_asks_for(void **state)
     char key[NODE_RIG_KEY_SIZE];
     uint32_t put;
 
-    form(f, 2, 2);
+    form_without_exchange(f, 2, 2);
     node_rig_key(&f->rig, owners, 2, 0, key);
     assert_string_equal(code(f, put_named(f, 0, key, false)), "");
     node_rig_kill(&f->rig, 1);
@@ -124,7 +124,7 @@ static void test_a_put_that_only_a_damaged_record_had_is_done_again(void **state
     char key[NODE_RIG_KEY_SIZE];
     uint32_t get;
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("other"), NULL)), "");
     node_rig_kill(&f->rig, 1);
@@ -189,7 +189,7 @@ static void test_no_request_id_makes_a_node_forget_the_puts_of_another_key(void 
     struct fixture *f = *state;
     uint32_t request;
 
-    form(f, 1, 1);
+    form_without_exchange(f, 1, 1);
     put_and_delete(f, "other");
     default_options(f);
     choose_id(f, "mine", "other");
@@ -215,7 +215,7 @@ static void test_a_put_is_not_done_again_when_nobody_can_say_whether_it_was(void
     struct fixture *f = *state;
     uint32_t request;
 
-    form(f, 1, 1);
+    form_without_exchange(f, 1, 1);
     put_and_delete(f, "k");
     forget_recent_puts(f, 0);
     node_rig_run(&f->rig, 100);
@@ -238,7 +238,7 @@ static void test_a_put_is_not_done_again_when_the_others_cannot_say_whether_it_w
     struct fixture *f = *state;
     char key[NODE_RIG_KEY_SIZE];
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     node_rig_kill(&f->rig, 1);
     node_rig_run(&f->rig, 100);
@@ -282,7 +282,7 @@ static void test_a_retry_undoes_no_delete_that_came_while_it_read(void **state)
     struct fixture *f = *state;
     char key[NODE_RIG_KEY_SIZE];
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     overtake_retry(f, key, false);
     assert_int_equal(values_at(f, 1, key), 0);
@@ -294,7 +294,7 @@ static void test_an_owner_lets_in_no_retry_of_what_was_deleted_there(void **stat
     struct fixture *f = *state;
     char key[NODE_RIG_KEY_SIZE];
 
-    form(f, 3, 3);
+    form_without_exchange(f, 3, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     overtake_retry(f, key, true);
     assert_int_equal(values_at(f, 0, key), 0);
@@ -308,7 +308,7 @@ static void test_a_delete_that_a_lost_owner_did_is_not_said_to_have_failed(void 
     char key[NODE_RIG_KEY_SIZE];
     uint32_t get, gone;
 
-    form(f, 4, 3);
+    form_without_exchange(f, 4, 3);
     node_rig_key(&f->rig, owners, 3, 0, key);
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");
     node_rig_run(&f->rig, 500); /* it is on disk only */
@@ -346,7 +346,7 @@ static void test_who_learned_of_a_put_from_its_retry_remembers_it(void **state)
     bool reads = false;
     uint32_t gone;
 
-    form(f, 2, 2);
+    form_without_exchange(f, 2, 2);
     node_rig_key(&f->rig, owners, 2, 0, key);
     f->rig.filter = keep_apart;
     f->rig.filter_context = &reads;
@@ -372,7 +372,7 @@ static void test_a_retry_brings_no_second_attempt_to_where_the_first_was_deleted
     bool reads = true;
     uint32_t gone;
 
-    form(f, 2, 2);
+    form_without_exchange(f, 2, 2);
     node_rig_key(&f->rig, owners, 2, 0, key);
     f->rig.filter = keep_apart;
     f->rig.filter_context = &reads;
@@ -401,7 +401,7 @@ static void test_who_deletes_one_attempt_deletes_the_other(void **state)
     bool reads = true;
     uint32_t shown, gone;
 
-    form(f, 2, 2);
+    form_without_exchange(f, 2, 2);
     node_rig_key(&f->rig, owners, 2, 0, key);
     f->rig.filter = keep_apart;
     f->rig.filter_context = &reads;

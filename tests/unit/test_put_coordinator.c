@@ -248,6 +248,16 @@ static void test_a_coordinating_fallback_covers_any_one_owner(void **state)
     assert_int_equal(f->put.acks.fallbacks, 1);
 }
 
+static void test_a_coordinating_fallback_cannot_meet_pw_2(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options.pw = 2;
+    start(f, 3);
+    assert_int_equal(f->put.outcome, PUT_E_UNAVAILABLE);
+    assert_int_equal(f->put.lacks, PUT_LACKS_PW);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -264,6 +274,7 @@ int main(void)
         TEST(test_a_stand_in_that_hangs_is_stood_in_for),
         TEST(test_an_owner_and_its_stand_in_are_one_copy),
         TEST(test_it_fails_at_once_when_no_other_owner_can_be_covered),
+        TEST(test_a_coordinating_fallback_cannot_meet_pw_2),
         TEST(test_a_coordinating_fallback_covers_any_one_owner),
     };
 

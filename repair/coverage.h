@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * When each partition of a loop was last compared with each of its other owners, and what follows:
+ *
+ *   - A partition that has lost data votes again when it was compared with every other owner since
+ *     (R-vote). If it has no other owner it never does.
+ *   - After the node was away, a partition is stale until it was compared with one other owner. */
+#pragma once
+
+#include "repair/tree.h"
+
+struct coverage {
+    const struct layout *layout;
+    struct tree_owner self;
+    uint64_t *compared_ms; /* [partition][place]: when the last comparison began; 0: none counts */
+    struct coverage_partition {
+        bool recovering, stale;
+        bool spoiled; /* the comparison under way does not count for it */
+    } * partitions;
+    unsigned owned, recovering, stale; /* partitions */
+};
+
+void coverage_init(struct coverage *coverage, const struct layout *layout, struct tree_owner self);
+void coverage_fini(struct coverage *coverage);
+
+void coverage_lose(struct coverage *coverage, unsigned partition); /* nothing if it is not owned */
+void coverage_away(struct coverage *coverage);
+
+/* A comparison begins; it ended, and this loop has all that `other` had in the range at `begun_ms`.
+ */
+void coverage_begin(struct coverage *coverage);
+void coverage_end(struct coverage *coverage, struct tree_owner other, struct tree_range range,
+                  uint64_t begun_ms);
+
+/* Of the partition's other owners, the oldest comparison. UINT64_MAX: there is nothing to compare.
+ */
+uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition);

@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "repair/exchange.h"
+
+enum { DENSE_ITEMS_MAX = 64 }; /* where all children differ, ranges up to this size are listed */
+
+struct query {
+    struct tree_range range;
+    enum exchange_detail detail;
+};
+
+void exchange_fini(struct exchange *exchange)
+{
+    buffer_fini(&exchange->ranges);
+    buffer_fini(&exchange->wanted);
+}
+
+bool exchange_record_next(struct reader *reader, struct exchange_record *ret_record)
+{
+    *ret_record = (struct exchange_record){.bucket = reader_bytes(reader, reader_u8(reader))};
+    if (ret_record->bucket.size == 0) {
+        ret_record->position = reader_u64(reader);
+        return !reader->failed;
+    }
+    ret_record->key = reader_bytes(reader, reader_u16(reader));
+    ret_record->object = reader_bytes(reader, reader_u32(reader));
+    return !reader->failed && ret_record->key.size > 0 && ret_record->key.size <= KEY_SIZE_MAX &&
+           ret_record->object.size > 0;
+}
+
+static void begin_question(const struct tree_view *view, enum exchange_question kind,
+                           struct buffer *question)
+{
+    static_assert(LAYOUT_MEMBERS_MAX <= 256, "a member is one byte");
+    buffer_append_u8(question, (uint8_t)kind);
+    buffer_append_u8(question, (uint8_t)view->self.member);
+    buffer_append_u8(question, (uint8_t)view->self.loop);
+    buffer_append_u8(question, (uint8_t)view->self.loops);
+}
+
+void exchange_ask_root(const struct tree_view *view, bool patient, struct buffer *question)
+{
+    begin_question(view, EXCHANGE_ROOT, question);
+    buffer_append_u8(question, patient);
+    buffer_append_u64(question, tree_sum(view, (struct tree_range){0}).hash);
+}
+
+bool exchange_take_root(const struct tree_view *view, struct bytes answer,
+                        struct exchange_root *ret_root)
+{
+    struct reader reader = {.rest = answer};
+
+    *ret_root = (struct exchange_root){0};
+    if (answer.size == 0)
+        return true;
+    ret_root->bytes_more = reader_u64(&reader);
+    for (unsigned i = 0; i < TREE_FANOUT; i++) {
+        struct tree_sum mine =
+            tree_sum(view, tree_part((struct tree_range){0}, TREE_LEVEL_BITS, i));
+        uint64_t theirs = reader_u64(&reader);
+
+        if (theirs != 0 && theirs != mine.hash)
+            ret_root->differing |= (uint16_t)(1U << i);
+        ret_root->bytes_more -= MIN(ret_root->bytes_more, mine.bytes);
+    }
+    return !reader.failed && reader.rest.size == 0;
+}
+
+void exchange_begin(struct exchange *exchange, struct tree_range range, uint32_t salt)
+{
+    const struct query query = {range, EXCHANGE_ONE_LEVEL};
+
+    exchange->salt = salt;
+    buffer_clear(&exchange->wanted);
+    buffer_clear(&exchange->ranges);
+    buffer_append(&exchange->ranges, &query, sizeof(query));
+}
+
+bool exchange_done(const struct exchange *exchange)
+{
+    return exchange->ranges.size == 0 && exchange->wanted.size == 0;
+}
+
+/* The element `depth` below the top of a stack. */
+static void *peek(const struct buffer *stack, size_t size, size_t depth)
+{
+    assert((depth + 1) * size <= stack->size);
+    return stack->data + stack->size - (depth + 1) * size;
+}
+
+/* The first of `elements` ends up on top. */
+static void push_all(struct buffer *stack, size_t size, const struct buffer *elements)
+{
+    for (size_t i = 0; i < elements->size / size; i++)
+        buffer_append(stack, peek(elements, size, i), size);
+}
+
+static void ask_ranges(struct exchange *exchange, unsigned records, struct buffer *question)
+{
+    const size_t count = exchange->ranges.size / sizeof(struct query);
+    uint64_t work = 0;
+
+    begin_question(&exchange->view, EXCHANGE_RANGES, question);
+    buffer_append_u32(question, exchange->salt);
+    for (exchange->asked = 0; exchange->asked < count && work < records; exchange->asked++) {
+        struct query *query = peek(&exchange->ranges, sizeof(*query), exchange->asked);
+        const uint64_t mine = tree_sum(&exchange->view, query->range).count;
+        uint8_t prefix[8];
+
+        if (mine == 0)
+            query->detail = EXCHANGE_LIST;
+        else if (query->range.bits == TREE_LEVEL_BITS && mine > EXCHANGE_LIST_MAX)
+            query->detail = EXCHANGE_TWO_LEVELS; /* down to the stored sums in one round trip */
+        bytes_store_big64(prefix, query->range.first);
+        buffer_append_u8(question, (uint8_t)(query->range.bits | query->detail));
+        buffer_append(question, prefix, (query->range.bits + 7) / 8);
+        work += 1 + exchange_scan_work(query->range.bits + query->detail * TREE_LEVEL_BITS, mine);
+    }
+}
+
+/* Each with the hash that is here now: a write that was under way has arrived by the next round
+ * trip, and is not sent twice. */
+static void ask_records(struct exchange *exchange, unsigned records, struct buffer *question)
+{
+    begin_question(&exchange->view, EXCHANGE_RECORDS, question);
+    exchange->asked = (unsigned)MIN(exchange->wanted.size / sizeof(uint64_t), (size_t)records);
+    for (unsigned i = 0; i < exchange->asked; i++) {
+        const uint64_t *position = peek(&exchange->wanted, sizeof(*position), i);
+
+        buffer_append_u64(question, *position);
+        buffer_append_u64(question,
+                          tree_sum(&exchange->view, (struct tree_range){*position, 64}).hash);
+    }
+}
+
+void exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question)
+{
+    assert(!exchange_done(exchange) && records > 0);
+    if (exchange->wanted.size > 0)
+        ask_records(exchange, records, question);
+    else
+        ask_ranges(exchange, records, question);
+}
+
+static void take_list(struct exchange *exchange, struct tree_range range, struct reader *reader,
+                      struct buffer *wanted)
+{
+    for (unsigned left = reader_u16(reader); left > 0 && !reader->failed; left--) {
+        const uint64_t position = reader_u64(reader);
+        const uint64_t hash = reader_u64(reader);
+
+        reader->failed |= position < range.first || position > tree_last(range);
+        if (hash != tree_sum(&exchange->view, (struct tree_range){position, 64}).hash)
+            buffer_append(wanted, &position, sizeof(position));
+    }
+}
+
+static void take_sums(struct exchange *exchange, struct tree_range range, unsigned bits,
+                      struct reader *reader, struct buffer *ranges)
+{
+    unsigned differing = 0;
+    uint64_t items = 0;
+
+    for (unsigned i = 0; i < 1U << bits; i++) {
+        const struct query part = {tree_part(range, bits, i), EXCHANGE_ONE_LEVEL};
+        const struct tree_sum mine = tree_sum(&exchange->view, part.range);
+        const uint64_t theirs = exchange->salt ? reader_u16(reader) : reader_u64(reader);
+
+        items += mine.count;
+        if (theirs != 0 && theirs != exchange_digest(mine.hash, exchange->salt)) {
+            buffer_append(ranges, &part, sizeof(part));
+            differing++;
+        }
+    }
+    exchange->work += exchange_scan_work(range.bits + bits, items);
+    if (differing < 1U << bits || items >> bits > DENSE_ITEMS_MAX)
+        return;
+    for (unsigned i = 0; i < differing; i++)
+        ((struct query *)peek(ranges, sizeof(struct query), i))->detail = EXCHANGE_LIST;
+}
+
+static bool take_ranges(struct exchange *exchange, unsigned answered, struct reader *reader)
+{
+    CLEANUP(buffer_fini) struct buffer ranges = {0};
+    CLEANUP(buffer_fini) struct buffer wanted = {0};
+
+    for (unsigned i = 0; i < answered && !reader->failed; i++) {
+        const struct query *query = peek(&exchange->ranges, sizeof(*query), i);
+        const unsigned detail = reader_u8(reader), bits = detail * TREE_LEVEL_BITS;
+
+        if (detail > EXCHANGE_TWO_LEVELS || query->range.bits + bits > 64)
+            return false;
+        if (detail == EXCHANGE_LIST)
+            take_list(exchange, query->range, reader, &wanted);
+        else
+            take_sums(exchange, query->range, bits, reader, &ranges);
+    }
+    exchange->ranges.size -= answered * sizeof(struct query);
+    push_all(&exchange->ranges, sizeof(struct query), &ranges);
+    push_all(&exchange->wanted, sizeof(uint64_t), &wanted);
+    return !reader->failed && reader->rest.size == 0;
+}
+
+bool exchange_take(struct exchange *exchange, struct bytes answer, struct bytes *ret_records)
+{
+    struct reader reader = {.rest = answer};
+    const unsigned answered = reader_u16(&reader);
+    struct exchange_record record;
+
+    *ret_records = bytes_of(NULL, 0);
+    if (answered == 0 || answered > exchange->asked)
+        return false;
+    exchange->asked = 0;
+    exchange->work = answered;
+    if (exchange->wanted.size == 0)
+        return take_ranges(exchange, answered, &reader);
+    exchange->wanted.size -= answered * sizeof(uint64_t);
+    *ret_records = reader.rest;
+    while (reader.rest.size > 0) {
+        if (!exchange_record_next(&reader, &record))
+            return false;
+    }
+    return true;
+}

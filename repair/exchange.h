@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One owner finds out which records of another owner differ from its own, and fetches them. The
+ * other owner only answers, and keeps no state. Each pulls for itself, so the receiver sets the
+ * pace and knows when it has everything. PROTOCOL.md, "Exchange", has the bytes. */
+#pragma once
+
+#include "proto/object.h"
+#include "repair/tree.h"
+
+enum exchange_question { EXCHANGE_ROOT = 1, EXCHANGE_RANGES, EXCHANGE_RECORDS };
+
+enum {
+    EXCHANGE_LIST_MAX = 1024, /* items in the list of one range */
+};
+
+/* What is asked of a range, and what is answered. */
+enum exchange_detail { EXCHANGE_LIST, EXCHANGE_ONE_LEVEL, EXCHANGE_TWO_LEVELS };
+
+/* The size of one message. */
+struct exchange_batch {
+    unsigned records;
+    uint64_t bytes;
+};
+
+/* `object` empty: the other owner could not read what it has at `position`. */
+struct exchange_record {
+    uint64_t position;
+    struct bytes bucket, key, object;
+};
+void exchange_record_append(struct buffer *answer, const struct exchange_record *record);
+MUST_CHECK bool exchange_record_next(struct reader *reader, struct exchange_record *ret_record);
+
+/* A sum as it is sent. `salt` 0: all 8 bytes. Else 2 bytes, which miss one difference in 65,536;
+ * the next pass has another salt. */
+static inline uint64_t exchange_digest(uint64_t hash, uint32_t salt)
+{
+    return salt && hash ? tree_mix(hash ^ salt, UINT64_C(0x9e3779b97f4a7c15)) % UINT16_MAX + 1
+                        : hash;
+}
+
+/* What summing `items` in ranges of `bits` costs, in records moved. The upper sums are stored. */
+static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
+{
+    return bits <= TREE_STORED_BITS ? 0 : (unsigned)(items / 128);
+}
+
+/* --- asking (exchange.c) --- */
+
+struct exchange {
+    struct tree_view view;
+    uint32_t salt;
+    struct buffer ranges; /* that differ, as a stack: the lowest is on top */
+    struct buffer wanted; /* positions to fetch, the same way */
+    unsigned asked;       /* from the top of one of them */
+    uint64_t work;        /* of the last answer, in records */
+};
+
+void exchange_fini(struct exchange *exchange);
+
+/* `patient`: the other owner may answer that it wants to catch up first. */
+void exchange_ask_root(const struct tree_view *view, bool patient, struct buffer *question);
+struct exchange_root {
+    uint16_t differing;  /* children of the root, by bit */
+    uint64_t bytes_more; /* that the other owner has */
+};
+MUST_CHECK bool exchange_take_root(const struct tree_view *view, struct bytes answer,
+                                   struct exchange_root *ret_root);
+
+void exchange_begin(struct exchange *exchange, struct tree_range range, uint32_t salt);
+bool exchange_done(const struct exchange *exchange);
+void exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question);
+/* False: the answer is malformed. `ret_records`: for exchange_record_next; may be empty. */
+MUST_CHECK bool exchange_take(struct exchange *exchange, struct bytes answer,
+                              struct bytes *ret_records);
+
+/* --- answering (exchange_answer.c) --- */
+
+struct exchange_answer {
+    struct buffer bytes;
+    struct buffer reads; /* struct tree_item: records to read and to append to `bytes` */
+    struct exchange_batch work;
+};
+enum exchange_outcome { EXCHANGE_E_MALFORMED = 1, EXCHANGE_E_BUSY };
+
+/* The question sets view.other. `busy`: this owner is catching up; what it has is mostly older. */
+MUST_CHECK int exchange_answer(struct tree_view view, struct bytes question,
+                               struct exchange_batch batch, bool busy,
+                               struct exchange_answer *ret_answer);

@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The answering side of an exchange. It answers as much of a question as fits into one batch. */
+#include "repair/exchange.h"
+
+enum {
+    FEW_ITEMS = 4,         /* their list is cheaper than another level */
+    LISTED_PER_RECORD = 4, /* listing so many items costs as much as moving a record */
+    COLLISIONS_MAX = 16,   /* keys with one position */
+};
+
+void exchange_record_append(struct buffer *answer, const struct exchange_record *record)
+{
+    assert((record->bucket.size == 0) == (record->object.size == 0));
+    buffer_append_u8(answer, (uint8_t)record->bucket.size);
+    if (record->bucket.size == 0) {
+        buffer_append_u64(answer, record->position);
+        return;
+    }
+    buffer_append(answer, record->bucket.data, record->bucket.size);
+    buffer_append_u16(answer, (uint16_t)record->key.size);
+    buffer_append(answer, record->key.data, record->key.size);
+    buffer_append_u32(answer, (uint32_t)record->object.size);
+    buffer_append(answer, record->object.data, record->object.size);
+}
+
+static void append_sums(const struct tree_view *view, struct tree_range range, unsigned bits,
+                        uint32_t salt, struct buffer *answer)
+{
+    for (unsigned i = 0; i < 1U << bits; i++) {
+        uint64_t digest = exchange_digest(tree_sum(view, tree_part(range, bits, i)).hash, salt);
+
+        if (salt)
+            buffer_append_u16(answer, (uint16_t)digest);
+        else
+            buffer_append_u64(answer, digest);
+    }
+}
+
+static int answer_root(const struct tree_view *view, struct reader *reader, bool busy,
+                       struct buffer *answer)
+{
+    const struct tree_sum root = tree_sum(view, (struct tree_range){0});
+    const bool patient = reader_u8(reader);
+    const uint64_t theirs = reader_u64(reader);
+
+    if (reader->failed)
+        return EXCHANGE_E_MALFORMED;
+    if (theirs == root.hash)
+        return 0;
+    if (busy && patient)
+        return EXCHANGE_E_BUSY;
+    buffer_append_u64(answer, root.bytes);
+    append_sums(view, (struct tree_range){0}, TREE_LEVEL_BITS, 0, answer);
+    return 0;
+}
+
+static void append_list(const struct tree_view *view, struct tree_range range,
+                        struct exchange_answer *answer)
+{
+    struct tree_item items[EXCHANGE_LIST_MAX];
+    const unsigned count = tree_items(view, range, items, ARRAY_SIZE(items));
+
+    buffer_append_u16(&answer->bytes, (uint16_t)count);
+    for (unsigned i = 0; i < count; i++) {
+        buffer_append_u64(&answer->bytes, items[i].position);
+        buffer_append_u64(&answer->bytes, items[i].hash);
+    }
+    answer->work.records += count / LISTED_PER_RECORD;
+}
+
+static bool answer_range(const struct tree_view *view, struct reader *reader, uint32_t salt,
+                         struct exchange_answer *answer)
+{
+    const unsigned head = reader_u8(reader);
+    unsigned detail = head % TREE_LEVEL_BITS;
+    struct tree_range range = {.bits = head - detail};
+    uint64_t count;
+
+    if (range.bits == 0 || range.bits > 64 || detail > EXCHANGE_TWO_LEVELS)
+        return false;
+    for (unsigned at = 0; at < range.bits; at += 8)
+        range.first |= (uint64_t)reader_u8(reader) << (56 - at);
+    if (reader->failed || (range.first & tree_last((struct tree_range){0, range.bits})))
+        return false;
+    count = tree_sum(view, range).count;
+    if (detail == EXCHANGE_LIST && count > EXCHANGE_LIST_MAX)
+        detail = EXCHANGE_ONE_LEVEL;
+    if (count <= FEW_ITEMS || range.bits + detail * TREE_LEVEL_BITS > 64)
+        detail = EXCHANGE_LIST;
+    buffer_append_u8(&answer->bytes, (uint8_t)detail);
+    if (detail == EXCHANGE_LIST)
+        append_list(view, range, answer);
+    else
+        append_sums(view, range, detail * TREE_LEVEL_BITS, salt, &answer->bytes);
+    answer->work.records += 1 + exchange_scan_work(range.bits + detail * TREE_LEVEL_BITS, count);
+    return true;
+}
+
+/* False: the record does not fit into the batch any more. */
+static bool plan_read(const struct tree_view *view, struct reader *reader, uint64_t bytes_max,
+                      struct exchange_answer *answer)
+{
+    const struct tree_range range = {reader_u64(reader), 64};
+    const uint64_t theirs = reader_u64(reader);
+    const struct tree_sum mine = tree_sum(view, range);
+    struct tree_item items[COLLISIONS_MAX];
+
+    if (mine.hash != theirs) {
+        if (answer->work.bytes > 0 && answer->work.bytes + mine.bytes > bytes_max)
+            return false;
+        buffer_append(&answer->reads, items,
+                      tree_items(view, range, items, ARRAY_SIZE(items)) * sizeof(*items));
+        answer->work.bytes += mine.bytes;
+    }
+    answer->work.records++;
+    return true;
+}
+
+int exchange_answer(struct tree_view view, struct bytes question, struct exchange_batch batch,
+                    bool busy, struct exchange_answer *ret_answer)
+{
+    struct reader reader = {.rest = question};
+    const unsigned kind = reader_u8(&reader);
+    unsigned answered = 0;
+    uint32_t salt;
+
+    assert(batch.records > 0 && batch.records <= UINT16_MAX && ret_answer->bytes.size == 0);
+    view.other.member = reader_u8(&reader);
+    view.other.loop = reader_u8(&reader);
+    view.other.loops = reader_u8(&reader);
+    if (kind < EXCHANGE_ROOT || kind > EXCHANGE_RECORDS || view.other.loop >= view.other.loops)
+        return EXCHANGE_E_MALFORMED;
+    if (kind == EXCHANGE_ROOT)
+        return answer_root(&view, &reader, busy, &ret_answer->bytes);
+    salt = kind == EXCHANGE_RANGES ? reader_u32(&reader) : 0;
+    buffer_append_u16(&ret_answer->bytes, 0);
+    for (; reader.rest.size > 0 && !reader.failed && ret_answer->work.records < batch.records;
+         answered++) {
+        if (kind == EXCHANGE_RANGES && !answer_range(&view, &reader, salt, ret_answer))
+            return EXCHANGE_E_MALFORMED;
+        if (kind == EXCHANGE_RECORDS && !plan_read(&view, &reader, batch.bytes, ret_answer))
+            break;
+    }
+    ret_answer->bytes.data[0] = (uint8_t)answered;
+    ret_answer->bytes.data[1] = (uint8_t)(answered >> 8);
+    return reader.failed || answered == 0 ? EXCHANGE_E_MALFORMED : 0;
+}

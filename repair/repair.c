@@ -1,0 +1,395 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "repair/repair.h"
+
+#include "proto/memory.h"
+#include "proto/prng.h"
+#include "repair/coverage.h"
+
+enum {
+    RETRY_MS = 300,
+    PARTNER_MS = 50,   /* with many partners the interval is this much for each */
+    MANY_CHANGES = 64, /* short digests may have missed one: the next pass follows at once */
+    FRUITLESS_MS_MAX = 600000,
+};
+
+struct partner {
+    struct tree_owner owner;
+    uint64_t due_ms;        /* of its next turn */
+    uint16_t differing;     /* sixteenths that the pass under way has still to compare */
+    bool again;             /* another pass is wanted after this one */
+    bool demanded, exact;   /* its next pass, and this one, use whole sums */
+    uint64_t work, changed; /* of this pass, in records */
+    uint64_t bytes_more;    /* that it had in each differing sixteenth, on average */
+    bool up;
+};
+
+enum stage { STAGE_IDLE, STAGE_ROOT, STAGE_ASKED, STAGE_MERGING, STAGE_PAUSED };
+
+struct repair {
+    struct coverage coverage;
+    struct exchange exchange;
+    struct budget *budget;
+    struct prng prng;
+    struct partner *partners;
+    unsigned partner_count, turn;
+    enum stage stage;
+    unsigned sixteenth;
+    uint64_t now_ms, begun_ms, asked_ms, resume_ms; /* of the turn under way */
+    uint64_t wake_ms, started_ms, demanded_ms, behind_since_ms;
+    struct buffer question;
+};
+
+struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
+{
+    struct repair *repair = mem_alloc(sizeof(*repair));
+
+    coverage_init(&repair->coverage, config->layout, config->self);
+    repair->exchange.view = (struct tree_view){
+        .source = config->source, .layout = config->layout, .self = config->self};
+    repair->budget = config->budget;
+    repair->prng.state = config->seed;
+    repair->started_ms = now_ms;
+    repair->wake_ms = UINT64_MAX;
+    return repair;
+}
+
+void repair_free(struct repair *repair)
+{
+    if (!repair)
+        return;
+    coverage_fini(&repair->coverage);
+    exchange_fini(&repair->exchange);
+    buffer_fini(&repair->question);
+    mem_free(repair->partners);
+    mem_free(repair);
+}
+
+/* --- partners --- */
+
+static struct partner *find_partner(const struct repair *repair, struct tree_owner owner)
+{
+    for (unsigned i = 0; i < repair->partner_count; i++) {
+        struct partner *partner = &repair->partners[i];
+
+        if (partner->owner.member == owner.member && partner->owner.loop == owner.loop)
+            return partner;
+    }
+    return NULL;
+}
+
+static bool shares_partitions(const struct repair *repair, struct tree_owner owner)
+{
+    struct tree_view view = repair->exchange.view;
+
+    view.other = owner;
+    for (unsigned p = 0; p < view.layout->parameters.partitions; p++) {
+        if (tree_shared(&view, p))
+            return true;
+    }
+    return false;
+}
+
+static void hurry(struct partner *partner)
+{
+    partner->again = true;
+    partner->due_ms = 0;
+}
+
+static void hurry_all(struct repair *repair)
+{
+    for (unsigned i = 0; i < repair->partner_count; i++)
+        hurry(&repair->partners[i]);
+}
+
+static void partner_up(struct repair *repair, struct tree_owner owner)
+{
+    struct partner *partner = find_partner(repair, owner);
+
+    if (!shares_partitions(repair, owner))
+        return;
+    if (!partner) {
+        repair->partners =
+            mem_resize(repair->partners, repair->partner_count + 1, sizeof(*partner));
+        partner = &repair->partners[repair->partner_count++];
+        *partner = (struct partner){0};
+    }
+    partner->owner = owner;
+    partner->up = true;
+    hurry(partner);
+}
+
+/* A node that reaches no partner may be the one that is cut off. */
+static void partner_down(struct repair *repair, struct tree_owner owner)
+{
+    struct partner *partner = find_partner(repair, owner);
+
+    if (!partner)
+        return;
+    partner->up = false;
+    for (unsigned i = 0; i < repair->partner_count; i++) {
+        if (repair->partners[i].up)
+            return;
+    }
+    coverage_away(&repair->coverage);
+}
+
+/* --- turns --- */
+
+static struct tree_range sixteenth_of(unsigned index)
+{
+    return tree_part((struct tree_range){0}, TREE_LEVEL_BITS, index);
+}
+
+/* A difference may be one that no pass can mend, as with a full disk. Then passes become rare
+ * enough to spend at most 1,000 records a second on it. */
+static void end_turn(struct repair *repair)
+{
+    struct partner *partner = &repair->partners[repair->turn];
+
+    repair->stage = STAGE_IDLE;
+    partner->due_ms = repair->now_ms;
+    if (partner->differing || partner->again || partner->changed >= MANY_CHANGES)
+        return;
+    partner->due_ms += MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * repair->partner_count);
+    if (partner->changed == 0)
+        partner->due_ms =
+            MAX(partner->due_ms, repair->now_ms + MIN(partner->work, (uint64_t)FRUITLESS_MS_MAX));
+}
+
+/* A partner that keeps this loop waiting gets a third of its time at most. */
+static void give_up_turn(struct repair *repair)
+{
+    struct partner *partner = &repair->partners[repair->turn];
+
+    repair->stage = STAGE_IDLE;
+    partner->demanded |= partner->exact;
+    partner->due_ms = repair->now_ms + RETRY_MS +
+                      2 * MIN(repair->now_ms - repair->asked_ms, (uint64_t)REPAIR_INTERVAL_MS);
+}
+
+static void begin_turn(struct repair *repair)
+{
+    struct partner *partner = &repair->partners[repair->turn];
+
+    repair->begun_ms = MAX(repair->now_ms, UINT64_C(1));
+    repair->exchange.view.other = partner->owner;
+    coverage_begin(&repair->coverage);
+    if (partner->differing) {
+        bool exact = partner->exact || repair->coverage.recovering > 0;
+
+        repair->stage = STAGE_PAUSED;
+        repair->sixteenth = (unsigned)__builtin_ctz(partner->differing);
+        exchange_begin(&repair->exchange, sixteenth_of(repair->sixteenth),
+                       exact ? 0 : (uint32_t)prng_next(&repair->prng));
+        return;
+    }
+    *partner = (struct partner){.owner = partner->owner, .up = true, .exact = partner->demanded};
+    repair->stage = STAGE_ROOT;
+    exchange_ask_root(&repair->exchange.view, !repair_any_behind(repair) && !partner->exact,
+                      &repair->question);
+}
+
+static void ask_next(struct repair *repair)
+{
+    if (repair->stage == STAGE_PAUSED && exchange_done(&repair->exchange)) {
+        repair->partners[repair->turn].differing &= (uint16_t) ~(1U << repair->sixteenth);
+        coverage_end(&repair->coverage, repair->exchange.view.other,
+                     sixteenth_of(repair->sixteenth), repair->begun_ms);
+        end_turn(repair);
+    }
+    if (repair->now_ms < repair->resume_ms)
+        return;
+    for (unsigned i = 0; i < repair->partner_count && repair->stage == STAGE_IDLE; i++) {
+        repair->turn = (repair->turn + 1) % repair->partner_count;
+        if (repair->partners[repair->turn].up &&
+            repair->partners[repair->turn].due_ms <= repair->now_ms)
+            begin_turn(repair);
+    }
+    if (repair->stage == STAGE_PAUSED) {
+        repair->stage = STAGE_ASKED;
+        exchange_ask(&repair->exchange, budget_records(repair->budget), &repair->question);
+    }
+    if (repair->question.size > 0)
+        repair->asked_ms = repair->now_ms;
+}
+
+static bool take_root(struct repair *repair, struct bytes answer)
+{
+    struct partner *partner = &repair->partners[repair->turn];
+    struct exchange_root root;
+
+    if (!exchange_take_root(&repair->exchange.view, answer, &root))
+        return false;
+    for (unsigned i = 0; i < TREE_FANOUT; i++) {
+        if (!(root.differing >> i & 1))
+            coverage_end(&repair->coverage, repair->exchange.view.other, sixteenth_of(i),
+                         repair->begun_ms);
+    }
+    partner->differing = root.differing;
+    partner->bytes_more = root.bytes_more / (unsigned)MAX(__builtin_popcount(root.differing), 1);
+    end_turn(repair);
+    return true;
+}
+
+static bool take_answer(struct repair *repair, const struct repair_event *event,
+                        struct repair_effects *effects)
+{
+    struct bytes records;
+    unsigned pause_ms;
+
+    if (repair->stage == STAGE_ROOT)
+        return take_root(repair, event->bytes);
+    assert(repair->stage == STAGE_ASKED);
+    if (!exchange_take(&repair->exchange, event->bytes, &records))
+        return false;
+    pause_ms =
+        budget_spend(repair->budget, repair->now_ms, (unsigned)repair->exchange.work, records.size);
+    repair->resume_ms = repair->now_ms + MAX(pause_ms, event->pause_ms);
+    repair->partners[repair->turn].work += repair->exchange.work + records.size / 1024;
+    repair->stage = records.size > 0 ? STAGE_MERGING : STAGE_PAUSED;
+    effects->records = records;
+    return true;
+}
+
+static void take_event(struct repair *repair, const struct repair_event *event,
+                       struct repair_effects *effects)
+{
+    switch (event->kind) {
+    case REPAIR_TICK:
+        break;
+    case REPAIR_ANSWER:
+        if (!take_answer(repair, event, effects))
+            give_up_turn(repair);
+        break;
+    case REPAIR_NO_ANSWER:
+        assert(repair->stage == STAGE_ROOT || repair->stage == STAGE_ASKED);
+        give_up_turn(repair);
+        break;
+    case REPAIR_MERGED:
+        assert(repair->stage == STAGE_MERGING);
+        repair->partners[repair->turn].changed += event->changed;
+        repair->stage = STAGE_PAUSED;
+        break;
+    case REPAIR_NOT_MERGED:
+        repair->coverage.partitions[event->partition].spoiled = true;
+        break;
+    case REPAIR_UP:
+        partner_up(repair, event->partner);
+        break;
+    case REPAIR_DOWN:
+        partner_down(repair, event->partner);
+        break;
+    case REPAIR_LOST:
+        coverage_lose(&repair->coverage, event->partition);
+        hurry_all(repair);
+        break;
+    case REPAIR_LOST_ALL:
+        for (unsigned p = 0; p < repair->coverage.layout->parameters.partitions; p++)
+            coverage_lose(&repair->coverage, p);
+        hurry_all(repair);
+        break;
+    case REPAIR_AWAY:
+        coverage_away(&repair->coverage);
+        hurry_all(repair);
+        break;
+    case REPAIR_DEMAND:
+        repair->demanded_ms = repair->now_ms;
+        for (unsigned i = 0; i < repair->partner_count; i++)
+            repair->partners[i].demanded = repair->partners[i].exact = true;
+        hurry_all(repair);
+        break;
+    }
+}
+
+static uint64_t next_wake_ms(const struct repair *repair)
+{
+    uint64_t due_ms = repair->stage == STAGE_PAUSED ? 0 : UINT64_MAX;
+
+    for (unsigned i = 0; repair->stage == STAGE_IDLE && i < repair->partner_count; i++) {
+        if (repair->partners[i].up)
+            due_ms = MIN(due_ms, repair->partners[i].due_ms);
+    }
+    return MAX(due_ms, MAX(repair->resume_ms, repair->now_ms));
+}
+
+void repair_step(struct repair *repair, const struct repair_event *event,
+                 struct repair_effects *ret_effects)
+{
+    *ret_effects = (struct repair_effects){0};
+    repair->now_ms = event->now_ms;
+    buffer_clear(&repair->question);
+    take_event(repair, event, ret_effects);
+    if (event->kind <= REPAIR_MERGED)
+        ask_next(repair);
+    ret_effects->question = buffer_bytes(&repair->question);
+    ret_effects->partner = repair->exchange.view.other;
+    repair->wake_ms = next_wake_ms(repair);
+    if (!repair_any_behind(repair))
+        repair->behind_since_ms = 0;
+    else if (repair->behind_since_ms == 0)
+        repair->behind_since_ms = repair->now_ms;
+}
+
+/* --- what can be seen of it --- */
+
+uint64_t repair_wake_ms(const struct repair *repair)
+{
+    return repair->wake_ms;
+}
+
+int repair_answer(const struct repair *repair, struct bytes question,
+                  struct exchange_answer *ret_answer)
+{
+    const struct exchange_batch batch = {budget_records(repair->budget),
+                                         budget_bytes(repair->budget)};
+    bool busy = repair->stage != STAGE_IDLE || repair->wake_ms <= repair->resume_ms ||
+                repair->partner_count == 0;
+
+    return exchange_answer(repair->exchange.view, question, batch,
+                           busy && repair_any_behind(repair), ret_answer);
+}
+
+bool repair_votes(const struct repair *repair, unsigned partition)
+{
+    return !repair->coverage.partitions[partition].recovering;
+}
+
+bool repair_all_vote(const struct repair *repair)
+{
+    return repair->coverage.recovering == 0;
+}
+
+bool repair_behind(const struct repair *repair, unsigned partition)
+{
+    return !repair_votes(repair, partition) || repair->coverage.partitions[partition].stale;
+}
+
+bool repair_any_behind(const struct repair *repair)
+{
+    return repair->coverage.recovering > 0 || repair->coverage.stale > 0;
+}
+
+void repair_status(const struct repair *repair, struct repair_status *ret_status)
+{
+    const struct coverage *coverage = &repair->coverage;
+    struct repair_status status = {.partitions = coverage->owned,
+                                   .recovering = coverage->recovering,
+                                   .behind_since_ms = repair->behind_since_ms,
+                                   .compared_ms = UINT64_MAX};
+
+    for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
+        const uint64_t oldest_ms = coverage_oldest_ms(coverage, p);
+
+        status.behind += repair_behind(repair, p);
+        status.demanded += oldest_ms < repair->demanded_ms;
+        status.compared_ms = MIN(status.compared_ms, MAX(oldest_ms, repair->started_ms));
+    }
+    for (unsigned i = 0; status.behind > 0 && i < repair->partner_count; i++) {
+        const struct partner *partner = &repair->partners[i];
+
+        status.behind_bytes += partner->bytes_more *
+                               (unsigned)__builtin_popcount(partner->differing) /
+                               (coverage->layout->owner_count - 1);
+    }
+    *ret_status = status;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Anti-entropy of one loop: decides when to compare with which other owner, and which partitions
+ * vote. Events in, effects out; node/repair_driver.c moves the bytes.
+ *
+ * A pass with a partner compares the roots, then each sixteenth of the ring that differs. Partners
+ * take turns by sixteenths, and one question is under way at a time: so a record that two partners
+ * have is fetched once, and partitions regain their votes in ring order. */
+#pragma once
+
+#include "repair/budget.h"
+#include "repair/exchange.h"
+
+enum { REPAIR_INTERVAL_MS = 4000 }; /* between two passes with one partner */
+
+struct repair_config {
+    const struct layout *layout; /* borrowed, like the source and the budget */
+    struct tree_owner self;
+    struct tree_source source;
+    struct budget *budget;
+    uint64_t seed;
+};
+
+enum repair_event_kind {
+    /* These may have effects. */
+    REPAIR_TICK = 1,  /* repair_wake_ms is reached */
+    REPAIR_ANSWER,    /* bytes; pause_ms: the partner's budget asks for it */
+    REPAIR_NO_ANSWER, /* the question was refused or lost */
+    REPAIR_MERGED,    /* all records of the last effect; changed: how many brought news */
+    /* These have none. */
+    REPAIR_NOT_MERGED, /* partition: one of those records could not be read or stored */
+    REPAIR_UP,         /* partner: it can be asked, on a new link */
+    REPAIR_DOWN,       /* partner */
+    REPAIR_LOST,       /* partition: it lacks data that it had */
+    REPAIR_LOST_ALL,
+    REPAIR_AWAY,   /* this node may have missed writes */
+    REPAIR_DEMAND, /* an operator wants everything compared now */
+};
+
+struct repair_event {
+    enum repair_event_kind kind;
+    uint64_t now_ms;
+    struct tree_owner partner;
+    unsigned partition, changed, pause_ms;
+    struct bytes bytes;
+};
+
+/* At most one of the two is set. The views live until the next step. */
+struct repair_effects {
+    struct bytes question; /* send it to `partner`, then feed ANSWER or NO_ANSWER */
+    struct bytes records;  /* merge them (exchange_record_next), then feed MERGED */
+    struct tree_owner partner;
+};
+
+struct repair_status {
+    unsigned partitions;      /* that this loop owns; of these: */
+    unsigned recovering;      /* do not vote */
+    unsigned behind;          /* do not vote, or are stale */
+    unsigned demanded;        /* were not compared with all other owners since the last DEMAND */
+    uint64_t behind_bytes;    /* estimated from the sizes of the partners' trees */
+    uint64_t behind_since_ms; /* 0: nothing is behind */
+    uint64_t compared_ms;     /* the oldest comparison, or the start; UINT64_MAX: none is needed */
+};
+
+struct repair;
+
+struct repair *repair_new(const struct repair_config *config, uint64_t now_ms);
+void repair_free(struct repair *repair);
+void repair_step(struct repair *repair, const struct repair_event *event,
+                 struct repair_effects *ret_effects);
+uint64_t repair_wake_ms(const struct repair *repair); /* UINT64_MAX: nothing is due */
+
+/* Answers a partner's question, as exchange_answer. */
+MUST_CHECK int repair_answer(const struct repair *repair, struct bytes question,
+                             struct exchange_answer *ret_answer);
+
+bool repair_votes(const struct repair *repair, unsigned partition);
+bool repair_all_vote(const struct repair *repair);
+/* Whether reads should ask this loop last: for this partition, for some partition. */
+bool repair_behind(const struct repair *repair, unsigned partition);
+bool repair_any_behind(const struct repair *repair);
+void repair_status(const struct repair *repair,
+                   struct repair_status *ret_status); /* visits all partitions */

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "repair/tree.h"
+
+int tree_place(const struct layout *layout, struct tree_owner owner, unsigned partition)
+{
+    const uint16_t *owners = &layout->owners[(size_t)partition * layout->owner_count];
+
+    assert(partition < layout->parameters.partitions && owner.loop < owner.loops);
+    if (partition % owner.loops != owner.loop)
+        return -1;
+    for (unsigned i = 0; i < layout->owner_count; i++) {
+        if (owners[i] == owner.member)
+            return (int)i;
+    }
+    return -1;
+}
+
+bool tree_shared(const struct tree_view *view, unsigned partition)
+{
+    return tree_place(view->layout, view->self, partition) >= 0 &&
+           tree_place(view->layout, view->other, partition) >= 0;
+}
+
+/* The part of the range that lies in one of its partitions. */
+static struct tree_range clip(const struct layout *layout, struct tree_range range,
+                              unsigned partition)
+{
+    const unsigned bits = (unsigned)__builtin_ctz(layout->parameters.partitions);
+
+    return range.bits >= bits ? range : tree_part((struct tree_range){0}, bits, partition);
+}
+
+struct tree_sum tree_sum(const struct tree_view *view, struct tree_range range)
+{
+    const unsigned last = layout_partition(view->layout, tree_last(range));
+    struct tree_sum sum = {0};
+
+    for (unsigned p = layout_partition(view->layout, range.first); p <= last; p++) {
+        if (tree_shared(view, p))
+            tree_sum_add(&sum,
+                         view->source.sum(view->source.context, clip(view->layout, range, p)));
+    }
+    return sum;
+}
+
+unsigned tree_items(const struct tree_view *view, struct tree_range range,
+                    struct tree_item *ret_items, unsigned max)
+{
+    const unsigned last = layout_partition(view->layout, tree_last(range));
+    unsigned count = 0;
+
+    for (unsigned p = layout_partition(view->layout, range.first); p <= last; p++) {
+        if (tree_shared(view, p))
+            count += view->source.items(view->source.context, clip(view->layout, range, p),
+                                        ret_items + count, max - count);
+    }
+    return count;
+}

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The hash tree over the ring (R-tree). An item is one record: its ring position and a hash of its
+ * encoded object. A node of the tree is a range of positions with a common prefix, and holds the
+ * sum of its items' hashes; it has 16 children. Sums do not depend on the order of writes, so equal
+ * contents give equal trees. A partition is one such range.
+ *
+ * The store keeps the items and the upper sums. Two owners look at them through a view, which
+ * leaves out the partitions that they do not share. */
+#pragma once
+
+#include "ring/layout.h"
+
+enum { TREE_LEVEL_BITS = 4, TREE_FANOUT = 1 << TREE_LEVEL_BITS, TREE_STORED_BITS = 12 };
+
+struct tree_range {
+    uint64_t first; /* its bits below the prefix are 0 */
+    unsigned bits;  /* of the prefix; 0: the whole ring */
+};
+
+struct tree_sum {
+    uint64_t hash, count, bytes;
+};
+
+struct tree_item {
+    uint64_t position, hash;
+    uint32_t size;        /* of the record */
+    uint32_t fingerprint; /* tells the store's records of one position apart */
+};
+
+/* Reads memory only, and changes nothing. */
+struct tree_source {
+    const void *context;
+    struct tree_sum (*sum)(const void *context, struct tree_range range);
+    /* The range's first `max` items in ring order; returns how many. */
+    unsigned (*items)(const void *context, struct tree_range range, struct tree_item *ret_items,
+                      unsigned max);
+};
+
+/* One loop of a member. */
+struct tree_owner {
+    unsigned member, loop, loops;
+};
+
+struct tree_view {
+    struct tree_source source;
+    const struct layout *layout;
+    struct tree_owner self, other;
+};
+
+static inline uint64_t tree_last(struct tree_range range)
+{
+    return range.bits == 64 ? range.first : range.first | UINT64_MAX >> range.bits;
+}
+
+/* One of the 2^bits equal parts of the range. */
+static inline struct tree_range tree_part(struct tree_range range, unsigned bits, uint64_t index)
+{
+    assert(bits > 0 && range.bits + bits <= 64 && index >> bits == 0);
+    return (struct tree_range){range.first | index << (64 - range.bits - bits), range.bits + bits};
+}
+
+static inline void tree_sum_add(struct tree_sum *sum, struct tree_sum more)
+{
+    sum->hash += more.hash;
+    sum->count += more.count;
+    sum->bytes += more.bytes;
+}
+
+/* Folds the product of two numbers; if one is 0 the other is not lost. */
+static inline uint64_t tree_mix(uint64_t a, uint64_t b)
+{
+    unsigned __int128 product = (unsigned __int128)a * b;
+
+    return (((uint64_t)product + a) ^ (uint64_t)(product >> 64)) + b;
+}
+
+/* The hash of an item; a damaged record has that of no bytes. It is stored and sent: never change
+ * it. Each replica computes it for each write, where SipHash would cost five times as much. */
+static inline uint64_t tree_hash(uint64_t position, struct bytes object)
+{
+    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15), seed = tree_mix(~position, odd);
+    uint64_t hash = tree_mix(seed + object.size, odd);
+    uint8_t tail[16] = {0};
+    size_t at = 0;
+
+    for (; at + 16 <= object.size; at += 16)
+        hash = tree_mix(bytes_load64(object.data + at) ^ seed,
+                        bytes_load64(object.data + at + 8) ^ hash);
+    if (at < object.size)
+        memcpy(tail, object.data + at, object.size - at);
+    return tree_mix(tree_mix(bytes_load64(tail) ^ seed, bytes_load64(tail + 8) ^ hash), odd);
+}
+
+/* Its place among the partition's owners; -1: the partition is not this loop's. */
+int tree_place(const struct layout *layout, struct tree_owner owner, unsigned partition);
+bool tree_shared(const struct tree_view *view, unsigned partition);
+/* As those of the source, over the shared partitions. */
+struct tree_sum tree_sum(const struct tree_view *view, struct tree_range range);
+unsigned tree_items(const struct tree_view *view, struct tree_range range,
+                    struct tree_item *ret_items, unsigned max);
