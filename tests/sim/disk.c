@@ -68,9 +68,9 @@ static void put(struct buffer *content, uint64_t offset, struct bytes bytes)
 
 static void begin_stale(struct disk *disk, struct disk_file *file)
 {
-    put(&file->seen, 0, buffer_bytes(&disk->stale));
     put(&file->safe, 0, buffer_bytes(&disk->stale));
-    buffer_clear(&disk->stale);
+    file->seen = disk->stale;
+    disk->stale = (struct buffer){0};
 }
 
 void disk_write(struct disk *disk, uint64_t id, uint64_t offset, struct bytes bytes)
@@ -116,8 +116,9 @@ void disk_unlink(struct disk *disk, uint64_t id)
     if (!file)
         return;
     if (id < STORE_CHECKPOINT) {
-        buffer_clear(&disk->stale);
-        buffer_append(&disk->stale, file->seen.data, file->seen.size);
+        buffer_fini(&disk->stale);
+        disk->stale = file->seen;
+        file->seen = (struct buffer){0};
     }
     file_fini(file);
     *file = disk->files[--disk->file_count];

@@ -8,6 +8,7 @@
 
 enum {
     SECOND_US = 1000000,
+    NEAR_US = 100000,
     HOUR_MS = 3600000,
     WATCH_US = 250000, /* how often it looks for processes that ended by themselves */
 };
@@ -79,10 +80,22 @@ static void plan(struct faults *faults, uint32_t kind, uint64_t number, uint64_t
     heap_push_at(faults->driver->heap, at_us, kind, 0, number);
 }
 
+static void plan_next(struct faults *faults, uint64_t pause_us_max)
+{
+    faults->next_us = now_us(faults) + between(faults, 1, pause_us_max);
+    plan(faults, faults->kind, 0, faults->next_us);
+}
+
+bool faults_near(const struct faults *faults)
+{
+    return now_us(faults) < faults->changed_us + NEAR_US ||
+           (faults->running && now_us(faults) + NEAR_US > faults->next_us);
+}
+
 void faults_start(struct faults *faults)
 {
     faults->running = true;
-    plan(faults, faults->kind, 0, now_us(faults) + between(faults, 1, faults->pause_us_max));
+    plan_next(faults, faults->pause_us_max);
     plan(faults, faults->kind, 1, now_us(faults) + WATCH_US);
 }
 
@@ -101,6 +114,7 @@ static void start(struct faults *faults, unsigned index)
         (void)driver_redeal(faults->driver, index, (unsigned)between(faults, 1, DRIVER_LOOPS_MAX));
     if (faults->moves[index])
         driver_move(faults->driver, index);
+    faults->changed_us = now_us(faults);
     faults->moves[index] = false;
     driver_start(faults->driver, index);
 }
@@ -141,6 +155,7 @@ static void watch(struct faults *faults, bool all)
 
 void faults_end(struct faults *faults)
 {
+    faults->changed_us = now_us(faults);
     faults->running = false;
     network_set_all(faults->driver->network, &network_lan);
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
@@ -348,6 +363,7 @@ void faults_event(struct faults *faults, const struct heap_event *event)
     }
     if (!faults->running)
         return;
+    faults->changed_us = now_us(faults);
     if (event->kind == faults->kind + 1) {
         relent(faults, (uint32_t)(event->number >> 8), (unsigned)event->number & 0xff);
         return;
@@ -355,6 +371,5 @@ void faults_event(struct faults *faults, const struct heap_event *event)
     fault = 1U << prng_below(&faults->prng, FAULT_COUNT);
     if (faults->enabled & fault)
         happen(faults, fault);
-    plan(faults, faults->kind, 0,
-         now_us(faults) + between(faults, 1, faults->enabled & fault ? faults->pause_us_max : 1));
+    plan_next(faults, faults->enabled & fault ? faults->pause_us_max : 1);
 }

@@ -44,6 +44,8 @@ struct faults {
     bool wiped;        /* the victim's store is not what it was: it may be catching up */
     bool running;
     bool moves[DRIVER_NODES];         /* at its next start */
+    uint64_t changed_us;              /* when a fault last began or ended */
+    uint64_t next_us;                 /* when the next one begins */
     uint64_t wakes_us;                /* the end of FAULT_SLEEP */
     unsigned key_step;                /* that all nodes are to reach */
     uint64_t revive_us[DRIVER_NODES]; /* when its process is started again; 0: not planned */
@@ -57,6 +59,8 @@ void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled,
 void faults_start(struct faults *faults);
 /* Nothing goes wrong any more, and all that ended, or still ends, is started again. */
 void faults_end(struct faults *faults);
+bool faults_near(
+    const struct faults *faults); /* one is about to begin, or has just begun or ended */
 bool faults_rotating(const struct faults *faults); /* some node has steps left */
 void faults_event(struct faults *faults, const struct heap_event *event);
 
