@@ -17,6 +17,7 @@
 #include "proto/message.h"
 #include "proto/prng.h"
 #include "proto/remote_clock.h"
+#include "repair/handoff.h"
 #include "repair/repair.h"
 
 struct request;
@@ -129,6 +130,7 @@ struct link {
     struct address address;
     uint64_t unsent;             /* of large records that are read for it, until they have left */
     struct replica_list waiting; /* reads of large records that it has no room for */
+    uint64_t handoff_period;     /* for handoff_grant */
 };
 
 struct client {
@@ -281,6 +283,13 @@ struct node {
     struct repair *repair; /* NULL until the node serves */
     struct call *repair_call;
     struct repair_batch *repair_batches;
+
+    struct {
+        struct handoff_receiver receiver;
+        uint64_t wake_ms;                      /* when a batch may be due; 0: none is */
+        uint64_t refused_log_ms;               /* not before */
+        uint64_t since_ms[LAYOUT_MEMBERS_MAX]; /* hints wait for this member since; 0: none do */
+    } hints;
 
     /* requests */
     struct request *first_request;
@@ -523,6 +532,13 @@ void handoff_tick(struct node *node);
 void handoff_reply(struct node *node, struct call *call, const struct message *message);
 void handoff_failed(struct node *node, struct call *call);
 void handoff_fini(struct peer *peer);
+uint64_t handoff_wake_ms(const struct node *node); /* UINT64_MAX: no batch is due */
+void handoff_wake(struct node *node);
+/* A hint arrived on this link: adds the sender's credit to the reply. */
+void handoff_give_credit(struct node *node, uint64_t link_id, struct bytes object,
+                         struct message *reply);
+/* This node was asked to keep a hint: counts the outcome, and logs a refusal now and then. */
+void handoff_count_hint(struct node *node, enum message_outcome outcome);
 
 /* status.c: each appends one packed value */
 /* Of a map: "keys" and the ids, the primary first. */

@@ -26,6 +26,8 @@ static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
     sum->clock_difference_us = MAX(sum->clock_difference_us, part->clock_difference_us);
     sum->outstanding += part->outstanding;
     sum->outstanding_bytes += part->outstanding_bytes;
+    sum->hints += part->hints;
+    sum->hints_age_us = MAX(sum->hints_age_us, part->hints_age_us);
 }
 
 void metrics_add(struct metrics *sum, const struct metrics *part)
@@ -185,6 +187,8 @@ static void counters_text(const struct counters *c, struct buffer *text)
          c->fallback_writes},
         {"shoal_hints_stored_total", EXPOSITION_COUNTER,
          "Writes that this node took to keep for owners that were down.", c->hints_stored},
+        {"shoal_hints_refused_total", EXPOSITION_COUNTER,
+         "Writes for owners that were down which this node had no room to keep.", c->hints_refused},
         {"shoal_hints_delivered_total", EXPOSITION_COUNTER,
          "Kept copies that an owner acknowledged durably.", c->handed_off},
         {"shoal_repair_records_total", EXPOSITION_COUNTER,
@@ -332,7 +336,8 @@ static uint64_t peer_value(const struct metrics_peer *peer, unsigned which)
 {
     const uint64_t values[] = {
         peer->routed_around, peer->mean_us,           peer->p95_us,
-        peer->outstanding,   peer->outstanding_bytes, peer->clock_difference_us};
+        peer->outstanding,   peer->outstanding_bytes, peer->clock_difference_us,
+        peer->hints,         peer->hints_age_us};
 
     return values[which];
 }
@@ -353,6 +358,10 @@ static void peers_text(const struct metrics *metrics, struct buffer *text)
         {"shoal_peer_outstanding_bytes", "Their size.", EXPOSITION_NUMBER},
         {"shoal_peer_clock_difference_seconds",
          "How far its wall clock is ahead of or behind this node's; 0 if unknown.",
+         EXPOSITION_MICROSECONDS},
+        {"shoal_peer_hints_pending", "Hints that this node keeps for the peer.", EXPOSITION_NUMBER},
+        {"shoal_peer_hints_age_seconds",
+         "How long hints have been waiting for the peer; at most this node's uptime.",
          EXPOSITION_MICROSECONDS},
     };
 

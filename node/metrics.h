@@ -34,7 +34,7 @@ struct counters {
     uint64_t gets, puts, deletes, forwarded, errors, hedges, repairs, handed_off;
     uint64_t evidence; /* times this store was seen to be older than it should be */
     uint64_t fallback_reads, fallback_writes; /* fallbacks asked, by this coordinator */
-    uint64_t hints_stored;
+    uint64_t hints_stored, hints_refused;
     uint64_t repair_records, repair_failures, repair_tree_bytes;
     uint64_t slow;
     uint64_t garbage; /* clients cut off because they spoke another protocol */
@@ -58,6 +58,7 @@ struct metrics_peer {
     char name[NODE_NAME_SIZE_MAX + 1];
     bool routed_around;
     uint64_t mean_us, p95_us, outstanding, outstanding_bytes, clock_difference_us;
+    uint64_t hints, hints_age_us;
 };
 
 struct metrics {

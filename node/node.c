@@ -252,6 +252,8 @@ static void tick(struct node *node)
     while ((timer = timers_pop(&node->timers, node->now_ms)))
         requests_timer(node, timer);
     repair_driver_wake(node);
+    if (node->now_ms >= handoff_wake_ms(node))
+        handoff_wake(node);
     if (node->now_ms < peers_wake_ms(node))
         return;
     peers_tick(node);
@@ -442,8 +444,9 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
 
 uint64_t node_wake_ms(const struct node *node)
 {
-    return MIN(timers_next_ms(&node->timers),
-               MIN(peers_wake_ms(node), repair_driver_wake_ms(node)));
+    uint64_t wake_ms = MIN(timers_next_ms(&node->timers), peers_wake_ms(node));
+
+    return MIN(wake_ms, MIN(repair_driver_wake_ms(node), handoff_wake_ms(node)));
 }
 
 bool node_has_work(const struct node *node)

@@ -279,7 +279,10 @@ static void apply_run(struct node *node, struct replica_op *op, int outcome,
         reply.flags |= MESSAGE_OWNER;
     if (r == 0)
         reply.flags |= apply->flags & MESSAGE_SYNC;
-    node->counters.hints_stored += r == 0 && apply->target != 0;
+    if (apply->target != 0)
+        handoff_count_hint(node, reply.outcome);
+    if (apply->flags & MESSAGE_HANDOFF)
+        handoff_give_credit(node, apply->link, apply->object, &reply);
     note_operation(node, apply, METRICS_APPLY, reply.outcome);
     if (apply->id)
         link_send(node, apply->link, &reply,
@@ -438,6 +441,8 @@ void replica_on_message(struct node *node, struct link *link, const struct messa
     if (!sibling_for(node, key.partition)) /* else it is for another loop */
         reply.outcome = refusal(node, message, &list, mine);
     if (reply.outcome != MESSAGE_DONE) {
+        if (message->target != 0)
+            handoff_count_hint(node, reply.outcome);
         reply.layout = node->layout->digest;
         refuse(node, link, &reply);
         return;

@@ -244,7 +244,8 @@ static bool store_object(struct node *node, struct request *request,
         return true;
     }
     r = replica_write(node, &record);
-    node->counters.hints_stored += r == 0 && record.key.space == STORE_KEPT;
+    if (record.key.space == STORE_KEPT)
+        handoff_count_hint(node, replica_outcome(node, r));
     if (r != 0)
         fail_store(node, request, r);
     else

@@ -36,6 +36,8 @@ enum field {
     FIELD_LOOPS = 27,
     FIELD_CLOCK_MS = 28,
     FIELD_WALL_MS = 29,
+    FIELD_CREDIT = 30,
+    FIELD_PAUSE_MS = 31,
     FIELD_END
 };
 
@@ -89,6 +91,8 @@ static const struct field_rule fields[FIELD_END] = {
     [FIELD_LOOPS] = {FIELD_U32, AT(loops), 0, UINT8_MAX},
     [FIELD_CLOCK_MS] = {FIELD_U64, AT(clock_ms), 0, UINT64_C(1) << 52},
     [FIELD_WALL_MS] = {FIELD_U64, AT(wall_ms), 0, UINT64_C(1) << 52},
+    [FIELD_CREDIT] = {FIELD_U32, AT(credit), 0, UINT32_MAX},
+    [FIELD_PAUSE_MS] = {FIELD_U32, AT(pause_ms), 0, 60000},
 };
 
 #define F(name) (UINT32_C(1) << FIELD_##name)
@@ -106,7 +110,8 @@ static const struct {
     [MESSAGE_PONG] = {F(ID), F(CLOCK_MS) | F(WALL_MS)},
     [MESSAGE_APPLY] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY) | F(OBJECT),
                        F(FLAGS) | F(TARGET) | F(TIMEOUT_MS) | F(REQUEST_ID)},
-    [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID), F(FLAGS) | F(LAYOUT)},
+    [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID),
+                         F(FLAGS) | F(LAYOUT) | F(CREDIT) | F(PAUSE_MS)},
     [MESSAGE_READ] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY),
                       F(FLAGS) | F(TIMEOUT_MS) | F(REQUEST_ID)},
     [MESSAGE_READ_REPLY] = {F(ID) | F(OUTCOME),
@@ -218,6 +223,8 @@ static uint32_t fields_set(const struct message *message)
     SET(LOOPS, message->loops != 0);
     SET(CLOCK_MS, message->clock_ms != 0);
     SET(WALL_MS, message->wall_ms != 0);
+    SET(CREDIT, message->credit != 0);
+    SET(PAUSE_MS, message->pause_ms != 0);
 #undef SET
     return set;
 }

@@ -24,7 +24,7 @@ enum message_kind {
     MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms] */
     MESSAGE_APPLY = 5,       /* id, layout, bucket, key, object [flags, timeout_ms, request_id];
                                 target when for a fallback to keep */
-    MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout] */
+    MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout, credit, pause_ms] */
     MESSAGE_READ = 7,        /* id, layout, bucket, key [flags, timeout_ms, request_id] */
     MESSAGE_READ_REPLY = 8,  /* id, outcome [flags, layout, store_id]; object or digest when DONE */
     MESSAGE_FORWARD = 9,     /* id, layout, timeout_ms, payload = the client's request [flags] */
@@ -77,6 +77,7 @@ struct message {
     uint64_t clock_ms;   /* HELLO, PONG, a hop: the sender's monotonic clock; 0: not told */
     uint64_t wall_ms;    /* HELLO, PONG: the sender's Unix time; 0: not told */
     uint64_t store_id;
+    uint32_t credit, pause_ms; /* APPLIED of a hint: struct handoff_credit */
     struct bytes bucket, key;
     struct bytes object; /* encoded */
     struct bytes payload;

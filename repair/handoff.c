@@ -1,35 +1,97 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/handoff.h"
 
-bool handoff_pace_may_send(const struct handoff_pace *pace, unsigned nodes, uint64_t now_ms)
+static void pause_until(struct handoff_sender *sender, uint64_t until_ms)
+{
+    sender->not_before_ms = MAX(sender->not_before_ms, until_ms);
+}
+
+static unsigned window(const struct handoff_sender *sender, unsigned nodes, uint64_t now_ms)
 {
     assert(nodes > 0 && nodes <= HANDOFF_SHARED_MAX);
-    return pace->under_way < MIN((unsigned)HANDOFF_MAX, HANDOFF_SHARED_MAX / nodes) &&
-           pace->bytes < HANDOFF_BYTES_MAX && now_ms >= pace->not_before_ms;
+    if (sender->credit > 0 && now_ms < sender->credit_until_ms)
+        return sender->credit;
+    return MIN((unsigned)HANDOFF_FIRST_MAX, HANDOFF_SHARED_MAX / nodes);
 }
 
-void handoff_pace_sent(struct handoff_pace *pace, uint64_t bytes)
+bool handoff_may_send(const struct handoff_sender *sender, const struct budget *budget,
+                      unsigned nodes, uint64_t now_ms)
 {
-    assert(pace->under_way < HANDOFF_MAX);
-    pace->under_way++;
-    pace->bytes += bytes;
+    if (sender->batch >= budget_records(budget) || sender->batch_bytes >= budget_bytes(budget))
+        return false;
+    return sender->under_way < window(sender, nodes, now_ms) && sender->bytes < HANDOFF_BYTES_MAX &&
+           now_ms >= sender->not_before_ms;
 }
 
-void handoff_pace_done(struct handoff_pace *pace, uint64_t bytes, bool delivered, uint64_t now_ms)
+void handoff_sent(struct handoff_sender *sender, uint64_t bytes)
 {
-    assert(pace->under_way > 0 && pace->bytes >= bytes);
-    pace->under_way--;
-    pace->bytes -= bytes;
-    if (!delivered)
-        pace->not_before_ms = MAX(pace->not_before_ms, now_ms + HANDOFF_REFUSED_MS);
+    assert(sender->under_way < HANDOFF_CREDIT_MAX);
+    sender->under_way++;
+    sender->bytes += bytes;
+    sender->batch++;
+    sender->batch_bytes += bytes;
 }
 
-void handoff_pace_pass_over(struct handoff_pace *pace, uint64_t now_ms)
+void handoff_batch_end(struct handoff_sender *sender, struct budget *budget, bool last,
+                       uint64_t now_ms)
 {
-    pace->not_before_ms = MAX(pace->not_before_ms, now_ms + HANDOFF_PASS_MS);
+    if (sender->batch > 0) {
+        unsigned pause_ms = budget_spend(budget, now_ms, sender->batch, sender->batch_bytes);
+
+        pause_until(sender, now_ms + MAX(pause_ms, 1U)); /* requests get a turn between batches */
+    }
+    if (last)
+        pause_until(sender, now_ms + HANDOFF_PASS_MS);
+    sender->batch = 0;
+    sender->batch_bytes = 0;
+}
+
+void handoff_acked(struct handoff_sender *sender, struct handoff_credit credit, uint64_t now_ms)
+{
+    pause_until(sender, now_ms + (credit.hints ? credit.pause_ms : HANDOFF_NO_CREDIT_MS));
+    sender->credit = MIN(credit.hints, (uint32_t)HANDOFF_CREDIT_MAX);
+    sender->credit_until_ms = sender->not_before_ms + HANDOFF_CREDIT_MS;
+}
+
+void handoff_done(struct handoff_sender *sender, uint64_t bytes, bool failed, uint64_t now_ms)
+{
+    assert(sender->under_way > 0 && sender->bytes >= bytes);
+    sender->under_way--;
+    sender->bytes -= bytes;
+    if (!failed)
+        return;
+    sender->credit = 0;
+    pause_until(sender, now_ms + HANDOFF_REFUSED_MS);
 }
 
 uint64_t handoff_timeout_ms(uint64_t bytes)
 {
     return HANDOFF_TIMEOUT_MS + bytes / HANDOFF_BYTES_PER_MS;
+}
+
+static unsigned count_sender(struct handoff_receiver *receiver, uint64_t *sender_period,
+                             uint64_t now_ms)
+{
+    uint64_t period = now_ms / HANDOFF_CREDIT_MS + 1;
+
+    if (period != receiver->period) {
+        receiver->senders_before = period == receiver->period + 1 ? receiver->senders : 0;
+        receiver->senders = 0;
+        receiver->period = period;
+    }
+    receiver->senders += *sender_period != period;
+    *sender_period = period;
+    assert(receiver->senders > 0);
+    return MAX(receiver->senders, receiver->senders_before);
+}
+
+struct handoff_credit handoff_grant(struct handoff_receiver *receiver, uint64_t *sender_period,
+                                    struct budget *budget, uint64_t bytes, uint64_t now_ms)
+{
+    unsigned senders = count_sender(receiver, sender_period, now_ms);
+    uint64_t all =
+        HANDOFF_BATCHES * budget_bytes(budget) / MAX(bytes, (uint64_t)BUDGET_RECORD_SIZE);
+
+    return (struct handoff_credit){.hints = MAX((uint32_t)(all / senders), 1U),
+                                   .pause_ms = budget_spend(budget, now_ms, 1, bytes)};
 }

@@ -1,35 +1,64 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The pace of hinted handoff to one owner: at most HANDOFF_MAX copies under way, none begun beyond
- * HANDOFF_BYTES_MAX, a pause when the owner refuses, and a pause between passes over what is kept.
- * Pure arithmetic; node/handoff.c moves the bytes. PROTOCOL.md, "Handoff". */
+ * The flow control of hinted handoff. A fallback sends its hints in batches, as far as the owner's
+ * credit and its own budget allow. The owner divides its budget among the fallbacks that are
+ * sending, and tells each its share with every ack. Pure; node/handoff.c reads, sends and removes
+ * the hints. PROTOCOL.md, "Handoff". */
 #pragma once
 
-#include "proto/base.h"
+#include "repair/budget.h"
 
 enum {
-    /* Copies under way to one owner. So many begin with each tick of the node: 2,500 a second, a
-     * few hundredths of what the owner can take. */
-    HANDOFF_MAX = 128,
-    HANDOFF_SHARED_MAX = 1024,   /* by all nodes of the cluster together */
-    HANDOFF_BYTES_MAX = 4 << 20, /* with so much of them, no more is begun */
+    HANDOFF_BATCHES = 4, /* under way to one owner from all senders, so that work overlaps syncs */
+    HANDOFF_CREDIT_MAX = HANDOFF_BATCHES * BUDGET_RECORDS_MAX,
+    HANDOFF_CREDIT_MS = 1000,    /* a credit expires so long after its pause */
+    HANDOFF_FIRST_MAX = 128,     /* hints under way without a credit: from one sender, ... */
+    HANDOFF_SHARED_MAX = 1024,   /* ... and from all nodes together */
+    HANDOFF_BYTES_MAX = 4 << 20, /* no hint is begun while so much is under way */
     HANDOFF_TIMEOUT_MS = 5000,   /* for an answer, ... */
     HANDOFF_BYTES_PER_MS = 128,  /* ... once what is under way is sent, on the slowest network */
-    HANDOFF_REFUSED_MS = 500,    /* after a refusal or a lost link */
-    HANDOFF_PASS_MS = 200,       /* between one pass over the kept copies and the next */
+    HANDOFF_NO_CREDIT_MS = 50,   /* pause after an ack of an older node, which gives no credit */
+    HANDOFF_REFUSED_MS = 500,    /* pause after a refusal or a lost link */
+    HANDOFF_PASS_MS = 200,       /* pause between two passes over the hints */
 };
 
-struct handoff_pace { /* all zeroes: nothing under way, may begin at once */
-    unsigned under_way;
-    uint64_t bytes; /* of these */
-    uint64_t not_before_ms;
+struct handoff_credit {
+    uint32_t hints;    /* that the sender may have under way; 0: not told */
+    uint32_t pause_ms; /* before it sends more */
 };
 
-/* `nodes`: of the cluster. Any of them may have copies for the same owner. */
-bool handoff_pace_may_send(const struct handoff_pace *pace, unsigned nodes, uint64_t now_ms);
-void handoff_pace_sent(struct handoff_pace *pace, uint64_t bytes);
-void handoff_pace_done(struct handoff_pace *pace, uint64_t bytes, bool delivered, uint64_t now_ms);
-void handoff_pace_pass_over(struct handoff_pace *pace, uint64_t now_ms);
+/* --- The fallback, for one owner --- */
+
+struct handoff_sender {        /* all zeroes: nothing under way, may begin at once */
+    unsigned under_way, batch; /* hints that are not done; those of the open batch */
+    uint64_t bytes, batch_bytes;
+    unsigned credit;
+    uint64_t credit_until_ms, not_before_ms;
+};
+
+/* Whether one more hint fits into the batch. `nodes`: of the cluster; any of them may have hints
+ * for the same owner. */
+bool handoff_may_send(const struct handoff_sender *sender, const struct budget *budget,
+                      unsigned nodes, uint64_t now_ms);
+void handoff_sent(struct handoff_sender *sender, uint64_t bytes);
+/* Closes the batch and books it. `last`: it ends a pass over the hints. */
+void handoff_batch_end(struct handoff_sender *sender, struct budget *budget, bool last,
+                       uint64_t now_ms);
+void handoff_acked(struct handoff_sender *sender, struct handoff_credit credit, uint64_t now_ms);
+void handoff_done(struct handoff_sender *sender, uint64_t bytes, bool failed, uint64_t now_ms);
 
 /* How long to wait for an answer behind so many bytes. */
 uint64_t handoff_timeout_ms(uint64_t bytes);
+
+/* --- The owner --- */
+
+/* Counts its senders in periods of HANDOFF_CREDIT_MS. All zeroes: there are none. */
+struct handoff_receiver {
+    uint64_t period;
+    unsigned senders, senders_before;
+};
+
+/* Books a hint of so many bytes that arrived. The caller keeps `sender_period` for each sender; it
+ * begins as 0. */
+struct handoff_credit handoff_grant(struct handoff_receiver *receiver, uint64_t *sender_period,
+                                    struct budget *budget, uint64_t bytes, uint64_t now_ms);

@@ -88,6 +88,7 @@ def test_a_node_that_may_keep_nothing_stands_in_for_nobody(cluster):
     for number in range(50):
         patiently(nodes[0].call, 'put', BUCKET, f'k{number}', b'v')
     assert [node.status()['hints_pending'] for node in nodes[:3]] == [0, 0, 0]
+    wait_until('a fallback logs its refusal', lambda: any('hints-refused' in node.log() for node in nodes))
 
 
 if __name__ == '__main__':

@@ -7,68 +7,164 @@
 
 #include <cmocka.h>
 
-static void test_keeps_a_bounded_number_under_way(void **state)
+static struct budget idle;
+
+/* Returns how many hints of this size it has. */
+static unsigned batch(struct handoff_sender *sender, struct budget *budget, uint64_t size,
+                      uint64_t now_ms)
 {
-    struct handoff_pace pace = {0};
     unsigned sent = 0;
 
-    (void)state;
-    for (; handoff_pace_may_send(&pace, 3, 0) && sent < 1000; sent++)
-        handoff_pace_sent(&pace, 1);
-    assert_int_equal(sent, HANDOFF_MAX);
-    handoff_pace_done(&pace, 1, true, 0);
-    assert_true(handoff_pace_may_send(&pace, 3, 0));
+    for (; handoff_may_send(sender, budget, 3, now_ms); sent++)
+        handoff_sent(sender, size);
+    handoff_batch_end(sender, budget, false, now_ms);
+    return sent;
 }
 
-/* All may have copies for the same owner, and it has other things to do, too. */
+static struct budget busy(void)
+{
+    struct budget budget = {0};
+
+    budget_tick(&budget, 1000, 1000000);
+    return budget;
+}
+
+static void test_an_owner_that_gives_no_credit_gets_the_pace_of_older_nodes(void **state)
+{
+    struct handoff_sender sender = {0};
+
+    (void)state;
+    assert_int_equal(batch(&sender, &idle, 1, 0), 128);
+    handoff_acked(&sender, (struct handoff_credit){0}, 10);
+    handoff_done(&sender, 1, false, 10);
+    assert_int_equal(batch(&sender, &idle, 1, 59), 0);
+    assert_int_equal(batch(&sender, &idle, 1, 60), 1);
+}
+
 static void test_many_nodes_begin_fewer_each(void **state)
 {
-    struct handoff_pace pace = {0};
-    unsigned sent = 0;
+    struct handoff_sender sender = {0};
 
     (void)state;
-    for (; handoff_pace_may_send(&pace, 64, 0); sent++)
-        handoff_pace_sent(&pace, 1);
-    assert_int_equal(sent, 16);
+    while (handoff_may_send(&sender, &idle, 64, 0))
+        handoff_sent(&sender, 1);
+    assert_int_equal(sender.under_way, 16);
 }
 
-/* Whatever their size, there is always one. */
-static void test_begins_none_while_four_mebibytes_are_under_way(void **state)
+static void test_a_credit_is_used_in_batches_after_its_pause(void **state)
 {
-    struct handoff_pace pace = {0};
+    struct handoff_sender sender = {0};
 
     (void)state;
-    handoff_pace_sent(&pace, HANDOFF_BYTES_MAX - 1);
-    assert_true(handoff_pace_may_send(&pace, 3, 0));
-    handoff_pace_sent(&pace, 2 * HANDOFF_BYTES_MAX);
-    assert_false(handoff_pace_may_send(&pace, 3, 0));
-    handoff_pace_done(&pace, HANDOFF_BYTES_MAX - 1, true, 0);
-    assert_false(handoff_pace_may_send(&pace, 3, 0));
-    handoff_pace_done(&pace, 2 * HANDOFF_BYTES_MAX, true, 0);
-    assert_true(handoff_pace_may_send(&pace, 3, 0));
+    handoff_acked(&sender, (struct handoff_credit){1500, 7}, 0);
+    assert_int_equal(batch(&sender, &idle, 1, 6), 0);
+    assert_int_equal(batch(&sender, &idle, 1, 7), 1024);
+    assert_int_equal(batch(&sender, &idle, 1, 7), 0);
+    assert_int_equal(batch(&sender, &idle, 1, 8), 476);
+    handoff_acked(&sender, (struct handoff_credit){UINT32_MAX, 0}, 9);
+    for (unsigned ms = 9; ms < 20; ms++)
+        (void)batch(&sender, &idle, 1, ms);
+    assert_int_equal(sender.under_way, HANDOFF_CREDIT_MAX);
+}
+
+static void test_a_credit_expires(void **state)
+{
+    struct handoff_sender sender = {0};
+
+    (void)state;
+    handoff_acked(&sender, (struct handoff_credit){1500, 0}, 0);
+    assert_int_equal(batch(&sender, &idle, 1, HANDOFF_CREDIT_MS), HANDOFF_FIRST_MAX);
+}
+
+static void test_a_busy_sender_keeps_to_its_own_budget(void **state)
+{
+    struct handoff_sender sender = {0};
+    struct budget budget = busy();
+
+    (void)state;
+    handoff_acked(&sender, (struct handoff_credit){HANDOFF_CREDIT_MAX, 0}, 1000);
+    for (unsigned ms = 1000; ms < 1500; ms++)
+        assert_in_range(batch(&sender, &budget, 1, ms), 0, BUDGET_RECORDS_MIN);
+    assert_in_range(sender.under_way, BUDGET_RATE_MIN / 2,
+                    BUDGET_RATE_MIN / 2 + BUDGET_RECORDS_MIN);
+}
+
+static void test_begins_none_while_four_mebibytes_are_under_way(void **state)
+{
+    struct handoff_sender sender = {0};
+
+    (void)state;
+    assert_int_equal(batch(&sender, &idle, HANDOFF_BYTES_MAX - 1, 0), 1);
+    assert_int_equal(batch(&sender, &idle, HANDOFF_BYTES_MAX, 1), 1);
+    handoff_done(&sender, HANDOFF_BYTES_MAX - 1, false, 2);
+    assert_false(handoff_may_send(&sender, &idle, 3, 2));
+    handoff_done(&sender, HANDOFF_BYTES_MAX, false, 2);
+    assert_true(handoff_may_send(&sender, &idle, 3, 2));
 }
 
 static void test_pauses_after_a_refusal_and_after_a_pass(void **state)
 {
-    struct handoff_pace pace = {0};
+    struct handoff_sender sender = {0};
 
     (void)state;
-    handoff_pace_sent(&pace, 1);
-    handoff_pace_done(&pace, 1, false, 1000);
-    assert_false(handoff_pace_may_send(&pace, 3, 1000 + HANDOFF_REFUSED_MS - 1));
-    assert_true(handoff_pace_may_send(&pace, 3, 1000 + HANDOFF_REFUSED_MS));
-    handoff_pace_pass_over(&pace, 2000);
-    assert_false(handoff_pace_may_send(&pace, 3, 2000 + HANDOFF_PASS_MS - 1));
-    assert_true(handoff_pace_may_send(&pace, 3, 2000 + HANDOFF_PASS_MS));
+    handoff_sent(&sender, 1);
+    handoff_done(&sender, 1, true, 1000);
+    assert_false(handoff_may_send(&sender, &idle, 3, 1000 + HANDOFF_REFUSED_MS - 1));
+    assert_true(handoff_may_send(&sender, &idle, 3, 1000 + HANDOFF_REFUSED_MS));
+    handoff_batch_end(&sender, &idle, true, 2000);
+    assert_false(handoff_may_send(&sender, &idle, 3, 2000 + HANDOFF_PASS_MS - 1));
+    assert_true(handoff_may_send(&sender, &idle, 3, 2000 + HANDOFF_PASS_MS));
+}
+
+static void test_an_owner_divides_its_credit_among_the_senders_of_late(void **state)
+{
+    struct handoff_receiver receiver = {0};
+    uint64_t periods[8] = {0};
+
+    (void)state;
+    for (unsigned i = 0; i < 8; i++)
+        assert_int_equal(handoff_grant(&receiver, &periods[i], &idle, 100, 0).hints,
+                         4096 / (i + 1));
+    assert_int_equal(handoff_grant(&receiver, periods, &idle, 100, 999).hints, 512);
+    assert_int_equal(handoff_grant(&receiver, periods, &idle, 100, 1000).hints, 512);
+    assert_int_equal(handoff_grant(&receiver, periods, &idle, 100, 2000).hints, 4096);
+    assert_int_equal(handoff_grant(&receiver, periods, &idle, 1 << 20, 2000).hints, 4);
+    assert_int_equal(handoff_grant(&receiver, periods, &idle, 8 << 20, 2000).hints, 1);
+}
+
+/* Each hint is acked at once, so only the pauses hold the senders back. */
+static void test_many_idle_senders_keep_to_the_budget_of_a_busy_owner(void **state)
+{
+    struct handoff_sender senders[10] = {0};
+    struct handoff_receiver receiver = {0};
+    struct budget budget = busy();
+    uint64_t periods[10] = {0}, hints = 0;
+
+    (void)state;
+    for (unsigned ms = 1000; ms < 11000; ms++) {
+        for (unsigned i = 0; i < 10; i++) {
+            for (unsigned left = batch(&senders[i], &idle, 100, ms); left > 0; left--, hints++) {
+                handoff_acked(&senders[i], handoff_grant(&receiver, &periods[i], &budget, 100, ms),
+                              ms);
+                handoff_done(&senders[i], 100, false, ms);
+            }
+        }
+    }
+    assert_in_range(hints, 10 * BUDGET_RATE_MIN, 11 * BUDGET_RATE_MIN);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_keeps_a_bounded_number_under_way),
+        cmocka_unit_test(test_an_owner_that_gives_no_credit_gets_the_pace_of_older_nodes),
         cmocka_unit_test(test_many_nodes_begin_fewer_each),
+        cmocka_unit_test(test_a_credit_is_used_in_batches_after_its_pause),
+        cmocka_unit_test(test_a_credit_expires),
+        cmocka_unit_test(test_a_busy_sender_keeps_to_its_own_budget),
         cmocka_unit_test(test_begins_none_while_four_mebibytes_are_under_way),
         cmocka_unit_test(test_pauses_after_a_refusal_and_after_a_pass),
+        cmocka_unit_test(test_an_owner_divides_its_credit_among_the_senders_of_late),
+        cmocka_unit_test(test_many_idle_senders_keep_to_the_budget_of_a_busy_owner),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -89,7 +89,7 @@ static void put_at_once(struct fixture *f)
 }
 
 /* A node that was away for a minute has missed tens of thousands. */
-static void test_a_thousand_small_copies_come_home_within_a_second(void **state)
+static void test_a_thousand_small_copies_come_home_without_waiting_for_ticks(void **state)
 {
     struct fixture *f = *state;
     char key[NODE_RIG_KEY_SIZE];
@@ -102,10 +102,11 @@ static void test_a_thousand_small_copies_come_home_within_a_second(void **state)
         assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");
     }
     assert_int_equal(kept(f), 1000);
+    node_rig_run(&f->rig, 1000); /* the keeper is idle again */
     node_rig_start(&f->rig, AWAY);
     for (unsigned i = 0; i < 5000 && kept(f) == 1000; i++)
         node_rig_run(&f->rig, 1);
-    node_rig_run(&f->rig, 1000);
+    node_rig_run(&f->rig, 5);
     assert_int_equal(kept(f), 0);
 }
 
@@ -309,7 +310,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_thousand_small_copies_come_home_within_a_second),
+        TEST(test_a_thousand_small_copies_come_home_without_waiting_for_ticks),
         TEST(test_requests_do_not_wait_for_large_copies),
         TEST(test_pings_do_not_wait_for_large_copies),
         TEST(test_a_copy_that_takes_long_to_send_is_sent_once),

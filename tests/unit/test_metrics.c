@@ -170,11 +170,34 @@ static void test_hints_and_fallbacks_are_counted(void **state)
     check(f, 3, "shoal_hints_stored_total", 1);
     check(f, 3, "shoal_hints_pending", 1);
     assert_true(value(f, 3, "shoal_hints_pending_bytes") > 0);
+    node_rig_run(&f->rig, 2500);
+    check(f, 3, "shoal_peer_hints_pending{peer=\"beta\"}", 1);
+    check(f, 3, "shoal_peer_hints_pending{peer=\"alpha\"}", 0);
+    assert_int_equal((int)value(f, 3, "shoal_peer_hints_age_seconds{peer=\"beta\"}"), 2);
     node_rig_start(&f->rig, 1);
     node_rig_run(&f->rig, 10000);
     check(f, 3, "shoal_hints_pending", 0);
+    check(f, 3, "shoal_peer_hints_age_seconds{peer=\"beta\"}", 0);
+    check(f, 3, "shoal_hints_refused_total", 0);
     check(f, 3, "shoal_hints_delivered_total", 1);
     check(f, 0, "shoal_members{state=\"alive\"}", 4);
+}
+
+static void test_hints_that_a_full_fallback_refuses_are_counted(void **state)
+{
+    static const unsigned owners[] = {0, 1, 3};
+    struct event full = {.kind = EVENT_DISK_SPACE, .free_bytes = 1, .total_bytes = 1 << 30};
+    struct fixture *f = *state;
+    char key[NODE_RIG_KEY_SIZE];
+
+    form(f, 4, 2);
+    node_rig_key(&f->rig, owners, 3, 0, key);
+    node_rig_kill(&f->rig, 1);
+    node_rig_run(&f->rig, 1500);
+    node_rig_feed(&f->rig, 3, &full);
+    (void)node_rig_put(&f->rig, 0, key, text("v"), NULL);
+    check(f, 3, "shoal_hints_refused_total", 1);
+    check(f, 3, "shoal_hints_stored_total", 0);
 }
 
 static void test_parts_of_a_node_are_summed(void **state)
@@ -384,6 +407,7 @@ int main(void)
         TEST(test_what_peers_ask_is_counted),
         TEST(test_a_failure_of_another_coordinator_is_counted_as_one),
         TEST(test_hints_and_fallbacks_are_counted),
+        TEST(test_hints_that_a_full_fallback_refuses_are_counted),
         TEST(test_parts_of_a_node_are_summed),
         TEST(test_names_that_cannot_be_read_break_nothing_that_is_shown),
         TEST(test_a_node_is_ready_only_while_it_takes_requests),
