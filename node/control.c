@@ -93,7 +93,7 @@ static struct address read_address(struct reader *reader)
 
 void control_persist(struct control *control)
 {
-    bool moving = control_has_moved(control) && !control->has_served;
+    bool moving = control_has_moved(control);
     CLEANUP(buffer_fini) struct buffer file = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0};
 
@@ -420,6 +420,7 @@ static void tick(struct control *control)
     control->tick_ms = control->now_ms;
     control_form(control);
     control_tell_unseen(control);
+    control_settle(control);
     check_stop(control);
 }
 

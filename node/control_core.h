@@ -45,9 +45,8 @@ struct control {
     struct address seeds[GOSSIP_SEEDS_MAX];
 
     /* control_identity.c; the first two are kept in the cluster file */
-    struct address served_at;     /* where the previous run served; port 0: unknown */
+    struct address served_at;     /* where this node last settled; port 0: unknown */
     struct gate_addresses banned; /* seeds that belong to another copy of this cluster */
-    bool has_served;              /* in this run */
     bool has_twin;  /* another process has this identity and was there first: be still */
     uint64_t twins; /* how often such a process was seen */
     char doubt[FORMATION_WHY_SIZE]; /* why a seed was last refused */
@@ -79,7 +78,8 @@ void control_refused(struct control *control, const struct address *address, str
 const char *control_name_of(const struct control *control, uint64_t id);
 
 /* control_identity.c */
-bool control_has_moved(const struct control *control); /* since the previous run */
+bool control_has_moved(const struct control *control); /* and has not settled yet */
+void control_settle(struct control *control);          /* notes a new address, when that is due */
 /* Why this process must not serve yet, as it could be a copy; NULL: it may serve. */
 const char *control_identity_doubt(const struct control *control);
 void control_meet_twin(struct control *control, const struct address *twin, bool may_give_way);

@@ -18,10 +18,24 @@ static bool knows_nobody(const struct control *control)
     return gossip_count(control->gossip) == 1;
 }
 
+static bool is_newcomer(const struct control *control)
+{
+    return control->phase != SERVING || control->now_ms <= control->started_ms + NEWCOMER_MS;
+}
+
 bool control_has_moved(const struct control *control)
 {
     return control->served_at.port != 0 &&
            !address_equal(&control->served_at, &control->config.node_address);
+}
+
+/* Not sooner: a newcomer may still prove to be a copy, and the sync would delay its joining. */
+void control_settle(struct control *control)
+{
+    if (!control_has_moved(control) || is_newcomer(control))
+        return;
+    control->served_at = control->config.node_address;
+    control_persist(control);
 }
 
 const char *control_identity_doubt(const struct control *control)
@@ -46,8 +60,6 @@ static bool may_log(const struct control *control, uint64_t *next_ms)
 
 void control_meet_twin(struct control *control, const struct address *twin, bool may_give_way)
 {
-    bool newcomer =
-        control->phase < SERVING || control->now_ms <= control->started_ms + NEWCOMER_MS;
     char address[ADDRESS_TEXT_SIZE];
 
     control->twins++;
@@ -59,7 +71,7 @@ void control_meet_twin(struct control *control, const struct address *twin, bool
             "this node's identity: its data directory was copied, or it was started twice\"",
             control->config.node_id, address);
     }
-    if (!may_give_way || !newcomer)
+    if (!may_give_way || !is_newcomer(control))
         return;
     control->has_twin = true;
     if (control->phase == SERVING)

@@ -169,7 +169,6 @@ static void set_serving(struct control *control)
     if (control->phase != JOINING)
         return;
     control->phase = SERVING;
-    control->has_served = true;
     effects_log(control->effects, LOG_INFO, "serving layout=%016" PRIx64, control->layout->digest);
     if (!control->formed) {
         control->formed = true;
@@ -177,8 +176,6 @@ static void set_serving(struct control *control)
     }
     control_tell_state(control);
     control_publish(control);
-    if (control_has_moved(control)) /* last: no request has to wait for this file */
-        control_persist(control);
 }
 
 /* For a node that knows nobody: what is wrong with its seeds. */

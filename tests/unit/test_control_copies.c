@@ -202,6 +202,7 @@ static void test_nor_does_it_if_all_addresses_are_new(void **state)
     }
     control_rig_run(rig, ROUND_TRIPS_MS);
     assert_true(control_rig_united(rig, COPIES));
+    control_rig_run(rig, SETTLE_MS);
     control_rig_kill(rig, COPY_A); /* the new address is its home now */
     control_rig_start(rig, COPY_A, COPIES);
     assert_true(rig->machines[COPY_A].serving);
