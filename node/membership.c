@@ -238,10 +238,11 @@ void membership_check_alone(struct node *node, bool heard)
     }
     if (node->alone || node->awake_ms < node->heard_awake_ms + ALONE_MS)
         return;
-    for (unsigned i = 0; i < node->known_count; i++)
+    for (unsigned i = 0; i < node->known_count; i++) {
         others += node->known[i].id != node->config.node_id &&
                   node->known[i].state <= GOSSIP_DEAD &&
                   !membership_is_stray(node, node->known[i].id);
+    }
     if (others < 2)
         return;
     node->alone = true;

@@ -274,10 +274,11 @@ static void state_text(const struct metrics *metrics, struct buffer *text)
                           EXPOSITION_NUMBER);
     exposition_family(text, "shoal_members_differing", EXPOSITION_GAUGE,
                       "Running members in which this setting differs from this node's.");
-    for (unsigned i = 0; i < MEMBER_SETTINGS; i++)
+    for (unsigned i = 0; i < MEMBER_SETTINGS; i++) {
         exposition_sample(text, "shoal_members_differing",
                           LABEL("setting", member_setting_names[i]), 1, metrics->differing[i],
                           EXPOSITION_NUMBER);
+    }
 }
 
 static void whole_text(const struct metrics *m, struct buffer *text)

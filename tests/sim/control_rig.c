@@ -151,10 +151,11 @@ void control_rig_run(struct control_rig *rig, uint64_t ms)
     for (; ms > 0; ms--) {
         rig->now_ms++;
         deliver(rig);
-        for (unsigned i = 0; i < CONTROL_RIG_MACHINES; i++)
+        for (unsigned i = 0; i < CONTROL_RIG_MACHINES; i++) {
             if (rig->machines[i].control &&
                 control_wake_ms(rig->machines[i].control) <= rig->now_ms)
                 step(rig, i, (struct event){.kind = EVENT_TICK});
+        }
     }
 }
 

@@ -81,14 +81,16 @@ static void print_member_alarms(const json_t *member)
     if (json_get_bool(member, "clock_differs"))
         printf("  ALARM          the clock of %s is %.1f s %s this node's: check NTP\n", name,
                MAX(offset_s, -offset_s), offset_s > 0 ? "ahead of" : "behind");
-    if (differs_in(member, "client_auth_file"))
+    if (differs_in(member, "client_auth_file")) {
         printf("  ALARM          either %s or this node has no client_auth_file, and serves all "
                "data without a token\n",
                name);
-    if (differs_in(member, "tokens"))
+    }
+    if (differs_in(member, "tokens")) {
         printf("  ALARM          %s has other tokens than this node: give both the same file, and "
                "reload\n",
                name);
+    }
 }
 
 /* `version`: of the node that was asked; in the middle of an upgrade others have another. */
