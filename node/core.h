@@ -339,7 +339,7 @@ bool replica_took(const struct node *node, const struct store_key *key,
 void replica_find_news(struct node *node, const struct store_key *key, struct object *local,
                        const struct object *incoming);
 /* Once they are joined and written; not before: a retry must not find done what was refused. */
-void replica_remember_news(struct node *node, const struct store_key *key);
+void replica_remember_news(struct node *node, const struct store_key *key, uint64_t since_unix_ms);
 void replica_on_message(struct node *node, struct link *link, const struct message *message);
 uint64_t replica_memory(const struct node *node);     /* index, ids, buffers, about */
 bool replica_makes_room(const struct object *object); /* nothing of it is live: it was deleted */

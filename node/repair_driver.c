@@ -204,6 +204,8 @@ static void merge_run(struct node *node, struct replica_op *op, int outcome,
         repair_driver_note(
             node, (struct repair_event){.kind = REPAIR_NOT_MERGED, .partition = op->key.partition});
     }
+    if (merge.changed) /* older ids would only push out those that a retry may ask for */
+        replica_remember_news(node, &op->key, node->wall_ms - RECENT_MS);
     own->batch->changed += merge.changed;
     if (--own->batch->waiting == 0)
         end_merge(node, own->batch);

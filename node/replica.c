@@ -271,7 +271,7 @@ static void apply_run(struct node *node, struct replica_op *op, int outcome,
     else if (outcome == 0 || outcome == STORE_E_ABSENT || replace)
         r = replica_merge(node, &merge, record);
     if (merge.changed)
-        replica_remember_news(node, &op->key);
+        replica_remember_news(node, &op->key, 0);
     if (replace && r == 0) /* it may lack what the damaged one took */
         recent_forget(node->recent, op->key.position, node->now_ms);
     reply.outcome = replica_outcome(node, r);

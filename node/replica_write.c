@@ -59,12 +59,13 @@ void replica_find_news(struct node *node, const struct store_key *key, struct ob
     }
 }
 
-void replica_remember_news(struct node *node, const struct store_key *key)
+void replica_remember_news(struct node *node, const struct store_key *key, uint64_t since_unix_ms)
 {
     const struct recent_put *news = (const struct recent_put *)node->news.data;
 
     for (size_t i = 0; i < node->news.size / sizeof(*news); i++)
-        recent_add(node->recent, key->position, &news[i], node->now_ms);
+        if (since_unix_ms == 0 || request_id_unix_ms(&news[i].id) >= since_unix_ms)
+            recent_add(node->recent, key->position, &news[i], node->now_ms);
 }
 
 /* Adds `target` to those a kept copy is for. True: it was not among them. */

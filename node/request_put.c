@@ -249,7 +249,7 @@ static bool store_object(struct node *node, struct request *request,
     if (r != 0)
         fail_store(node, request, r);
     else
-        replica_remember_news(node, &record.key);
+        replica_remember_news(node, &record.key, 0);
     request->written = node->appended;
     return r == 0;
 }

@@ -541,7 +541,7 @@ void node_rig_start(struct node_rig *rig, unsigned index)
         .store = {.segment_bytes = 1 << 22},
         .run = rig->now_ms * 16 + index + 1,
         .seed = index + 1,
-        .new_store_id = 77 + index,
+        .new_store_id = 77 + index + 100 * machine->wipes,
         .boot_id = "boot",
         .cluster_file = disk_small(&machine->disk, NODE_FILE_CLUSTER),
         .format_file = disk_small(&machine->disk, NODE_FILE_FORMAT),

@@ -36,6 +36,7 @@ struct node_rig_machine {
     struct node_rig_item *inbox, **inbox_end;
     struct node_rig_held *held; /* effects that wait for the disk, writes and reads under way */
     bool alone;                 /* configured without `expect` and seeds */
+    unsigned wipes;             /* a new store gets another id after each */
     bool frozen;                /* the process stands still; what arrives waits */
     bool writes_stall, reads_stall;
     bool reads_fail;      /* for a while: what is on the disk is whole */
