@@ -31,7 +31,7 @@ enum {
     CLIENT_REFRESH_SOON_US = 2000 * 1000, /* the same for a layout that lacks addresses */
     CLIENT_SHUN_US = 5000 * 1000, /* for which other nodes are preferred to one that refused */
     CLIENT_CLUSTER_ID_SIZE = 17,
-    CLIENT_DIALS_MAX = 3, /* at once, while nobody answers yet */
+    CLIENT_DIALS_MAX = 3, /* in each CLIENT_SILENCE_US, while no node answers */
 };
 
 enum client_effect_kind {

@@ -122,7 +122,7 @@ struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index)
     return best;
 }
 
-bool endpoint_dialling(const struct endpoints *endpoints, unsigned index)
+static bool endpoint_dialling(const struct endpoints *endpoints, unsigned index)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
 

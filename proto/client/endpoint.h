@@ -97,8 +97,7 @@ struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index);
  * under way and it is not being left alone; NULL: none. */
 struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, uint64_t now_us);
 
-/* Whether a link is on its way up, and whether there is any at all. */
-bool endpoint_dialling(const struct endpoints *endpoints, unsigned index);
+/* Whether it has a link, up or on its way. */
 bool endpoint_open(const struct endpoints *endpoints, unsigned index);
 /* Whether it failed again and again, at each of its addresses. */
 bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index);

@@ -114,15 +114,32 @@ bool pick_expects_another(struct client_turn *turn, const struct pending *pendin
     return false;
 }
 
+/* Whether the node was dialled just now. An older dial may be to a silent address, and must not
+ * keep the other nodes from being tried. */
+static bool just_dialled(const struct client_turn *turn, unsigned index)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+    const struct link *links = endpoints->at[index].links;
+
+    for (unsigned lane = 0; links && lane < endpoints->lanes; lane++) {
+        if ((links[lane].state == LINK_DIALLING || links[lane].state == LINK_GREETING) &&
+            turn->now_us < links[lane].since_us + CLIENT_SILENCE_US)
+            return true;
+    }
+    return false;
+}
+
 void pick_dial_some(struct client_turn *turn)
 {
     struct endpoints *endpoints = &turn->client->endpoints;
     unsigned dialling = 0;
 
     for (unsigned i = 0; i < endpoints->count; i++)
-        dialling += endpoint_dialling(endpoints, i);
+        dialling += just_dialled(turn, i);
     for (unsigned i = 0; i < endpoints->count && dialling < CLIENT_DIALS_MAX; i++)
         dialling += dial(turn, (turn->client->turn + i) % endpoints->count);
+    if (dialling >= CLIENT_DIALS_MAX)
+        dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
     turn->client->turn++;
     for (unsigned i = 0; i < endpoints->count; i++) {
         if (endpoints->at[i].retry_us > turn->now_us)
