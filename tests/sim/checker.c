@@ -99,14 +99,25 @@ void checker_doubted(struct checker *checker, unsigned machine, unsigned loop)
         checker->ledger.values[list->values[i]].write[machine] = UINT64_MAX;
 }
 
-/* Deletes leave no bytes that could be recognised: their copies are judged by time. */
-static void lose_deletes(struct checker *checker, uint8_t bit, uint64_t since_us)
+/* A delete leaves no bytes that could be recognized, nor does a put at a node that has its
+ * successor already: such copies are judged by time. */
+static void lose_writes(struct checker *checker, uint8_t bit, bool wiped, uint64_t silent_since_us)
 {
     for (unsigned i = 0; i < checker->ledger.op_count; i++) {
         struct op *op = &checker->ledger.ops[i];
+        const struct value *value = &checker->ledger.values[op->value];
+        const bool recent =
+            silent_since_us > 0 && (op->end_us == 0 || op->end_us >= silent_since_us);
+        const bool unseen =
+            op->kind == OP_DELETE || (op->kind == OP_PUT && !(value->written & bit) &&
+                                      ledger_may_be_gone(&checker->ledger, op->value));
 
-        if (op->kind == OP_DELETE && (op->end_us == 0 || op->end_us >= since_us))
+        if (wiped)
+            op->wiped |= bit & checker->owners[op->key];
+        if (unseen && (wiped || recent))
             op->lost |= bit;
+        if (silent_since_us > 0 && (op->lost | value->lost) & bit)
+            op->lost_silently = true;
     }
 }
 
@@ -122,20 +133,19 @@ static void lose_values(struct checker *checker, struct checker_unsynced *list, 
     list->count = 0;
 }
 
-void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_t unsynced_since_us)
+void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_t silent_since_us)
 {
     uint8_t bit = (uint8_t)(1U << machine);
 
     for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
         lose_values(checker, &checker->unsynced[machine][loop], bit);
-    if (wiped || unsynced_since_us > 0)
-        lose_deletes(checker, bit, wiped ? 0 : unsynced_since_us);
     for (unsigned i = 1; wiped && i < checker->ledger.value_count; i++) {
         struct value *value = &checker->ledger.values[i];
 
         value->lost |= value->written & bit;
         value->lost_synced |= value->synced & bit;
     }
+    lose_writes(checker, bit, wiped, silent_since_us);
     ledger_renew_due(&checker->ledger, checker->n_max);
 }
 

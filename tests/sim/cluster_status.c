@@ -29,13 +29,13 @@ static bool is_true(const msgpack_object *map, const char *key)
     return found && found->type == MSGPACK_OBJECT_BOOLEAN && found->via.boolean;
 }
 
-/* All five are known and believed alive, by gossip and on the data path. */
-static bool check_members(const msgpack_object *status)
+/* All nodes are known and believed alive, by gossip and on the data path. */
+static bool check_members(const struct cluster *cluster, const msgpack_object *status)
 {
     const msgpack_object *members = unpack_find(status, "members");
 
     if (!members || members->type != MSGPACK_OBJECT_ARRAY ||
-        members->via.array.size != DRIVER_NODES)
+        members->via.array.size != cluster->driver.nodes)
         return false;
     for (uint32_t i = 0; i < members->via.array.size; i++) {
         const msgpack_object *member = &members->via.array.ptr[i];
@@ -60,8 +60,8 @@ static bool check_status(struct cluster *cluster, unsigned node, bool last)
     }
     why = unpack_find(&unpacked.root, "catching_up");
     if (why && why->type != MSGPACK_OBJECT_NIL)
-        cluster->catching_up |= (uint8_t)(1U << node);
-    alive = check_members(&unpacked.root);
+        checker_broken(&cluster->checker, 6, -1, "node %u says that it is catching up", node);
+    alive = check_members(cluster, &unpacked.root);
     idle =
         is_number(&unpacked.root, "requests", 0) && is_number(&unpacked.root, "inflight_bytes", 0);
     if (last && !alive)
@@ -74,23 +74,16 @@ static bool check_status(struct cluster *cluster, unsigned node, bool last)
 
 bool cluster_ask(struct cluster *cluster)
 {
-    uint8_t excused = 0;
     bool well = false;
 
-    if (cluster->faults.wiped)
-        excused = (uint8_t)(1U << cluster->faults.victim);
     for (unsigned round = 1; !well && round <= ROUNDS_MAX; round++) {
         well = true;
-        cluster->catching_up = 0;
-        for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        for (unsigned i = 0; i < cluster->driver.nodes; i++) {
             workload_ask(&cluster->workload, 0, i);
             if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US / 4))
                 return false;
             well &= check_status(cluster, i, round == ROUNDS_MAX);
         }
     }
-    if (cluster->catching_up & ~excused)
-        checker_broken(&cluster->checker, 6, -1, "nodes %x are catching up, and nothing was lost",
-                       cluster->catching_up);
     return !cluster->checker.failed;
 }

@@ -144,12 +144,35 @@ struct bytes disk_small(const struct disk *disk, enum node_file file)
 
 void disk_copy(struct disk *disk, const struct disk *from)
 {
-    assert(disk->file_count == 0);
+    disk_wipe(disk);
+    buffer_fini(&disk->stale);
     for (unsigned i = 0; i < from->file_count; i++)
         disk_write(disk, from->files[i].id, 0, buffer_bytes(&from->files[i].seen));
     for (unsigned i = 1; i < DISK_SMALL_FILES; i++)
         if (from->small[i].data)
             disk_replace(disk, (enum node_file)i, buffer_bytes(&from->small[i]));
+    disk_sync(disk, disk_mark(disk));
+}
+
+/* Mostly near the end of a file, where the live records are. */
+void disk_damage(struct disk *disk)
+{
+    const struct disk_file *file = &disk->files[prng_below(&disk->prng, MAX(disk->file_count, 1U))];
+    uint8_t wrong[DISK_SECTOR_SIZE] = {0};
+    size_t at, size = 1;
+
+    if (disk->file_count == 0 || file->seen.size == 0)
+        return;
+    at = prng_below(&disk->prng, file->seen.size);
+    at = file->seen.size - 1 - (at >> prng_below(&disk->prng, 6));
+    if (prng_chance(&disk->prng, 500000)) {
+        wrong[0] = (uint8_t)(file->seen.data[at] ^ 1U << prng_below(&disk->prng, 8));
+    } else {
+        at -= at % sizeof(wrong);
+        size = MIN(sizeof(wrong), file->seen.size - at);
+    }
+    disk_write(disk, file->id, at, bytes_of(wrong, size));
+    disk_sync(disk, disk_mark(disk));
 }
 
 unsigned disk_mark(const struct disk *disk)

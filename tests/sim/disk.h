@@ -68,7 +68,8 @@ void disk_power_loss(struct disk *disk);
 void disk_power_loss_in_order(struct disk *disk, unsigned count, uint64_t size);
 /* Of what no sync covered it takes this one write, if there is one, and none of the later ones. */
 void disk_power_loss_of_one(struct disk *disk, unsigned index);
-void disk_copy(struct disk *disk, const struct disk *from); /* a snapshot, onto an empty disk */
+void disk_copy(struct disk *disk, const struct disk *from); /* replaces all; synced */
+void disk_damage(struct disk *disk);                        /* flips a bit, or zeroes a sector */
 void disk_wipe(struct disk *disk); /* the store; what lies beside it stays */
 
 /* The files, as node_new wants them, except that it wants them synced (store.h): before a node

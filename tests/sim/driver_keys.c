@@ -74,7 +74,7 @@ bool driver_rotate(struct driver *driver, unsigned index)
         !control_allows_keys(machine->parts[MACHINE_CONTROL].control, ids, count, why))
         return false;
     machine->key_step++;
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < driver->nodes; i++) {
         if (!understands(machine, &driver->machines[i]) ||
             !understands(&driver->machines[i], machine))
             driver->hooks.broken(driver->hooks.context,

@@ -45,10 +45,11 @@ static void end_process(struct driver *driver, struct machine *machine)
 static void feed_seeds(struct driver *driver, struct machine *machine)
 {
     struct address seeds[DRIVER_NODES] = {0};
-    struct event event = {.kind = EVENT_SEEDS, .bytes = bytes_of(seeds, sizeof(seeds))};
+    struct event event = {.kind = EVENT_SEEDS,
+                          .bytes = bytes_of(seeds, driver->nodes * sizeof(*seeds))};
 
     memset(seeds, 0, sizeof(seeds)); /* the padding too */
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < driver->nodes; i++)
         seeds[i] = driver_address(driver->machines[machine->seeds[i]].host);
     driver_step(driver, &machine->parts[MACHINE_CONTROL], &event);
 }
@@ -64,15 +65,16 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .cluster_key = driver_primary_key(driver, machine),
         .partitions = driver->config.partitions,
         .n_max = driver->config.n_max,
-        .expect_count = DRIVER_NODES,
+        .expect_count = driver->nodes,
         .has_seeds = true,
         .siblings_max = driver->config.siblings_max,
         .memory_max = machine->memory_max,
-        .store = {.segment_bytes = driver->config.segment_bytes},
+        .store = {.segment_bytes = driver->config.segment_bytes,
+                  .kept_bytes_max = driver->config.kept_bytes_max},
         .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
     };
-    for (unsigned i = 0; i < DRIVER_NODES; i++) /* "any order" */
-        config->expect[i] = names[(i + machine->index) % DRIVER_NODES];
+    for (unsigned i = 0; i < driver->nodes; i++) /* "any order" */
+        config->expect[i] = names[(i + machine->index) % driver->nodes];
     (void)snprintf(config->name, sizeof(config->name), "%s", names[machine->index % DRIVER_NODES]);
     (void)snprintf(config->zone, sizeof(config->zone), "%s",
                    zones[machine->index % DRIVER_NODES % driver->config.zones]);
@@ -231,8 +233,31 @@ void driver_clone(struct driver *driver, unsigned index)
     clone->loops = original->loops;
     clone->knobs = original->knobs;
     clone->key_step = original->key_step;
-    for (unsigned i = 0; i < part_count(original); i++)
+    for (unsigned i = 0; i < DRIVER_PARTS_MAX; i++)
         disk_copy(&clone->parts[i].disk, &original->parts[i].disk);
+}
+
+void driver_restore(struct driver *driver, unsigned index, bool whole)
+{
+    const struct machine *backup = &driver->machines[DRIVER_NODES + index];
+    struct machine *machine = &driver->machines[index];
+
+    assert(!machine->running && backup->id == machine->id);
+    machine->loops = backup->loops;
+    for (unsigned i = whole ? 0 : MACHINE_LOOP; i < DRIVER_PARTS_MAX; i++) {
+        disk_copy(&machine->parts[i].disk, &backup->parts[i].disk);
+        machine->parts[i].unsynced_since_us = 0;
+    }
+    driver->hooks.lost(driver->hooks.context, index, true, 1);
+}
+
+void driver_damage(struct driver *driver, unsigned index)
+{
+    struct machine *machine = &driver->machines[index];
+
+    assert(!machine->running);
+    disk_damage(&machine->parts[MACHINE_LOOP + prng_below(&driver->prng, machine->loops)].disk);
+    driver->hooks.lost(driver->hooks.context, index, true, 1); /* at the log's end it looks torn */
 }
 
 void driver_stop(struct driver *driver, unsigned index)

@@ -14,9 +14,9 @@ enum {
 };
 
 static const char *const names[FAULT_COUNT] = {
-    "kill", "power",  "freeze",    "stop",     "break", "split",  "one_way",
-    "loss", "delay",  "slow_disk", "bad_disk", "wipe",  "skew",   "replace",
-    "full", "narrow", "sleep",     "jump",     "move",  "rotate", "client_cut"};
+    "kill",  "power",     "freeze",   "stop",   "break",      "split",   "one_way", "loss",
+    "delay", "slow_disk", "bad_disk", "wipe",   "skew",       "replace", "full",    "narrow",
+    "sleep", "jump",      "move",     "rotate", "client_cut", "damage",  "restore"};
 
 static const struct driver_machine_knobs healthy = {
     .write_us_max = 100, .sync_us_max = 2000, .read_us_max = 200, .free_bytes = DRIVER_SPACE};
@@ -69,9 +69,9 @@ void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled,
     *faults = (struct faults){
         .driver = driver, .enabled = enabled, .kind = kind, .prng = {.state = seed}};
     faults->pause_us_max = (uint32_t)between(faults, SECOND_US / 4, 3 * SECOND_US);
-    faults->down_max = prng_chance(&faults->prng, 200000) ? DRIVER_NODES : 2;
-    faults->victim = (unsigned)prng_below(&faults->prng, DRIVER_NODES);
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    faults->down_max = prng_chance(&faults->prng, 200000) ? faults->driver->nodes : 2;
+    faults->victim = (unsigned)prng_below(&faults->prng, faults->driver->nodes);
+    for (unsigned i = 0; i < faults->driver->nodes; i++)
         driver->machines[i].knobs = healthy;
 }
 
@@ -103,7 +103,7 @@ static unsigned count_down(const struct faults *faults)
 {
     unsigned count = 0;
 
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < faults->driver->nodes; i++)
         count += !driver_running(faults->driver, i);
     return count;
 }
@@ -121,7 +121,7 @@ static void start(struct faults *faults, unsigned index)
 
 bool faults_rotating(const struct faults *faults)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < faults->driver->nodes; i++)
         if (faults->driver->machines[i].key_step < faults->key_step)
             return true;
     return false;
@@ -130,11 +130,9 @@ bool faults_rotating(const struct faults *faults)
 /* Starts again what has been down long enough, also what ended by itself. */
 static void watch(struct faults *faults, bool all)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < faults->driver->nodes; i++) {
         struct machine *machine = &faults->driver->machines[i];
 
-        faults->wiped |=
-            driver_disk_failed(faults->driver, i); /* it starts as one that catches up */
         driver_tell_space(faults->driver, i);
         /* A hasty operator, who relies on the nodes to refuse a step that comes too early. */
         if (machine->key_step < faults->key_step && prng_chance(&faults->prng, 500000))
@@ -158,7 +156,7 @@ void faults_end(struct faults *faults)
     faults->changed_us = now_us(faults);
     faults->running = false;
     network_set_all(faults->driver->network, &network_lan);
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < faults->driver->nodes; i++) {
         faults->driver->machines[i].knobs = healthy;
         faults->driver->machines[i].skew_ms = 0;
         if (faults->driver->machines[i].running && faults->driver->machines[i].memory_max > 0)
@@ -169,10 +167,10 @@ void faults_end(struct faults *faults)
 
 static void split(struct faults *faults, bool one_way)
 {
-    uint64_t groups = between(faults, 1, (1U << DRIVER_NODES) - 2);
+    uint64_t groups = between(faults, 1, (1U << faults->driver->nodes) - 2);
 
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        for (unsigned j = 0; j < DRIVER_NODES; j++) {
+    for (unsigned i = 0; i < faults->driver->nodes; i++) {
+        for (unsigned j = 0; j < faults->driver->nodes; j++) {
             bool left = groups >> i & 1, right = groups >> j & 1;
 
             network_block(faults->driver->network, i, j, one_way ? left && !right : left != right);
@@ -195,11 +193,12 @@ static void worsen_link(struct faults *faults, struct network_conditions *to, bo
 
 static void worsen_network(struct faults *faults, bool loss)
 {
-    unsigned only = (unsigned)prng_below(&faults->prng, 2 * DRIVER_NODES);
+    unsigned only = (unsigned)prng_below(&faults->prng, 2 * faults->driver->nodes);
 
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
-        for (unsigned j = 0; j < DRIVER_NODES; j++) {
-            if (only >= DRIVER_NODES || only == i || only == j) /* one machine's links, or all */
+    for (unsigned i = 0; i < faults->driver->nodes; i++) {
+        for (unsigned j = 0; j < faults->driver->nodes; j++) {
+            if (only >= faults->driver->nodes || only == i ||
+                only == j) /* one machine's links, or all */
                 worsen_link(faults, network_between(faults->driver->network, i, j), loss);
         }
     }
@@ -208,7 +207,7 @@ static void worsen_network(struct faults *faults, bool loss)
 /* Of all machines at once; what each had written and not synced is lost in any order. */
 static void lose_all_power(struct faults *faults)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < faults->driver->nodes; i++) {
         driver_power_loss(faults->driver, i, false);
         faults->revive_us[i] = now_us(faults) + between(faults, 10000, 2 * SECOND_US);
     }
@@ -225,11 +224,14 @@ static void hurt_process(struct faults *faults, uint32_t fault, unsigned index)
     if (!driver_running(driver, index) || count_down(faults) >= faults->down_max)
         return;
     if (fault == FAULT_WIPE) {
-        if (faults->wiped)
-            return;
-        faults->wiped = true;
         driver_kill(driver, index);
         driver_wipe(driver, index);
+    } else if (fault == FAULT_DAMAGE) {
+        driver_kill(driver, index);
+        driver_damage(driver, index);
+    } else if (fault == FAULT_RESTORE) {
+        driver_kill(driver, index);
+        driver_restore(driver, index, prng_chance(&faults->prng, 500000));
     } else if (fault == FAULT_POWER) {
         driver_power_loss(driver, index, prng_chance(&faults->prng, 500000));
     } else if (fault == FAULT_STOP && driver->machines[index].frozen_until_us < now_us(faults)) {
@@ -263,7 +265,7 @@ static void fill_disks(struct faults *faults)
 {
     static const uint64_t left[] = {DRIVER_SPACE / 100 * 8, DRIVER_SPACE / 100 * 4, 1 << 16};
 
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < faults->driver->nodes; i++) {
         struct driver_machine_knobs *knobs = &faults->driver->machines[i].knobs;
 
         if (prng_chance(&faults->prng, 500000))
@@ -276,7 +278,7 @@ static void move(struct faults *faults, unsigned index)
     static const uint32_t ends[] = {FAULT_KILL, FAULT_STOP, FAULT_POWER};
 
     hurt_process(faults, ends[prng_below(&faults->prng, ARRAY_SIZE(ends))], index);
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < faults->driver->nodes; i++)
         faults->moves[i] |= i == index || !driver_running(faults->driver, i);
 }
 
@@ -300,14 +302,15 @@ static void cut_client(struct faults *faults, unsigned index)
 
 static void happen(struct faults *faults, uint32_t fault)
 {
-    unsigned index = (unsigned)prng_below(&faults->prng, DRIVER_NODES);
+    unsigned index = (unsigned)prng_below(&faults->prng, faults->driver->nodes);
     struct machine *machine = &faults->driver->machines[index];
     uint64_t until_us = now_us(faults) + between(faults, SECOND_US / 10, 8 * SECOND_US);
 
     faults->happened++;
-    if (fault & (FAULT_WIPE | FAULT_BAD_DISK))
+    if (fault == FAULT_DAMAGE)
         index = faults->victim;
-    if (fault & (FAULT_KILL | FAULT_POWER | FAULT_STOP | FAULT_WIPE | FAULT_NARROW)) {
+    if (fault &
+        (FAULT_KILL | FAULT_POWER | FAULT_STOP | FAULT_WIPE | FAULT_NARROW | FAULT_DAMAGE)) {
         hurt_process(faults, fault, index);
     } else if (fault == FAULT_FREEZE) {
         if (machine->running)
@@ -324,6 +327,9 @@ static void happen(struct faults *faults, uint32_t fault)
         machine->skew_ms = (int64_t)between(faults, 0, 120000) - 60000;
     } else if (fault == FAULT_JUMP) {
         machine->skew_ms = (int64_t)between(faults, 0, 48 * HOUR_MS) - 24 * HOUR_MS;
+    } else if (fault == FAULT_RESTORE) {
+        driver_clone(faults->driver, index);
+        until_us = now_us(faults) + between(faults, 1, 3 * SECOND_US);
     } else if (fault == FAULT_SLEEP) {
         put_to_sleep(faults, machine);
     } else if (fault == FAULT_MOVE) {
@@ -346,9 +352,11 @@ static void relent(struct faults *faults, uint32_t fault, unsigned index)
         network_set_all(faults->driver->network, &network_lan);
     else if (fault == FAULT_JUMP)
         faults->driver->machines[index].skew_ms = 0;
+    else if (fault == FAULT_RESTORE)
+        hurt_process(faults, fault, index);
     else if (fault & (FAULT_SLOW_DISK | FAULT_BAD_DISK | FAULT_REPLACE))
         faults->driver->machines[index].knobs = healthy;
-    for (unsigned i = 0; i < DRIVER_NODES && fault == FAULT_FULL; i++)
+    for (unsigned i = 0; i < faults->driver->nodes && fault == FAULT_FULL; i++)
         faults->driver->machines[i].knobs.free_bytes = healthy.free_bytes;
 }
 

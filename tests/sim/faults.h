@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What goes wrong: drawn by seed, each kind enabled or not for the whole run (swarm testing), each
- * ending after a while. What would make the promises void is not drawn: at most one machine's
- * store is wiped or given up by its disk, because until anti-entropy exists such a store does not
- * vote again. */
+ * ending after a while. */
 #pragma once
 
 #include "tests/sim/driver.h"
@@ -20,7 +18,7 @@ enum fault {
     FAULT_DELAY = 1 << 8,
     FAULT_SLOW_DISK = 1 << 9,
     FAULT_BAD_DISK = 1 << 10, /* writes and syncs fail, of one machine */
-    FAULT_WIPE = 1 << 11,     /* of the same machine, once */
+    FAULT_WIPE = 1 << 11,     /* a node starts again without its store */
     FAULT_SKEW = 1 << 12,
     FAULT_REPLACE = 1 << 13,    /* replacing a small file fails: the process ends */
     FAULT_FULL = 1 << 14,       /* disks, of some machines */
@@ -30,7 +28,9 @@ enum fault {
     FAULT_MOVE = 1 << 18,       /* a node, or each one, starts again at another address */
     FAULT_ROTATE = 1 << 19,     /* the cluster key is replaced */
     FAULT_CLIENT_CUT = 1 << 20, /* between libshoal and one machine */
-    FAULT_COUNT = 21,
+    FAULT_DAMAGE = 1 << 21,     /* a node starts again with a wrong bit or sector in its store */
+    FAULT_RESTORE = 1 << 22,    /* a backup is taken, and put back later */
+    FAULT_COUNT = 23,
     FAULT_ALL = (1 << FAULT_COUNT) - 1,
 };
 
@@ -40,8 +40,7 @@ struct faults {
     uint32_t enabled; /* enum fault */
     uint32_t pause_us_max;
     unsigned down_max; /* machines without a process at a time */
-    unsigned victim;   /* of FAULT_BAD_DISK and FAULT_WIPE */
-    bool wiped;        /* the victim's store is not what it was: it may be catching up */
+    unsigned victim;   /* of FAULT_DAMAGE: a key that is damaged on all owners is lost */
     bool running;
     bool moves[DRIVER_NODES];         /* at its next start */
     uint64_t changed_us;              /* when a fault last began or ended */

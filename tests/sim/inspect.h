@@ -7,7 +7,7 @@
 #include "node/store.h"
 #include "tests/sim/disk.h"
 
-struct inspection { /* fields are private */
+struct inspection { /* only `store` is public */
     const struct disk *disk;
     struct store *store;
     struct effects effects;

@@ -113,6 +113,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 
     options.scripted = true;
     options.n_max = 3;
+    options.nodes = scenario->nodes > 0 ? scenario->nodes : DRIVER_NODES;
     if (scenario->loops > 0)
         options.loops = scenario->loops;
     cluster_init(&cluster, &options);
@@ -132,7 +133,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 bool cluster_scenarios(const struct cluster_options *options, const char *only)
 {
     static const struct scenario *const lists[] = {scenarios_basic, scenarios_library,
-                                                   scenarios_operations};
+                                                   scenarios_operations, scenarios_repair};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

@@ -12,10 +12,12 @@ enum { SECOND_US = 1000000, KEY = 0, LWW_KEY = LEDGER_KEYS - 1 };
 struct scenario {
     const char *name; /* NULL ends a list */
     bool (*run)(struct cluster *cluster);
+    unsigned nodes; /* 0: DRIVER_NODES */
     unsigned loops; /* of each node; 0: drawn from the seed */
 };
 
-extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_operations[];
+extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_operations[],
+    scenarios_repair[];
 
 /* A request of client 0 for KEY, with default options. */
 struct workload_order order_of(unsigned node, enum rpc_method method);

@@ -50,7 +50,6 @@ static bool puts_avoid(struct cluster *cluster, unsigned sick)
             !succeed(cluster, &routed, "a put through libshoal"))
             return false;
     }
-    cluster->faults.victim = sick;
     faults_end(&cluster->faults);
     return true;
 }
@@ -148,6 +147,23 @@ static bool late_lww(struct cluster *cluster)
            shows(cluster, on_key(LWW_KEY, order_of(paused, RPC_GET)), op->value);
 }
 
+/* libshoal has no connection, and the addresses of all owners are silent. It must dial the other
+ * nodes before those three dials time out. */
+static bool silent_owners(struct cluster *cluster)
+{
+    struct workload_order order = library_order(RPC_GET);
+
+    if (!warm_up(cluster, order))
+        return false;
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        driver_kill(&cluster->driver, i);
+        driver_start(&cluster->driver, i);
+        network_block(&cluster->network, WORKLOAD_LIBRARY_ENDPOINT, i,
+                      cluster->checker.owners[KEY] >> i & 1);
+    }
+    return rest(cluster, 5 * SECOND_US) && succeed(cluster, &order, "a get through another node");
+}
+
 const struct scenario scenarios_library[] = {
     {.name = "library_outlives_its_seed", .run = outlives_its_seed},
     {.name = "library_failed_disk", .run = failed_disk},
@@ -156,5 +172,6 @@ const struct scenario scenarios_library[] = {
     {.name = "library_late_delete", .run = late_delete},
     {.name = "library_cut_delete", .run = cut_delete},
     {.name = "library_late_lww", .run = late_lww},
+    {.name = "library_silent_owners", .run = silent_owners},
     {0},
 };

@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The end of a run: the cluster must heal by itself, and then hold what the ledger says. */
+#include "node/core.h"
+#include "node/store_file.h"
+#include "tests/sim/cluster.h"
+#include "tests/sim/inspect.h"
+
+enum {
+    SECOND_US = 1000000,
+    POLL_US = 100000,
+    REUNION_S = 60, /* from the last fault until all nodes are connected */
+    REPAIR_S = 10,  /* from then until all owners hold the same */
+    READ_TIMEOUT_MS = 3000,
+    READS_MAX = 5,
+};
+
+static struct store_key store_key_of(const struct cluster *cluster, unsigned key)
+{
+    struct store_key at = {
+        .space = STORE_OWN, .bucket = ledger_bucket(key), .key = ledger_key_bytes(key)};
+
+    at.position = ring_position(cluster->ring_seed, at.bucket, at.key);
+    at.partition = (unsigned)(at.position >> (64 - __builtin_ctz(cluster->partitions)));
+    return at;
+}
+
+static struct tree_sum partition_sum(const struct cluster *cluster, const struct store *store,
+                                     unsigned partition)
+{
+    const struct tree_source source = store_tree_source(store);
+    const unsigned bits = (unsigned)__builtin_ctz(cluster->partitions);
+
+    return source.sum(source.context, tree_part((struct tree_range){0}, bits, partition));
+}
+
+static struct tree_sum running_sum(const struct cluster *cluster, unsigned node, unsigned partition)
+{
+    return partition_sum(cluster,
+                         driver_part_of(&cluster->driver.machines[node], partition)->node->store,
+                         partition);
+}
+
+/* --- healing -------------------------------------------------------------------------------- */
+
+static bool owners_agree(const struct cluster *cluster, unsigned key)
+{
+    const unsigned partition = store_key_of(cluster, key).partition;
+    const uint64_t hash = running_sum(cluster, cluster->first_owner[key], partition).hash;
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        if (cluster->checker.owners[key] >> i & 1 &&
+            running_sum(cluster, i, partition).hash != hash)
+            return false;
+    return true;
+}
+
+static bool catching_up(const struct machine *machine)
+{
+    for (unsigned loop = 0; loop < machine->loops; loop++)
+        if (machine->parts[MACHINE_LOOP + loop].node->catching_up)
+            return true;
+    return false;
+}
+
+static bool connected(const struct machine *from, const struct machine *to)
+{
+    return from == to || peer_usable(peer_find(from->parts[MACHINE_LOOP].node, to->id, 0));
+}
+
+/* What the faults have left undone, apart from the data; NULL: nothing. */
+static const char *unrest(const struct cluster *cluster)
+{
+    const struct driver *driver = &cluster->driver;
+
+    if (cluster_serving(cluster) < driver->nodes)
+        return "a node does not serve";
+    for (unsigned i = 0; i < driver->nodes * driver->nodes; i++)
+        if (!connected(&driver->machines[i / driver->nodes], &driver->machines[i % driver->nodes]))
+            return "two nodes are not connected";
+    if (faults_rotating(&cluster->faults))
+        return "key rotation is stuck";
+    return workload_idle(&cluster->workload) ? NULL : "a client still waits";
+}
+
+/* What repair has left undone; NULL: nothing. `ret_key` is set if that concerns one key. */
+static const char *unrepaired(const struct cluster *cluster, int *ret_key)
+{
+    if (cluster->stored_us + POLL_US > cluster->heap.now_us)
+        return "nodes still write";
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        if (driver_kept_count(&cluster->driver.machines[i]) > 0)
+            return "hints are left";
+        if (catching_up(&cluster->driver.machines[i]))
+            return "a node is catching up";
+    }
+    for (*ret_key = 0; *ret_key < LEDGER_KEYS; ++*ret_key)
+        if (!owners_agree(cluster, (unsigned)*ret_key))
+            return "the trees of two owners differ";
+    return NULL;
+}
+
+bool cluster_quiet(struct cluster *cluster)
+{
+    const uint64_t since_us = cluster->heap.now_us;
+    uint64_t united_us = since_us;
+
+    for (uint64_t now_us = since_us; cluster_run(cluster, now_us); now_us += POLL_US) {
+        const char *wrong = unrest(cluster);
+        int key = -1;
+
+        if (wrong)
+            united_us = now_us;
+        else
+            wrong = unrepaired(cluster, &key);
+        if (!wrong)
+            break;
+        if (united_us > since_us + REUNION_S * SECOND_US ||
+            now_us > united_us + REPAIR_S * SECOND_US)
+            checker_broken(&cluster->checker, 6, key, "%.1f s after the faults, %s",
+                           (double)(now_us - since_us) / 1e6, wrong);
+    }
+    cluster->healing_us += cluster->heap.now_us - since_us;
+    return !cluster->checker.failed;
+}
+
+/* --- disks ---------------------------------------------------------------------------------- */
+
+struct holdings {
+    struct buffer at[LEDGER_KEYS][DRIVER_NODES]; /* encoded objects; empty: none */
+};
+
+static bool open_store(struct cluster *cluster, const struct disk *disk,
+                       struct inspection *inspection)
+{
+    struct store_options options = {.segment_bytes = cluster->driver.config.segment_bytes,
+                                    .partitions = cluster->partitions};
+    struct store_file state = {0};
+    int r = store_file_decode(disk_small(disk, NODE_FILE_STATE), &state);
+
+    options.store_id = state.store_id;
+    options.log_end = state.log_end;
+    return inspection_open(inspection, disk, &options) && r == 0;
+}
+
+/* The tree of the running node, and the one that a restart would load, must match the records. */
+static void check_tree(struct cluster *cluster, unsigned node, unsigned partition,
+                       const struct store *reopened, const struct holdings *holdings)
+{
+    const struct tree_sum trees[] = {running_sum(cluster, node, partition),
+                                     partition_sum(cluster, reopened, partition)};
+    struct tree_sum sum = {0};
+
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        const struct store_key at = store_key_of(cluster, key);
+        const struct bytes object = buffer_bytes(&holdings->at[key][node]);
+
+        if (at.partition == partition && object.size > 0)
+            tree_sum_add(&sum,
+                         (struct tree_sum){.hash = tree_hash(at.position, object), .count = 1});
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(trees); i++) {
+        if (trees[i].hash != sum.hash || trees[i].count != sum.count)
+            checker_broken(&cluster->checker, 6, -1,
+                           "node %u: the %s tree of partition %u does not match its records", node,
+                           i == 0 ? "running" : "stored", partition);
+    }
+}
+
+/* Reads one loop's disk as a new process would. */
+static void read_disk(struct cluster *cluster, unsigned node, unsigned loop,
+                      struct holdings *holdings)
+{
+    const struct machine *machine = &cluster->driver.machines[node];
+    struct checker *checker = &cluster->checker;
+    CLEANUP(inspection_close) struct inspection inspection = {0};
+
+    if (!open_store(cluster, &machine->parts[MACHINE_LOOP + loop].disk, &inspection)) {
+        checker_broken(checker, 1, -1, "the store of node %u, loop %u does not open", node, loop);
+        return;
+    }
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        const struct store_key at = store_key_of(cluster, key);
+        const bool owns = checker->owners[key] >> node & 1 && at.partition % machine->loops == loop;
+        int r = inspection_read(&inspection, &at, &holdings->at[key][node]);
+
+        if (r != 0 && r != STORE_E_ABSENT)
+            checker_broken(checker, 1, (int)key, "node %u cannot read its record: %d", node, r);
+        if (r == 0 && !owns)
+            checker_broken(checker, 9, (int)key, "loop %u of node %u has a key of others", loop,
+                           node);
+    }
+    for (unsigned partition = loop; partition < cluster->partitions; partition += machine->loops)
+        check_tree(cluster, node, partition, inspection.store, holdings);
+}
+
+/* --- keys ----------------------------------------------------------------------------------- */
+
+/* A read of all owners must show what the disks hold. */
+static void read_finally(struct cluster *cluster, unsigned key, unsigned node,
+                         const struct object *object)
+{
+    struct workload_order order = {.node = node, .key = key, .request.method = RPC_GET};
+    struct rpc_options *options = &order.request.options;
+    const struct op *op;
+
+    rpc_options_default(options);
+    options->r = options->pr = RPC_QUORUM_ALL;
+    options->timeout_ms = READ_TIMEOUT_MS;
+    options->lww = ledger_class(key) == KEY_LWW;
+    options->set = RPC_OPTION_R | RPC_OPTION_PR | RPC_OPTION_TIMEOUT_MS | RPC_OPTION_LWW;
+    op = cluster_call(cluster, &order);
+    /* An idle link to a machine that lost its power breaks only when it is used. */
+    for (unsigned i = 1; op && op->state != OP_DONE && i < READS_MAX; i++)
+        op = cluster_run(cluster, cluster->heap.now_us + SECOND_US / 2)
+                 ? cluster_call(cluster, &order)
+                 : NULL;
+    if (op)
+        checker_final_read(&cluster->checker, (unsigned)(op - cluster->checker.ledger.ops), object);
+}
+
+static void judge_key(struct cluster *cluster, unsigned key, const struct buffer *held)
+{
+    CLEANUP(object_fini) struct object object = {0};
+    struct bytes copies[DRIVER_NODES] = {0};
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        if (cluster->checker.owners[key] >> i & 1)
+            copies[count++] = buffer_bytes(&held[i]);
+    checker_replicas(&cluster->checker, key, copies, count);
+    if (copies[0].size > 0 && !object_decode(&object, copies[0]))
+        checker_broken(&cluster->checker, 1, (int)key, "a stored object cannot be decoded");
+    checker_settled(&cluster->checker, key, &object);
+    for (unsigned i = 0; i < cluster->driver.nodes && !cluster->checker.failed; i++)
+        read_finally(cluster, key, i, &object);
+}
+
+bool cluster_judge(struct cluster *cluster)
+{
+    struct holdings holdings = {0};
+
+    /* A message that the network held back may still bring news. */
+    if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US) || !cluster_ask(cluster) ||
+        !cluster_quiet(cluster))
+        return false;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        cluster->checker.started_us[i] = cluster->driver.machines[i].started_us;
+        for (unsigned loop = 0; loop < cluster->driver.machines[i].loops; loop++)
+            read_disk(cluster, i, loop, &holdings);
+    }
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        judge_key(cluster, key, holdings.at[key]);
+        for (unsigned i = 0; i < DRIVER_NODES; i++)
+            buffer_fini(&holdings.at[key][i]);
+    }
+    return !cluster->checker.failed;
+}
