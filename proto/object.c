@@ -342,10 +342,11 @@ static bool version_visible(const struct version *version, uint64_t wall_ms)
     return version->expires_ms == 0 || version->expires_ms > wall_ms;
 }
 
-/* Another attempt of its write was replaced. */
+/* It is a first attempt, and a retry of its write was replaced. A retry is never outdated: its
+ * client was still waiting, and it may have replaced writes that are newer than its rivals. */
 static bool version_outdated(const struct object *object, const struct version *version)
 {
-    return (version->flags & VERSION_NAMED) &&
+    return (version->flags & (VERSION_NAMED | VERSION_RETRY)) == VERSION_NAMED &&
            (ids_attempts(dead_ids(object), &version->request_id) & ATTEMPT_RETRY);
 }
 
