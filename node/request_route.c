@@ -253,6 +253,11 @@ void request_forward(struct node *node, struct request *request)
 void request_forward_on(struct node *node, struct request *request, enum message_outcome why)
 {
     request->refusal = why;
+    /* A refusal says that nothing was done. That is not known if this node lost a forward. */
+    if (request->forwarded_here && request->forward_lost) {
+        fail_unreachable(node, request);
+        return;
+    }
     if (request->forwarded_here) {
         request_refuse(node, request, why);
         request_release(node, request);

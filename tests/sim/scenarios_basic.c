@@ -196,6 +196,46 @@ static bool other_loops(struct cluster *cluster)
     return value != 0;
 }
 
+/* A node that reaches no owner forwards a put to the other fallback, which forwards it to the
+ * owners and hears nothing. Both fallbacks' disks are full. The error must say that the put may
+ * apply. */
+static bool forward_twice(struct cluster *cluster, unsigned entry)
+{
+    struct workload_order order = order_of(entry, RPC_PUT);
+    const unsigned owners = cluster->checker.owners[KEY];
+    const unsigned other = (unsigned)__builtin_ctz(~(owners | 1U << entry));
+
+    for (unsigned i = 0; i < 3; i++)
+        network_block(&cluster->network, entry, owner_at(cluster, i), true);
+    cluster->driver.machines[entry].knobs.free_bytes = 0;
+    cluster->driver.machines[other].knobs.free_bytes = 0;
+    driver_tell_space(&cluster->driver, other);
+    driver_kill(&cluster->driver, entry); /* so that it has no link to an owner */
+    driver_start(&cluster->driver, entry);
+    if (!rest(cluster, 5 * SECOND_US))
+        return false;
+    for (unsigned i = 0; i < 3; i++)
+        network_block(&cluster->network, owner_at(cluster, i), other, true);
+    order.request.options.timeout_ms = 10000;
+    (void)workload_issue(&cluster->workload, &order);
+    if (!rest(cluster, SECOND_US / 10))
+        return false;
+    for (unsigned i = 0; i < 3 * 16; i++) /* each time half of them */
+        driver_break_links(&cluster->driver, owner_at(cluster, i % 3));
+    if (!rest(cluster, SECOND_US))
+        return false;
+    faults_end(&cluster->faults);
+    return cluster_quiet(cluster);
+}
+
+static bool lost_second_forward(struct cluster *cluster)
+{
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        if (!(cluster->checker.owners[KEY] >> i & 1) && !forward_twice(cluster, i))
+            return false;
+    return true;
+}
+
 const struct scenario scenarios_basic[] = {
     {.name = "put_here_get_there", .run = put_here_get_there},
     {.name = "delete", .run = delete_it},
@@ -207,5 +247,6 @@ const struct scenario scenarios_basic[] = {
     {.name = "split_off", .run = split_off},
     {.name = "hop", .run = hop, .loops = 3},
     {.name = "other_loops", .run = other_loops, .loops = 2},
+    {.name = "lost_second_forward", .run = lost_second_forward},
     {0},
 };
