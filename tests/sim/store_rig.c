@@ -181,6 +181,31 @@ static bool is_open(const struct rig *rig)
     return status.opened;
 }
 
+static uint64_t position_of(const struct rig *rig, unsigned key)
+{
+    return rig->position ? rig->position(key) : key * UINT64_C(0x9e3779b97f4a7c15);
+}
+
+/* The stored sums against the index, wherever a key of the rig can lie. */
+static bool tree_adds_up(const struct rig *rig)
+{
+    const struct tree_source tree = store_tree_source(rig->store);
+    struct tree_item items[RIG_KEYS];
+
+    for (unsigned key = 0; key < rig->key_count; key++) {
+        const struct tree_range leaf = tree_part((struct tree_range){0}, TREE_STORED_BITS,
+                                                 position_of(rig, key) >> (64 - TREE_STORED_BITS));
+        const unsigned count = tree.items(tree.context, leaf, items, RIG_KEYS);
+        struct tree_sum stored = tree.sum(tree.context, leaf), added = {0};
+
+        for (unsigned i = 0; i < count; i++)
+            tree_sum_add(&added, (struct tree_sum){items[i].hash, 1, items[i].size});
+        if (count < RIG_KEYS && memcmp(&stored, &added, sizeof(added)) != 0)
+            return false;
+    }
+    return true;
+}
+
 void rig_open(struct rig *rig)
 {
     struct store_segment segments[DISK_FILES_MAX];
@@ -196,6 +221,7 @@ void rig_open(struct rig *rig)
     pump(rig);
     for (unsigned i = 0; i < WAITS_MAX && !is_open(rig) && !rig->dead; i++)
         rig_pass(rig, 1000);
+    assert(!is_open(rig) || tree_adds_up(rig));
 }
 
 void rig_end(struct rig *rig, enum rig_crash crash)
@@ -322,11 +348,10 @@ struct store_key rig_key(const struct rig *rig, enum store_space space, unsigned
                          char name[static 16])
 {
     int size = snprintf(name, 16, "key-%u", key);
-    uint64_t position = rig->position ? rig->position(key) : key * UINT64_C(0x9e3779b97f4a7c15);
 
     return (struct store_key){.space = space,
                               .partition = key % RIG_PARTITIONS,
-                              .position = position,
+                              .position = position_of(rig, key),
                               .bucket = bytes_of_string("b"),
                               .key = bytes_of(name, (size_t)size)};
 }
@@ -457,6 +482,25 @@ static bool may_show(const struct rig_key *history, uint32_t version, bool opene
     return false;
 }
 
+/* The key's item against what a read of it has just given. */
+static bool tree_shows(const struct rig *rig, unsigned number, int outcome)
+{
+    const struct tree_source tree = store_tree_source(rig->store);
+    struct tree_item items[RIG_KEYS];
+    char name[16];
+    struct store_key key = rig_key(rig, STORE_OWN, number, name);
+    const struct bytes object = outcome == 0 ? buffer_bytes(&rig->read) : bytes_of(NULL, 0);
+    unsigned count =
+        tree.items(tree.context, (struct tree_range){key.position, 64}, items, RIG_KEYS);
+
+    store_expect(rig->store, &key);
+    for (unsigned i = 0; i < count; i++) {
+        if (items[i].fingerprint == key.fingerprint)
+            return outcome != STORE_E_ABSENT && items[i].hash == tree_hash(key.position, object);
+    }
+    return outcome == STORE_E_ABSENT;
+}
+
 static const char *check_key(struct rig *rig, enum store_space space, unsigned key, bool opened)
 {
     static char complaint[200];
@@ -466,6 +510,8 @@ static const char *check_key(struct rig *rig, enum store_space space, unsigned k
     int r = rig_get(rig, space, key, &version);
     bool shown = (r == 0 && version != 0) || r == STORE_E_ABSENT;
 
+    if (space == STORE_OWN && (shown || r == STORE_E_UNREADABLE) && !tree_shows(rig, key, r))
+        return "an item of the tree differs from its record";
     store_status(rig->store, &status);
     /* R-torn takes a hole before a later write for damage: what was newest cannot be read, or, with
      * a list of segments in the hole, what was cut off before. */
@@ -499,7 +545,7 @@ static const char *check(struct rig *rig, bool opened)
         if (complaint)
             return complaint;
     }
-    return NULL;
+    return tree_adds_up(rig) ? NULL : "the sums of the tree differ from its items";
 }
 
 const char *rig_check(struct rig *rig)

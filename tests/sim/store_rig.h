@@ -111,7 +111,8 @@ void rig_settle(struct rig *rig, unsigned turns);
 /* As a node that stops cleanly: settles, and the store writes its last checkpoint. */
 void rig_stop(struct rig *rig);
 
-/* NULL, or what is wrong with what the store shows: every key must show its newest state. */
+/* NULL, or what is wrong with what the store shows: every key must show its newest state, and the
+ * hash tree must equal the data. */
 const char *rig_check(struct rig *rig);
 /* The same of a store just opened: each key must show a state that was durable when the last run
  * ended, or one set since. What it shows is its newest state from then on. */
