@@ -244,8 +244,9 @@ static int read_again(struct store *store, struct pending *pending, bool refused
                         "store-damaged segment=%" PRIu64 " offset=%" PRIu64
                         " hint=\"a record cannot be read; it will be repaired from peers\"",
                         pending->segment, pending->offset);
+            store_state_unreadable(store, entry);
+            store_mend_flaw(store, store_segments_find(&store->segments, entry->segment));
         }
-        store_state_unreadable(store, entry);
         return STORE_E_UNREADABLE;
     }
     r = read_memory(store, &pending->key, entry, ret_record);
@@ -393,6 +394,8 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
         store_recovery_tick(store, effects);
     else if (!store->failed)
         store_space_tick(store, effects);
+    if (can_write(store) && !store->stopping)
+        store_mend_tick(store, effects);
     if (!store->reads_wait)
         return;
     store->reads_wait = false;

@@ -163,6 +163,15 @@ MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint
 /* The own records as a hash tree, which follows every change; for as long as the store lives. */
 struct tree_source store_tree_source(const struct store *store);
 
+/* Every partition was compared with its other owners since keys were last lost, and the result is
+ * synced. The store gives up its damaged segments in the background, then clears `lost_keys`. */
+void store_forgive(struct store *store);
+/* Drops the entries whose records are destroyed and that no peer has replaced, and sets
+ * `lost_keys`. Their keys then read as absent, so `lost` must take the vote from each position. An
+ * open store loses keys nowhere else. Call it now and then. */
+void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
+                     void *context);
+
 /* What the record takes on disk; 0: there is none. */
 uint64_t store_size(const struct store *store, const struct store_key *key);
 

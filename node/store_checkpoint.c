@@ -64,6 +64,8 @@ bool store_checkpoint_due(const struct store *store)
 {
     if (store->failed || store->failed_once || store->options.checkpoint_bytes == UINT64_MAX)
         return false;
+    if (store->checkpoint.outdated)
+        return has_room(store);
     if (store->compaction.first_passes > 0 && !store->stopping)
         return false;
     return store->writer.appended - store->checkpoint.base >= behind_max(store) && has_room(store);
@@ -200,6 +202,7 @@ static void cut(struct store *store, struct effects *effects)
         buffer_fini(object);
         store_checkpoint_abandon(store, effects);
         checkpoint->base = store->writer.appended;
+        checkpoint->outdated = false;
         return;
     }
     append(store, LOG_SLICE);
@@ -223,12 +226,13 @@ static void encode_segments(const struct store *store, struct buffer *object)
         unsigned damaged = segment->damaged ? CHECKPOINT_DAMAGED : 0;
         unsigned doubtful = segment->doubtful ? CHECKPOINT_DOUBTFUL : 0;
         unsigned stuck = segment->stuck ? CHECKPOINT_STUCK : 0;
+        unsigned flawed = segment->flawed ? CHECKPOINT_FLAWED : 0;
 
         buffer_append_u64(object, segment->id);
         buffer_append_u64(object, segment->size);
         buffer_append_u32(object, (uint32_t)segment->end);
         buffer_append_u32(object, (uint32_t)segment->loose);
-        buffer_append_u8(object, (uint8_t)(damaged | doubtful | stuck));
+        buffer_append_u8(object, (uint8_t)(damaged | doubtful | stuck | flawed));
     }
 }
 
@@ -277,6 +281,7 @@ static void end(struct store *store, struct effects *effects)
     checkpoint->former = checkpoint->file;
     checkpoint->former_size = checkpoint->offset;
     checkpoint->base = checkpoint->begun;
+    checkpoint->outdated = false;
     checkpoint->state = CHECKPOINT_IDLE;
     store->checkpoints++;
     store->compaction.first_passes = COMPACTION_FIRST_PASSES;
@@ -326,6 +331,7 @@ void store_checkpoint_discard(struct store *store, struct effects *effects)
     unlink_file(checkpoint->file, 0, effects);
     checkpoint->state = CHECKPOINT_IDLE;
     checkpoint->base = store->writer.appended;
+    checkpoint->outdated = false;
 }
 
 void store_checkpoint_abandon(struct store *store, struct effects *effects)

@@ -34,6 +34,7 @@ enum checkpoint_segment_flag {
     CHECKPOINT_DAMAGED = 1 << 0,
     CHECKPOINT_DOUBTFUL = 1 << 1,
     CHECKPOINT_STUCK = 1 << 2,
+    CHECKPOINT_FLAWED = 1 << 3,
 };
 
 enum checkpoint_state {
@@ -48,6 +49,7 @@ struct store_checkpoint {
     uint64_t file;   /* of the round under way, or of the last one */
     uint64_t former; /* the one that counts; 0: none */
     uint64_t former_size;
+    bool outdated;                          /* it tells of damage that has ended */
     uint64_t offset;                        /* the end of the file */
     unsigned shard;                         /* the next to cut */
     uint64_t entries;                       /* that were cut */

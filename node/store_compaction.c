@@ -4,6 +4,7 @@
 #include "node/store_state.h"
 #include "proto/memory.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 enum {
@@ -60,7 +61,7 @@ static void copy_live(struct store *store, const struct log_record *record, bool
     struct log_record copy = *record;
     uint64_t segment, offset;
 
-    if (damaged) {
+    if (damaged && !(entry->flags & ENTRY_ERASED)) {
         store_state_unreadable(store, entry);
         copy.kind = LOG_UNREADABLE;
         copy.record.object = bytes_of(NULL, 0);
@@ -165,12 +166,31 @@ static void end(struct store_compaction *compaction)
     compaction->look = true;
 }
 
+/* Entries that still point into the victims have no record there. */
+static void mark_lost(struct store *store)
+{
+    const struct store_victims *victims = &store->compaction.victims;
+    bool any = false;
+
+    for (unsigned i = 0; i < victims->count; i++) {
+        struct segment *segment = store_segments_find(&store->segments, victims->at[i]);
+
+        if (segment->live == 0 && !segment_has_damage(segment))
+            continue;
+        store_mend_flaw(store, segment);
+        any = segment->stuck = true;
+    }
+    if (any)
+        store_mend_mark_lost(store);
+}
+
 /* Everything that the index shows in the segments was seen and copied, or they stay. */
 static void end_copies(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
     unsigned kept = 0;
 
+    mark_lost(store);
     for (unsigned i = 0; i < compaction->victims.count; i++) {
         struct segment *segment = store_segments_find(&store->segments, compaction->victims.at[i]);
 
@@ -180,7 +200,6 @@ static void end_copies(struct store *store, struct effects *effects)
         }
         /* What was copied out of it, or is dead, is still there and will not be counted: now no
          * removal is known to be the last. */
-        segment->stuck = true;
         store->erasures_frozen = true;
     }
     compaction->victims.count = kept;
@@ -244,6 +263,8 @@ static void take_record(struct store *store, const struct scan_item *item)
 
     if (lies_at(entry, compaction->victims.at[compaction->victim], item->offset))
         hold(compaction, item);
+    else if (compaction->uncounted || item->whole_to < item->offset)
+        store->inexact = true; /* R-erase: a count may be too high, never too low */
     else
         take_dead(compaction, &item->record, item->object_damaged, entry);
 }
@@ -268,6 +289,7 @@ static void begin_victim(struct store *store)
     const struct segment *segment =
         store_segments_find(&store->segments, compaction->victims.at[compaction->victim]);
 
+    compaction->uncounted = segment_has_damage(segment);
     store_scan_start(&compaction->scan, store->options.store_id, segment->id, segment->size,
                      SCAN_TURN_SIZE);
 }
@@ -283,7 +305,7 @@ static struct scan_item take_records(struct store *store)
         struct scan_item *item = &items[count];
         bool is_key;
 
-        store_scan_next(&store->compaction.scan, item);
+        store_scan_salvage(&store->compaction.scan, item);
         is_key = item->kind == SCAN_RECORD && item->record.kind < LOG_SEGMENTS;
         if (is_key)
             store_index_expect(&store->index, item->record.record.key.position);
@@ -295,6 +317,11 @@ static struct scan_item take_records(struct store *store)
             return *item;
         count = 0;
     }
+}
+
+static struct segment *current(const struct store *store)
+{
+    return store_segments_find(&store->segments, store->compaction.scan.segment);
 }
 
 /* Takes what was read; at the end of a segment goes on to the next. */
@@ -311,6 +338,8 @@ static void scan_on(struct store *store)
             compaction->state = COMPACTION_READ;
             return;
         } else if (item.kind == SCAN_END) {
+            if (item.whole_to < current(store)->end)
+                store_mend_flaw(store, current(store));
             if (++compaction->victim == compaction->victims.count)
                 break;
             begin_victim(store);
@@ -470,11 +499,8 @@ void store_compaction_turn(struct store *store, struct effects *effects)
 /* What could not be read may be whole, and must not be taken for damage. */
 static void let_rest(struct store *store)
 {
-    struct store_compaction *compaction = &store->compaction;
-
-    store_segments_find(&store->segments, compaction->scan.segment)->rests_until_ms =
-        store->now_ms + REST_MS;
-    abandon(compaction);
+    current(store)->rests_until_ms = store->now_ms + REST_MS;
+    abandon(&store->compaction);
 }
 
 void store_compaction_read(struct store *store, const struct event *event, struct effects *effects)
@@ -483,7 +509,8 @@ void store_compaction_read(struct store *store, const struct event *event, struc
 
     if (compaction->state != COMPACTION_WAIT || event->from != compaction->token || store->failed)
         return;
-    if (event->error != 0) {
+    /* A segment that was missing when the store opened reads as an empty one. */
+    if (event->error != 0 && !(event->error == ENOENT && current(store)->damaged)) {
         let_rest(store);
         return;
     }

@@ -56,7 +56,8 @@ struct store_compaction {
     uint64_t budget;       /* bytes that this turn may still read or copy */
     uint64_t write;
     uint64_t token;
-    bool look; /* something changed since no segment was found worth it */
+    bool uncounted; /* `older` may not count the dead records of the victim being read */
+    bool look;      /* something changed since no segment was found worth it */
     struct store_scan scan;
     struct buffer ids; /* the object of a LOG_VOID record */
     struct buffer held, read;

@@ -83,8 +83,8 @@ static void tell_missing(const struct store *store, struct effects *effects)
         return;
     effects_log(effects, LOG_ERROR,
                 "store-incomplete missing=%u first=%016" PRIx64 ".log hint=\"files of the log are "
-                "gone, and records with them: this node's answers do not count any more. Its peers "
-                "have copies: keep their stores, and find out what removed these files\"",
+                "gone, and records with them: this node fetches them from its peers. "
+                "Keep their stores, and find out what removed these files\"",
                 recovery->missing_count, recovery->missing);
 }
 
@@ -233,6 +233,7 @@ static void judge_suspect(struct store *store, const struct suspect *suspect)
         store_segments_find(&store->segments, file->id)->damaged = true;
     if (fault != STORE_FAULT_RECORD)
         return;
+    store_mend_flaw(store, store_segments_find(&store->segments, file->id));
     entry = store_state_find(store, &suspect->header.record.key);
     if (!entry || entry->sequence < suspect->header.sequence) {
         struct log_record unreadable = suspect->header;
@@ -291,6 +292,22 @@ static void judge_tails(struct store *store)
     }
 }
 
+/* A checkpoint knows the records of files that are gone or cut short. With their hashes in the
+ * tree, no comparison would fetch them. */
+static void judge_entries(struct store *store)
+{
+    struct index_cursor cursor = {0};
+    struct entry *entry;
+
+    while (store->lost_keys && (entry = store_index_next(&store->index, &cursor)) != NULL) {
+        const struct file *file = store_recovery_file(store->recovery, entry->segment);
+
+        if (!(entry->flags & ENTRY_ERASED) &&
+            (file->absent || (uint64_t)entry->offset + entry->size > file->size))
+            store_state_unreadable(store, entry);
+    }
+}
+
 /* A removal that no older record is left of says nothing. */
 static void drop_erased(struct store *store)
 {
@@ -344,9 +361,11 @@ void store_recovery_judge(struct store *store, struct effects *effects)
         if (!recovery->files[i].superseded && !recovery->files[i].absent)
             judge_end(store, &recovery->files[i]);
     }
+    judge_entries(store);
     judge_tails(store);
     judge_checkpoints(store, effects);
     store->lost_keys |= store->refused;
+    store->mending |= store->lost_keys || store->corrupt_bytes > 0;
     store->erasures_frozen = recovery->suspect_count > 0 || store->lost_keys ||
                              (recovery->load.flags & CHECKPOINT_FROZEN) != 0;
     drop_erased(store);

@@ -263,6 +263,8 @@ static void add_segment(struct store *store, const struct file *file,
     segment->damaged = known && (known->flags & CHECKPOINT_DAMAGED);
     segment->doubtful = known && (known->flags & CHECKPOINT_DOUBTFUL);
     segment->stuck = known && (known->flags & CHECKPOINT_STUCK);
+    if (known && (known->flags & (CHECKPOINT_FLAWED | CHECKPOINT_STUCK)))
+        store_mend_flaw(store, segment);
 }
 
 /* The files that there are and those that the checkpoint knows, in one order. */

@@ -191,6 +191,18 @@ static void skip_batch(struct store_scan *scan, struct scan_item *item)
     scan->in_batch = false;
 }
 
+/* Its header is decoded. */
+static void take_record(struct store_scan *scan, struct bytes bytes, struct scan_item *item)
+{
+    struct log_record *record = &item->record;
+
+    item->kind = SCAN_RECORD;
+    item->offset = scan->at;
+    item->size = record->size;
+    item->object_damaged = bytes.size < record->size || log_decode_object(bytes, record) != 0;
+    scan->at = MIN(scan->at + record->size, scan->size);
+}
+
 static void next_record(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = rest(scan);
@@ -213,11 +225,7 @@ static void next_record(struct store_scan *scan, struct scan_item *item)
         skip_batch(scan, item);
         return;
     }
-    item->kind = SCAN_RECORD;
-    item->offset = scan->at;
-    item->size = record->size;
-    item->object_damaged = bytes.size < record->size || log_decode_object(bytes, record) != 0;
-    scan->at = MIN(scan->at + record->size, scan->size);
+    take_record(scan, bytes, item);
 }
 
 void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
@@ -237,4 +245,44 @@ void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
     if (!scan->hunting && next_batch(scan, ret_item))
         return;
     hunt(scan, ret_item);
+}
+
+/* False: it stepped over bytes that are no record. */
+static bool salvage_here(struct store_scan *scan, struct scan_item *item)
+{
+    const struct bytes bytes = rest(scan);
+    struct log_record *record = &item->record;
+
+    if (bytes.size < LOG_RECORD_SIZE) {
+        item->kind = at_end(scan) ? SCAN_END : SCAN_MORE;
+        return true;
+    }
+    if (log_decode_batch(place(scan), bytes, &item->batch) == 0) {
+        scan->at += LOG_BATCH_SIZE;
+        return false;
+    }
+    if (log_measure_record(bytes, record) == 0) {
+        if (bytes.size < record->header_size && !at_end(scan))
+            return true;
+        if (bytes.size >= record->header_size &&
+            log_decode_header(place(scan), bytes, record) == 0) {
+            if (bytes.size >= record->size || at_end(scan))
+                take_record(scan, bytes, item);
+            return true;
+        }
+    }
+    if (!scan->hunting)
+        scan->hunt_from = scan->at;
+    scan->hunting = true;
+    scan->at += LOG_ALIGN;
+    return false;
+}
+
+void store_scan_salvage(struct store_scan *scan, struct scan_item *ret_item)
+{
+    *ret_item = (struct scan_item){.kind = SCAN_MORE};
+    do
+        ret_item->offset = scan->at;
+    while (!salvage_here(scan, ret_item));
+    ret_item->whole_to = scan->hunting ? scan->hunt_from : ret_item->offset;
 }

@@ -26,6 +26,7 @@ struct scan_item {
     struct log_batch batch;
     struct log_record record; /* views live until something else than a record is told */
     bool object_damaged;      /* RECORD: the key is known, its object is not what was written */
+    uint64_t whole_to;        /* store_scan_salvage: where it first skipped bytes, else `offset` */
 };
 
 struct store_scan { /* private */
@@ -52,6 +53,10 @@ void store_scan_skip(struct store_scan *scan, uint64_t offset);
 void store_scan_fini(struct store_scan *scan);
 
 void store_scan_next(struct store_scan *scan, struct scan_item *ret_item);
+
+/* In place of store_scan_next, for a caller whose index tells which records count. Gives only
+ * RECORD, MORE and END. It finds every valid header, also in a damaged batch. */
+void store_scan_salvage(struct store_scan *scan, struct scan_item *ret_item);
 
 /* After SCAN_RECORD: the record's bytes, as far as the file has them; they live as its views. */
 struct bytes store_scan_bytes(const struct store_scan *scan, const struct scan_item *item);

@@ -124,6 +124,7 @@ void store_state_readable(struct store *store, struct entry *entry, struct bytes
     entry->hash = tree_hash(entry->position, object);
     store_tree_count(&store->tree, entry, true);
     store->unreadable--;
+    store_segments_find(&store->segments, entry->segment)->stuck = false;
 }
 
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,

@@ -8,6 +8,7 @@
 #include "node/store_compaction.h"
 #include "node/store_index.h"
 #include "node/store_kept.h"
+#include "node/store_mend.h"
 #include "node/store_scan.h"
 #include "node/store_segments.h"
 #include "node/store_tree.h"
@@ -55,6 +56,8 @@ struct store {
     struct store_damage *damage;      /* what recovery found; kept for a check only */
     unsigned damage_count, damage_capacity;
     bool lost_keys;
+    bool mending;         /* damage was found, and has not ended yet */
+    bool forgiven;        /* peers have made up for the lost keys */
     bool refused;         /* read_only: some could not be read */
     bool erasures_frozen; /* some older record may be there and not be counted: drop no removal */
     bool inexact;         /* some older records are counted that are gone */

@@ -15,7 +15,21 @@ enum {
 struct candidate {
     const struct segment *segment;
     uint64_t room; /* on disk: a segment that was closed early takes its whole file */
+    bool urgent;
 };
+
+/* Damage waits for space, so that it does not block the passes that make some. */
+static bool is_urgent(const struct store *store, const struct segment *segment)
+{
+    return segment->doubtful ||
+           (segment_has_damage(segment) && segment->live <= store_space_share(store));
+}
+
+static bool must_stay(const struct store *store, const struct segment *segment)
+{
+    return (segment->damaged && !store->forgiven) || (segment->stuck && segment->live > 0) ||
+           segment->rests_until_ms > store->now_ms;
+}
 
 /* Whether giving it up is worth the copying: two thirds of it dead. Under uniform overwrites the
  * log then takes 1.65 times what is live, and a write has 0.5 records copied and 1.5 looked at; at
@@ -27,12 +41,12 @@ static bool is_worth_it(const struct candidate *candidate, bool pressed)
 {
     const struct segment *segment = candidate->segment;
 
-    if (segment->doubtful || segment->live < candidate->room / 3)
+    if (candidate->urgent || segment->live < candidate->room / 3)
         return true;
     return pressed && segment->live + candidate->room / 10 < segment->size;
 }
 
-/* Doubtful ones first, then by their live part. */
+/* Urgent ones first, then by their live part. */
 static int compare_candidates(const void *a, const void *b)
 {
     const struct candidate *left = a, *right = b;
@@ -40,8 +54,8 @@ static int compare_candidates(const void *a, const void *b)
     uint64_t left_part = left->segment->live * right->room;
     uint64_t right_part = right->segment->live * left->room;
 
-    if (left->segment->doubtful != right->segment->doubtful)
-        return left->segment->doubtful ? -1 : 1;
+    if (left->urgent != right->urgent)
+        return left->urgent ? -1 : 1;
     if (left_part != right_part)
         return left_part < right_part ? -1 : 1;
     return (left->segment->id > right->segment->id) - (left->segment->id < right->segment->id);
@@ -56,13 +70,12 @@ static unsigned find_candidates(const struct store *store, struct candidate **re
 
     for (unsigned i = 0; i < store->segments.count; i++) {
         const struct segment *segment = &store->segments.at[i];
-        const struct candidate candidate = {segment,
-                                            MAX(segment->size, store->options.segment_bytes)};
+        const struct candidate candidate = {
+            segment, MAX(segment->size, store->options.segment_bytes), is_urgent(store, segment)};
 
         if (!store_writer_sealed(&store->writer, segment->id))
             break;
-        if (segment->damaged || segment->stuck || segment->rests_until_ms > store->now_ms ||
-            !is_worth_it(&candidate, pressed))
+        if (must_stay(store, segment) || !is_worth_it(&candidate, pressed))
             continue;
         if (!found)
             found = mem_resize(NULL, store->segments.count - i, sizeof(*found));

@@ -71,13 +71,23 @@ static void votes_whole(struct node *node)
 {
     node->recovery_syncs = false;
     node->recovered = true;
+    store_forgive(node->store);
     set_lost_history(node, false);
     effects_log(node->effects, LOG_INFO, "caught-up loop=%u", node->config.loop);
+}
+
+static void lose_key(void *context, uint64_t position)
+{
+    struct node *node = context;
+
+    recent_forget(node->recent, position, node->now_ms);
+    votes_lose(node, layout_partition(node->layout, position));
 }
 
 /* R-sync: what was fetched must survive a power loss before store/state says that it is there. */
 void votes_tick(struct node *node)
 {
+    store_drop_lost(node->store, lose_key, node);
     if (!node->catching_up || !repair_all_vote(node->repair))
         return;
     if (!node->recovery_syncs)

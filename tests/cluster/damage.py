@@ -56,10 +56,21 @@ def restart(nodes, node):
 def check_recovered(nodes, node):
     def recovered():
         status = node.status()
-        return (status['catching_up'], status['unreadable_keys'], status['keys']) == (None, 0, len(KEYS))
+        harm = status['catching_up'] or status['unreadable_keys'] or status['corrupt_bytes']
+        return not harm and status['keys'] == len(KEYS)
 
     wait_until('it has recovered', recovered)
     check_reads(nodes, {'r': 'all', 'pr': 'all'})
+
+
+def check_stays_whole(nodes, node):
+    node.stop()
+    result = shoald('--check', node.data)
+    assert result.returncode == 0 and 'corrupt     0 bytes' in result.stdout, result
+    before = len(node.log())
+    restart(nodes, node)
+    since = node.log()[before:]
+    assert 'store-open' in since and 'catching-up' not in since, since
 
 
 def test_flipped_bits_are_never_served(cluster):
@@ -72,6 +83,7 @@ def test_flipped_bits_are_never_served(cluster):
     check_reads(nodes, {'r': 2})
     check_recovered(nodes, nodes[1])
     assert 'store-damaged' in nodes[1].log(), nodes[1].log_end()
+    check_stays_whole(nodes, nodes[1])
 
 
 def test_an_unfinished_end_is_cut_off_and_forgotten(cluster):
@@ -98,6 +110,7 @@ def test_a_node_whose_log_is_gone_does_not_serve_as_if_it_were_new(cluster):
     assert 'catching-up reason="the store lost part' in nodes[1].log()
     assert 'store-incomplete missing=1 first=0000000000000001.log' in nodes[1].log()
     check_recovered(nodes, nodes[1])
+    check_stays_whole(nodes, nodes[1])
 
 
 @slow
