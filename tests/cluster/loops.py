@@ -14,7 +14,7 @@ LOOPS_MAX = 4
 
 def prepared(cluster, loops):
     """A node for each number of loops, with room for LOOPS_MAX of them at its ports."""
-    names = 'abcd'[:len(loops)]
+    names = 'abcde'[:len(loops)]
     nodes = cluster.add_group(names)
     ports = [(free_block(LOOPS_MAX), free_block(LOOPS_MAX)) for _ in nodes]
     for node, count, (client, peers) in zip(nodes, loops, ports):

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """What takes a while to show: a node that stands still for 30 s under load, clients that send a byte
-a second, nodes that are killed again and again before they have formed a cluster."""
+a second, nodes that are killed again and again before they have formed a cluster, and one short
+round of `tests/cluster/soak`."""
 import random
 import threading
 import time
@@ -10,6 +11,7 @@ import msgpack
 
 from cluster import Refused, run, wait_delivered, wait_until, wait_whole
 from hostile import MIB, Watch, dialled
+from soak_faults import soak
 
 BUCKET = 'soak'
 STILL_S = 30.
@@ -117,6 +119,10 @@ def test_nodes_that_are_killed_while_they_form_form_all_the_same(cluster):
     for node in nodes:
         node.call('put', BUCKET, node.name, b'v', {'w': 'all'})
         assert nodes[0].call('get', BUCKET, node.name, {'r': 'all'})['values'] == [b'v']
+
+
+def test_faults_lose_nothing_and_replicas_become_identical(cluster):
+    soak(cluster, seconds=5, key_count=500)
 
 
 if __name__ == '__main__':

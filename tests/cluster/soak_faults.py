@@ -1,0 +1,213 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rounds of kills, pauses, wipes and flipped bits under a light load; `tests/cluster/soak` runs them.
+
+Every read is checked against what was acknowledged. After each round the load stops, and every key
+is read once from all its owners. They must agree at this first read, so read repair cannot help."""
+import collections
+import dataclasses
+import itertools
+import os
+import random
+import sys
+import threading
+import time
+
+import loops
+from cluster import Client, Refused, patiently, run, wait_until, wait_whole
+
+BUCKET = 'soak'
+WRITERS = 4
+PACE_S = 0.04  # between the writes of one writer
+ROUND_S = 50.
+QUIET_S = 8.  # from the last fault to the check, which leaves it 2 s of the 10 s that are promised
+# Owners' reads and writes overlap, so a read must show every write that was acknowledged before it.
+READ = {'r': 2, 'pr': 2, 'timeout_ms': 400}
+WRITE = {'w': 2, 'pw': 2, 'timeout_ms': 400}
+EVERY_OWNER = {'r': 'all', 'pr': 'all', 'sloppy': False, 'explain': True}
+
+
+@dataclasses.dataclass
+class Key:
+    """The values that a key must have, and those that it may have after writes that failed."""
+    name: str
+    must: set
+    may: set = dataclasses.field(default_factory=set)
+    changed: float = 0.
+
+    def check(self, answer):
+        shown = set(answer['values'])
+        lost, revived = self.must - shown, shown - self.must - self.may
+        assert not lost, f'{self.name} lost {[value[:30] for value in lost]}'
+        assert not revived, f'{self.name} revived {[value[:30] for value in revived]}'
+        return shown
+
+    def change(self, client):
+        """Replaces or deletes what a read shows, or adds a sibling to it."""
+        answer = client.call('get', BUCKET, self.name, READ)
+        old, new, options = self.check(answer), {new_value()}, {**WRITE, 'context': answer['context']}
+        kind, = random.choices(['replace', 'delete', 'sibling'], [6, 3, 1])
+        if kind == 'sibling':
+            old, options = set(), WRITE
+        elif kind == 'delete' and old:
+            new = set()
+        self.changed = time.monotonic()
+        self.must, self.may = self.must - old, self.may | old | new
+        client.call('put' if new else 'delete', BUCKET, self.name, *new, options)
+        self.must, self.may = self.must | new, self.may - old - new
+
+
+def new_value():
+    return random.randbytes(50 if random.random() < 0.99 else 2000).hex().encode()
+
+
+class Writer(threading.Thread):
+    """Changes keys that no other writer changes. Goes to another node after each failure."""
+
+    def __init__(self, nodes, keys):
+        super().__init__(daemon=True)
+        self.nodes, self.keys = nodes, keys
+        self.over, self.fault, self.acked = threading.Event(), None, 0
+
+    def run(self):
+        hot = self.keys[:20]
+        while not self.fault and not self.over.wait(PACE_S):
+            try:
+                with Client(random.choice(self.nodes).client_port, timeout=0.5) as client:
+                    while not self.over.wait(PACE_S):
+                        random.choice(random.choice([hot, self.keys])).change(client)
+                        self.acked += 1
+            except (OSError, Refused):
+                continue
+            except Exception as error:  # pylint: disable=broad-except
+                self.fault = error
+
+
+def wait_recovered(nodes):
+    """A write has two sure copies, so only one store at a time may lack data."""
+    wait_whole(nodes)
+    for node in nodes:
+        wait_until(f'{node.name} has recovered', lambda node=node: not any(
+            map(node.status().get, ['catching_up', 'unreadable_keys', 'hints_pending'])))
+
+
+def outage(longest_s):
+    time.sleep(longest_s * random.random() ** 2)
+
+
+def kill(nodes, longest_s):
+    victims = random.sample(nodes, random.choice([1, 1, 1, 2, 2, len(nodes)]))
+    for node in victims:
+        assert node.running(), f'{node.name} ended by itself'
+        node.kill()
+    outage(longest_s)
+    return [node.start() for node in victims]
+
+
+def pause(nodes, longest_s):
+    victims = random.sample(nodes, random.choice([1, 1, 2]))
+    for node in victims:
+        node.pause()
+    outage(longest_s)
+    for node in victims:
+        node.resume()
+    return victims
+
+
+def wipe(nodes, longest_s):
+    wait_recovered(nodes)
+    node = random.choice(nodes)
+    node.kill()
+    node.wipe()
+    outage(longest_s)
+    return [node.start()]
+
+
+def flip(nodes, _longest_s):
+    """Flips bits anywhere in a log. Without its checkpoints the node reads the whole log when it
+    starts, so the time to recover does not depend on when a read or the scrub meets the damage."""
+    wait_recovered(nodes)
+    node = random.choice(nodes)
+    node.stop()
+    for path in list(node.data.rglob('*.index')):
+        path.unlink()
+    sizes = {path: len(path.read_bytes().rstrip(b'\0')) for path in node.data.rglob('*.log')}
+    for path in random.choices(list(sizes), list(sizes.values()), k=random.choice([1, 3, 20])):
+        with open(path, 'r+b') as file:
+            offset = random.randrange(sizes[path])
+            byte, = os.pread(file.fileno(), 1, offset)
+            os.pwrite(file.fileno(), bytes([byte ^ 1 << random.randrange(8)]), offset)
+    return [node.start()]
+
+
+FAULTS = [kill, pause, wipe, flip]
+
+
+def in_batches(node, requests):
+    with node.connect() as client:
+        for at in range(0, len(requests), 200):
+            yield from client.pipeline(requests[at:at + 200])
+
+
+def check_replicas(node, keys):
+    keys = sorted(keys, key=lambda key: -key.changed)
+    for key, answer in zip(keys, in_batches(node, [('get', BUCKET, key.name, EVERY_OWNER) for key in keys])):
+        assert not isinstance(answer, Refused), f'{key.name}: {answer}'
+        key.check(answer)
+        verdicts = {each['node']: each['verdict'] for each in answer['explain'] if each['role'] == 'owner'}
+        assert list(verdicts.values()) == ['answered'] * 3, f'replicas of {key.name} differ: {verdicts}'
+
+
+def start(cluster, key_count):
+    """Five nodes, one with two loops. Two have room for a few hints only."""
+    nodes = loops.prepared(cluster, [1, 1, 1, 1, 2])
+    for node, room in zip(nodes, ['2 KiB', '2 KiB', '1 GiB', '1 GiB', '1 GiB']):
+        node.settings.update(segment_bytes='1 MiB', kept_bytes_max=room)
+        node.start()
+    wait_recovered(nodes)
+    keys = [Key(f'k{number}', {new_value()}) for number in range(key_count)]
+    for key in keys:
+        patiently(nodes[0].call, 'put', BUCKET, key.name, *key.must, {'w': 'all', 'pw': 'all'})
+    return nodes, keys
+
+
+def one_round(nodes, keys, seconds):
+    """Has each kind of fault at least once. Returns how many there were, and how many writes."""
+    writers = [Writer(nodes, keys[number::WRITERS]) for number in range(WRITERS)]
+    for writer in writers:
+        writer.start()
+    end, counts = time.monotonic() + seconds, collections.Counter()
+    more = iter(lambda: random.choice(FAULTS) if time.monotonic() < end else None, None)
+    print('#', time.strftime('%H:%M:%S', time.gmtime()), end=' ')
+    for fault in itertools.chain(random.sample(FAULTS, len(FAULTS)), more):
+        time.sleep(random.uniform(0.05, 1.))  # often too short to recover from the last fault
+        victims = fault(nodes, seconds / 5)
+        counts[fault.__name__] += 1
+        print(fault.__name__, '+'.join(node.name for node in victims), end=', ', flush=True)
+    last_fault = time.monotonic()
+    for writer in writers:
+        writer.over.set()
+    for writer in writers:
+        writer.join()
+        assert writer.fault is None, writer.fault
+        counts['write'] += writer.acked
+    assert counts['write'] > 0
+    time.sleep(max(0., last_fault + QUIET_S - time.monotonic()))
+    check_replicas(random.choice(nodes), keys)
+    print(f'all identical by {time.monotonic() - last_fault:.1f} s', flush=True)
+    return counts
+
+
+def soak(cluster, seconds, key_count):
+    nodes, keys = start(cluster, key_count)
+    end, counts = time.monotonic() + seconds, collections.Counter()
+    while time.monotonic() < end:
+        counts += one_round(nodes, keys, min(seconds, ROUND_S))
+        counts['round'] += 1
+    print('#', ', '.join(f'{count} {name}s' for name, count in sorted(counts.items())))
+
+
+if __name__ == '__main__':
+    def test_faults_lose_nothing_and_replicas_become_identical(cluster, seconds=int(sys.argv.pop(1))):
+        soak(cluster, seconds, key_count=10000)
+
+    run(globals())
