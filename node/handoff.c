@@ -202,7 +202,9 @@ void handoff_wake(struct node *node)
 static void check_time(struct node *node, struct peer *peer)
 {
     for (struct call *call = peer->bulk->first_call; call; call = call->next) {
-        if (call->kind != CALL_HANDOFF || node->awake_ms < call->late_awake_ms)
+        if (node->awake_ms < call->late_awake_ms)
+            return; /* the others were sent behind it */
+        if (call->kind != CALL_HANDOFF)
             continue;
         item_end(node, call->owner, true);
         call_abandon(call);
