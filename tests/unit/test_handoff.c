@@ -141,13 +141,12 @@ static void test_many_idle_senders_keep_to_the_budget_of_a_busy_owner(void **sta
     uint64_t periods[10] = {0}, hints = 0;
 
     (void)state;
-    for (unsigned ms = 1000; ms < 11000; ms++) {
-        for (unsigned i = 0; i < 10; i++) {
-            for (unsigned left = batch(&senders[i], &idle, 100, ms); left > 0; left--, hints++) {
-                handoff_acked(&senders[i], handoff_grant(&receiver, &periods[i], &budget, 100, ms),
-                              ms);
-                handoff_done(&senders[i], 100, false, ms);
-            }
+    for (unsigned turn = 0; turn < 100000; turn++) {
+        const unsigned ms = 1000 + turn / 10, i = turn % 10;
+
+        for (unsigned left = batch(&senders[i], &idle, 100, ms); left > 0; left--, hints++) {
+            handoff_acked(&senders[i], handoff_grant(&receiver, &periods[i], &budget, 100, ms), ms);
+            handoff_done(&senders[i], 100, false, ms);
         }
     }
     assert_in_range(hints, 10 * BUDGET_RATE_MIN, 11 * BUDGET_RATE_MIN);
