@@ -1,0 +1,215 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""How fast replicas converge, and what it costs: run by `tests/bench/run repair`.
+
+Prints each figure beside its bounds. Exits with 1 if one misses the required bound."""
+import argparse
+import json
+import os
+import pathlib
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
+from admin import metrics, started  # noqa: E402
+from cluster import Cluster, shoal, wait_delivered, wait_until  # noqa: E402
+
+PATIENCE_S = 300
+TREE_BYTES, RECORDS = 'shoal_repair_tree_bytes_total', 'shoal_repair_records_total'
+DELIVERED = 'shoal_hints_delivered_total'
+
+
+def figure(name, value, unit, required, target, note=''):
+    """Prints a row. Returns whether the value meets the required bound."""
+    sign = -1 if target > required else 1
+    met = sign * value <= sign * required
+    shown = f'{value:,.0f}' if value >= 20 else f'{value:.3f}'
+    print(f'{name:42} {shown:>8} {unit:5} required {required:<8,} target {target:<8,}',
+          'ok    ' if met else 'MISSED', note, flush=True)
+    return met
+
+
+def start(cluster, names):
+    nodes = started(cluster, names, segment_bytes=None)
+    wait_copies(nodes, 0)
+    return nodes
+
+
+def bench(nodes, flags):
+    done = shoal('bench', '--json', f'--node={nodes[0].address}', *flags.split(), timeout=PATIENCE_S)
+    assert done.stdout, done.stderr
+    return json.loads(done.stdout)['all']
+
+
+def insert(nodes, count, flags=''):
+    result = bench(nodes, f'--mode insert --requests {count} --keys {count} --depth 128 {flags}')
+    assert result['requests'] == count and not result['errors'], result
+
+
+def total(nodes, series):
+    return sum(metrics(node)[series] for node in nodes)
+
+
+def wait_copies(nodes, keys):
+    """Until every key has three copies, and every node votes."""
+    def complete():
+        statuses = [node.status() for node in nodes]
+        return sum(each['keys'] for each in statuses) == 3 * keys and not any(
+            each['catching_up'] for each in statuses)
+    wait_until(f'{keys} keys have all their copies', complete, PATIENCE_S)
+
+
+def seconds_to_recover(nodes, keys):
+    """From the start of the last node's process."""
+    begun = time.monotonic()
+    nodes[-1].start()
+    wait_copies(nodes, keys)
+    return time.monotonic() - begun
+
+
+def row_return(cluster, _arguments):
+    nodes = start(cluster, 'abc')
+    nodes[-1].kill()
+    insert(nodes, 20000)
+    yield figure('return after 20,000 missed writes', seconds_to_recover(nodes, 20000), 's', 5, 2)
+
+
+def row_wipe(cluster, arguments):
+    nodes = start(cluster, 'abc')
+    insert(nodes, arguments.keys, '--w all')
+    nodes[-1].kill()
+    nodes[-1].wipe()
+    yield figure(f'wiped node, {arguments.keys:,} keys', seconds_to_recover(nodes, arguments.keys),
+                 's', 30, 15)
+
+
+def hints_per_second(nodes, keys, size):
+    """From the first hint that is delivered to the last."""
+    keepers = nodes[:-1]
+    nodes[-1].stop()
+    insert(nodes, keys, f'--value-size {size} --bucket of{size} --w all')
+
+    def pending():
+        return sum(node.status()['hints_pending'] for node in keepers)
+    kept = pending()
+    nodes[-1].start()
+    wait_until('the first hint is delivered', lambda: pending() < kept, PATIENCE_S)
+    begun, left = time.monotonic(), pending()
+    wait_delivered(keepers, PATIENCE_S)
+    return left / (time.monotonic() - begun)
+
+
+def row_hints(cluster, arguments):
+    nodes = start(cluster, 'abcd')
+    yield figure('hints of 100 B', hints_per_second(nodes, arguments.keys // 2, 100), '/s', 60000, 150000)
+    yield figure('hints of 1 KiB', hints_per_second(nodes, arguments.keys // 4, 1024) * 1024 / 1e6,
+                 'MB/s', 50, 70)
+
+
+def row_differences(cluster, arguments):
+    """Keys get a sibling while one owner is stopped, so both sides have a record of each."""
+    nodes = start(cluster, 'abc')
+    *others, away = nodes
+    insert(nodes, arguments.keys, '--w all')
+    for count, required, target in (1, 2000, 1000), (1000, 150000, 60000):
+        away.stop()
+        insert(nodes, count)
+        before = total(others, TREE_BYTES)
+        away.start()
+        wait_until('all are found', lambda count=count: total([away], RECORDS) == count, PATIENCE_S)
+        yield figure(f'finding {count:,} of {arguments.keys:,} keys', total([away], TREE_BYTES), 'B',
+                     required, target, f'other nodes meanwhile: {total(others, TREE_BYTES) - before:,.0f} B')
+
+
+def row_idle(cluster, _arguments):
+    nodes = start(cluster, 'ab')
+    insert(nodes, 10000)
+    time.sleep(1)
+    begun, before = time.monotonic(), total(nodes, TREE_BYTES)
+    time.sleep(12)
+    sent = total(nodes, TREE_BYTES) - before
+    assert sent > 0, 'the nodes did not compare'
+    yield figure('two equal nodes, both directions', sent / (time.monotonic() - begun), 'B/s', 200, 50)
+
+
+def instructions(bench_core, method):
+    done = subprocess.run(['valgrind', '--tool=callgrind', '--callgrind-out-file=/dev/null',
+                           '--toggle-collect=counted_turn', bench_core, '10000', '10000', '48', '100',
+                           method], capture_output=True, text=True, check=True)
+    return int(re.search(r'Collected : (\d+)', done.stderr)[1]) / 10000
+
+
+def row_instructions(_cluster, arguments):
+    if not shutil.which('valgrind'):
+        sys.exit('the row "instructions" needs valgrind: apt-get install valgrind')
+    for method in 'put', 'get':
+        name, now = f'instructions per {method}', instructions(os.environ['BENCH_CORE'], method)
+        if arguments.before:
+            before = instructions(arguments.before, method)
+            yield figure(name, now / before, 'times', 1.05, 1., f'{now:,.0f}, before {before:,.0f}')
+        else:
+            print(f'{name:42} {now:8,.0f}       for a ratio, give --before', flush=True)
+
+
+def row_budget(cluster, arguments):
+    """In every second window a node has just returned: it takes hints and compares throughout."""
+    nodes = start(cluster, 'abcd')
+    keys, missed = 10000, 30000 + 6000 * arguments.window
+    load = f'--keys {keys} --depth {arguments.depth} --seconds'
+    insert(nodes, keys, '--w all')
+    ratios, rates, calm = [], [], []
+    for pair in range(arguments.pairs):
+        quiet = bench(nodes, f'{load} {arguments.window}')
+        nodes[-1].stop()
+        insert(nodes, missed, f'--bucket missed{pair}')
+        keys += missed
+        nodes[-1].start()
+        bench(nodes, f'{load} 1')  # an idle node would catch up at once
+        before = total(nodes, RECORDS) + total(nodes, DELIVERED)
+        busy = bench(nodes, f'{load} {arguments.window}')
+        rates.append((total(nodes, RECORDS) + total(nodes, DELIVERED) - before) / arguments.window)
+        assert total(nodes, 'shoal_hints_pending') > 0, 'the repair ended before the window did'
+        assert not quiet['errors'] and not busy['errors'], (quiet, busy)
+        ratios.append(busy['p99_us'] / quiet['p99_us'])
+        calm.append(quiet['p99_us'])
+        wait_delivered(nodes, PATIENCE_S)
+        wait_copies(nodes, keys)
+    yield figure('p99 of requests during repair', statistics.median(ratios), 'times', 1.2, 1.2,
+                 f'{min(ratios):.2f} to {max(ratios):.2f} of {statistics.median(calm):,.0f} us; '
+                 f'{statistics.median(rates):,.0f} records/s')
+
+
+ROWS = {row.__name__.removeprefix('row_'): row for row in (
+    row_return, row_wipe, row_hints, row_differences, row_idle, row_budget, row_instructions)}
+
+
+def main():
+    parser = argparse.ArgumentParser(prog='tests/bench/run repair', description=__doc__)
+    parser.add_argument('rows', nargs='*', metavar='ROW', help=f'of {", ".join(ROWS)} (all)')
+    parser.add_argument('--keys', type=int, default=1000000, help='in the large stores (%(default)s)')
+    parser.add_argument('--pairs', type=int, default=10, help='budget: pairs of windows (%(default)s)')
+    parser.add_argument('--window', type=int, default=10, help='budget: seconds of a window (%(default)s)')
+    parser.add_argument('--depth', type=int, default=8, help='budget: as in shoal bench (%(default)s)')
+    parser.add_argument('--before', metavar='PATH', help='instructions: a bench_core to compare with')
+    arguments = parser.parse_args()
+    for name in set(arguments.rows) - set(ROWS):
+        parser.error(f'there is no row "{name}"; choose from {", ".join(ROWS)}')
+    met = []
+    for name in arguments.rows or ROWS:
+        with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
+            cluster = Cluster(directory)
+            try:
+                met += ROWS[name](cluster, arguments)
+            finally:
+                faults = cluster.end()
+            assert not faults, faults
+    sys.exit(0 if all(met) else 1)
+
+
+if __name__ == '__main__':
+    main()
