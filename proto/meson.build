@@ -8,7 +8,7 @@ packed_json_lib = static_library('packed_json', 'base64.c', 'packed_json.c', inc
   dependencies: [proto_dep, dep_jansson, dep_msgpack])
 packed_json_dep = declare_dependency(link_with: packed_json_lib, dependencies: [proto_dep, dep_jansson])
 unit_tests += {'auth': proto_dep, 'bytes': proto_dep, 'clock': proto_dep, 'hash': proto_dep, 'object': proto_dep, 'object_retry': proto_dep,
-  'object_codec': proto_dep, 'token': proto_dep}
+  'object_codec': proto_dep, 'request_id': proto_dep, 'token': proto_dep}
 unit_tests += {'channel': proto_dep, 'key_ring': proto_dep, 'message': proto_dep,
   'noise': proto_dep, 'pack': proto_dep, 'rpc': proto_dep, 'seal': proto_dep}
 vectors_dep = declare_dependency(dependencies: proto_dep,

@@ -90,6 +90,16 @@ static void test_a_retry_undoes_no_delete_at_a_fallback(void **state)
     set_quorum(f, RPC_OPTION_W, 1);
     gone = node_rig_delete(&f->rig, 2, key, &f->options);
     assert_string_equal(code(f, gone), "");
+    default_options(f);
+    set_quorum(f, RPC_OPTION_PW, 0);
+    set_quorum(f, RPC_OPTION_W, 1);
+    for (uint8_t i = 0; i <= REQUEST_TRACES_MAX; i++) { /* a fallback has no other memory of it */
+        name_request(f, 100 + i);
+        f->options.context =
+            node_rig_context(&f->rig, node_rig_put(&f->rig, 2, key, text("later"), &f->options));
+        f->options.set |= RPC_OPTION_CONTEXT;
+    }
+    assert_string_equal(code(f, node_rig_delete(&f->rig, 2, key, &f->options)), "");
     assert_string_equal(code(f, put_named(f, 2, key, true)), "");
     assert_int_equal(values_at(f, 2, key), 0);
 }

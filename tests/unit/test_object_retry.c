@@ -55,6 +55,20 @@ static void test_a_retried_version_leaves_its_id_though_the_context_lacks_it(voi
     assert_string_equal(live(&second), "");
 }
 
+static void test_a_context_without_traces_removes_both_attempts_where_they_met(void **state)
+{
+    CLEANUP(object_fini) struct object first = {0};
+    CLEANUP(object_fini) struct object second = {0};
+    CLEANUP(context_fini) struct context context = {0};
+
+    (void)state;
+    put_twice(&first, &second, id_of(1000));
+    context_of(&context, &first);
+    object_join(&first, &second);
+    object_delete(&first, &context);
+    assert_string_equal(live(&first), "");
+}
+
 static void test_a_context_kills_the_first_attempt_where_it_lies(void **state)
 {
     CLEANUP(object_fini) struct object first = {0};
@@ -269,6 +283,7 @@ int main(void)
         cmocka_unit_test(test_readers_see_both_attempts_as_one),
         cmocka_unit_test(test_a_first_attempt_that_surfaces_late_stays_superseded),
         cmocka_unit_test(test_a_retried_version_leaves_its_id_though_the_context_lacks_it),
+        cmocka_unit_test(test_a_context_without_traces_removes_both_attempts_where_they_met),
         cmocka_unit_test(test_a_context_kills_the_first_attempt_where_it_lies),
         cmocka_unit_test(test_a_context_carries_the_ids_that_are_dead_already),
         cmocka_unit_test(test_a_put_of_a_superseded_request_is_refused_whole),

@@ -23,6 +23,7 @@ struct fixture {
     struct layout *layout;
     struct owner owners[OWNERS];
     uint64_t now_ms;
+    bool votes_need_all_keys;
     struct prng *noise; /* if set, it damages messages */
 };
 
@@ -187,6 +188,8 @@ static void run(struct fixture *f, unsigned index, uint64_t ms)
         }
         event.now_ms = ++f->now_ms;
         repair_step(owner->repair, &event, &effects);
+        if (f->votes_need_all_keys && repair_all_vote(owner->repair))
+            assert_int_equal(sum_of(owner, (struct tree_range){0}).count, KEYS);
         owner->tree_bytes -= effects.records.size;
         if (effects.records.size > 0) {
             event.kind = REPAIR_MERGED;
@@ -293,6 +296,19 @@ static void test_a_wiped_owner_votes_after_it_compared_with_all_and_fetches_once
                     budget_bytes(&f->owners[1].budget) / RECORD_SIZE);
 }
 
+static void test_no_key_is_missing_at_the_moment_when_all_partitions_vote(void **state)
+{
+    struct fixture *f = *state;
+
+    for (unsigned i = 0; i < 2; i++)
+        memset(f->owners[i].values, 0, sizeof(f->owners[i].values));
+    note(f, 0, REPAIR_LOST_ALL, 0);
+    f->votes_need_all_keys = true;
+    meet(f, 0, 1);
+    meet(f, 0, 2);
+    assert_true(repair_all_vote(f->owners[0].repair));
+}
+
 static void test_a_recovering_owner_does_not_rely_on_short_digests(void **state)
 {
     struct fixture *f = *state;
@@ -397,6 +413,7 @@ int main(void)
         TEST(test_one_difference_costs_one_record_and_a_kilobyte),
         TEST(test_differences_of_any_density_are_found_in_both_directions),
         TEST(test_a_wiped_owner_votes_after_it_compared_with_all_and_fetches_once),
+        TEST(test_no_key_is_missing_at_the_moment_when_all_partitions_vote),
         TEST(test_a_recovering_owner_does_not_rely_on_short_digests),
         TEST(test_a_record_that_was_not_stored_keeps_only_its_partition_from_voting),
         TEST(test_a_full_owner_does_not_fetch_the_same_again_and_again),
