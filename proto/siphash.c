@@ -70,7 +70,7 @@ static inline uint64_t load_some(const uint8_t *data, size_t size)
            (uint64_t)data[size - 1] << (8 * (size - 1));
 }
 
-static inline void add(struct siphash *hash, struct bytes bytes)
+static inline __attribute__((always_inline)) void add(struct siphash *hash, struct bytes bytes)
 {
     unsigned held = hash->size % 8;
     const uint8_t *data = bytes.data;
@@ -94,9 +94,14 @@ static inline void add(struct siphash *hash, struct bytes bytes)
     hash->tail = load_some(data, left);
 }
 
+/* On a copy, which stays in registers: the compiler must assume that `bytes` may overlap `*hash`.
+ */
 void siphash_add(struct siphash *hash, struct bytes bytes)
 {
-    add(hash, bytes);
+    struct siphash copy = *hash;
+
+    add(&copy, bytes);
+    *hash = copy;
 }
 
 static inline void add_end(struct siphash *hash)
