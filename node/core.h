@@ -298,6 +298,7 @@ struct node {
     unsigned spare_count;
     struct overload overload;
     struct budget budget;
+    uint64_t scrub_ms;       /* the scrub pauses until then */
     uint64_t peer_requests;  /* reads and writes of peers since the start, without repair traffic */
     uint64_t inflight_bytes; /* of requests, until they are freed */
     uint64_t expected_bytes; /* what those that have begun may take besides, until their answers */

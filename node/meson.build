@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 store_sources = files('crc32c.c', 'store.c', 'store_check.c', 'store_checkpoint.c', 'store_compaction.c', 'store_copy.c', 'store_file.c', 'store_index.c',
-  'store_judge.c', 'store_kept.c', 'store_load.c', 'store_log.c', 'store_mend.c', 'store_recovery.c', 'store_scan.c', 'store_segments.c', 'store_space.c', 'store_state.c', 'store_tree.c', 'store_victims.c', 'store_writer.c')
+  'store_judge.c', 'store_kept.c', 'store_load.c', 'store_log.c', 'store_mend.c', 'store_recovery.c', 'store_scan.c', 'store_scrub.c', 'store_segments.c', 'store_space.c', 'store_state.c', 'store_tree.c', 'store_victims.c', 'store_writer.c')
 
 # Without the core: drivers write with it too.
 exposition_lib = static_library('exposition', 'exposition.c', include_directories: root, dependencies: proto_dep)

@@ -51,6 +51,7 @@ struct metrics_load {
     uint64_t requests, request_bytes, requests_queued, calls, operation_bytes;
     uint64_t reads, locked_keys, unwritten, unsynced, memory_bytes;
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
+    uint64_t scrubs, scrub_pending_bytes;
     uint64_t hints, hint_bytes;
 };
 

@@ -244,6 +244,18 @@ static void check_ended(struct node *node)
     effects_add(node->effects, &(struct effect){.kind = EFFECT_STOPPED}, bytes_of(NULL, 0));
 }
 
+/* One batch a tick at most, and none while the budget is booked further ahead. */
+static void scrub(struct node *node)
+{
+    uint64_t bytes;
+
+    if (node->phase != NODE_SERVING || node->disk_failed || node->now_ms < node->scrub_ms)
+        return;
+    bytes = store_scrub(node->store, budget_bytes(&node->budget), node->effects);
+    if (bytes > 0)
+        node->scrub_ms = node->now_ms + budget_spend(&node->budget, node->now_ms, 1, bytes);
+}
+
 static void tick(struct node *node)
 {
     const uint64_t gap_ms = node->now_ms - node->ticked_ms;
@@ -265,6 +277,7 @@ static void tick(struct node *node)
         store_tick(node->store, node->now_ms, node->effects);
         handoff_tick(node);
         repair_driver_tick(node, gap_ms);
+        scrub(node);
     }
     membership_tick(node);
     if (node->disk_failed && node->lost_history && node->now_ms >= node->note_ms + NOTE_MS)

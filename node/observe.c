@@ -22,6 +22,8 @@ static void observe_store(const struct node *node, struct metrics_load *load)
     load->unreadable_keys = store.unreadable;
     load->corrupt_bytes = store.corrupt_bytes;
     load->compactions = store.compactions;
+    load->scrubs = store.scrubs;
+    load->scrub_pending_bytes = store.scrub_pending_bytes;
     load->hints = store.kept;
     load->hint_bytes = store.kept_bytes;
     load->memory_bytes = replica_memory(node);

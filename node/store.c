@@ -74,6 +74,7 @@ void store_free(struct store *store)
     store_recovery_free(store->recovery);
     store_compaction_fini(&store->compaction);
     store_checkpoint_fini(&store->checkpoint);
+    store_scan_fini(&store->scrub.scan);
     store_writer_fini(&store->writer);
     store_kept_fini(&store->kept);
     store_index_fini(&store->index);
@@ -344,6 +345,8 @@ bool store_step(struct store *store, const struct event *event, struct effects *
     store->now_ms = MAX(store->now_ms, event->now_ms);
     if (event->kind == EVENT_DISK_READ && store->recovery)
         store_recovery_step(store, event, effects);
+    else if (event->kind == EVENT_DISK_READ && event->from == store->scrub.token)
+        store_scrub_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TOKEN_OWN))
         store_compaction_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ)
@@ -557,6 +560,8 @@ void store_status(const struct store *store, struct store_status *ret_status)
         .failed_once = store->failed_once,
         .compactions = store->compactions,
         .checkpoints = store->checkpoints,
+        .scrubs = store->scrub.passes,
+        .scrub_pending_bytes = store->scrub.pending_bytes,
         .from_checkpoint = store->from_checkpoint,
         .refused = store->refused,
     };

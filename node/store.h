@@ -117,7 +117,9 @@ struct store_status {
     struct store_log_end log_end; /* to be kept beside the log, and be told to the next start */
     bool opened, failed, failed_once;
     uint64_t compactions, checkpoints;
-    bool from_checkpoint; /* opened without reading the whole log */
+    uint64_t scrubs,
+        scrub_pending_bytes; /* finished passes; what the current one has yet to read */
+    bool from_checkpoint;    /* opened without reading the whole log */
     bool refused; /* read_only: the disk refused to read some of it. What is damaged or missing here
                      may be whole: nothing that is kept may derive from it */
 };
@@ -162,6 +164,10 @@ MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint
 
 /* The own records as a hash tree, which follows every change; for as long as the store lives. */
 struct tree_source store_tree_source(const struct store *store);
+
+/* Lets the scrub read up to `bytes_max` more of the log, unless it rests or waits for the disk.
+ * Returns how many bytes it asked for. */
+uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects);
 
 /* Every partition was compared with its other owners since keys were last lost, and the result is
  * synced. The store gives up its damaged segments in the background, then clears `lost_keys`. */

@@ -261,6 +261,8 @@ static void take_record(struct store *store, const struct scan_item *item)
     struct store_compaction *compaction = &store->compaction;
     struct entry *entry = store_state_find(store, &item->record.record.key);
 
+    if (item->object_damaged)
+        compaction->damaged_at = MIN(compaction->damaged_at, item->offset);
     if (lies_at(entry, compaction->victims.at[compaction->victim], item->offset))
         hold(compaction, item);
     else if (compaction->uncounted || item->whole_to < item->offset)
@@ -289,6 +291,7 @@ static void begin_victim(struct store *store)
     const struct segment *segment =
         store_segments_find(&store->segments, compaction->victims.at[compaction->victim]);
 
+    compaction->damaged_at = UINT64_MAX;
     compaction->uncounted = segment_has_damage(segment);
     store_scan_start(&compaction->scan, store->options.store_id, segment->id, segment->size,
                      SCAN_TURN_SIZE);
@@ -325,7 +328,7 @@ static struct segment *current(const struct store *store)
 }
 
 /* Takes what was read; at the end of a segment goes on to the next. */
-static void scan_on(struct store *store)
+static void scan_on(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
@@ -338,8 +341,10 @@ static void scan_on(struct store *store)
             compaction->state = COMPACTION_READ;
             return;
         } else if (item.kind == SCAN_END) {
-            if (item.whole_to < current(store)->end)
-                store_mend_flaw(store, current(store));
+            const uint64_t whole_to = MIN(item.whole_to, compaction->damaged_at);
+
+            if (whole_to < current(store)->end)
+                store_mend_found(store, current(store), whole_to, effects);
             if (++compaction->victim == compaction->victims.count)
                 break;
             begin_victim(store);
@@ -349,7 +354,7 @@ static void scan_on(struct store *store)
     compaction->state = COMPACTION_COPY;
 }
 
-static void begin(struct store *store)
+static void begin(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
     struct store_victims *victims = &compaction->victims;
@@ -369,7 +374,7 @@ static void begin(struct store *store)
     compaction->victim = 0;
     compaction->write = 0;
     begin_victim(store);
-    scan_on(store);
+    scan_on(store, effects);
 }
 
 static void read_on(struct store *store, struct effects *effects)
@@ -492,7 +497,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     if (compaction->state == COMPACTION_COUNT)
         count_on(store);
     if (compaction->state == COMPACTION_IDLE)
-        begin(store);
+        begin(store, effects);
     work_on(store, effects);
 }
 
@@ -515,6 +520,6 @@ void store_compaction_read(struct store *store, const struct event *event, struc
         return;
     }
     store_scan_feed(&compaction->scan, event->bytes, 0);
-    scan_on(store);
+    scan_on(store, effects);
     work_on(store, effects);
 }

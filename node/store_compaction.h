@@ -56,8 +56,9 @@ struct store_compaction {
     uint64_t budget;       /* bytes that this turn may still read or copy */
     uint64_t write;
     uint64_t token;
-    bool uncounted; /* `older` may not count the dead records of the victim being read */
-    bool look;      /* something changed since no segment was found worth it */
+    uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */
+    bool uncounted;      /* `older` may not count the dead records of the victim being read */
+    bool look;           /* something changed since no segment was found worth it */
     struct store_scan scan;
     struct buffer ids; /* the object of a LOG_VOID record */
     struct buffer held, read;

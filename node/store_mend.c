@@ -3,9 +3,24 @@
 
 #include "node/store_state.h"
 
+#include <inttypes.h>
+
 void store_mend_flaw(struct store *store, struct segment *segment)
 {
     segment->flawed = store->mending = store->compaction.look = true;
+}
+
+/* Holes of a machine crash are no news, but they could hide damage: their segment is copied too. */
+void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
+                      struct effects *effects)
+{
+    if (!segment_has_damage(segment) && offset + segment->loose < segment->end) {
+        effects_log(effects, LOG_ERROR,
+                    "store-damaged segment=%" PRIu64 " offset=%" PRIu64
+                    " hint=\"the log has damaged bytes; peers' copies repair them\"",
+                    segment->id, offset);
+    }
+    store_mend_flaw(store, segment);
 }
 
 void store_forgive(struct store *store)

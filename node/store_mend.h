@@ -15,6 +15,9 @@ struct effects;
 
 /* The segment has damage, and the index knows every key in it. */
 void store_mend_flaw(struct store *store, struct segment *segment);
+/* The same, with a line in the node's log for a segment's first damage. */
+void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
+                      struct effects *effects);
 /* Entries in stuck segments have lost their records: they become unreadable. Visits all entries. */
 void store_mend_mark_lost(struct store *store);
 void store_mend_tick(struct store *store, struct effects *effects);

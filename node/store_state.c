@@ -127,6 +127,13 @@ void store_state_readable(struct store *store, struct entry *entry, struct bytes
     store_segments_find(&store->segments, entry->segment)->stuck = false;
 }
 
+void store_state_rehash(struct store *store, struct entry *entry, struct bytes object)
+{
+    store_state_readable(store, entry, object);
+    entry->hash = tree_hash(entry->position, object);
+    store_tree_recount(store, entry->position);
+}
+
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,
                       uint32_t size)
 {

@@ -10,6 +10,7 @@
 #include "node/store_kept.h"
 #include "node/store_mend.h"
 #include "node/store_scan.h"
+#include "node/store_scrub.h"
 #include "node/store_segments.h"
 #include "node/store_tree.h"
 #include "node/store_writer.h"
@@ -39,6 +40,7 @@ struct store {
     struct store_recovery *recovery; /* NULL: the store is open */
     struct store_compaction compaction;
     struct store_checkpoint checkpoint;
+    struct store_scrub scrub;
     struct map pending; /* by token */
     struct pending *free_pending;
     struct buffer read_buffer; /* what store_read showed last */
@@ -86,6 +88,9 @@ void store_state_unreadable(struct store *store, struct entry *entry);
 
 /* It can be read after all. */
 void store_state_readable(struct store *store, struct entry *entry, struct bytes object);
+
+/* The same, and the entry's hash is computed again even if it was never unreadable. */
+void store_state_rehash(struct store *store, struct entry *entry, struct bytes object);
 
 /* The entry's record was copied to another place. */
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,

@@ -50,23 +50,37 @@ static const struct entry *next_item(const struct store *store, struct index_cur
     return NULL;
 }
 
+static struct tree_sum sum_items(const struct store *store, struct tree_range range)
+{
+    struct index_cursor cursor = store_index_from(&store->index, range.first);
+    struct tree_sum sum = {0};
+
+    for (const struct entry *entry; (entry = next_item(store, &cursor, tree_last(range)));)
+        tree_sum_add(&sum, (struct tree_sum){hash_of(entry), 1, entry->size});
+    return sum;
+}
+
+void store_tree_recount(struct store *store, uint64_t position)
+{
+    const uint64_t leaf = position >> (64 - store->tree.bits);
+
+    store->tree.leaves[leaf] =
+        sum_items(store, tree_part((struct tree_range){0}, store->tree.bits, leaf));
+}
+
 static struct tree_sum sum_range(const void *context, struct tree_range range)
 {
     const struct store *store = context;
     const unsigned shift = 64 - store->tree.bits;
     const uint64_t last = tree_last(range);
     struct tree_sum sum = {0};
-    struct index_cursor cursor;
 
     if (range.bits <= store->tree.bits) {
         for (uint64_t leaf = range.first >> shift; leaf <= last >> shift; leaf++)
             tree_sum_add(&sum, store->tree.leaves[leaf]);
         return sum;
     }
-    cursor = store_index_from(&store->index, range.first);
-    for (const struct entry *entry; (entry = next_item(store, &cursor, last));)
-        tree_sum_add(&sum, (struct tree_sum){hash_of(entry), 1, entry->size});
-    return sum;
+    return sum_items(store, range);
 }
 
 static unsigned list_range(const void *context, struct tree_range range,

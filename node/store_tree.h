@@ -8,6 +8,8 @@
 #include "node/store_index.h"
 #include "repair/tree.h"
 
+struct store;
+
 struct store_tree {
     unsigned bits;
     struct tree_sum *leaves; /* 2^bits */
@@ -16,3 +18,5 @@ struct store_tree {
 void store_tree_reset(struct store_tree *tree, unsigned partitions);
 /* The entry came into the index, or leaves it. */
 void store_tree_count(struct store_tree *tree, const struct entry *entry, bool added);
+/* Adds up the stored sum around this position anew: it may or may not contain a wrong hash. */
+void store_tree_recount(struct store *store, uint64_t position);

@@ -53,11 +53,11 @@ def restart(nodes, node):
     return node.status()
 
 
-def check_recovered(nodes, node):
+def check_recovered(nodes, node, more_keys=0):
     def recovered():
         status = node.status()
         harm = status['catching_up'] or status['unreadable_keys'] or status['corrupt_bytes']
-        return not harm and status['keys'] == len(KEYS)
+        return not harm and status['keys'] == len(KEYS) + more_keys
 
     wait_until('it has recovered', recovered)
     check_reads(nodes, {'r': 'all', 'pr': 'all'})
@@ -86,6 +86,20 @@ def test_flipped_bits_are_never_served(cluster):
     check_stays_whole(nodes, nodes[1])
 
 
+def test_the_scrub_finds_flipped_bits_that_nobody_reads(cluster):
+    nodes = cluster.start('abc', segment_bytes='1 MiB')
+    ballast = bytes(400_000)  # keeps compaction away from the segment
+    nodes[0].call('put', BUCKET, 'ballast', ballast, {'w': 'all'})
+    fill(nodes)
+    nodes[1].stop()  # the next start loads a checkpoint and reads none of these records
+    flip(segments(nodes[1])[0], 5, random.Random(8), len(ballast))
+    restart(nodes, nodes[1])
+    wait_until('it is mended', lambda: 'store-mended' in nodes[1].log())
+    assert 'the log has damaged bytes' in nodes[1].log(), nodes[1].log_end()
+    check_recovered(nodes, nodes[1], more_keys=1)
+    check_stays_whole(nodes, nodes[1])
+
+
 def test_an_unfinished_end_is_cut_off_and_forgotten(cluster):
     nodes = cluster.start('abc')
     fill(nodes)
@@ -110,6 +124,22 @@ def test_a_node_whose_log_is_gone_does_not_serve_as_if_it_were_new(cluster):
     assert 'catching-up reason="the store lost part' in nodes[1].log()
     assert 'store-incomplete missing=1 first=0000000000000001.log' in nodes[1].log()
     check_recovered(nodes, nodes[1])
+    check_stays_whole(nodes, nodes[1])
+
+
+def test_a_lost_key_that_no_peer_has_costs_another_comparison(cluster):
+    nodes = cluster.start('abc', segment_bytes='1 MiB')
+    fill(nodes)
+    nodes[0].stop()
+    nodes[2].stop()
+    nodes[1].call('put', BUCKET, 'only here', VALUE, {'w': 1})
+    nodes[1].stop()
+    segments(nodes[1])[0].unlink()  # the checkpoint still knows its keys
+    for node in nodes:
+        node.start()
+    wait_whole(nodes)
+    check_recovered(nodes, nodes[1])
+    assert nodes[1].log().count('caught-up') >= 2, nodes[1].log_end()
     check_stays_whole(nodes, nodes[1])
 
 

@@ -333,6 +333,20 @@ void rig_settle(struct rig *rig, unsigned turns)
              --turns > 0);
 }
 
+void rig_scrub(struct rig *rig, uint64_t bytes)
+{
+    struct store_status before, now;
+
+    store_status(rig->store, &before);
+    do {
+        uint64_t asked = store_scrub(rig->store, bytes, &rig->effects);
+
+        assert(asked <= bytes);
+        rig_pass(rig, asked > 0 ? 1 : 1000);
+        store_status(rig->store, &now);
+    } while (now.scrubs == before.scrubs);
+}
+
 void rig_stop(struct rig *rig)
 {
     while (!rig->dead && !store_stop(rig->store)) {

@@ -108,6 +108,9 @@ void rig_note_log_end(struct rig *rig);
 /* Turns and syncs until nothing is left to do, at most `turns`. */
 void rig_settle(struct rig *rig, unsigned turns);
 
+/* One whole pass of the scrub, in reads of `bytes`. No turn ends. */
+void rig_scrub(struct rig *rig, uint64_t bytes);
+
 /* As a node that stops cleanly: settles, and the store writes its last checkpoint. */
 void rig_stop(struct rig *rig);
 

@@ -30,10 +30,10 @@ static struct store_status status(void)
     return now;
 }
 
-static struct entry *entry_of(enum store_space space, unsigned number)
+static struct entry *entry_of(unsigned number)
 {
     char name[16];
-    const struct store_key key = rig_key(&rig, space, number, name);
+    const struct store_key key = rig_key(&rig, STORE_OWN, number, name);
 
     return store_state_find(rig.store, &key);
 }
@@ -49,7 +49,7 @@ static void init(bool checkpoints)
     for (unsigned key = 0; key < KEYS; key++)
         assert_int_equal(rig_put(&rig, STORE_OWN, key, SIZE), 0);
     rig_settle(&rig, 30);
-    hit_offset = entry_of(STORE_OWN, HIT)->offset;
+    hit_offset = entry_of(HIT)->offset;
 }
 
 static void do_harm(enum harm harm)
@@ -132,6 +132,7 @@ static bool crash_while_forgiving(bool checkpoints, enum harm harm, unsigned ste
     bool died;
 
     open_harmed(checkpoints, harm);
+    rig_scrub(&rig, SEGMENT);
     fetch_from_peers();
     rig.dies_at = rig.steps + step;
     rig.dies_with = step % 2 * 60;
@@ -143,17 +144,14 @@ static bool crash_while_forgiving(bool checkpoints, enum harm harm, unsigned ste
         rig.holes = true; /* it may ask for another comparison */
         assert_fine(rig_check(&rig));
         assert_int_equal(status().unreadable, 0);
+        rig_scrub(&rig, SEGMENT);
         fetch_from_peers();
         forgive();
     } else {
         assert_false(rig.store->erasures_frozen);
     }
     assert_int_equal(lost_count, 0);
-    /* Behind a checkpoint, damage that a crash made the store forget waits for the scrub. */
-    if (checkpoints && harm < HARM_CUT && (died || harm == HARM_BATCH))
-        rig_fini(&rig);
-    else
-        assert_whole();
+    assert_whole();
     return died;
 }
 
@@ -166,6 +164,7 @@ static void test_forgiven_damage_ends_wherever_the_node_crashes(void **state)
         while (crash_while_forgiving(i & 1, (enum harm)(i / 4), step,
                                      i & 2 ? RIG_KILL : RIG_POWER_LOSS))
             step++;
+        assert_true(step > 2);
     }
 }
 
@@ -207,7 +206,7 @@ static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void
 
     (void)state;
     open_harmed(true, HARM_HEADER);
-    position = entry_of(STORE_OWN, HIT)->position;
+    position = entry_of(HIT)->position;
     assert_fine(rig_check(&rig));
     let_work();
     assert_int_equal(status().unreadable, 1); /* the rest of its batch was saved */
@@ -215,6 +214,8 @@ static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void
     forgive();
     assert_int_equal(lost_count, 1);
     assert_int_equal(lost_position, position);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 0, SIZE), 0);
+    let_work();
     assert_non_null(store_segments_find(&rig.store->segments, 1));
     rig_stop(&rig);
     rig_end(&rig, RIG_KILL);
@@ -235,7 +236,97 @@ static void test_records_that_damage_hid_are_not_counted_down(void **state)
     assert_int_equal(rig_erase(&rig, STORE_OWN, 2), 0);
     forgive();
     assert_false(status().lost_keys);
-    assert_int_equal(entry_of(STORE_OWN, 2)->older, 1);
+    assert_int_equal(entry_of(2)->older, 1);
+    assert_whole();
+}
+
+static void test_the_scrub_finds_damage_that_nobody_reads(void **state)
+{
+    static const unsigned unreadable[] = {[HARM_VALUE] = 1, [HARM_HEADER] = 1, [HARM_CUT] = 5};
+
+    (void)state;
+    for (enum harm harm = HARM_VALUE; harm <= HARM_CUT; harm++) {
+        init(true);
+        rig_scrub(&rig, 100);
+        do_harm(harm);
+        rig_scrub(&rig, 100);
+        assert_int_equal(status().unreadable, harm == HARM_VALUE);
+        let_work();
+        assert_int_equal(status().unreadable, unreadable[harm]);
+        fetch_from_peers();
+        let_work();
+        assert_whole();
+    }
+}
+
+static void test_damage_in_the_open_segment_costs_one_key_at_most(void **state)
+{
+    (void)state;
+    for (uint64_t byte = 0; byte < 400; byte += 7) {
+        init(true);
+        assert_int_equal(rig_put(&rig, STORE_OWN, 0, SEGMENT / 2), 0);
+        assert_int_equal(rig_put(&rig, STORE_OWN, 1, SIZE), 0);
+        rig_settle(&rig, 30);
+        rig_flip(&rig, rig.store->writer.segment, 8 * byte);
+        rig_scrub(&rig, 333);
+        let_work();
+        assert_in_range(status().unreadable, 0, 1);
+        fetch_from_peers();
+        let_work();
+        assert_whole();
+    }
+}
+
+static void test_the_scrub_corrects_a_hash(void **state)
+{
+    (void)state;
+    for (unsigned in_sum = 0; in_sum < 2; in_sum++) {
+        init(true);
+        entry_of(HIT)->hash ^= 4;
+        if (in_sum)
+            store_tree_recount(rig.store, entry_of(HIT)->position);
+        assert_non_null(rig_check(&rig));
+        rig_scrub(&rig, SEGMENT);
+        assert_whole();
+    }
+}
+
+static void test_the_scrub_reads_a_whole_log_once_and_rests(void **state)
+{
+    (void)state;
+    init(false);
+    rig.log_bytes_read = 0;
+    rig_scrub(&rig, 50);
+    assert_int_equal(rig.log_bytes_read, status().log_bytes);
+    assert_int_equal(status().scrub_pending_bytes, 0);
+    assert_false(rig.store->mending);
+    rig_pass(&rig, 50000);
+    assert_int_equal(store_scrub(rig.store, 50, &rig.effects), 0);
+    rig_pass(&rig, 10000);
+    assert_int_equal(store_scrub(rig.store, 50, &rig.effects), 50);
+    assert_int_equal(status().scrub_pending_bytes, status().log_bytes - 50);
+    assert_whole();
+}
+
+static void test_refusals_writes_and_compaction_are_no_damage_to_the_scrub(void **state)
+{
+    (void)state;
+    init(true);
+    rig.fail_read = rig.reads + 2;
+    rig_scrub(&rig, 100);
+    assert_false(rig.store->mending);
+    for (unsigned i = 0; i < 200; i++) {
+        for (unsigned n = 0; n <= i % 7; n++) /* some fill a segment that is not written yet */
+            assert_int_equal(rig_put(&rig, STORE_OWN, (i + n) % KEYS, SIZE), 0);
+        for (unsigned pass = 0; pass < 2 && i % 10 == 6; pass++)
+            rig_scrub(&rig, SEGMENT);
+        if (store_scrub(rig.store, 500, &rig.effects) == 0)
+            rig_pass(&rig, 60000);
+        rig_settle(&rig, 3);
+        assert_false(rig.store->mending);
+    }
+    assert_true(status().compactions > 10);
+    rig_settle(&rig, 30);
     assert_whole();
 }
 
@@ -248,6 +339,11 @@ int main(void)
         cmocka_unit_test(test_records_of_a_missing_file_differ_before_any_read),
         cmocka_unit_test(test_a_key_that_no_peer_has_is_reported_before_its_segment_goes),
         cmocka_unit_test(test_records_that_damage_hid_are_not_counted_down),
+        cmocka_unit_test(test_the_scrub_finds_damage_that_nobody_reads),
+        cmocka_unit_test(test_damage_in_the_open_segment_costs_one_key_at_most),
+        cmocka_unit_test(test_the_scrub_corrects_a_hash),
+        cmocka_unit_test(test_the_scrub_reads_a_whole_log_once_and_rests),
+        cmocka_unit_test(test_refusals_writes_and_compaction_are_no_damage_to_the_scrub),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
