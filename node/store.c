@@ -266,11 +266,11 @@ static void heal(struct store *store, const struct pending *pending, struct byte
 }
 
 /* A segment that was missing when the store opened is lost: peers may replace its records. */
-static bool is_refusal(const struct store *store, const struct pending *pending, int error)
+static bool is_lost(const struct store *store, const struct pending *pending, int error)
 {
     const struct segment *segment = store_segments_find(&store->segments, pending->segment);
 
-    return error != 0 && !(error == ENOENT && segment && segment->damaged);
+    return error == ENOENT && segment && segment->damaged;
 }
 
 static bool read_done(struct store *store, const struct event *event, struct effects *effects,
@@ -279,6 +279,7 @@ static bool read_done(struct store *store, const struct event *event, struct eff
     struct pending *pending = map_get(&store->pending, event->from);
     struct log_place place;
     struct store_result result = {.token = event->from};
+    bool refused;
 
     if (!pending)
         return false;
@@ -286,9 +287,9 @@ static bool read_done(struct store *store, const struct event *event, struct eff
     result.outcome = STORE_E_UNREADABLE;
     if (event->error == 0 && event->bytes.size == pending->size)
         result.outcome = show(store, &pending->key, place, event->bytes, &result.record);
+    refused = event->error != 0 && !is_lost(store, pending, event->error);
     if (result.outcome == STORE_E_UNREADABLE)
-        result.outcome = read_again(store, pending, is_refusal(store, pending, event->error),
-                                    effects, &result.record);
+        result.outcome = read_again(store, pending, refused, effects, &result.record);
     else if (result.outcome == 0 && store->unreadable > 0)
         heal(store, pending, result.record.object);
     if (result.outcome == STORE_E_PENDING)
