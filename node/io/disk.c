@@ -108,7 +108,7 @@ static int write_with_room(struct disk *disk, const struct effect *effect, struc
     if (bytes.size == 0)
         return 0;
     if (effect->offset == 0)
-        (void)disk_measure_space(disk); /* other loops may have begun segments just now */
+        disk_prepare_file(disk);
     do
         r = write_segment(disk, effect, bytes, ret_created);
     while (lacks_space(r) && effect->file < STORE_CHECKPOINT && disk->data &&

@@ -86,11 +86,10 @@ void disk_read(struct disk *disk, const struct effect *effect);
 MUST_CHECK bool disk_next_read(struct disk *disk, bool all, struct event *ret_event);
 void disk_unlink(struct disk *disk, const struct effect *effect);
 
-/* Only for disk.c (disk_space.c): looks at the free space; tells the core, too, and makes spares.
- */
-bool disk_measure_space(struct disk *disk);
-void disk_tell_space(struct disk *disk);
-bool disk_wants_spare(struct disk *disk); /* of a segment that is given up */
+/* Only for disk.c (disk_space.c). */
+void disk_prepare_file(struct disk *disk); /* before its first write */
+void disk_tell_space(struct disk *disk);   /* and makes spares */
+bool disk_wants_spare(struct disk *disk);  /* of a segment that is given up */
 
 void disk_drop_reads(struct disk *disk); /* only for disk_fini */
 

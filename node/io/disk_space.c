@@ -14,6 +14,7 @@
 struct spare_job {
     struct job job;
     struct disk *disk;
+    uint64_t free_bytes_min;
     int slot, error;
 };
 
@@ -32,8 +33,14 @@ static uint64_t ample_bytes(const struct disk *disk)
 static void run_spare(struct job *job)
 {
     struct spare_job *spare = CONTAINER_OF(job, struct spare_job, job);
+    struct statvfs status;
 
-    spare->error = -spares_make(&spare->disk->segments.spares, spare->slot);
+    /* All loops plan their spares at the same time, from the same free space. */
+    if (fstatvfs(spare->disk->store, &status) == 0 &&
+        status.f_bavail * status.f_frsize < spare->free_bytes_min)
+        spare->error = ENOSPC;
+    else
+        spare->error = -spares_make(&spare->disk->segments.spares, spare->slot);
 }
 
 static void done_spare(struct job *job)
@@ -58,15 +65,17 @@ static void make_spares(struct disk *disk)
             return;
         disk->free_bytes -= segments->size;
         spare = mem_alloc(sizeof(*spare));
-        *spare = (struct spare_job){
-            .job = {.run = run_spare, .done = done_spare}, .disk = disk, .slot = slot};
+        *spare = (struct spare_job){.job = {.run = run_spare, .done = done_spare},
+                                    .disk = disk,
+                                    .free_bytes_min = ample_bytes(disk),
+                                    .slot = slot};
         worker_add(&disk->syncer, &spare->job);
     }
 }
 
 /* On a small disk the spares of many loops take most of the space: they count as free, up to what
  * is ample. On an exhausted disk they do not, as they are all that is left for deletes. */
-bool disk_measure_space(struct disk *disk)
+static bool measure(struct disk *disk)
 {
     const uint64_t ample = ample_bytes(disk);
     struct statvfs status;
@@ -88,6 +97,16 @@ bool disk_measure_space(struct disk *disk)
     return true;
 }
 
+/* Other loops may have begun segments just now. Spares that were counted as free must become free
+ * before the reserve is touched. */
+void disk_prepare_file(struct disk *disk)
+{
+    const uint64_t reserve = reserve_count(disk) * disk->segments.size;
+
+    if (measure(disk) && disk->free_bytes < reserve && disk->usable_bytes >= reserve)
+        (void)!data_dir_make_room(disk->data, disk->store);
+}
+
 /* The rest of the open segment, and this loop's spares unless they were counted as free. */
 static uint64_t allocated_bytes(struct disk *disk)
 {
@@ -106,7 +125,7 @@ static uint64_t allocated_bytes(struct disk *disk)
 void disk_tell_space(struct disk *disk)
 {
     disk->told_at_bytes = disk->counters.write_bytes;
-    if (!disk_measure_space(disk))
+    if (!measure(disk))
         return;
     feed_event(disk->feed, (struct event){.kind = EVENT_DISK_SPACE,
                                           .free_bytes = disk->usable_bytes,

@@ -156,12 +156,12 @@ def test_a_part_on_another_disk_is_not_moved(cluster):
     check_all(serve(node, loops=2))
 
 
-def fill(node):
+def fill(node, keys, size):
     """Puts until the disk is full; returns the keys that were taken."""
     taken = []
-    for key in map(str, range(1000)):
+    for key in keys:
         try:
-            patiently(node.call, 'put', BUCKET, key, bytes(100000), wanted='disk_full')
+            patiently(node.call, 'put', BUCKET, key, bytes(size), wanted='disk_full')
         except Refused as error:
             assert error.code == 'disk_full', error
             return taken
@@ -172,7 +172,7 @@ def fill(node):
 def test_a_full_disk_with_many_loops_takes_restarts_and_deletes(cluster):
     node = single(cluster, loops=8)
     with mounted(node.data, '-t', 'tmpfs', '-o', 'size=26m', 'none') as disk:
-        taken = fill(serve(node))
+        taken = fill(serve(node), map(str, range(1000)), 100000)
         assert len(taken) > 60, len(taken)
         for part in range(3):
             node.kill()
@@ -185,6 +185,17 @@ def test_a_full_disk_with_many_loops_takes_restarts_and_deletes(cluster):
                 'put', BUCKET, key, bytes(100000), {'overwrite': True}))
         node.stop()
         assert 'write-failed' not in node.log(), node.log()
+
+
+def test_one_loop_gets_the_space_of_the_spares_of_idle_loops(cluster):
+    node = single(cluster, loops=8)
+    with mounted(node.data, '-t', 'tmpfs', '-o', 'size=48m', 'none') as disk:
+        serve(node)
+        keys = (key for key in map(str, range(2000))
+                if node.call('locate', BUCKET, key)['partition'] % 8 == 0)
+        assert len(fill(node, keys, 1000000)) > 30
+        assert shutil.disk_usage(disk).free > MIB
+        node.stop()
 
 
 def take_all_space(disk):
