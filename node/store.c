@@ -450,6 +450,9 @@ static int room_for(struct store *store, const struct store_record *record)
         former = store_kept_cost(record, kept->size);
     if (store->kept.bytes - former + store_kept_cost(record, size) <= options->kept_bytes_max)
         return 0;
+    /* A damaged hint cannot be delivered until it is replaced. */
+    if (kept && store_state_find(store, &record->key)->flags & ENTRY_UNREADABLE)
+        return 0;
     return kept && size <= kept->size ? 0 : STORE_E_FULL;
 }
 

@@ -526,9 +526,30 @@ static void test_a_check_reports_and_writes_nothing(void **state)
     rig_fini(&rig);
 }
 
+static void test_a_damaged_hint_is_replaced_past_the_limit(void **state)
+{
+    struct rig full;
+    char name[16];
+    uint32_t version;
+    uint64_t write;
+
+    (void)state;
+    rig_init(&full, 1 << 20);
+    full.options.kept_bytes_max = 2000;
+    rig_open(&full);
+    assert_int_equal(rig_put(&full, STORE_KEPT, 0, 100), 0);
+    assert_int_equal(rig_put(&full, STORE_KEPT, 0, 3000), STORE_E_FULL);
+    assert_int_equal(rig_get(&full, STORE_KEPT, 0, &version), 0);
+    full.record.key = rig_key(&full, STORE_KEPT, 0, name);
+    assert_int_equal(store_put_unreadable(full.store, &full.record, &write), 0);
+    assert_int_equal(rig_put(&full, STORE_KEPT, 0, 3000), 0);
+    rig_fini(&full);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_damaged_hint_is_replaced_past_the_limit),
         cmocka_unit_test(test_every_flipped_bit_is_noticed_when_the_store_opens),
         cmocka_unit_test(test_every_flipped_bit_is_noticed_by_the_read),
         cmocka_unit_test(test_compaction_loses_nothing_to_a_flipped_bit),
