@@ -207,6 +207,7 @@ void driver_wipe(struct driver *driver, unsigned index)
         disk_wipe(&machine->parts[i].disk);
         machine->parts[i].unsynced_since_us = 0;
     }
+    machine->store_harmed = true;
     driver->hooks.lost(driver->hooks.context, index, true, 0);
 }
 
@@ -229,6 +230,7 @@ void driver_clone(struct driver *driver, unsigned index)
     struct machine *clone = &driver->machines[DRIVER_NODES + index];
 
     assert(!clone->running);
+    clone->store_harmed = true;
     clone->id = original->id;
     clone->loops = original->loops;
     clone->knobs = original->knobs;
@@ -248,6 +250,7 @@ void driver_restore(struct driver *driver, unsigned index, bool whole)
         disk_copy(&machine->parts[i].disk, &backup->parts[i].disk);
         machine->parts[i].unsynced_since_us = 0;
     }
+    machine->store_harmed = true;
     driver->hooks.lost(driver->hooks.context, index, true, 1);
 }
 
@@ -257,6 +260,7 @@ void driver_damage(struct driver *driver, unsigned index)
 
     assert(!machine->running);
     disk_damage(&machine->parts[MACHINE_LOOP + prng_below(&driver->prng, machine->loops)].disk);
+    machine->store_harmed = true;
     driver->hooks.lost(driver->hooks.context, index, true, 1); /* at the log's end it looks torn */
 }
 

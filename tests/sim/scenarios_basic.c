@@ -85,7 +85,7 @@ static bool hints_come_home(struct cluster *cluster)
 
 /* Of all machines at once, while each has written what it has not synced: whatever of that is left,
  * in whatever order, the rest is there, and everybody still counts. */
-static bool power_loss(struct cluster *cluster)
+static bool lose_power_once(struct cluster *cluster)
 {
     struct workload_order order = order_of(0, RPC_PUT);
     const struct op *op;
@@ -93,7 +93,8 @@ static bool power_loss(struct cluster *cluster)
 
     order.request.options.dw = 3;
     order.request.options.w = 3;
-    order.request.options.set |= RPC_OPTION_DW | RPC_OPTION_W;
+    order.request.options.set |= RPC_OPTION_DW | RPC_OPTION_W | RPC_OPTION_OVERWRITE;
+    order.request.options.overwrite = true;
     op = cluster_call(cluster, &order);
     if (!op || !expect(cluster, op->state == OP_DONE && op->durable == 3,
                        "a put with dw=3 is acknowledged by three"))
@@ -101,6 +102,8 @@ static bool power_loss(struct cluster *cluster)
     value = op->value;
     for (unsigned i = 0; i < 20; i++) {
         order = on_key((KEY + 1 + i) % LEDGER_KEYS, order_of(0, RPC_PUT));
+        order.request.options.overwrite = true;
+        order.request.options.set |= RPC_OPTION_OVERWRITE;
         if (order.key != KEY && !cluster_call(cluster, &order))
             return false;
     }
@@ -117,6 +120,15 @@ static bool power_loss(struct cluster *cluster)
         }
     }
     return rest(cluster, 10 * SECOND_US) && get(cluster, 2, value);
+}
+
+/* Not every power loss leaves a hole in a log. */
+static bool power_loss(struct cluster *cluster)
+{
+    for (unsigned i = 0; i < 3; i++)
+        if (!lose_power_once(cluster))
+            return false;
+    return true;
 }
 
 static bool orderly_stop(struct cluster *cluster)

@@ -66,14 +66,18 @@ static bool lost_hints(struct cluster *cluster)
     return true;
 }
 
+/* Often enough to hit both values and headers. */
 static bool damaged_store(struct cluster *cluster)
 {
     if (!write_all(cluster, 0, RPC_PUT))
         return false;
-    driver_kill(&cluster->driver, 1);
-    for (unsigned i = 0; i < 8; i++)
+    for (unsigned i = 0; i < 16; i++) {
+        driver_kill(&cluster->driver, 1);
         driver_damage(&cluster->driver, 1);
-    driver_start(&cluster->driver, 1);
+        driver_start(&cluster->driver, 1);
+        if (!cluster_quiet(cluster))
+            return false;
+    }
     return true;
 }
 
