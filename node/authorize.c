@@ -182,6 +182,7 @@ static enum auth_role role_for(enum rpc_method method)
     case RPC_PUT:
     case RPC_DELETE:
         return AUTH_WRITE;
+    case RPC_REPAIR:
     case RPC_RELOAD:
         return AUTH_ADMIN;
     }

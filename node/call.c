@@ -234,6 +234,7 @@ bool call_answered(struct node *node, const struct peer *peer, const struct mess
         break;
     case CALL_PING:
         peer_clock_sample(node, call->peer, message, call->sent_us / 1000);
+        survey_pong(node, call->peer, message);
         call->peer->pinging = false;
         call_end(node, call);
         break;

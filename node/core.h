@@ -12,6 +12,7 @@
 #include "node/note.h"
 #include "node/overload.h"
 #include "node/recent.h"
+#include "node/survey.h"
 #include "node/timers.h"
 #include "proto/auth.h"
 #include "proto/message.h"
@@ -59,6 +60,7 @@ struct peer {
     struct remote_clock clock;
     uint64_t store_id;
     struct peer_wall wall;
+    struct survey_peer survey;
     uint64_t features; /* of its hello */
     bool behind;       /* it may have missed writes, and has not compared since */
     bool pinging;
@@ -175,6 +177,7 @@ struct node_share {
     uint64_t keys, kept, live_bytes, log_bytes, segments, unreadable, corrupt_bytes;
     uint64_t requests, inflight_bytes, memory_bytes;
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* members by index: some loop of it, by bit */
+    struct survey_share survey;                      /* survey.c sums these */
     char catching_up[96];                            /* why; "" it is not */
     bool disk_failed, disk_full, machine_crashed;
     bool unused[5]; /* no padding: shares are compared as bytes */
@@ -250,11 +253,12 @@ struct node {
         unsigned loops;
         struct peer *at[LOOPS_MAX];       /* NULL: not needed here, or this node */
         uint64_t repair_links[LOOPS_MAX]; /* of those that repair knows to be up */
-    } * member_peers;                     /* by member index */
-    struct buffer expect;                 /* sorted names of `expect`, each ended by a newline */
-    char forming[256];                    /* what formation waits for or objects to */
-    bool has_twin; /* another process has this identity and was there first: be still */
-    bool reached;  /* some other node, since this one started */
+        struct survey_demand demand;
+    } * member_peers;     /* by member index */
+    struct buffer expect; /* sorted names of `expect`, each ended by a newline */
+    char forming[256];    /* what formation waits for or objects to */
+    bool has_twin;        /* another process has this identity and was there first: be still */
+    bool reached;         /* some other node, since this one started */
     struct {
         uint64_t at_ms; /* 0: never */
         struct address address;
@@ -283,6 +287,7 @@ struct node {
     struct repair *repair; /* NULL until the node serves */
     struct call *repair_call;
     struct repair_batch *repair_batches;
+    struct survey survey;
 
     struct {
         struct handoff_receiver receiver;

@@ -18,7 +18,7 @@ enum {
 
 enum member_flag {
     MEMBER_SERVING = 1 << 0,     /* answers requests */
-    MEMBER_CATCHING_UP = 1 << 1, /* its replies do not count */
+    MEMBER_CATCHING_UP = 1 << 1, /* some of its partitions do not vote */
     MEMBER_STOPPING = 1 << 2,
 };
 

@@ -9,7 +9,7 @@ exposition_dep = declare_dependency(link_with: exposition_lib, dependencies: pro
 node_lib = static_library('node', store_sources, 'authorize.c', 'call.c', 'control.c', 'control_identity.c', 'control_keys.c', 'control_members.c', 'effect.c', 'get_coordinator.c', 'handoff.c',
   'link.c', 'lww.c', 'map.c', 'member.c', 'membership.c', 'metrics.c', 'node.c', 'node_config.c', 'note.c', 'observe.c', 'overload.c', 'peer_clock.c', 'peer_table.c', 'peers.c',
   'put_coordinator.c', 'recent.c', 'reload.c', 'repair_driver.c', 'replica.c', 'replica_link.c', 'replica_write.c', 'request_admit.c', 'request_change.c', 'request_explain.c', 'request_get.c',
-  'request_note.c', 'request_put.c', 'request_route.c', 'requests.c', 'sibling.c', 'small_file.c', 'status.c', 'timers.c', 'votes.c',
+  'request_note.c', 'request_put.c', 'request_route.c', 'requests.c', 'sibling.c', 'small_file.c', 'status.c', 'survey.c', 'survey_report.c', 'timers.c', 'votes.c',
   include_directories: root, dependencies: [ring_dep, gossip_dep, repair_dep, exposition_dep])
 node_dep = declare_dependency(link_with: node_lib, dependencies: [ring_dep, gossip_dep, repair_dep, exposition_dep])
 

@@ -34,6 +34,7 @@ void metrics_add(struct metrics *sum, const struct metrics *part)
 {
     add_words(&sum->counters, &part->counters, sizeof(sum->counters));
     add_words(&sum->load, &part->load, sizeof(sum->load));
+    survey_report_add(&sum->repair, &part->repair);
     sum->ready = sum->ready && part->ready;
     sum->catching_up = sum->catching_up || part->catching_up;
     sum->disk_failed = sum->disk_failed || part->disk_failed;
@@ -253,6 +254,42 @@ static void load_text(const struct metrics_load *l, struct buffer *text)
     numbers_text(text, numbers, ARRAY_SIZE(numbers));
 }
 
+static void replicas_text(const struct survey_report *r, const struct survey_copies *c,
+                          struct buffer *text)
+{
+    const struct number numbers[] = {
+        {"shoal_partitions_owned", EXPOSITION_GAUGE, "Partitions that this node owns.",
+         r->of[SURVEY_PARTITIONS]},
+        {"shoal_partitions_behind", EXPOSITION_GAUGE, "Own partitions that may lack writes.",
+         r->of[SURVEY_BEHIND]},
+        {"shoal_partitions_recovering", EXPOSITION_GAUGE,
+         "Own partitions that have lost data: their answers count like a fallback's.",
+         r->of[SURVEY_RECOVERING]},
+        {"shoal_repair_behind_bytes", EXPOSITION_GAUGE,
+         "Estimate of the data that this node has still to fetch.", r->of[SURVEY_BEHIND_BYTES]},
+        {"shoal_repair_behind_seconds", EXPOSITION_GAUGE,
+         "For how long some own partition has been behind.", r->of[SURVEY_BEHIND_MS] / 1000},
+        {"shoal_repair_oldest_comparison_seconds", EXPOSITION_GAUGE,
+         "Age of the oldest comparison of an own partition with another owner; at most the uptime.",
+         r->of[SURVEY_OLDEST_MS] / 1000},
+        {"shoal_partitions_degraded", EXPOSITION_GAUGE,
+         "Partitions of the cluster with an owner that is unreachable or behind, as this node sees "
+         "it.",
+         c->partitions_degraded},
+        {"shoal_partitions_below_quorum", EXPOSITION_GAUGE,
+         "Degraded partitions in which no majority of the owners has a good copy.",
+         c->partitions_below_quorum},
+        {"shoal_keys_degraded", EXPOSITION_GAUGE,
+         "Keys of degraded partitions. One running owner counts each key: sum over all nodes.",
+         c->keys_degraded},
+        {"shoal_keys_below_quorum", EXPOSITION_GAUGE,
+         "Keys of partitions below quorum. One running owner counts each key: sum over all nodes.",
+         c->keys_below_quorum},
+    };
+
+    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+}
+
 /* --- the node and its peers ------------------------------------------------------------------ */
 
 static void state_text(const struct metrics *metrics, struct buffer *text)
@@ -290,7 +327,7 @@ static void whole_text(const struct metrics *m, struct buffer *text)
     const struct number numbers[] = {
         {"shoal_node_ready", EXPOSITION_GAUGE, "1 if /readyz says so.", m->ready},
         {"shoal_store_catching_up", EXPOSITION_GAUGE,
-         "1 while this node's answers do not count toward r.", m->catching_up},
+         "1 while this node refills partitions that have lost data.", m->catching_up},
         {"shoal_disk_failed", EXPOSITION_GAUGE, "1 once the disk failed: no writes any more.",
          m->disk_failed},
         {"shoal_tokens_stale", EXPOSITION_GAUGE,
@@ -387,6 +424,7 @@ void metrics_text(const struct metrics *metrics, struct buffer *text)
     operations_text(&metrics->counters, text);
     counters_text(&metrics->counters, text);
     load_text(&metrics->load, text);
+    replicas_text(&metrics->repair, &metrics->load.copies, text);
     dropped_text(metrics, text);
     peers_text(metrics, text);
 }

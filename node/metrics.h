@@ -8,6 +8,7 @@
 
 #include "node/exposition.h"
 #include "node/member.h"
+#include "node/survey.h"
 #include "proto/message.h"
 #include "proto/rpc.h"
 #include "ring/layout.h"
@@ -53,6 +54,7 @@ struct metrics_load {
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
     uint64_t scrubs, scrub_pending_bytes;
     uint64_t hints, hint_bytes;
+    struct survey_copies copies;
 };
 
 struct metrics_peer {
@@ -65,6 +67,7 @@ struct metrics_peer {
 struct metrics {
     struct counters counters;
     struct metrics_load load;
+    struct survey_report repair;
     /* of the node as a whole, not of its parts */
     unsigned phase; /* enum node_phase */
     bool ready, catching_up, disk_failed;

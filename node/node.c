@@ -56,6 +56,7 @@ void node_free(struct node *node)
     replica_fini(node); /* before requests_fini: requests own some of the operations it walks */
     requests_fini(node);
     repair_driver_fini(node);
+    buffer_fini(&node->survey.behind);
     peers_fini(node);
     membership_fini(node);
     store_free(node->store);
@@ -278,6 +279,7 @@ static void tick(struct node *node)
         handoff_tick(node);
         repair_driver_tick(node, gap_ms);
         scrub(node);
+        survey_tick(node);
     }
     membership_tick(node);
     if (node->disk_failed && node->lost_history && node->now_ms >= node->note_ms + NOTE_MS)

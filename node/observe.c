@@ -40,6 +40,7 @@ static void observe_load(const struct node *node, struct metrics_load *load)
     load->locked_keys = node->locks.count;
     load->unwritten = node->appended - MIN(node->written, node->appended);
     load->unsynced = node->appended - MIN(node->synced, node->appended);
+    load->copies = node->survey.own.copies;
     observe_store(node, load);
 }
 
@@ -85,6 +86,7 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
     char why[NODE_ERROR_SIZE];
 
     *ret_metrics = (struct metrics){.counters = node->counters,
+                                    .repair = survey_of_loop(node),
                                     .phase = node->phase,
                                     .ready = node_ready(node, why),
                                     .catching_up = node->catching_up,

@@ -106,6 +106,7 @@ void peers_member(struct node *node, const struct known *known)
 void peer_free(struct peer *peer)
 {
     handoff_fini(peer);
+    buffer_fini(&peer->survey.behind);
     mem_free(peer->bulk);
     mem_free(peer);
 }

@@ -226,6 +226,7 @@ static void ping(struct node *node, struct peer *peer)
     if (!peer->greeted || peer->pinging || node->now_ms < peer->ping_ms)
         return;
     peer->ping_ms = node->now_ms + PING_MS;
+    survey_ping(node, peer, &message);
     peer->pinging = peer_call(node, peer, (struct call_for){.kind = CALL_PING}, &message,
                               (struct after){0}) != NULL;
 }
@@ -276,6 +277,7 @@ void peers_message(struct node *node, struct link *link, const struct message *m
         reply.kind = MESSAGE_PONG;
         reply.clock_ms = node->now_ms;
         reply.wall_ms = node->wall_ms;
+        reply.payload = survey_answer(node, message);
         link_send(node, link->id, &reply, (struct after){0});
         break;
     case MESSAGE_APPLY:
@@ -359,7 +361,8 @@ static void check_silence(struct node *node, struct peer *peer)
                     peer->id, name_of(node, peer));
         calls_tell_down(node, peer);
     }
-    if (quiet || peer->down || remote_clock_due(&peer->clock, node->now_ms))
+    if (quiet || peer->down || remote_clock_due(&peer->clock, node->now_ms) ||
+        survey_ping_due(node, peer))
         ping(node, peer);
     if (peer->down && peer->greeted && peer->heard_awake_ms + LINK_SILENCE_MS <= node->awake_ms)
         peer_close(node, peer);

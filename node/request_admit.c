@@ -63,11 +63,15 @@ static bool answer_local(struct node *node, const struct client *client,
         return true;
     case RPC_LAYOUT:
     case RPC_LOCATE:
+    case RPC_REPAIR:
         if (!node->layout) {
             buffer_clear(answer);
             rpc_error_encode(answer, request->id, RPC_NOT_READY,
                              "this node knows no layout yet; try again or ask another node",
                              &RPC_NO_DETAILS);
+        } else if (request->method == RPC_REPAIR) {
+            survey_demand_all(node);
+            pack_map(answer, 0);
         } else if (request->method == RPC_LAYOUT) {
             status_pack_layout(node, answer);
         } else {

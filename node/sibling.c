@@ -99,6 +99,7 @@ static void own_share(const struct node *node, struct node_share *share)
     share->inflight_bytes = node->inflight_bytes;
     share->memory_bytes = node->store ? replica_memory(node) : 0;
     mark_routed_around(node, share->routed_around);
+    share->survey = node->survey.own;
     share->disk_failed = node->disk_failed;
     share->disk_full = node->store && store_floor(node->store) >= STORE_FLOOR_CLIENT;
     share->machine_crashed = node->machine_crashed;

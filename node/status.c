@@ -194,8 +194,8 @@ static void pack_cluster(const struct node *node, struct buffer *buffer)
 
 void status_pack_hello(struct node *node, const struct client *client, struct buffer *buffer)
 {
-    static const char *const methods[] = {"hello",  "ping",   "get",    "put",   "delete",
-                                          "status", "locate", "layout", "reload"};
+    static const char *const methods[] = {"hello",  "ping",   "get",    "put",    "delete",
+                                          "status", "locate", "layout", "reload", "repair"};
 
     pack_map(buffer, 15);
     pack_entry_str(buffer, "server", "shoal");
@@ -375,7 +375,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
 
     if (member->address.port != 0)
         address_text(&member->address, address);
-    pack_map(buffer, 19);
+    pack_map(buffer, 21);
     pack_entry_uint(buffer, "id", member->id);
     pack_entry_str(buffer, "name", meta->name);
     pack_entry_str(buffer, "version", meta->version);
@@ -391,6 +391,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
     pack_wall(peer_wall(peer), buffer); /* 2 */
     pack_entry_uint(buffer, "layout", meta->layout_digest);
     pack_entry_bool(buffer, "catching_up", meta->flags & MEMBER_CATCHING_UP);
+    survey_pack_member(node, member->id, buffer); /* 2 */
     pack_differs(self && member->has_meta ? member_differs(&self->meta, meta) : 0, buffer);
     status_pack_keys(meta->key_ids, meta->key_count, buffer);
     pack_entry_str(buffer, "refusal", peer ? peer->refusal : "");
@@ -508,11 +509,12 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
 {
     static const char *const phases[] = {"opening", "joining", "serving", "stopping", "stopping"};
     char waiting[NODE_ERROR_SIZE];
+    const struct survey_copies copies = survey_copies(node);
     struct node_share share;
 
     siblings_sum(node, &share);
     observe_waiting(node, waiting);
-    pack_map(buffer, 37);
+    pack_map(buffer, 39);
     pack_entry_str(buffer, "node", node->config.name);
     pack_entry_str(buffer, "zone", node->config.zone);
     pack_entry_uint(buffer, "id", node->config.node_id);
@@ -532,6 +534,8 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
     pack_entry_text(buffer, "tokens_error", node->tokens_error);
     pack_store(&share, buffer); /* 7 */
     pack_entry_text(buffer, "catching_up", share.catching_up);
+    pack_entry_uint(buffer, "partitions_degraded", copies.partitions_degraded);
+    pack_entry_uint(buffer, "partitions_below_quorum", copies.partitions_below_quorum);
     pack_entry_bool(buffer, "disk_failed", share.disk_failed);
     pack_entry_bool(buffer, "disk_full", share.disk_full);
     pack_entry_uint(buffer, "requests", share.requests);

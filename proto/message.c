@@ -106,8 +106,8 @@ static const struct {
                        F(FEATURES) | F(PURGE_ROUND) | F(EXPECT) | F(LAYOUT) | F(FLAGS) | F(LOOP) |
                            F(LOOPS) | F(CLOCK_MS) | F(WALL_MS)},
     [MESSAGE_REFUSED] = {F(TEXT), 0},
-    [MESSAGE_PING] = {F(ID), 0},
-    [MESSAGE_PONG] = {F(ID), F(CLOCK_MS) | F(WALL_MS)},
+    [MESSAGE_PING] = {F(ID), F(FLAGS)},
+    [MESSAGE_PONG] = {F(ID), F(PAYLOAD) | F(CLOCK_MS) | F(WALL_MS)},
     [MESSAGE_APPLY] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY) | F(OBJECT),
                        F(FLAGS) | F(TARGET) | F(TIMEOUT_MS) | F(REQUEST_ID)},
     [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID),

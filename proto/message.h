@@ -20,8 +20,8 @@ enum {
 enum message_kind {
     MESSAGE_HELLO = 1,       /* first on each link, both ways: who, which cluster, which store */
     MESSAGE_REFUSED = 2,     /* text: why this link ends */
-    MESSAGE_PING = 3,        /* id */
-    MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms] */
+    MESSAGE_PING = 3,        /* id [flags] */
+    MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms, payload = node/survey_report.h] */
     MESSAGE_APPLY = 5,       /* id, layout, bucket, key, object [flags, timeout_ms, request_id];
                                 target when for a fallback to keep */
     MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout, credit, pause_ms] */
@@ -44,7 +44,7 @@ enum message_flag {
     MESSAGE_CAUGHT_UP = 1 << 2,  /* READ_REPLY: counts towards r and pr */
     MESSAGE_OWNER = 1 << 3,      /* READ_REPLY, APPLIED: from an owner (else from kept copies) */
     MESSAGE_HANDOFF = 1 << 4,    /* APPLY: a hint comes home */
-    MESSAGE_REPAIR = 1 << 5,     /* APPLY: read repair, may be shed */
+    MESSAGE_REPAIR = 1 << 5,     /* APPLY: read repair, may be shed; PING: compare everything */
     MESSAGE_REQUEST_ID = 1 << 6, /* READ: request_id is asked for too; READ_REPLY: it was applied */
     MESSAGE_HOP = 1 << 7, /* FORWARD, within a node: as if the client had asked the receiver */
     MESSAGE_FORGOTTEN = 1 << 8, /* READ_REPLY: request_id is too old to say whether it was */

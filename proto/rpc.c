@@ -17,6 +17,7 @@ static const struct method methods[] = {
     [RPC_HELLO] = {"hello", 0},   [RPC_PING] = {"ping", 0},     [RPC_GET] = {"get", 2},
     [RPC_PUT] = {"put", 3},       [RPC_DELETE] = {"delete", 2}, [RPC_STATUS] = {"status", 0},
     [RPC_LOCATE] = {"locate", 2}, [RPC_LAYOUT] = {"layout", 0}, [RPC_RELOAD] = {"reload", 0},
+    [RPC_REPAIR] = {"repair", 0},
 };
 static_assert(ARRAY_SIZE(methods) == RPC_METHOD_LAST + 1, "RPC_METHOD_LAST is the last");
 

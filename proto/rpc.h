@@ -17,7 +17,8 @@ enum rpc_method {
     RPC_LOCATE,
     RPC_LAYOUT,
     RPC_RELOAD,
-    RPC_METHOD_LAST = RPC_RELOAD,
+    RPC_REPAIR,
+    RPC_METHOD_LAST = RPC_REPAIR,
 };
 
 enum {

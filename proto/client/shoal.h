@@ -151,7 +151,8 @@ enum shoal_method {
     SHOAL_STATUS,    /* of one node, and of the members that it knows */
     SHOAL_LOCATE,    /* bucket, key: who owns it */
     SHOAL_LAYOUT,    /* who owns everything */
-    SHOAL_RELOAD     /* the node reads its files of keys and tokens again */
+    SHOAL_RELOAD,    /* the node reads its files of keys and tokens again */
+    SHOAL_REPAIR     /* all members compare their replicas now */
 };
 
 /* A view of bytes that belong to somebody else. */

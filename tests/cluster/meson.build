@@ -29,6 +29,7 @@ cluster_tests = {
   'protocol': 'answers are as documented',
   'python_client': 'the Python client keeps the rules',
   'released': 'data of released versions opens whole',
+  'repair_view': 'operators see and demand repair',
   'requests': 'requests keep their promises',
   'sealing': 'what nodes say is sealed and keys are replaced live',
   'store': 'a store survives odd places and limits',

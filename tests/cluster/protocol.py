@@ -5,7 +5,7 @@ import pathlib
 import re
 import struct
 
-from cluster import refused, run
+from cluster import refused, run, wait_until
 
 DOCUMENT = pathlib.Path(__file__).parents[2] / 'proto' / 'PROTOCOL.md'
 
@@ -66,6 +66,7 @@ def test_maps_inside_of_answers_have_the_keys_that_are_documented(cluster):
     assert set(status['layout']) == named(table['layout'][1]), set(status['layout'])
     states = {'alive', 'suspect', 'dead', 'left', 'removed', 'unseen'}
     assert set(status['members'][0]) == named(table['members'][1]) - states, status['members'][0]
+    check_keys('report', wait_until('a report', lambda: nodes[0].status()['members'][0]['repair']))
     layout = nodes[0].call('layout')
     assert set(layout['members'][0]) == named(rows('layout')['members'][1]), layout['members'][0]
     owner = nodes[0].call('locate', 'b', 'k')['owners'][0]

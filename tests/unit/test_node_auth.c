@@ -132,8 +132,9 @@ static void test_a_node_without_a_layout_names_no_cluster(void **state)
 
 static void test_nothing_is_answered_before_a_token_is_shown(void **state)
 {
-    static const enum rpc_method methods[] = {RPC_HELLO,  RPC_PING,   RPC_GET,    RPC_DELETE,
-                                              RPC_STATUS, RPC_LOCATE, RPC_LAYOUT, RPC_RELOAD};
+    static const enum rpc_method methods[] = {RPC_HELLO,  RPC_PING,   RPC_GET,
+                                              RPC_DELETE, RPC_STATUS, RPC_LOCATE,
+                                              RPC_LAYOUT, RPC_RELOAD, RPC_REPAIR};
     struct fixture *f = *state;
     struct rpc_options bad = {.set = RPC_OPTION_TTL_MS};
     uint32_t put;
@@ -187,6 +188,7 @@ static void test_a_role_allows_what_it_says(void **state)
     assert_needs(f, put, "write");
     assert_needs(f, node_rig_ask(&f->rig, 0, RPC_DELETE, NULL), "write");
     assert_needs(f, node_rig_ask(&f->rig, 0, RPC_RELOAD, NULL), "admin");
+    assert_needs(f, node_rig_ask(&f->rig, 0, RPC_REPAIR, NULL), "admin");
     /* An earlier attempt may have been made with another token. */
     name_request(f, 1);
     set_retry(f);
@@ -197,6 +199,7 @@ static void test_a_role_allows_what_it_says(void **state)
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
     assert_string_equal(ask(f, RPC_DELETE), "");
     assert_needs(f, node_rig_ask(&f->rig, 0, RPC_RELOAD, NULL), "admin");
+    assert_needs(f, node_rig_ask(&f->rig, 0, RPC_REPAIR, NULL), "admin");
 
     assert_string_equal(hello(f, "chief"), "");
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");

@@ -18,6 +18,7 @@ enum command {
     COMMAND_LOAD,
     COMMAND_BENCH,
     COMMAND_KEY,
+    COMMAND_REPAIR,
 };
 
 enum exit_code { TOOL_OK = 0, TOOL_NOT_FOUND = 1, TOOL_ERROR = 2, TOOL_SIBLINGS = 3 };
@@ -43,10 +44,10 @@ struct arguments {
     const char *format, *delimiter, *key; /* load; NULL: not given */
     bool header;
 
-    uint64_t seconds, requests; /* bench: bounds; health: how long to wait */
+    uint64_t seconds, requests; /* bench: bounds; health, repair: how long to wait */
     uint64_t connections, depth, keys, value_size, get_percent;
     const char *bucket, *mode;
-    bool runs;
+    bool runs, wait;
 };
 
 /* Fills `arguments` from the command line and the value of SHOAL_NODES (NULL: unset). False: a

@@ -10,6 +10,7 @@ enum {
     C_LOAD = 1 << COMMAND_LOAD,
     C_BENCH = 1 << COMMAND_BENCH,
     C_HEALTH = 1 << COMMAND_HEALTH,
+    C_REPAIR = 1 << COMMAND_REPAIR,
     C_ALL = ~0,
     C_WRITE = C_PUT | C_DEL | C_LOAD | C_BENCH,
     C_KEY = C_GET | C_WRITE,
@@ -35,7 +36,8 @@ const struct command_text help_commands[] = {
          "Asks the first node that answers; name one with --node. The state of a\n"
          "member is what the cluster says of it. 'routed around': this node gets no\n"
          "answer from it at present, and asks others in its place. 'answers in': what it\n"
-         "takes lately to answer this node.\n"},
+         "takes lately to answer this node. 'behind': partitions in which the member may\n"
+         "lack writes; it fetches them by itself.\n"},
     [COMMAND_LOCATE] = {"locate", "BUCKET KEY", 2, 2, "shows which nodes own a key", ""},
     [COMMAND_HEALTH] = {"health", "", 0, 0, "asks each node named whether it serves",
                         "Exit code 0: all of them do, and have reached another member since they\n"
@@ -69,6 +71,13 @@ const struct command_text help_commands[] = {
          "Each then has all nodes read their files again, at --node or else where they\n"
          "say that clients find them, and may be repeated. A key is used only when every\n"
          "member has it, and removed only when every member uses another.\n"},
+    [COMMAND_REPAIR] =
+        {"repair", "[--wait]", 0, 0, "makes all nodes compare their replicas now",
+         "Nodes do this by themselves every few seconds. Use --wait to know that every\n"
+         "owner has all that any owner had when you asked, for example before you stop\n"
+         "the next node. It waits for members that are down or run an older version, and\n"
+         "names them. Needs an admin token where nodes ask for tokens.\n"
+         "Exit code 0: begun, or with --wait done; 2: error, or not done in --seconds.\n"},
 };
 const unsigned help_command_count = ARRAY_SIZE(help_commands);
 
@@ -144,8 +153,9 @@ const struct flag help_flags[] = {
      SHOAL_CONNECTIONS_MAX, "NUMBER", "connections to each node (1)"},
     {"depth", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(depth), 0, 1, 512, "NUMBER",
      "requests under way for each of them (16)"},
-    {"seconds", FLAG_NUMBER, C_BENCH | C_HEALTH, ARGUMENT(seconds), 0, 1, 86400, "NUMBER",
-     "bench: how long (10); health: wait for them so long"},
+    {"seconds", FLAG_NUMBER, C_BENCH | C_HEALTH | C_REPAIR, ARGUMENT(seconds), 0, 1, 86400,
+     "NUMBER", "bench: how long (10); health, repair: wait at most so long"},
+    {"wait", FLAG_ON, C_REPAIR, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress, then a report"},
     {"requests", FLAG_NUMBER, C_BENCH, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",
      "how many"},
     {"keys", FLAG_NUMBER, C_BENCH, ARGUMENT(keys), 0, 1, UINT64_C(1000000000), "NUMBER",

@@ -7,18 +7,19 @@
 
 enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100 };
 
-static void print_uptime(json_int_t ms)
+const char *tool_duration(json_int_t ms, char text[static DURATION_SIZE])
 {
     const long long seconds = ms / 1000;
 
     if (seconds >= 86400)
-        printf("%lld d %lld h", seconds / 86400, seconds / 3600 % 24);
+        (void)snprintf(text, DURATION_SIZE, "%lld d %lld h", seconds / 86400, seconds / 3600 % 24);
     else if (seconds >= 3600)
-        printf("%lld h %lld min", seconds / 3600, seconds / 60 % 60);
+        (void)snprintf(text, DURATION_SIZE, "%lld h %lld min", seconds / 3600, seconds / 60 % 60);
     else if (seconds >= 60)
-        printf("%lld min %lld s", seconds / 60, seconds % 60);
+        (void)snprintf(text, DURATION_SIZE, "%lld min %lld s", seconds / 60, seconds % 60);
     else
-        printf("%lld s", seconds);
+        (void)snprintf(text, DURATION_SIZE, "%lld s", seconds);
+    return text;
 }
 
 static void print_alarms(const json_t *status, const json_t *layout)
@@ -36,6 +37,13 @@ static void print_alarms(const json_t *status, const json_t *layout)
     }
     if (catching_up[0])
         printf("  catching up    %s\n", catching_up);
+    if (json_get_number(status, "partitions_degraded"))
+        printf("  degraded       %lld partitions have an owner that is unreachable or behind\n",
+               (long long)json_get_number(status, "partitions_degraded"));
+    if (json_get_number(status, "partitions_below_quorum"))
+        printf(
+            "  ALARM          %lld partitions have good copies on less than a quorum of owners\n",
+            (long long)json_get_number(status, "partitions_below_quorum"));
     if (json_get_bool(status, "alone"))
         puts("  ALARM          no machine of the others answers: probably this node is cut off; "
              "look at its network");
@@ -132,15 +140,16 @@ static void print_status(const json_t *status)
 {
     const json_t *layout = json_object_get(status, "layout");
     json_t *members = json_sorted(json_object_get(status, "members"), "name");
+    char uptime[DURATION_SIZE];
     const json_t *member;
     size_t i;
 
     printf("%s of cluster %s", json_get_string(status, "node"), json_get_string(status, "cluster"));
     if (json_get_string(status, "zone")[0])
         printf(", in zone %s", json_get_string(status, "zone"));
-    printf(": %s, version %s, up ", json_get_string(status, "state"),
-           json_get_string(status, "version"));
-    print_uptime(json_get_number(status, "uptime_ms"));
+    printf(": %s, version %s, up %s", json_get_string(status, "state"),
+           json_get_string(status, "version"),
+           tool_duration(json_get_number(status, "uptime_ms"), uptime));
     printf("\n  keys           %lld (%lld bytes live, log %lld bytes in %lld segments)\n",
            (long long)json_get_number(status, "keys"), (long long)json_get_number(status, "bytes"),
            (long long)json_get_number(status, "log_bytes"),
@@ -157,6 +166,8 @@ static void print_status(const json_t *status)
     printf("\n  %-12s %-8s %-8s %-22s %-22s %10s\n", "member", "zone", "state", "clients", "nodes",
            "answers in");
     json_array_foreach(members, i, member) print_member(member, json_get_string(status, "version"));
+    if (json_is_object(layout) && json_object_get(status, "partitions_degraded"))
+        tool_print_replicas(members);
     json_decref(members);
 }
 

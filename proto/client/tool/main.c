@@ -31,6 +31,7 @@ static const char *advice(const struct shoal_reply *reply)
         {"stale", "try again, or read without --context"},
         {"too_many_siblings", "get the key, make one value of them, put it with --context"},
         {"not_ready", "try again in a moment, or ask another node"},
+        {"unknown_method", "that node runs an older version: upgrade it, or ask another"},
         {"overloaded", "try again later"},
         {"unauthorized",
          "name a file with a token that allows it: --token-file, or SHOAL_TOKEN_FILE"},
@@ -101,6 +102,8 @@ static enum exit_code run(struct tool *tool)
         return tool_bench(tool);
     case COMMAND_KEY:
         return tool_key(tool);
+    case COMMAND_REPAIR:
+        return tool_repair(tool);
     case COMMAND_NONE:
         break;
     }

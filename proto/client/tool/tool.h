@@ -22,6 +22,11 @@ enum exit_code tool_health(struct tool *tool);
 enum exit_code tool_load(struct tool *tool);
 enum exit_code tool_bench(struct tool *tool);
 enum exit_code tool_key(struct tool *tool);
+enum exit_code tool_repair(struct tool *tool);
+
+void tool_print_replicas(const json_t *members); /* of a status */
+enum { DURATION_SIZE = 48 };
+const char *tool_duration(json_int_t ms, char text[static DURATION_SIZE]); /* "3 min 5 s" */
 
 enum { NODE_NAME_SIZE = 64 };
 /* What one node says of itself; the caller owns it. `*ret_serving`: it takes requests. */

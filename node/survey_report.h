@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How far a node is behind the other owners of its partitions. Pongs carry it (PROTOCOL.md,
+ * "Reports"), and `status` shows it. */
+#pragma once
+
+#include "proto/bytes.h"
+
+/* The numbers are on the wire: only append. */
+enum survey_field {
+    SURVEY_PARTITIONS, /* that it owns; of these: */
+    SURVEY_BEHIND,
+    SURVEY_RECOVERING,
+    SURVEY_UNCOMPARED, /* since the last `repair` */
+    SURVEY_BEHIND_BYTES,
+    SURVEY_FETCHED, /* records, since the last `repair` */
+    SURVEY_FAILED,
+    SURVEY_STALLED_LOOPS,
+    /* The fields above add up over a node's loops. Of those below the highest counts. */
+    SURVEY_BEHIND_MS, /* ages; 0: none */
+    SURVEY_OLDEST_MS,
+    SURVEY_WAITS_FOR, /* 1 + the index of an owner that it cannot compare with; 0: none */
+    SURVEY_FIELDS,
+};
+
+struct survey_report {
+    uint64_t of[SURVEY_FIELDS];
+};
+
+void survey_report_add(struct survey_report *sum, const struct survey_report *part);
+void survey_report_age(struct survey_report *report, uint64_t passed_ms);
+
+/* `behind`: a bit for each partition; it may end early. */
+void survey_report_encode(const struct survey_report *report, struct bytes behind,
+                          struct buffer *buffer);
+/* Skips the additions of later versions. `ret_behind` is a view. */
+MUST_CHECK bool survey_report_decode(struct bytes bytes, struct survey_report *ret_report,
+                                     struct bytes *ret_behind);
