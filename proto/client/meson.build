@@ -39,7 +39,7 @@ shoal = executable('shoal', 'tool/main.c', 'tool/bench.c', 'tool/inspect.c', 'to
 
 # Run by `deploy/cluster demo`, out of the build directory.
 executable('shoal-demo', 'tool/demo.c', 'tool/demo_records.c', 'tool/demo_status.c',
-  'tool/demo_storm.c', 'io/process.c', dependencies: [tool_dep, dep_msgpack])
+  'tool/demo_replicas.c', 'tool/demo_storm.c', 'io/process.c', dependencies: [tool_dep, dep_msgpack])
 
 unit_tests += {'client': client_dep, 'client_repeat': client_dep, 'client_reply': client_dep,
   'client_cluster': client_dep, 'client_write': client_dep,

@@ -15,6 +15,7 @@ static const char *const rules[] = {
     [DEMO_WRONG_PUT] = "every put is acknowledged by two nodes, or fails with its counts",
     [DEMO_LOST] = "every acknowledged write is there afterwards",
     [DEMO_STUCK] = "the cluster recovers within a minute",
+    [DEMO_REPLICA] = "each replica alone has every acknowledged write, and all three are equal",
 };
 
 void demo_broken(struct demo *demo, enum demo_rule rule, const char *format, ...)
@@ -142,7 +143,13 @@ static bool run(struct demo *demo)
         return false;
     if (demo->drained_us == 0)
         demo->drained_us = shoal_now_us() - begun_us;
-    return demo_verify(demo, SHOAL_QUORUM, &demo->verify_quorum);
+    if (!demo_verify(demo, SHOAL_QUORUM, &demo->verify_quorum))
+        return false;
+    step(6, "A node loses its store and refills it, while no client reads");
+    if (!demo_wipe(demo))
+        return false;
+    step(7, "Is every replica complete? Each is read while the other two are off");
+    return demo_verify_replicas(demo);
 }
 
 static void print_tally(const char *name, const struct tally *tally)
@@ -172,6 +179,7 @@ static void report(struct demo *demo, bool complete)
     print_tally("puts in the storm", &demo->puts);
     print_tally("verify at r=all", &demo->verify_all);
     print_tally("verify at quorum", &demo->verify_quorum);
+    print_tally("each replica alone", &demo->verify_alone);
     if (demo->killed_us) {
         printf(
             "  two nodes were away for %.1f s; routed around after %.1f s, when the last request "
@@ -186,6 +194,9 @@ static void report(struct demo *demo, bool complete)
                "  checked: %u records and %" PRIu64 " keys of the writers\n",
                demo->pending, (double)demo->drained_us / 1e6, demo->record_count, acked);
     }
+    if (demo->refilled_us)
+        printf("  the wiped node had its %" PRIu64 " keys back %.1f s after its start\n",
+               demo->refilled_keys, (double)demo->refilled_us / 1e6);
     demo_print_ring(demo);
 
     puts("\nIt holds that");

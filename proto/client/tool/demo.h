@@ -2,7 +2,7 @@
  *
  * shoal-demo: what `deploy/cluster demo` runs against its six nodes. Loads a file, reads it back,
  * kills two nodes under load, starts them again, and checks that everything that was acknowledged
- * is there. Not installed. */
+ * is there. Then it wipes a node, and checks each replica alone. Not installed. */
 #pragma once
 
 #include "proto/bytes.h"
@@ -12,6 +12,8 @@
 
 enum {
     DEMO_NODES = 6,
+    DEMO_ZONES = 3, /* node i, counted from 0, is in zone i modulo this */
+    DEMO_WIPED = 3,
     DEMO_KEYS = 2000, /* that the writers write again and again */
     DEMO_TIMEOUT_MS = 5000,
     DEMO_SLOW_US = 500 * 1000,
@@ -38,6 +40,7 @@ enum demo_rule {
     DEMO_WRONG_PUT, /* a put: neither acknowledged by two nor failed with its counts */
     DEMO_LOST,      /* an acknowledged write is not there */
     DEMO_STUCK,     /* something did not come to an end in time */
+    DEMO_REPLICA,   /* one replica lacks a write, or differs from another */
     DEMO_RULES,
 };
 
@@ -58,11 +61,12 @@ struct demo {
     uint64_t broken[DEMO_RULES];
     unsigned shown;
 
-    struct tally load, read, gets, puts, verify_all, verify_quorum;
-    uint64_t killed_us, slow_us; /* the kill; the last slow or failed request after it */
-    uint64_t down_us;            /* how long the two were down */
-    uint64_t pending;            /* copies kept for others when the verifying began */
-    uint64_t drained_us;         /* from the end of the storm until there were none */
+    struct tally load, read, gets, puts, verify_all, verify_quorum, verify_alone;
+    uint64_t refilled_us, refilled_keys; /* of the wiped node, from its start */
+    uint64_t killed_us, slow_us;         /* the kill; the last slow or failed request after it */
+    uint64_t down_us;                    /* how long the two were down */
+    uint64_t pending;                    /* copies kept for others when the verifying began */
+    uint64_t drained_us;                 /* from the end of the storm until there were none */
 };
 
 /* Notes a breach; the first few are told at once. */
@@ -77,6 +81,11 @@ void demo_check_reply(struct demo *demo, const struct shoal_reply *reply);
 bool demo_load(struct demo *demo);
 bool demo_read(struct demo *demo); /* at quorum, from each node in turn */
 bool demo_verify(struct demo *demo, int32_t r, struct tally *tally); /* records and keys */
+bool demo_verify_zone(struct demo *demo, unsigned zone, uint64_t *ret_digest); /* at r=1 */
+
+/* demo_replicas.c */
+bool demo_wipe(struct demo *demo);
+bool demo_verify_replicas(struct demo *demo);
 
 /* demo_storm.c: writers and readers go on while two nodes are killed and started again. */
 bool demo_storm(struct demo *demo);
@@ -87,4 +96,6 @@ void demo_key_text(unsigned index, char text[static 16]);
 /* Each waits a minute at most. `*ret_pending`: copies that nodes keep for others then. */
 bool demo_wait_serving(struct demo *demo, uint64_t *ret_pending);
 bool demo_wait_drained(struct demo *demo);
+bool demo_wait_zone(struct demo *demo, unsigned zone); /* until its nodes reach each other */
+bool demo_watch_refill(struct demo *demo, uint64_t begun_us);
 void demo_print_ring(struct demo *demo);

@@ -3,6 +3,7 @@
  * The demo's passes over many keys: load, read back, verify. */
 #include "proto/client/tool/demo.h"
 #include "proto/client/tool/progress.h"
+#include "proto/hash.h"
 #include "proto/memory.h"
 
 #include <stdio.h>
@@ -16,7 +17,9 @@ struct pass {
     struct shoal *shoal;
     enum shoal_method method;
     struct shoal_options options;
-    bool again; /* what failed is asked again, until `end_us` */
+    bool again;          /* what failed is asked again, until `end_us` */
+    enum demo_rule rule; /* that a missing value breaks */
+    uint64_t digest;     /* of all values that were read; each begins with its key */
     struct tally *tally;
     struct progress progress;
     unsigned count;
@@ -55,10 +58,9 @@ static void check_record(struct pass *pass, const struct demo_record *record,
     if (reply->value_count == 1 &&
         bytes_equal(bytes_of(reply->values[0].data, reply->values[0].size), record->value))
         return;
-    demo_broken(pass->demo, pass->again ? DEMO_LOST : DEMO_WRONG_GET,
-                "record %.*s: %u values from %s, not the one that was loaded",
-                (int)record->key.size, (const char *)record->key.data, reply->value_count,
-                reply->node);
+    demo_broken(
+        pass->demo, pass->rule, "record %.*s: %u values from %s, not the one that was loaded",
+        (int)record->key.size, (const char *)record->key.data, reply->value_count, reply->node);
 }
 
 /* "w17 3 ...": the number of the write. */
@@ -80,12 +82,12 @@ static void check_key(struct pass *pass, unsigned index, const struct shoal_repl
     for (unsigned i = 0; i < reply->value_count; i++)
         newest = MAX(newest, number_of(reply->values[i]));
     if (newest < key->acked) {
-        demo_broken(pass->demo, DEMO_LOST,
+        demo_broken(pass->demo, pass->rule,
                     "key w%u: write %u was acknowledged, %s has %u values, the newest is %u", index,
                     key->acked, reply->node, reply->value_count, newest);
     }
     if (newest > key->attempted)
-        demo_broken(pass->demo, DEMO_LOST, "key w%u: write %u was never made", index, newest);
+        demo_broken(pass->demo, pass->rule, "key w%u: write %u was never made", index, newest);
 }
 
 static void check_failure(struct pass *pass, uint32_t item, const struct shoal_reply *reply)
@@ -95,7 +97,7 @@ static void check_failure(struct pass *pass, uint32_t item, const struct shoal_r
         return;
     }
     if (pass->again) {
-        demo_broken(pass->demo, DEMO_LOST, "%s %u could not be read: %s: %s",
+        demo_broken(pass->demo, pass->rule, "%s %u could not be read: %s: %s",
                     item < pass->demo->record_count ? "record" : "key", item, reply->code,
                     reply->message);
     } else if (pass->method == SHOAL_PUT) {
@@ -119,6 +121,8 @@ static void take(struct pass *pass, const struct shoal_reply *reply)
     pass->done++;
     if (pass->method == SHOAL_PUT)
         return;
+    for (unsigned i = 0; i < reply->value_count; i++)
+        pass->digest += digest64(bytes_of(reply->values[i].data, reply->values[i].size));
     if (item < pass->demo->record_count)
         check_record(pass, &pass->demo->records[item], reply);
     else
@@ -184,6 +188,7 @@ bool demo_read(struct demo *demo)
     struct pass pass = {.demo = demo,
                         .shoal = demo->all,
                         .method = SHOAL_GET,
+                        .rule = DEMO_WRONG_GET,
                         .tally = &demo->read,
                         .count = demo->record_count};
 
@@ -197,8 +202,26 @@ bool demo_verify(struct demo *demo, int32_t r, struct tally *tally)
                         .method = SHOAL_GET,
                         .options = {.set = SHOAL_OPTION_R, .r = r},
                         .again = true,
+                        .rule = DEMO_LOST,
                         .tally = tally,
                         .count = demo->record_count + DEMO_KEYS};
 
     return run(&pass, "verifying");
+}
+
+bool demo_verify_zone(struct demo *demo, unsigned zone, uint64_t *ret_digest)
+{
+    struct pass pass = {
+        .demo = demo,
+        .shoal = demo->one[zone],
+        .method = SHOAL_GET,
+        .options = {.set = SHOAL_OPTION_R | SHOAL_OPTION_SLOPPY, .r = 1, .sloppy = false},
+        .again = true,
+        .rule = DEMO_REPLICA,
+        .tally = &demo->verify_alone,
+        .count = demo->record_count + DEMO_KEYS};
+    const bool good = run(&pass, "verifying");
+
+    *ret_digest = pass.digest;
+    return good;
 }

@@ -91,6 +91,71 @@ bool demo_wait_drained(struct demo *demo)
     return wait_for(demo, true, "waiting for the copies to come home", &pending);
 }
 
+/* False: the minute since `begun_us` is over. */
+static bool wait_a_moment(struct demo *demo, uint64_t begun_us, const char *failure)
+{
+    if (shoal_now_us() < begun_us + WAIT_US)
+        return shoal_step(demo->all, PAUSE_MS) == 0;
+    demo_broken(demo, DEMO_STUCK, "%s", failure);
+    return false;
+}
+
+/* How far the node is behind, as this status shows it; NULL: it does not serve, or has no link. */
+static const json_t *report_of(const struct demo *demo, const json_t *status, unsigned node)
+{
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "members"), i, member)
+    {
+        const json_t *report = json_object_get(member, "repair");
+
+        if (strcmp(json_get_string(member, "address"), demo->addresses[node]) == 0)
+            return json_is_object(report) ? report : NULL;
+    }
+    return NULL;
+}
+
+bool demo_wait_zone(struct demo *demo, unsigned zone)
+{
+    const uint64_t begun_us = shoal_now_us();
+    struct shoal_reply reply;
+    bool ready;
+
+    do {
+        json_t *status = ask(demo, zone, SHOAL_STATUS, &reply);
+
+        ready = report_of(demo, status, zone) && report_of(demo, status, zone + DEMO_ZONES);
+        json_decref(status);
+    } while (!ready && wait_a_moment(demo, begun_us, "the nodes of a zone do not find each other"));
+    return ready;
+}
+
+bool demo_watch_refill(struct demo *demo, uint64_t begun_us)
+{
+    char line[DEMO_TEXT_SIZE] = "", shown[DEMO_TEXT_SIZE] = "";
+    struct shoal_reply reply;
+
+    do {
+        json_t *status = ask(demo, DEMO_WIPED, SHOAL_STATUS, &reply);
+        const json_t *report = report_of(demo, status, DEMO_WIPED);
+        const long long keys = json_get_number(status, "keys");
+
+        if (report)
+            (void)snprintf(line, sizeof(line), "%6lld keys  %4lld of %lld partitions behind", keys,
+                           (long long)json_get_number(report, "behind"),
+                           (long long)json_get_number(report, "partitions"));
+        if (strcmp(line, shown) != 0)
+            printf("  %4.1f s  %s\n", (double)(shoal_now_us() - begun_us) / 1e6, line);
+        memcpy(shown, line, sizeof(shown));
+        if (report && !json_get_string(status, "catching_up")[0])
+            demo->refilled_us = shoal_now_us() - begun_us;
+        demo->refilled_keys = (uint64_t)keys;
+        json_decref(status);
+    } while (!demo->refilled_us && wait_a_moment(demo, begun_us, "the wiped node stays behind"));
+    return demo->refilled_us > 0;
+}
+
 /* How many partitions each member owns, from the packed table. */
 static void count_partitions(const struct shoal_reply *reply, unsigned *counts, unsigned size)
 {
