@@ -50,7 +50,19 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "answers of {{ $labels.instance }} do not count: its store is behind"
+          summary: "{{ $labels.instance }} has not refilled its store in an hour: shoal status says whom it waits for"
+      # The best view of any serving node counts: one that is cut off sees no good copy at all.
+      - alert: ShoalPartitionsBelowQuorum
+        expr: min(shoal_partitions_below_quorum and shoal_partitions_owned > 0) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions have good copies on less than a quorum of owners: see shoal status"
+      - alert: ShoalComparisonOld
+        expr: shoal_repair_oldest_comparison_seconds > 3600
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has not compared a partition for an hour: shoal repair --wait says why"
       - alert: ShoalPeerRoutedAround
         expr: shoal_peer_routed_around == 1
         for: 10m
