@@ -50,11 +50,11 @@ def test_answers_have_the_keys_that_are_documented(cluster):
     check_keys('locate', call('locate', 'b', 'k'))
     check_keys('layout', call('layout'))
     check_keys('reload', call('reload'))
-    put = call('put', 'b', 'k', b'v', {'return_body': True, 'explain': True})
+    put = call('put', 'b', 'k', b'v', {'return_body': True, 'lww': True, 'explain': True})
     check_keys('put', put)
     check_keys('get', call('get', 'b', 'k', {'explain': True}), optional={'siblings', 'sizes'})
     check_keys('get', call('get', 'b', 'k', {'head': True}), optional={'values', 'explain'})
-    check_keys('put', call('delete', 'b', 'k'), optional={'values', 'explain'})
+    check_keys('put', call('delete', 'b', 'k'), optional={'values', 'explain', 'timestamp_us'})
 
 
 def test_maps_inside_of_answers_have_the_keys_that_are_documented(cluster):
