@@ -5,6 +5,7 @@ enum {
     QUIET_MS = 1000, /* between two surveys: each visits all partitions */
     BUSY_MS = 250,   /* while something is behind or demanded */
     ASK_MS = 1000,   /* between two pings to a peer that is behind */
+    SETTLE_MS = 2000,
 };
 
 static bool has_bit(const struct buffer *bits, unsigned index)
@@ -163,9 +164,15 @@ void survey_tick(struct node *node)
 
     if (!node->repair)
         return;
+    /* A returning node may have caught up before a demand reaches it. The report includes that. */
+    if (repair_any_behind(node->repair))
+        survey->settles_ms = node->now_ms + SETTLE_MS;
+    if (node->now_ms >= survey->settles_ms)
+        survey->fetched_settled = node->counters.repair_records;
     if (survey->own.demanded_ms < last_demand_ms(node)) {
         survey->own.demanded_ms = last_demand_ms(node);
-        survey->fetched_before = node->counters.repair_records;
+        survey->fetched_before = survey->fetched_settled;
+        survey->fetched_settled = node->counters.repair_records;
         survey->failed_before = node->counters.repair_failures;
         show_not_begun(&survey->own.report);
         repair_driver_note(node, (struct repair_event){.kind = REPAIR_DEMAND});

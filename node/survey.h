@@ -33,6 +33,8 @@ struct survey {
     uint64_t taken_ms;
     uint64_t demanded_ms;                   /* the last `repair` that came to this loop */
     uint64_t fetched_before, failed_before; /* the counters when it began */
+    uint64_t fetched_settled;               /* the counter before the present catch-up */
+    uint64_t settles_ms;
 };
 
 /* What one loop of another node said in its last pong. */

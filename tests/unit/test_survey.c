@@ -135,6 +135,18 @@ static void test_a_repair_is_quick_and_leaves_no_chatter(void **state)
     assert_in_range(f->rig.frames[MESSAGE_PING], 6, 12); /* six links, every 10 s */
 }
 
+static void test_the_report_counts_what_an_awaited_member_fetches(void **state)
+{
+    struct fixture *f = filled(state, 3, 3);
+
+    demand(f);
+    restart(f, 2, true);
+    assert_int_equal(shown(f, 2, "fetched"), KEYS);
+    demand(f);
+    node_rig_run(&f->rig, SOON_MS);
+    assert_int_equal(shown(f, 2, "fetched"), 0);
+}
+
 static void test_a_peer_without_shared_partitions_is_not_asked_last_for_ever(void **state)
 {
     struct fixture *f = filled(state, 2, 1);
@@ -166,6 +178,7 @@ int main(void)
         TEST(test_copies_are_counted_by_partition),
         TEST(test_a_repair_is_not_done_before_all_have_compared),
         TEST(test_a_repair_is_quick_and_leaves_no_chatter),
+        TEST(test_the_report_counts_what_an_awaited_member_fetches),
         TEST(test_a_peer_without_shared_partitions_is_not_asked_last_for_ever),
         cmocka_unit_test(test_a_report_may_have_later_fields_but_not_be_cut),
     };
