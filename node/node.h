@@ -24,7 +24,7 @@ enum {
 
 /* What to do when part of a store is missing. Never to delete the rest: it may be the last copy. */
 #define NODE_STORE_LOST                                                                            \
-    "restore it, or move the store away: this node then starts without its copies"
+    "restore it, or move the store away: this node then refills it from its peers"
 
 /* Defaults of a bucket's requests, from the configuration. */
 struct node_bucket {
