@@ -141,10 +141,11 @@ bool demo_watch_refill(struct demo *demo, uint64_t begun_us)
         const json_t *report = report_of(demo, status, DEMO_WIPED);
         const long long keys = json_get_number(status, "keys");
 
-        if (report)
+        if (report) {
             (void)snprintf(line, sizeof(line), "%6lld keys  %4lld of %lld partitions behind", keys,
                            (long long)json_get_number(report, "behind"),
                            (long long)json_get_number(report, "partitions"));
+        }
         if (strcmp(line, shown) != 0)
             printf("  %4.1f s  %s\n", (double)(shoal_now_us() - begun_us) / 1e6, line);
         memcpy(shown, line, sizeof(shown));

@@ -40,10 +40,11 @@ static void print_alarms(const json_t *status, const json_t *layout)
     if (json_get_number(status, "partitions_degraded"))
         printf("  degraded       %lld partitions have an owner that is unreachable or behind\n",
                (long long)json_get_number(status, "partitions_degraded"));
-    if (json_get_number(status, "partitions_below_quorum"))
+    if (json_get_number(status, "partitions_below_quorum")) {
         printf(
             "  ALARM          %lld partitions have good copies on less than a quorum of owners\n",
             (long long)json_get_number(status, "partitions_below_quorum"));
+    }
     if (json_get_bool(status, "alone"))
         puts("  ALARM          no machine of the others answers: probably this node is cut off; "
              "look at its network");
