@@ -59,7 +59,8 @@ static struct tally tally_of(const struct get_coordinator *get)
     tally.fallbacks = MIN(answered_fallbacks, tally.absent_owners);
     /* R-vote: an owner that is catching up stands in for itself, once no better owner is left. */
     tally.asked_owners -= tally.recovering;
-    if (tally.pending_owners == 0 && (unasked_owners == 0 || tally.asked_owners >= get->options.n))
+    if (get->options.sloppy && tally.pending_owners == 0 &&
+        (unasked_owners == 0 || tally.asked_owners >= get->options.n))
         tally.fallbacks += tally.recovering;
     return tally;
 }

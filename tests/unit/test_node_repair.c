@@ -147,6 +147,21 @@ static void test_wiped_nodes_count_toward_r_but_not_pr(void **state)
     assert_whole(f, 2);
 }
 
+static void test_a_strict_read_does_not_count_a_wiped_node(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    f->rig.no_exchange = true;
+    kill_node(f, 2);
+    write_all(f, NULL);
+    wipe_node(f, 1);
+    start_node(f, 2); /* it still has the deleted values */
+    kill_node(f, 0);
+    f->options.set |= RPC_OPTION_SLOPPY;
+    f->options.sloppy = false;
+    assert_string_equal(code(f, node_rig_get(&f->rig, 2, "k1", &f->options)), "unavailable");
+}
+
 static void test_a_recovery_is_persisted_only_when_its_records_are(void **state)
 {
     struct fixture *f = filled(state, 3);
@@ -252,6 +267,7 @@ int main(void)
         TEST(test_a_wiped_node_gets_its_own_partitions_and_stays_whole),
         TEST(test_partitions_vote_that_do_not_need_a_dead_owner),
         TEST(test_wiped_nodes_count_toward_r_but_not_pr),
+        TEST(test_a_strict_read_does_not_count_a_wiped_node),
         TEST(test_a_recovery_is_persisted_only_when_its_records_are),
         TEST(test_an_owner_whose_disk_refuses_to_read_is_not_counted_as_compared),
         TEST(test_a_node_on_an_old_copy_of_its_data_directory_loses_its_votes),
