@@ -2,9 +2,9 @@
  *
  * What a put or delete does to the coordinator's copy of its object, and how an attempt finds out
  * that another attempt of the same write was applied (DESIGN.md, "Repeated writes"). */
-#include "node/crc32c.h"
 #include "node/lww.h"
 #include "node/request.h"
+#include "repair/tree.h"
 
 static bool is_named(const struct request *request)
 {
@@ -20,10 +20,18 @@ void request_name(struct node *node, struct request *request)
         request->name = request->options.request_id;
         return;
     }
-    if (request->method == RPC_PUT)
-        content = (uint64_t)request->value.size << 32 | crc32c(0, request->value);
+    if (request->method == RPC_PUT) /* no CRC: values that end in their own would all be equal */
+        content = tree_hash(0, request->value);
     request->name =
         request_id_derive(&request->options.request_id, node->layout->parameters.tree_key, content);
+}
+
+/* The client read the key after a retry of this name, so it uses the id for a new write. */
+static bool follows_retry(const struct request *request)
+{
+    const struct ids seen = {request->context.marked, request->context.marked_count};
+
+    return request->options.context.data && (ids_attempts(seen, &request->name) & ATTEMPT_RETRY);
 }
 
 bool request_was_applied(const struct request *request, const struct object *object)
@@ -32,9 +40,16 @@ bool request_was_applied(const struct request *request, const struct object *obj
         return false;
     /* Only a retry can overtake a first attempt. Two first attempts are two uses of one id. */
     if (!request->options.retry)
-        return object_attempts(object, &request->name) & ATTEMPT_RETRY;
+        return (object_attempts(object, &request->name) & ATTEMPT_RETRY) && !follows_retry(request);
     return object_attempts(object, &request->name) != 0 ||
            object_has_request(object, &request->options.request_id, NULL); /* by an older node */
+}
+
+/* An older node stores a put under the client's own id. */
+static bool took_attempt(const struct node *node, const struct request *request)
+{
+    return replica_took(node, &request->write_op.key, &request->name) ||
+           replica_took(node, &request->write_op.key, &request->options.request_id);
 }
 
 /* Attempts that replace different things get different ids. Otherwise two overwrites could each
@@ -123,8 +138,6 @@ static void put_version(struct node *node, struct request *request,
     if (is_named(request)) {
         version.flags |= VERSION_NAMED;
         request_id_set_variant(&version.request_id, variant_of(replaced));
-        if (object_has_request(object, &version.request_id, NULL))
-            return; /* the same put was sent twice, without `retry` */
     }
     version.dot.actor = *ret_mint = actor_for(node, record);
     mint(node, request, object, replaced, &version);
@@ -154,9 +167,8 @@ void request_change(struct node *node, struct request *request, const struct sto
         return;
     }
     /* Another attempt may have arrived since the others were asked. */
-    request->was_applied |=
-        request_was_applied(request, object) ||
-        (request->options.retry && record && replica_took(node, key, &request->name));
+    request->was_applied |= request_was_applied(request, object) ||
+                            (request->options.retry && record && took_attempt(node, request));
     if (request->get_started && (request->was_applied || request->options.lww)) {
         replica_find_news(node, key, object, &request->get.merged);
         object_join(object, &request->get.merged);
