@@ -142,22 +142,22 @@ def test_a_node_is_ready_from_when_it_serves_to_when_it_stops(cluster):
 
 
 def test_a_node_that_stands_still_is_not_ready(cluster):
-    """The mark of last-write-wins puts is synced where the node works."""
+    """A loop writes its log itself, so a write that blocks stalls it."""
     nodes = with_admin(cluster, 'abc')
     faults = Faults(nodes[0])
     for node in nodes:
         node.start()
     wait_whole(nodes)
     assert ask(nodes[0], '/readyz')[0] == 200
-    faults.sync_ms = 4000
+    faults.write_ms = 4000
     with nodes[0].connect() as client:
-        client.send('put', BUCKET, 'k', b'v', {'lww': True})
+        client.send('put', BUCKET, 'k', b'v')
         said = wait_until('it says so', lambda: [
             text for code, text in [ask(nodes[0], '/readyz')] if code == 503])[0]
         assert re.match(r'it has stood still for \d+ s', said), said
         assert metrics(nodes[0])['shoal_node_ready'] == 0
         assert ask(nodes[0], '/healthz')[0] == 200
-        faults.sync_ms = 0
+        faults.write_ms = 0
         client.receive()
     wait_until('it is ready again', lambda: ask(nodes[0], '/readyz')[0] == 200)
 

@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +32,7 @@ static struct controls {
     int64_t reads_waited; /* reads without RWF_NOWAIT so far */
     int64_t reads_failed; /* so far */
     int64_t lookups_fail; /* so many of the next lookups of pod.test; then it is 127.0.0.1 */
+    int64_t write_ms;     /* each pwrite takes so much longer */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -47,9 +49,11 @@ __attribute__((constructor)) static void start(void)
         controls = at;
 }
 
-static void wait_for_disk(void)
+static void wait_for_disk(bool write)
 {
-    int64_t ms = controls ? __atomic_load_n(&controls->sync_ms, __ATOMIC_RELAXED) : 0;
+    int64_t ms = controls ? __atomic_load_n(write ? &controls->write_ms : &controls->sync_ms,
+                                            __ATOMIC_RELAXED)
+                          : 0;
     struct timespec wait = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
 
     if (ms > 0)
@@ -59,7 +63,7 @@ static void wait_for_disk(void)
 /* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
 int fdatasync(int fd)
 {
-    wait_for_disk();
+    wait_for_disk(false);
     if (controls) {
         __atomic_add_fetch(&controls->syncs, 1, __ATOMIC_RELAXED);
         if (__atomic_load_n(&controls->syncs_fail, __ATOMIC_RELAXED) > 0) {
@@ -73,8 +77,15 @@ int fdatasync(int fd)
 
 int fsync(int fd)
 {
-    wait_for_disk();
+    wait_for_disk(false);
     return (int)syscall(SYS_fsync, fd);
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+ssize_t pwrite(int fd, const void *data, size_t size, off_t offset)
+{
+    wait_for_disk(true);
+    return syscall(SYS_pwrite64, fd, data, size, offset);
 }
 
 int connect(int fd, const struct sockaddr *addr, socklen_t len)

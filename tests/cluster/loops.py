@@ -87,12 +87,16 @@ def test_an_answer_that_no_frame_holds_is_refused_and_head_helps(cluster):
         node.settings.update(value_bytes_max='8 MiB', object_bytes_max='16 MiB')
         node.start()
     wait_whole(nodes)
-    for node, other in (nodes, nodes[::-1]):  # each has two values that the other never saw
-        other.kill()
+    for node in nodes:
+        node.kill()
+    for node in nodes:  # each has two values that the other never saw
+        node.start()
+        wait_until('it serves', node.serves)
         for _ in range(2):
             node.call('put', BUCKET, 'k', bytes(8 << 20), {'w': 1})
-        other.start()
-        wait_until('it serves', other.serves)
+        node.kill()
+    for node in nodes:
+        node.start()
     wait_whole(nodes)
     for port in loop_ports(nodes[0]):
         with Client(port) as client:
