@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the Python and the Node.js client must both do. Each test gets a class with the interface
 of the Python client."""
+import contextlib
 import functools
 import itertools
 import os
 import pathlib
 import re
+import socket
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -153,6 +155,15 @@ def test_a_late_attempt_removes_nothing_newer(cluster, connect):
             best.node.call('put', 'b', 'k', 'newer', {'overwrite': True, 'w': 3})
             best.node.call(method, *late)
             assert db.get('b', 'k', r=3).values == [b'newer']
+
+
+def test_silent_addresses_do_not_hide_a_node_that_answers(cluster, connect):
+    node, = cluster.start('a')
+    with contextlib.ExitStack() as stack:
+        silent = [stack.enter_context(socket.create_server(('127.0.0.1', 0))) for _ in range(9)]
+        addresses = [f'127.0.0.1:{server.getsockname()[1]}' for server in silent]
+        with connect(','.join([*addresses, node.address])) as db:
+            assert db.put('b', 'k', 'v').siblings == 1
 
 
 def test_troubled_nodes_are_avoided_and_errors_are_honest(cluster, connect):

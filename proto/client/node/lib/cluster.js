@@ -6,7 +6,7 @@ import { ShoalError, Unauthorized, errorOf } from './errors.js';
 import { Layout } from './layout.js';
 import { Slots } from './slots.js';
 
-const DIALS_MAX = 3; // at once, while no node is ready
+const DIALS_MAX = 3; // while no node is ready; as many more every 500 ms, as some may be silent
 const BACKOFF_MS = [100, 200, 400, 800, 1600];
 const SHUN_MS = 5000;
 const REFRESH_MS = 30_000;
@@ -85,7 +85,8 @@ export class Cluster {
       }
       nodes.filter((node) => !node.connection)
         .sort((a, b) => Number(!a.dialling) - Number(!b.dialling) || a.retryAt - b.retryAt)
-        .slice(0, DIALS_MAX).forEach((node) => this.#dial(node));
+        .slice(0, DIALS_MAX * Math.floor(1 + (performance.now() - begun) / 500))
+        .forEach((node) => this.#dial(node));
       await this.#change(Math.min(BACKOFF_MS[0], until - performance.now()));
     }
     throw errorOf('closed', 'the client is closed');

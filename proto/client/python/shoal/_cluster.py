@@ -13,7 +13,7 @@ from ._errors import MALFORMED, ShoalError, Unauthorized, error_of
 from ._layout import Layout, split_address
 
 _CONNECT_S = 3
-_DIALS_MAX = 3  # at once, while no node is ready
+_DIALS_MAX = 3  # while no node is ready; as many more every half second, as some may be silent
 _BACKOFF_S = (0.1, 0.2, 0.4, 0.8, 1.6)
 _SHUN_S = 5
 _REFRESH_S, _REFRESH_SOON_S = 30, 1
@@ -74,7 +74,7 @@ class Cluster:
                     'unauthorized' if self._failure.code == 'unauthorized' else 'unreachable',
                     f'no node can be used: {self._failure.message}')
             nodes.sort(key=lambda node: (not node.dialling, bool(node.connection), node.retry_at))
-            for node in nodes[:_DIALS_MAX]:
+            for node in nodes[:_DIALS_MAX * int(1 + 2 * (monotonic() - begun))]:
                 self._dial(node)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(min(_BACKOFF_S[0], until - monotonic())):
