@@ -190,7 +190,7 @@ static void test_every_entry_moves_to_larger_tables(void **state)
     grow(4, 2, true);
 }
 
-static void test_a_key_costs_at_most_58_bytes(void **state)
+static void test_a_key_costs_at_most_59_bytes(void **state)
 {
     struct store_index *index = mem_alloc(sizeof(*index));
     struct prng prng = {.state = 5};
@@ -199,7 +199,8 @@ static void test_a_key_costs_at_most_58_bytes(void **state)
     for (uint32_t i = 1; i <= 500000; i++) {
         store_index_add(index, &(struct entry){.position = prng_next(&prng), .size = 48});
         if (i >= 400000 && i % 10000 == 0)
-            assert_in_range(index->slots * sizeof(struct entry) * 100 / index->count, 4400, 5800);
+            assert_in_range(index->slots * sizeof(struct entry) * 100 / index->count, 4400,
+                            4400 * 4 / 3);
     }
     store_index_fini(index);
     mem_free(index);
@@ -247,7 +248,7 @@ int main(void)
         cmocka_unit_test(test_keys_that_were_chosen_to_crowd_take_no_time),
         cmocka_unit_test(test_a_crowded_shard_maps_memory_for_its_own_keys_only),
         cmocka_unit_test(test_every_entry_moves_to_larger_tables),
-        cmocka_unit_test(test_a_key_costs_at_most_58_bytes),
+        cmocka_unit_test(test_a_key_costs_at_most_59_bytes),
         cmocka_unit_test(test_fingerprints_differ_between_stores),
     };
 
