@@ -176,6 +176,14 @@ static bool change(struct node *node, struct request *request, const struct stor
     unsigned count_before = object->version_count;
 
     request_change(node, request, record, object, ret_mint);
+    if (request->was_applied && !request->options.retry && !request_mints(request)) {
+        /* A late first attempt has no client any more. A new delete must not seem to succeed. */
+        request_fail(
+            node, request, RPC_BAD_REQUEST, &(struct rpc_details){-1, -1, 1, -1},
+            "a delete with this 'request_id' was applied before; give each write its own id");
+        request->done = true;
+        return false;
+    }
     (void)object_expire(object, node->wall_ms - MIN(node->wall_ms, (uint64_t)EXPIRED_MS));
     if (!object_fits(object)) {
         fail_local(node, request, RPC_TOO_LARGE,
