@@ -20,6 +20,8 @@ struct partner {
     bool demanded, exact;   /* its next pass, and this one, use whole sums */
     uint64_t work, changed; /* of this pass, in records */
     uint64_t bytes_more;    /* that it had in each differing sixteenth, on average */
+    uint64_t rest_until_ms; /* after a pass that only failed */
+    bool failed;            /* a record of this pass was not merged */
     bool up;
 };
 
@@ -89,10 +91,11 @@ static bool shares_partitions(const struct repair *repair, struct tree_owner own
     return false;
 }
 
+/* Fetching records that cannot be stored may stall a loop, which must not make it try again. */
 static void hurry(struct partner *partner)
 {
     partner->again = true;
-    partner->due_ms = 0;
+    partner->due_ms = partner->demanded ? 0 : partner->rest_until_ms;
 }
 
 static void hurry_all(struct repair *repair)
@@ -145,15 +148,20 @@ static struct tree_range sixteenth_of(unsigned index)
 static void end_turn(struct repair *repair)
 {
     struct partner *partner = &repair->partners[repair->turn];
+    const uint64_t rest_ms =
+        partner->changed == 0 ? MIN(partner->work, (uint64_t)FRUITLESS_MS_MAX) : 0;
+    const uint64_t interval_ms =
+        MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * repair->partner_count);
 
     repair->stage = STAGE_IDLE;
     partner->due_ms = repair->now_ms;
-    if (partner->differing || partner->again || partner->changed >= MANY_CHANGES)
+    if (partner->differing)
         return;
-    partner->due_ms += MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * repair->partner_count);
-    if (partner->changed == 0)
-        partner->due_ms =
-            MAX(partner->due_ms, repair->now_ms + MIN(partner->work, (uint64_t)FRUITLESS_MS_MAX));
+    partner->rest_until_ms = partner->failed ? repair->now_ms + rest_ms : 0;
+    if (partner->again || partner->changed >= MANY_CHANGES)
+        hurry(partner);
+    else
+        partner->due_ms += MAX(interval_ms, rest_ms);
 }
 
 /* A partner that keeps this loop waiting gets a third of its time at most. */
@@ -272,6 +280,7 @@ static void take_event(struct repair *repair, const struct repair_event *event,
         break;
     case REPAIR_NOT_MERGED:
         repair->coverage.partitions[event->partition].spoiled = true;
+        repair->partners[repair->turn].failed = true;
         break;
     case REPAIR_UP:
         partner_up(repair, event->partner);

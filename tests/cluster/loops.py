@@ -4,7 +4,7 @@
 answer is the same; what was acknowledged survives the death of the process."""
 import random
 
-from cluster import (Client, Refused, free_block, refused, run, shoald, wait_delivered,
+from cluster import (Client, Refused, free_block, patiently, refused, run, shoald, wait_delivered,
                      slow, wait_until, wait_whole)
 
 BUCKET = 'loops'
@@ -101,7 +101,7 @@ def test_an_answer_that_no_frame_holds_is_refused_and_head_helps(cluster):
     for port in loop_ports(nodes[0]):
         with Client(port) as client:
             refused('too_large', 'head', client.call, 'get', BUCKET, 'k', {'r': 'all'})
-            seen = client.call('get', BUCKET, 'k', {'r': 'all', 'head': True})
+            seen = patiently(client.call, 'get', BUCKET, 'k', {'r': 'all', 'head': True})
             assert seen['sizes'] == [8 << 20] * 4, seen
     with Client(loop_ports(nodes[1])[1]) as client:
         answer = client.call('put', BUCKET, 'k', b'one', {'context': seen['context'], 'w': 'all'})

@@ -342,8 +342,13 @@ static void test_a_full_owner_does_not_fetch_the_same_again_and_again(void **sta
     memset(f->owners[0].values, 0, sizeof(f->owners[0].values));
     f->owners[0].full = true;
     meet(f, 0, 1);
+    note(f, 0, REPAIR_AWAY, 0);
     run(f, 0, 20000);
     assert_int_equal(f->owners[0].fetched, KEYS);
+    f->owners[0].full = false;
+    note(f, 0, REPAIR_DEMAND, 0);
+    run(f, 0, 1000);
+    assert_same(f, 0, 1);
 }
 
 static void test_an_owner_that_was_away_votes_and_catches_up_before_others_pull(void **state)
