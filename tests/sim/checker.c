@@ -204,10 +204,11 @@ static void check_mint(struct checker *checker, unsigned key, unsigned value,
         .dot = version->dot, .id = version->request_id, .at_us = *checker->now_us};
 
     ledger_add_mint(&checker->ledger, key, value, &mint);
-    if (mint.at_us > put->timeout_us)
+    if (mint.at_us > put->timeout_us) {
         checker_broken(checker, 10, (int)key,
                        "value %u is stored %.6f s after its client's timeout", value,
                        (double)(mint.at_us - put->timeout_us) / 1e6);
+    }
 }
 
 void checker_object(struct checker *checker, unsigned key, const struct object *object,

@@ -48,10 +48,11 @@ static bool owners_agree(const struct cluster *cluster, unsigned key)
     const unsigned partition = store_key_of(cluster, key).partition;
     const uint64_t hash = running_sum(cluster, cluster->first_owner[key], partition).hash;
 
-    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         if (cluster->checker.owners[key] >> i & 1 &&
             running_sum(cluster, i, partition).hash != hash)
             return false;
+    }
     return true;
 }
 
@@ -160,10 +161,11 @@ static void check_tree(struct cluster *cluster, unsigned node, unsigned partitio
                          (struct tree_sum){.hash = tree_hash(at.position, object), .count = 1});
     }
     for (unsigned i = 0; i < ARRAY_SIZE(trees); i++) {
-        if (trees[i].hash != sum.hash || trees[i].count != sum.count)
+        if (trees[i].hash != sum.hash || trees[i].count != sum.count) {
             checker_broken(&cluster->checker, 6, -1,
                            "node %u: the %s tree of partition %u does not match its records", node,
                            i == 0 ? "running" : "stored", partition);
+        }
     }
 }
 
@@ -211,10 +213,11 @@ static void read_finally(struct cluster *cluster, unsigned key, unsigned node,
     options->set = RPC_OPTION_R | RPC_OPTION_PR | RPC_OPTION_TIMEOUT_MS | RPC_OPTION_LWW;
     op = cluster_call(cluster, &order);
     /* An idle link to a machine that lost its power breaks only when it is used. */
-    for (unsigned i = 1; op && op->state != OP_DONE && i < READS_MAX; i++)
+    for (unsigned i = 1; op && op->state != OP_DONE && i < READS_MAX; i++) {
         op = cluster_run(cluster, cluster->heap.now_us + SECOND_US / 2)
                  ? cluster_call(cluster, &order)
                  : NULL;
+    }
     if (op)
         checker_final_read(&cluster->checker, (unsigned)(op - cluster->checker.ledger.ops), object);
 }
