@@ -85,7 +85,9 @@ class Client:
 @slow
 def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
-    execute(cluster.directory, *NPM, 'install', '--prefix=.', '--install-links', CLIENTS / 'node')
+    archive = execute(cluster.directory, *NPM, 'pack', '--silent', CLIENTS / 'node').split()[0]
+    execute(cluster.directory, *NPM, 'install', '--prefix=.', f'./{archive}')
+    execute(cluster.directory, *NPM, 'install', '--prefix=.')  # a later install must not break it
     (text, output), = examples(PACKAGE, node)
     said = execute(cluster.directory, 'node', '--input-type=module', '-e', text)
     assert said == output, said
