@@ -64,7 +64,7 @@ def test_the_command_that_resolves_siblings_can_be_pasted_into_a_shell(cluster):
         assert words[0] == 'shoal' and words[-3:] == ['b', key, 'VALUE'], command
         tool(DONE, *words[1:])
         tool(DONE, 'get', '--', 'b', key)
-    assert 'behind --' in tool(ERROR, 'get', 'b', '-5').stderr
+    assert 'put -- before' in tool(ERROR, 'get', 'b', '-5').stderr
 
 
 def test_a_quorum_that_cannot_be_met_is_named(cluster):

@@ -172,7 +172,8 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
     const char *value = name[size] == '=' ? name + size + 1 : NULL;
 
     if (!flag) {
-        complain("there is no flag '%s'; a word that begins with a dash goes behind --", argv[*at]);
+        complain("there is no flag '%s'; put -- before arguments that begin with a dash",
+                 argv[*at]);
         return false;
     }
     if (takes_value(flag) && !value) {

@@ -138,7 +138,7 @@ static bool run(struct demo *demo)
         demo->drained_us = shoal_now_us() - begun_us;
     if (!demo_verify(demo, SHOAL_ALL, &demo->verify_all))
         return false;
-    step(5, "The copies that stood in come home; then the same at quorum");
+    step(5, "Fallback nodes hand their copies to the owners; then the same check at quorum");
     if (!demo_wait_drained(demo))
         return false;
     if (demo->drained_us == 0)
@@ -181,15 +181,15 @@ static void report(struct demo *demo, bool complete)
     print_tally("verify at quorum", &demo->verify_quorum);
     print_tally("each replica alone", &demo->verify_alone);
     if (demo->killed_us) {
-        printf(
-            "  two nodes were away for %.1f s; routed around after %.1f s, when the last request "
-            "failed\n  or took more than %.1f s\n",
-            (double)demo->down_us / 1e6,
-            demo->slow_us ? (double)(demo->slow_us - demo->killed_us) / 1e6 : 0.0,
-            DEMO_SLOW_US / 1e6);
+        printf("  two nodes were away for %.1f s; from %.1f s after the kill until their "
+               "restart,\n  no request failed or took more than %.1f s\n",
+               (double)demo->down_us / 1e6,
+               demo->slow_us ? (double)(demo->slow_us - demo->killed_us) / 1e6 : 0.0,
+               DEMO_SLOW_US / 1e6);
     }
     if (demo->drained_us) {
-        printf("  %" PRIu64 " copies stood in when the check at r=all began; none was left %.1f s "
+        printf("  %" PRIu64
+               " copies were on fallbacks when the check at r=all began; none was left %.1f s "
                "after the storm\n"
                "  checked: %u records and %" PRIu64 " keys of the writers\n",
                demo->pending, (double)demo->drained_us / 1e6, demo->record_count, acked);

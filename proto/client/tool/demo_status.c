@@ -88,7 +88,7 @@ bool demo_wait_drained(struct demo *demo)
 {
     uint64_t pending;
 
-    return wait_for(demo, true, "waiting for the copies to come home", &pending);
+    return wait_for(demo, true, "waiting for fallbacks to hand over copies", &pending);
 }
 
 /* False: the minute since `begun_us` is over. */
