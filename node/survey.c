@@ -39,6 +39,12 @@ static bool is_catching_up(const struct node *node, const struct peer *peer)
 
 enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
 
+/* Such a loop misses writes, and comparisons cannot supply them. */
+static bool refuses_copies(const struct node *node)
+{
+    return node->disk_failed || store_floor(node->store) == STORE_FLOOR_RESERVE;
+}
+
 static enum copy copy_at(const struct node *node, unsigned member, unsigned partition)
 {
     const struct member_peers *peers = &node->member_peers[member];
@@ -46,7 +52,7 @@ static enum copy copy_at(const struct node *node, unsigned member, unsigned part
     bool behind;
 
     if ((int)member == node->self_member)
-        behind = node->disk_failed || node->disk_stalled || repair_behind(node->repair, partition);
+        behind = refuses_copies(node) || repair_behind(node->repair, partition);
     else if (!peer_usable(peer))
         return COPY_AWAY;
     else if (compares(peer))
@@ -117,7 +123,7 @@ static void take_survey(struct node *node)
                       [SURVEY_BEHIND_BYTES] = status.behind_bytes,
                       [SURVEY_FETCHED] = node->counters.repair_records - survey->fetched_before,
                       [SURVEY_FAILED] = node->counters.repair_failures - survey->failed_before,
-                      [SURVEY_STALLED_LOOPS] = node->disk_failed || node->disk_stalled},
+                      [SURVEY_STALLED_LOOPS] = refuses_copies(node)},
         .behind_since_ms = status.behind_since_ms,
         .compared_ms = status.compared_ms,
         .demanded_ms = survey->own.demanded_ms,

@@ -103,6 +103,21 @@ static void test_copies_are_counted_by_partition(void **state)
     assert_int_equal(survey_copies(node_of(f, 0)).partitions_degraded, 0);
 }
 
+static void test_a_disk_too_full_for_copies_degrades_its_partitions(void **state)
+{
+    struct fixture *f = filled(state, 3, 3);
+    const uint64_t percent = UINT64_C(1) << 30;
+
+    store_set_space(node_of(f, 2)->store, 0, 100 * percent);
+    node_rig_run(&f->rig, 10000 + SOON_MS); /* members report every 10 s */
+    assert_int_equal(shown(f, 2, "stalled_loops"), 1);
+    assert_keys(f, KEYS, 0);
+    store_set_space(node_of(f, 2)->store, 4 * percent, 100 * percent);
+    node_rig_run(&f->rig, SOON_MS);
+    assert_int_equal(shown(f, 2, "stalled_loops"), 0);
+    assert_keys(f, 0, 0);
+}
+
 static void test_a_repair_is_not_done_before_all_have_compared(void **state)
 {
     struct fixture *f = filled(state, 3, 3);
@@ -176,6 +191,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_each_key_with_too_few_copies_is_counted_once),
         TEST(test_copies_are_counted_by_partition),
+        TEST(test_a_disk_too_full_for_copies_degrades_its_partitions),
         TEST(test_a_repair_is_not_done_before_all_have_compared),
         TEST(test_a_repair_is_quick_and_leaves_no_chatter),
         TEST(test_the_report_counts_what_an_awaited_member_fetches),
