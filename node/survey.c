@@ -115,6 +115,7 @@ static void take_survey(struct node *node)
 
     repair_status(node->repair, &status);
     survey->taken_ms = node->now_ms;
+    survey->outdated = false;
     survey->own = (struct survey_share){
         .report.of = {[SURVEY_PARTITIONS] = status.partitions,
                       [SURVEY_BEHIND] = status.behind,
@@ -183,7 +184,8 @@ void survey_tick(struct node *node)
         show_not_begun(&survey->own.report);
         repair_driver_note(node, (struct repair_event){.kind = REPAIR_DEMAND});
     }
-    if (!survey->own.valid || repair_any_behind(node->repair) != (own[SURVEY_BEHIND] > 0) ||
+    if (!survey->own.valid || survey->outdated ||
+        repair_any_behind(node->repair) != (own[SURVEY_BEHIND] > 0) ||
         node->now_ms >=
             survey->taken_ms + (own[SURVEY_BEHIND] || own[SURVEY_UNCOMPARED] ? BUSY_MS : QUIET_MS))
         take_survey(node);
@@ -309,11 +311,14 @@ void survey_pong(struct node *node, struct peer *peer, const struct message *pon
 {
     struct survey_demand *demand = demand_for(node, peer);
     struct survey_peer *told = &peer->survey;
+    const bool first = told->link != peer->link;
     struct bytes behind;
 
     told->link = 0;
     if (!peer->bulk || !survey_report_decode(pong->payload, &told->report, &behind))
         return;
+    if (first || !bytes_equal(behind, buffer_bytes(&told->behind)))
+        node->survey.outdated = true;
     told->link = peer->link;
     told->at_ms = node->now_ms;
     buffer_clear(&told->behind);

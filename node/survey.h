@@ -31,6 +31,7 @@ struct survey {
     struct survey_share own;
     struct buffer behind; /* a bit for each partition without a good copy here */
     uint64_t taken_ms;
+    bool outdated;                          /* a peer has reported a change since */
     uint64_t demanded_ms;                   /* the last `repair` that came to this loop */
     uint64_t fetched_before, failed_before; /* the counters when it began */
     uint64_t fetched_settled;               /* the counter before the present catch-up */

@@ -118,6 +118,24 @@ static void test_a_disk_too_full_for_copies_degrades_its_partitions(void **state
     assert_keys(f, 0, 0);
 }
 
+static void test_the_degraded_count_follows_a_report_at_once(void **state)
+{
+    struct fixture *f = filled(state, 3, 3);
+
+    for (unsigned phase_ms = 0; phase_ms < 1000; phase_ms += 250) {
+        node_rig_kill(&f->rig, 2);
+        node_rig_run(&f->rig, SOON_MS + phase_ms);
+        assert_true(survey_copies(node_of(f, 0)).partitions_degraded > 0);
+        node_rig_start(&f->rig, 2);
+        for (unsigned ms = 0; shown(f, 2, "behind") != 0; ms += 10) {
+            assert_true(ms < 2 * SOON_MS);
+            node_rig_run(&f->rig, 10);
+        }
+        node_rig_run(&f->rig, 60); /* one tick */
+        assert_int_equal(survey_copies(node_of(f, 0)).partitions_degraded, 0);
+    }
+}
+
 static void test_a_repair_is_not_done_before_all_have_compared(void **state)
 {
     struct fixture *f = filled(state, 3, 3);
@@ -192,6 +210,7 @@ int main(void)
         TEST(test_each_key_with_too_few_copies_is_counted_once),
         TEST(test_copies_are_counted_by_partition),
         TEST(test_a_disk_too_full_for_copies_degrades_its_partitions),
+        TEST(test_the_degraded_count_follows_a_report_at_once),
         TEST(test_a_repair_is_not_done_before_all_have_compared),
         TEST(test_a_repair_is_quick_and_leaves_no_chatter),
         TEST(test_the_report_counts_what_an_awaited_member_fetches),
