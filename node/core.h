@@ -218,6 +218,7 @@ struct node {
     bool has_served;      /* from this store: store/state has the layout */
     bool log_noted;       /* store/state names a segment of this run */
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
+    enum store_floor logged_floor;
     char catching_up_why[96];
     struct store_log_end log_end; /* as store/state had it at the start */
     bool disk_failed;

@@ -341,6 +341,26 @@ static void told(struct node *node, const struct event *event)
     }
 }
 
+/* All loops share the disk, so the first one logs for them. */
+static void log_space(struct node *node)
+{
+    static const char *const refused[] = {[STORE_FLOOR_CLIENT] = "puts from clients",
+                                          [STORE_FLOOR_REPLICA] =
+                                              "puts, hints, repair of missing keys",
+                                          [STORE_FLOOR_RESERVE] = "all writes except deletes"};
+    const enum store_floor floor = store_floor(node->store);
+
+    if (node->config.loop > 0 || floor == node->logged_floor)
+        return;
+    node->logged_floor = floor;
+    if (floor == STORE_FLOOR_NONE)
+        effects_log(node->effects, LOG_INFO, "disk-space-ok free_bytes=%" PRIu64, node->free_bytes);
+    else
+        effects_log(node->effects, LOG_WARNING,
+                    "disk-space-low free_bytes=%" PRIu64 " refuses=\"%s\" hint=\"make room\"",
+                    node->free_bytes, refused[floor]);
+}
+
 static void take_space(struct node *node, const struct event *event)
 {
     node->free_bytes = event->free_bytes;
@@ -349,6 +369,7 @@ static void take_space(struct node *node, const struct event *event)
         return;
     store_set_space(node->store, event->free_bytes, event->total_bytes);
     store_set_allocated(node->store, event->allocated_bytes);
+    log_space(node);
 }
 
 /* What is read from memory is answered, and written, in this turn. */

@@ -246,6 +246,7 @@ def test_a_full_disk_takes_deletes_and_space_returns(cluster):
         refused('disk_full', '', node.call, 'put', BUCKET, 'more', b'v' * 200000)
         assert node.status()['disk_full'] and 'make room' in shoal(
             'status', '--node', node.address).stdout
+        wait_until('it logs the lack of space', lambda: 'disk-space-low' in node.log())
         node.kill()  # nor does a full disk keep it from starting and reading
         node.start()
         wait_until('it serves', node.serves)
@@ -257,6 +258,7 @@ def test_a_full_disk_takes_deletes_and_space_returns(cluster):
         for key in taken[len(taken) * 3 // 4:]:
             assert len(node.call('get', BUCKET, key)['values']) == 1, key
         assert node.call('get', BUCKET, taken[0])['values'] == []
+        wait_until('it logs that space is back', lambda: 'disk-space-ok' in node.log())
         print(f'# {len(taken)} values of 200 kB in 48 MiB')
         node.stop()
 
