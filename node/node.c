@@ -353,12 +353,13 @@ static void log_space(struct node *node)
     if (node->config.loop > 0 || floor == node->logged_floor)
         return;
     node->logged_floor = floor;
-    if (floor == STORE_FLOOR_NONE)
+    if (floor == STORE_FLOOR_NONE) {
         effects_log(node->effects, LOG_INFO, "disk-space-ok free_bytes=%" PRIu64, node->free_bytes);
-    else
+    } else {
         effects_log(node->effects, LOG_WARNING,
                     "disk-space-low free_bytes=%" PRIu64 " refuses=\"%s\" hint=\"make room\"",
                     node->free_bytes, refused[floor]);
+    }
 }
 
 static void take_space(struct node *node, const struct event *event)
