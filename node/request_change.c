@@ -114,8 +114,8 @@ static bool make_last_write(struct node *node, const struct request *request,
     context_of(&node->replaced, object);
     if (request->has_context)
         context_join(&node->replaced, &request->context);
-    if (request->options.context
-            .data) /* the client has read these values, whatever the clocks say */
+    /* The client has read these values, so even a late attempt is newer. */
+    if (request->options.context.data)
         write.after_us = MAX(write.after_us, lww_us_of_stamp(request->context.stamp));
     write.key_us = lww_us_of_stamp(node->replaced.stamp);
     version->stamp = lww_stamp_of_us(lww_timestamp_us(&write));
