@@ -240,8 +240,7 @@ static size_t encoded_size_max(const struct message *message)
 }
 
 /* Returns where the next one goes. */
-static inline __attribute__((always_inline)) uint8_t *encode_field(const struct message *message,
-                                                                   unsigned field, uint8_t *to)
+static uint8_t *encode_field(const struct message *message, unsigned field, uint8_t *to)
 {
     const struct field_rule *rule = &fields[field];
     const void *at = const_field_of(message, field);
@@ -292,11 +291,8 @@ void message_encode(const struct message *message, struct buffer *buffer)
     pack_map(buffer, (uint32_t)__builtin_popcount(present));
     buffer_reserve(buffer, size_max);
     to = buffer->data + buffer->size;
-#pragma GCC unroll 32 /* then the rule of each field is a constant */
-    for (unsigned field = 0; field < FIELD_END; field++) {
-        if (present >> field & 1)
-            to = encode_field(message, field, to);
-    }
+    for (uint32_t left = present; left; left &= left - 1)
+        to = encode_field(message, (unsigned)__builtin_ctz(left), to);
     assert((size_t)(to - buffer->data) <= buffer->size + size_max);
     buffer->size = (size_t)(to - buffer->data);
 }
