@@ -3,7 +3,8 @@
 
 enum {
     SMOOTHING_MS = 100,
-    FULL_LOAD = 10000, /* operations per second from which only the minimum is left */
+    LIGHT_LOAD = 1000, /* operations per second that leave capacity even on a slow machine */
+    OPERATIONS_PER_RECORD = 20,
 };
 
 void budget_tick(struct budget *budget, uint64_t now_ms, uint64_t operations)
@@ -30,10 +31,13 @@ uint64_t budget_bytes(const struct budget *budget)
     return (uint64_t)budget_records(budget) * BUDGET_RECORD_SIZE;
 }
 
-/* Records per second. */
+/* Records per second. Any load that is not light may be all that this machine can do: the rate must
+ * not rise when requests slow down. */
 static uint64_t rate(const struct budget *budget)
 {
-    return (uint64_t)BUDGET_RATE_MIN * FULL_LOAD / MIN(budget->load, (uint64_t)FULL_LOAD);
+    if (budget->load < LIGHT_LOAD)
+        return (uint64_t)BUDGET_RATE_MIN * LIGHT_LOAD / budget->load;
+    return MAX((uint64_t)BUDGET_RATE_MIN, budget->load / OPERATIONS_PER_RECORD);
 }
 
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes)

@@ -2,8 +2,8 @@
  *
  * How much background work one loop may do: hinted handoff and the exchange share one budget. An
  * idle loop works in large batches without pauses. A loop that serves requests works in small
- * batches, because a request may have to wait for one. Its rate falls as the load grows, down to a
- * guaranteed minimum. Pure. */
+ * batches, because a request may have to wait for one. Its rate is then a small share of the load,
+ * with a guaranteed minimum. Pure. */
 #pragma once
 
 #include "proto/base.h"
@@ -13,7 +13,7 @@ enum budget_limits {
     BUDGET_RECORDS_MAX = 1024, /* in a batch when idle */
     BUDGET_RECORDS_MIN = 16,   /* in a batch under load */
     BUDGET_RECORD_SIZE = 1024, /* so many bytes count as one record */
-    BUDGET_RATE_MIN = 2000,    /* records per second under any load */
+    BUDGET_RATE_MIN = 1000,    /* records per second under any load */
     BUDGET_PAUSE_MS_MAX = 1000,
 };
 

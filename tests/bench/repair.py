@@ -159,7 +159,7 @@ def row_instructions(_cluster, arguments):
 def row_budget(cluster, arguments):
     """In every second window a node has just returned: it takes hints and compares throughout."""
     nodes = start(cluster, 'abcd')
-    keys, missed = 10000, 30000 + 6000 * arguments.window
+    keys, missed = 10000, 30000 + 4000 * arguments.window
     load = f'--keys {keys} --depth {arguments.depth} --seconds'
     insert(nodes, keys, '--w all')
     ratios, rates, calm = [], [], []

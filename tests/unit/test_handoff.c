@@ -25,7 +25,7 @@ static struct budget busy(void)
 {
     struct budget budget = {0};
 
-    budget_tick(&budget, 1000, 1000000);
+    budget_tick(&budget, 1000, 10000);
     return budget;
 }
 

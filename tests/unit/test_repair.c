@@ -385,7 +385,7 @@ static void test_a_busy_owner_fetches_in_small_batches_with_pauses(void **state)
 {
     struct fixture *f = *state;
 
-    f->owners[0].budget.load = 1000000;
+    f->owners[0].budget.load = 10000;
     memset(f->owners[0].values, 0, sizeof(f->owners[0].values));
     note(f, 0, REPAIR_LOST_ALL, 0);
     meet(f, 0, 1);
