@@ -119,8 +119,8 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     cluster_init(&cluster, &options);
     printf("scenario %s seed %llu: ", scenario->name, (unsigned long long)options.seed);
     (void)fflush(stdout);
-    kept = cluster_form(&cluster) && scenario->run(&cluster) && cluster_quiet(&cluster) &&
-           cluster_judge(&cluster);
+    kept = cluster_form(&cluster) && cluster_quiet(&cluster) && scenario->run(&cluster) &&
+           cluster_quiet(&cluster) && cluster_judge(&cluster);
     if (kept)
         printf("kept, %.1f s\n", (double)cluster.heap.now_us / 1e6);
     else
