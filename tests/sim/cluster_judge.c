@@ -43,16 +43,36 @@ static struct tree_sum running_sum(const struct cluster *cluster, unsigned node,
 
 /* --- healing -------------------------------------------------------------------------------- */
 
+/* The key's item in the node's tree; 0: none. */
+static uint64_t key_hash(const struct cluster *cluster, unsigned node, unsigned key)
+{
+    const struct store_key at = store_key_of(cluster, key);
+    const struct driver_part *part = driver_part_of(&cluster->driver.machines[node], at.partition);
+    const struct tree_source source = store_tree_source(part->node->store);
+
+    return source.sum(source.context, (struct tree_range){at.position, 64}).hash;
+}
+
+/* Whether FAULT_DAMAGE hit the last copy of the key on this node. It then stays unreadable. */
+static bool beyond_repair(const struct cluster *cluster, unsigned node, unsigned key)
+{
+    const uint64_t damaged = tree_hash(store_key_of(cluster, key).position, bytes_of(NULL, 0));
+
+    if (!(cluster->faults.enabled & FAULT_DAMAGE) || node != cluster->faults.victim)
+        return false;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        if (key_hash(cluster, i, key) != (i == node ? damaged : 0))
+            return false;
+    return true;
+}
+
 static bool owners_agree(const struct cluster *cluster, unsigned key)
 {
-    const unsigned partition = store_key_of(cluster, key).partition;
-    const uint64_t hash = running_sum(cluster, cluster->first_owner[key], partition).hash;
+    const uint64_t hash = key_hash(cluster, cluster->first_owner[key], key);
 
-    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
-        if (cluster->checker.owners[key] >> i & 1 &&
-            running_sum(cluster, i, partition).hash != hash)
-            return false;
-    }
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        if (cluster->checker.owners[key] >> i & 1 && key_hash(cluster, i, key) != hash)
+            return beyond_repair(cluster, cluster->faults.victim, key);
     return true;
 }
 
@@ -156,7 +176,7 @@ static void check_tree(struct cluster *cluster, unsigned node, unsigned partitio
         const struct store_key at = store_key_of(cluster, key);
         const struct bytes object = buffer_bytes(&holdings->at[key][node]);
 
-        if (at.partition == partition && object.size > 0)
+        if (at.partition == partition && (object.size > 0 || beyond_repair(cluster, node, key)))
             tree_sum_add(&sum,
                          (struct tree_sum){.hash = tree_hash(at.position, object), .count = 1});
     }
@@ -186,7 +206,7 @@ static void read_disk(struct cluster *cluster, unsigned node, unsigned loop,
         const bool owns = checker->owners[key] >> node & 1 && at.partition % machine->loops == loop;
         int r = inspection_read(&inspection, &at, &holdings->at[key][node]);
 
-        if (r != 0 && r != STORE_E_ABSENT)
+        if (r != 0 && r != STORE_E_ABSENT && !beyond_repair(cluster, node, key))
             checker_broken(checker, 1, (int)key, "node %u cannot read its record: %d", node, r);
         if (r == 0 && !owns)
             checker_broken(checker, 9, (int)key, "loop %u of node %u has a key of others", loop,
@@ -235,6 +255,8 @@ static void judge_key(struct cluster *cluster, unsigned key, const struct buffer
     if (copies[0].size > 0 && !object_decode(&object, copies[0]))
         checker_broken(&cluster->checker, 1, (int)key, "a stored object cannot be decoded");
     checker_settled(&cluster->checker, key, &object);
+    if (beyond_repair(cluster, cluster->faults.victim, key))
+        return;
     for (unsigned i = 0; i < cluster->driver.nodes && !cluster->checker.failed; i++)
         read_finally(cluster, key, i, &object);
 }
