@@ -84,11 +84,11 @@ static void reply(struct node *node, uint64_t link, struct message message)
 
 static void end_answer(struct node *node, struct repair_batch *batch)
 {
+    const struct message message = {
+        .id = batch->call, .timeout_ms = batch->pause_ms, .payload = buffer_bytes(&batch->bytes)};
+
     if (!node->disk_failed) /* else the link is closed, and the records may not be written */
-        reply(node, batch->link,
-              (struct message){.id = batch->call,
-                               .timeout_ms = batch->pause_ms,
-                               .payload = buffer_bytes(&batch->bytes)});
+        reply(node, batch->link, message);
     batch_free(node, batch);
 }
 
@@ -176,6 +176,12 @@ static int replace_damaged(struct node *node, struct replica_merge *merge)
     return replica_merge(node, merge, NULL);
 }
 
+static void not_merged(struct node *node, unsigned partition)
+{
+    repair_driver_note(node,
+                       (struct repair_event){.kind = REPAIR_NOT_MERGED, .partition = partition});
+}
+
 static void end_merge(struct node *node, struct repair_batch *batch)
 {
     const unsigned changed = batch->changed;
@@ -201,8 +207,7 @@ static void merge_run(struct node *node, struct replica_op *op, int outcome,
         outcome = replica_merge(node, &merge, found);
     if (outcome != 0) {
         node->counters.repair_failures++;
-        repair_driver_note(
-            node, (struct repair_event){.kind = REPAIR_NOT_MERGED, .partition = op->key.partition});
+        not_merged(node, op->key.partition);
     }
     if (merge.changed) /* older ids would only push out those that a retry may ask for */
         replica_remember_news(node, &op->key, node->wall_ms - RECENT_MS);
@@ -231,13 +236,12 @@ static bool begin_merge(struct node *node, struct bytes records)
         if (record.object.size > 0)
             key.position = ring_position(node->layout->parameters.ring_seed, key.bucket, key.key);
         key.partition = layout_partition(node->layout, key.position);
-        if (record.object.size > 0 && tree_place(node->layout, self_of(node), key.partition) >= 0)
-            batch_add(node, batch,
-                      (struct replica_op){.key = key, .exclusive = true, .run = merge_run},
-                      record.object);
-        else
-            repair_driver_note(
-                node, (struct repair_event){.kind = REPAIR_NOT_MERGED, .partition = key.partition});
+        if (record.object.size == 0 || tree_place(node->layout, self_of(node), key.partition) < 0) {
+            not_merged(node, key.partition);
+            continue;
+        }
+        batch_add(node, batch, (struct replica_op){.key = key, .exclusive = true, .run = merge_run},
+                  record.object);
     }
     if (batch->waiting > 0)
         return true;
@@ -304,12 +308,13 @@ void repair_driver_answer(struct node *node, const struct message *message)
     call_end(node, TAKE(node->repair_call));
     if (message)
         peer->behind = message->flags & MESSAGE_BEHIND;
-    if (message && message->outcome == MESSAGE_DONE)
-        step(node, (struct repair_event){.kind = REPAIR_ANSWER,
-                                         .bytes = message->payload,
-                                         .pause_ms = message->timeout_ms});
-    else
+    if (!message || message->outcome != MESSAGE_DONE) {
         step(node, (struct repair_event){.kind = REPAIR_NO_ANSWER});
+        return;
+    }
+    step(node, (struct repair_event){.kind = REPAIR_ANSWER,
+                                     .bytes = message->payload,
+                                     .pause_ms = message->timeout_ms});
 }
 
 /* --- time --- */

@@ -66,7 +66,8 @@ void coverage_end(struct coverage *coverage, struct tree_owner other, struct tre
 {
     const unsigned last = layout_partition(coverage->layout, tree_last(range));
 
-    assert(UINT64_C(1) << range.bits <= coverage->layout->parameters.partitions && begun_ms > 0);
+    assert((int)range.bits <= __builtin_ctz(coverage->layout->parameters.partitions) &&
+           begun_ms > 0);
     for (unsigned p = layout_partition(coverage->layout, range.first); p <= last; p++) {
         struct coverage_partition *partition = &coverage->partitions[p];
         const int place = tree_place(coverage->layout, other, p);

@@ -93,8 +93,8 @@ static void test_a_retry_undoes_no_delete_at_a_fallback(void **state)
     default_options(f);
     set_quorum(f, RPC_OPTION_PW, 0);
     set_quorum(f, RPC_OPTION_W, 1);
-    for (uint8_t i = 0; i <= REQUEST_TRACES_MAX; i++) { /* a fallback has no other memory of it */
-        name_request(f, 100 + i);
+    for (unsigned i = 0; i <= REQUEST_TRACES_MAX; i++) { /* a fallback has no other memory of it */
+        name_request(f, (uint8_t)(100 + i));
         f->options.context =
             node_rig_context(&f->rig, node_rig_put(&f->rig, 2, key, text("later"), &f->options));
         f->options.set |= RPC_OPTION_CONTEXT;
@@ -159,9 +159,9 @@ static void test_a_put_that_only_a_damaged_record_had_is_done_again(void **state
 /* Deletes the key so often that its object has no trace of earlier puts. */
 static void push_out_traces(struct fixture *f, unsigned machine, const char *key)
 {
-    for (uint8_t i = 0; i < REQUEST_TRACES_MAX; i++) {
+    for (unsigned i = 0; i < REQUEST_TRACES_MAX; i++) {
         default_options(f);
-        name_request(f, 100 + i);
+        name_request(f, (uint8_t)(100 + i));
         set_quorum(f, RPC_OPTION_W, 1);
         assert_string_equal(code(f, node_rig_put(&f->rig, machine, key, text("v"), &f->options)),
                             "");
