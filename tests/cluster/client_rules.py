@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from auth import start as start_with_tokens
 from cluster import SLOW_S, environment, free_port, wait_until, wait_whole
+from loops import started
 from proxy import WITHHOLD, Proxy
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[2] / 'proto/client'
@@ -93,7 +94,7 @@ def test_values_contexts_and_mistakes(cluster, connect):
 
 
 def test_updates_go_on_while_nodes_die_and_freeze(cluster, connect):
-    nodes = cluster.start('abc', loops=2)
+    nodes = started(cluster, [2, 2, 2])
     added, stop = [], threading.Event()
 
     def write(writer):
