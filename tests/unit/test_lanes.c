@@ -290,13 +290,14 @@ static void test_a_link_lives_as_long_as_what_it_carries_may_take(void **state)
     for (unsigned i = 0; i < KEEPER; i++)
         node_rig_kill(&f->rig, i);
     node_rig_run(&f->rig, 100);
-    put_siblings(f, keys[0], 3);
-    put_siblings(f, keys[1], 8);
+    put_siblings(f, keys[0], 8);
+    put_siblings(f, keys[1], 3);
     f->rig.bytes_per_ms = HANDOFF_BYTES_PER_MS;
     node_rig_start(&f->rig, AWAY);
     node_rig_run(&f->rig, 5000);
     bulk = find_link(f, 1);
     assert_non_null(bulk);
+    assert_int_equal(f->rig.frames[MESSAGE_APPLY], 2); /* the smaller one went first */
     node_rig_run(&f->rig, 75000);
     assert_int_equal(f->rig.frames[MESSAGE_APPLY], 2);
     assert_int_equal(f->rig.frames[MESSAGE_APPLIED], 1);

@@ -470,7 +470,7 @@ static void test_a_last_write_is_above_what_its_context_covers(void **state)
         token_open(&keys, text("b"), text("k"), node_rig_context(&f->rig, request), &context), 0);
     assert_true(context.stamp > stamp);
 
-    context.stamp = stamp = (wall_ms + 5000) << 16;
+    context.stamp = stamp = (wall_ms + 3600000) << 16;
     buffer_clear(&token);
     token_seal(&keys, text("b"), text("k"), &context, &token);
     f->options.context = buffer_bytes(&token);

@@ -108,6 +108,8 @@ static void test_a_member_is_what_it_last_said_in_words_that_are_known(void **st
     struct record record;
 
     form(f, 3, 3);
+    assert_true(gossip_find(f->rig.machines[0].whole.control->gossip, gossip.from, &member));
+    event.address = member.address;
     assert_true(gossip_find(f->rig.machines[0].whole.control->gossip, node_rig_id(1), &member));
     record = (struct record){.id = member.id,
                              .incarnation = member.incarnation,

@@ -183,29 +183,25 @@ static void put_and_delete(struct fixture *f, const char *key)
 
 /* With this id a put at `mine` left the mark that says of `other` "what was applied here is gone"
  * (node/recent.c), when marks were (id ^ position * a constant) * another. */
-static void choose_id(struct fixture *f, const char *mine, const char *other)
+static void remember_chosen_id(struct fixture *f, const char *mine, const char *other)
 {
     const uint8_t *seed = node_layout(f->rig.machines[0].node)->parameters.ring_seed;
     uint64_t from = ring_position(seed, text("b"), text(mine));
     uint64_t to = ~ring_position(seed, text("b"), text(other));
     uint64_t low = from * UINT64_C(0x9e3779b97f4a7c15) ^ to * UINT64_C(0x9e3779b97f4a7c15);
+    struct recent_put put = {0}; /* as an older coordinator stores it */
 
-    name_request(f, 0);
-    memcpy(f->options.request_id.bytes, &low, sizeof(low));
+    memcpy(put.id.bytes, &low, sizeof(low));
+    recent_add(f->rig.machines[0].node->recent, from, &put, f->rig.now_ms);
 }
 
 static void test_no_request_id_makes_a_node_forget_the_puts_of_another_key(void **state)
 {
     struct fixture *f = *state;
-    uint32_t request;
 
     form_without_exchange(f, 1, 1);
     put_and_delete(f, "other");
-    default_options(f);
-    choose_id(f, "mine", "other");
-    request = node_rig_put(&f->rig, 0, "mine", text("v"), &f->options);
-    node_rig_run(&f->rig, 100);
-    assert_string_equal(code(f, request), "");
+    remember_chosen_id(f, "mine", "other");
     assert_string_equal(code(f, put_named(f, 0, "other", true)), "");
     assert_int_equal(values_at(f, 0, "other"), 0);
 }

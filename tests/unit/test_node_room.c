@@ -29,6 +29,26 @@ static void test_a_full_disk_takes_deletes_and_no_puts(void **state)
     assert_int_equal(node_rig_values(&f->rig, request), 0);
 }
 
+static void test_a_full_disk_is_logged_once(void **state)
+{
+    static const char line[] = "disk-space-low";
+    struct fixture *f = *state;
+
+    form(f, 1, 1);
+    for (unsigned told = 0; told < 2; told++) {
+        const struct event full = {.kind = EVENT_DISK_SPACE,
+                                   .now_ms = f->rig.now_ms,
+                                   .free_bytes = 1,
+                                   .total_bytes = 1 << 30};
+        CLEANUP(effects_fini) struct effects effects = {0};
+
+        node_step(f->rig.machines[0].node, &full, &effects);
+        assert_int_equal(effects.bytes.size > 0 &&
+                             memmem(effects.bytes.data, effects.bytes.size, line, strlen(line)),
+                         told == 0);
+    }
+}
+
 static void test_past_memory_max_only_new_keys_are_refused(void **state)
 {
     static const unsigned owners[] = {0, 1, 2};
@@ -140,6 +160,7 @@ static void test_large_values_are_repaired_where_little_may_be_under_way(void **
     node_rig_init(&f->rig, 3, 3);
     f->rig.machines[0].inflight_bytes_max = 1 << 20;
     node_rig_form(&f->rig);
+    f->rig.no_exchange = true;
     node_rig_key(&f->rig, owners, 3, 0, key);
     node_rig_kill(&f->rig, 2);
     node_rig_run(&f->rig, 100);
@@ -165,6 +186,7 @@ int main(void)
         TEST(test_a_node_that_cannot_store_a_write_forwards_it),
         TEST(test_copies_for_several_owners_leave_a_full_disk),
         TEST(test_nobody_stands_in_for_owners_without_room),
+        TEST(test_a_full_disk_is_logged_once),
         TEST(test_past_memory_max_only_new_keys_are_refused),
         TEST(test_large_values_are_repaired_where_little_may_be_under_way),
     };
