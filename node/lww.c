@@ -9,7 +9,7 @@ uint64_t lww_timestamp_us(const struct lww_write *write)
 
     if (write->after_us <= MAX(write->now_us, write->key_us) + LWW_AFTER_US_MAX)
         time_us = MAX(time_us, write->after_us + 1);
-    if (write->key_us > time_us + LWW_SKEW_US && !key_is_ahead)
+    if (late && write->key_us > time_us && !key_is_ahead)
         return 0;
     return MAX(time_us, write->key_us + 1);
 }

@@ -32,7 +32,9 @@ static void test_a_timestamp_is_above_the_key_and_the_client(void **state)
         {{NOW, 0, NOW + HOUR, NOW + HOUR + 5}, NOW + HOUR + 6},
         {{NOW, 400000, NOW - 1, 0}, NOW},
         {{NOW, 3000000, 0, 0}, NOW - 3000000},
-        {{NOW, 3000000, NOW - 2900000, 0}, NOW - 2899999}, /* the clocks may differ by this much */
+        {{NOW, 3000000, NOW - 2900000, 0}, 0},
+        {{NOW, 3000000, NOW - 2900000, NOW - 2900000},
+         NOW - 2899999}, /* its own client wrote that */
         {{NOW, 3000000, NOW - 1000000, 0}, 0},
         {{NOW, 3000000, NOW + HOUR, 0}, NOW + HOUR + 1},
     };
