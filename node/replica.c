@@ -183,6 +183,7 @@ struct peer_op {
     uint64_t target;
     struct bytes object;
     struct request_id request_id;
+    bool took_before; /* that request, before the read began: else the record read may lack it */
     uint8_t block[];
 };
 
@@ -321,7 +322,7 @@ static void read_run(struct node *node, struct replica_op *op, int outcome,
     if (record && (digest || ask_request) && !object_decode(object, record->object))
         reply.outcome = MESSAGE_UNREADABLE;
     if (ask_request && (object_has_request(object, &read->request_id, NULL) ||
-                        replica_took(node, &op->key, &read->request_id)))
+                        (read->took_before && replica_took(node, &op->key, &read->request_id))))
         reply.flags |= MESSAGE_REQUEST_ID;
     if (ask_request && recent_forgot(node->recent, &read->request_id, node->now_ms, node->wall_ms))
         reply.flags |= MESSAGE_FORGOTTEN;
@@ -408,6 +409,8 @@ static struct peer_op *keep_message(struct node *node, const struct link *link,
     if (!apply) {
         op->op.deadline_ms =
             node->now_ms + (message->timeout_ms ? message->timeout_ms : TIMEOUT_MS_MAX);
+        op->took_before =
+            (message->flags & MESSAGE_REQUEST_ID) && replica_took(node, key, &message->request_id);
         op->op.link = message->flags & MESSAGE_DIGEST ? 0 : link->id;
     }
     op->op.key.bucket = bytes_place(&at, message->bucket);

@@ -431,6 +431,35 @@ static void test_who_deletes_one_attempt_deletes_the_other(void **state)
     assert_int_equal(values_at(f, 1, key), 0);
 }
 
+/* Its read of the record began before the first attempt arrived, and ends after that. */
+static void test_an_owner_vouches_for_no_put_that_its_answer_lacks(void **state)
+{
+    struct fixture *f = *state;
+    struct message read = {.kind = MESSAGE_READ,
+                           .id = 1,
+                           .flags = MESSAGE_REQUEST_ID,
+                           .bucket = text("b"),
+                           .key = text("k"),
+                           .request_id = {{1}}};
+    const struct layout *layout;
+
+    form_without_exchange(f, 2, 2);
+    layout = node_layout(f->rig.machines[0].node);
+    read.layout = layout->digest;
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("older"), NULL)), "");
+    node_rig_run(&f->rig, 500); /* it is on disk only */
+    f->rig.machines[1].reads_stall = true;
+    say(f, 0, 1, &read);
+    recent_add(f->rig.machines[1].node->recent,
+               ring_position(layout->parameters.ring_seed, read.bucket, read.key),
+               &(struct recent_put){.id = read.request_id}, f->rig.now_ms);
+    f->rig.machines[1].reads_stall = false;
+    node_rig_release(&f->rig);
+    assert_int_equal(f->rig.last[MESSAGE_READ_REPLY].flags, MESSAGE_OWNER | MESSAGE_CAUGHT_UP);
+    say(f, 0, 1, &read);
+    assert_true(f->rig.last[MESSAGE_READ_REPLY].flags & MESSAGE_REQUEST_ID);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -447,6 +476,7 @@ int main(void)
         TEST(test_an_owner_lets_in_no_retry_of_what_was_deleted_there),
         TEST(test_who_learned_of_a_put_from_its_retry_remembers_it),
         TEST(test_a_retry_brings_no_second_attempt_to_where_the_first_was_deleted),
+        TEST(test_an_owner_vouches_for_no_put_that_its_answer_lacks),
         TEST(test_who_deletes_one_attempt_deletes_the_other),
     };
 
