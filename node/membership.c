@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a loop knows of its cluster, as the control says it (node/note.h), and what lies in its
- * store beside the log: FORMAT and state. */
+ * What a loop knows of its cluster, as the control says it (node/base/loop_message.h), and what
+ * lies in its store beside the log: FORMAT and state. */
 #include "gossip/gossip.h"
-#include "node/core.h"
-#include "node/small_file.h"
-#include "node/store_file.h"
+#include "node/base/small_file.h"
+#include "node/machine.h"
+#include "node/store/state_file.h"
 #include "proto/memory.h"
 
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/node.h"
 
-#include "node/core.h"
+#include "node/machine.h"
 #include "proto/memory.h"
 #include "ring/formation.h"
 

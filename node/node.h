@@ -2,16 +2,16 @@
  *
  * The data machine of one loop: coordinators, replica and store for the partitions p with p modulo
  * `loops` equal to `loop`. Requests for others it hands to the sibling that has them. Who is there
- * and which layout is in force it hears from the control (node/control.h). Pure; driven by node/io
- * and by tests/sim through node/effect.h.
+ * and which layout is in force it hears from the control (node/control/control.h). Pure; driven by
+ * node/io and by tests/sim through node/base/effect.h.
  *
  * Life cycle: node_new reads what the driver found on disk, EVENT_START says so to the control,
  * whose NOTE_BEGIN begins recovery; the machine answers clients from EVENT_START on, with
  * `not_ready` until it may serve; NOTE_DRAIN drains, NOTE_END ends with EFFECT_STOPPED. */
 #pragma once
 
-#include "node/effect.h"
-#include "node/store.h"
+#include "node/base/effect.h"
+#include "node/store/store.h"
 #include "proto/rpc.h"
 #include "ring/layout.h"
 
@@ -87,7 +87,7 @@ void node_config_fini(struct node_config *config);
 uint64_t node_config_buckets(const struct node_config *config);
 
 struct node;
-struct metrics; /* node/metrics.h */
+struct metrics; /* node/metrics/metrics.h */
 
 /* A negative value or, for contents that do not fit the configuration, an outcome with a sentence
  * in `ret_error`: what is wrong, with which file, and what to do. Copies what it keeps. */
@@ -104,8 +104,8 @@ bool node_has_work(const struct node *node);
  * more of its time goes into what it has begun. */
 bool node_refuses(const struct node *node);
 
-/* What can be seen of it, without asking the network (node/observe.c): all numbers; whether it
- * takes requests, else why not; what `status` answers, packed. */
+/* What can be seen of it, without asking the network (node/status/observe.c): all numbers; whether
+ * it takes requests, else why not; what `status` answers, packed. */
 void node_metrics(const struct node *node, struct metrics *ret_metrics);
 bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 void node_status(struct node *node, struct buffer *packed);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What an operator changes in files while the node runs. */
-#include "node/core.h"
+#include "node/machine.h"
 #include "proto/key_ring.h"
 
 #include <stdio.h>

@@ -7,11 +7,11 @@ proto_dep = declare_dependency(link_with: proto_lib, include_directories: root)
 packed_json_lib = static_library('packed_json', 'base64.c', 'packed_json.c', include_directories: root,
   dependencies: [proto_dep, dep_jansson, dep_msgpack])
 packed_json_dep = declare_dependency(link_with: packed_json_lib, dependencies: [proto_dep, dep_jansson])
-unit_tests += {'auth': proto_dep, 'bytes': proto_dep, 'clock': proto_dep, 'hash': proto_dep, 'object': proto_dep, 'object_retry': proto_dep,
-  'object_codec': proto_dep, 'request_id': proto_dep, 'token': proto_dep}
-unit_tests += {'channel': proto_dep, 'key_ring': proto_dep, 'message': proto_dep,
-  'noise': proto_dep, 'pack': proto_dep, 'rpc': proto_dep, 'seal': proto_dep}
+unit_tests += {'proto/auth': proto_dep, 'proto/bytes': proto_dep, 'proto/clock': proto_dep, 'proto/hash': proto_dep, 'proto/object': proto_dep, 'proto/object_retry': proto_dep,
+  'proto/object_codec': proto_dep, 'proto/request_id': proto_dep, 'proto/token': proto_dep}
+unit_tests += {'proto/channel': proto_dep, 'proto/key_ring': proto_dep, 'proto/message': proto_dep,
+  'proto/noise': proto_dep, 'proto/pack': proto_dep, 'proto/rpc': proto_dep, 'proto/seal': proto_dep}
 vectors_dep = declare_dependency(dependencies: proto_dep,
   compile_args: '-DVECTORS="@0@"'.format(meson.current_source_dir() / 'vectors'))
-unit_tests += {'vectors': vectors_dep,
-  'noise_vectors': declare_dependency(dependencies: [vectors_dep, dep_jansson])}
+unit_tests += {'proto/vectors': vectors_dep,
+  'proto/noise_vectors': declare_dependency(dependencies: [vectors_dep, dep_jansson])}

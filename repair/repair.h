@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Anti-entropy of one loop: decides when to compare with which other owner, and which partitions
- * vote. Events in, effects out; node/repair_driver.c moves the bytes.
+ * vote. Events in, effects out; node/background/anti_entropy.c moves the bytes.
  *
  * A pass with a partner compares the roots, then each sixteenth of the ring that differs. Partners
  * take turns by sixteenths, and one question is under way at a time: so a record that two partners

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Folders add to `unit_tests` where they make their library: unit_tests += {'clock': proto_dep}.
+# Folders add to `unit_tests` where they make their library: unit_tests += {'proto/clock': proto_dep}.
 subdir('bench')
 subdir('cluster')
 if not dep_cmocka.found()
@@ -7,13 +7,16 @@ if not dep_cmocka.found()
 endif
 subdir('sim')
 subdir('fuzz')
-exposition_check_lib = static_library('exposition_check', 'unit/exposition_check.c', include_directories: root,
+exposition_check_lib = static_library('exposition_check', 'unit/node/metrics/exposition_check.c', include_directories: root,
   dependencies: proto_dep)
 exposition_check_dep = declare_dependency(link_with: exposition_check_lib)
-unit_tests += {'admin': [io_dep, node_dep, exposition_check_dep], 'exposition': [exposition_dep, exposition_check_dep],
-  'metrics': [node_rig_dep, exposition_check_dep]}
-foreach name, dep : unit_tests
-  test(name, executable('test_' + name, 'unit/test_' + name + '.c', dependencies: [dep, dep_cmocka],
+unit_tests += {'node/io/admin/admin': [io_dep, node_dep, exposition_check_dep], 'node/metrics/exposition': [exposition_dep, exposition_check_dep],
+  'node/metrics': [node_rig_dep, exposition_check_dep]}
+fs = import('fs')
+foreach path, dep : unit_tests
+  name = fs.name(path)
+  source = 'unit' / fs.parent(path) / 'test_' + name + '.c'
+  test(name, executable('test_' + name, source, dependencies: [dep, dep_cmocka],
     include_directories: root), suite: 'unit')
 endforeach
 

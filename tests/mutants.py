@@ -9,7 +9,7 @@ tests/mutants/*.txt: blocks of `key: value` lines, separated by empty lines; `#`
 line. Indentation after the one space that follows the colon counts.
 
     mutant: a fallback counts for pw
-    file: node/put_coordinator.c
+    file: node/requests/put_coordinator.c
     from: if (entry->owner)
     to: if (true)
     fails: put_coordinator

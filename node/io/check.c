@@ -2,12 +2,12 @@
 #include "node/io/check.h"
 
 #include "node/io/clock.h"
-#include "node/io/config_value.h"
-#include "node/io/data_dir.h"
-#include "node/io/store_parts.h"
-#include "node/io/store_reader.h"
-#include "node/store_check.h"
-#include "node/store_file.h"
+#include "node/io/config/value.h"
+#include "node/io/disk/data_dir.h"
+#include "node/io/disk/store_parts.h"
+#include "node/io/disk/store_reader.h"
+#include "node/store/check.h"
+#include "node/store/state_file.h"
 #include "proto/memory.h"
 
 #include <stdio.h>

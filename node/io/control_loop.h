@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The libev driver of a node's control (node/control.h), on the process's first thread: gossip's
- * datagrams, the seeds' names, the `cluster` file, signals. Data has no part in it.
+ * The libev driver of a node's control (node/control/control.h), on the process's first thread:
+ * gossip's datagrams, the seeds' names, the `cluster` file, signals. Data has no part in it.
  *
  * SIGTERM and SIGINT stop the node, a second one at once, whatever hangs; SIGHUP reads keys and
  * tokens again. */
 #pragma once
 
-#include "node/control.h"
-#include "node/io/data_dir.h"
-#include "node/io/datagram.h"
+#include "node/control/control.h"
+#include "node/io/disk/data_dir.h"
 #include "node/io/event_queue.h"
 #include "node/io/mailbox.h"
-#include "node/io/resolver.h"
+#include "node/io/net/datagram.h"
+#include "node/io/net/resolver.h"
 
 struct control_loop_options {
     struct address node_address; /* to listen on, UDP */

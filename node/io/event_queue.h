@@ -4,7 +4,7 @@
  * Pure. */
 #pragma once
 
-#include "node/effect.h"
+#include "node/base/effect.h"
 
 /* All zeroes is empty. Fields are private. */
 struct event_queue {

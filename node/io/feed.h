@@ -5,7 +5,7 @@
  * done. So after feeding, anything may have changed. */
 #pragma once
 
-#include "node/effect.h"
+#include "node/base/effect.h"
 
 struct feed {
     void (*event)(struct feed *feed, struct event *event);

@@ -9,7 +9,7 @@
  * are never left out. */
 #pragma once
 
-#include "node/effect.h"
+#include "node/base/effect.h"
 
 void log_start(enum log_level level);
 

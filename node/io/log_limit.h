@@ -3,7 +3,7 @@
  * Decides which lines of the log are left out (log.h has the rule). Pure: the time is given. */
 #pragma once
 
-#include "node/effect.h"
+#include "node/base/effect.h"
 
 enum { LOG_CLASSES_MAX = 64, LOG_WINDOW_MS = 10000, LOG_LINES_MAX = 200 };
 

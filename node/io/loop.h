@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The libev driver of a data machine: one loop, on a thread of its own, that feeds the core and
- * carries out what it wants (node/effect.h).
+ * carries out what it wants (node/base/effect.h).
  *
  * A turn: libev's callbacks feed events, each carried out at once as far as it goes - sends are
  * queued, log writes reach the page cache, reads wait for a few others to join them, what waits for
@@ -12,13 +12,13 @@
  * a file cannot be replaced; MAIL_ENDED tells the control's thread. */
 #pragma once
 
-#include "node/io/clients.h"
-#include "node/io/data_dir.h"
-#include "node/io/disk.h"
+#include "node/io/deferred.h"
+#include "node/io/disk/data_dir.h"
+#include "node/io/disk/disk.h"
 #include "node/io/event_queue.h"
-#include "node/io/held.h"
-#include "node/io/links.h"
 #include "node/io/mailbox.h"
+#include "node/io/net/clients.h"
+#include "node/io/net/links.h"
 
 struct loop_options {
     unsigned loop;                 /* its number */

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the threads of a node say to each other: notes between its machines (node/note.h), and a few
- * orders. Each thread has a mailbox, into which all others post; its loop wakes and takes what has
- * come, in order. A mutex is held for a few instructions, to swap a list: lock-free would save
- * nothing beside the wake-up, of which there is one for all that comes while the loop is busy.
+ * What the threads of a node say to each other: notes between its machines
+ * (node/base/loop_message.h), and a few orders. Each thread has a mailbox, into which all others
+ * post; its loop wakes and takes what has come, in order. A mutex is held for a few instructions,
+ * to swap a list: lock-free would save nothing beside the wake-up, of which there is one for all
+ * that comes while the loop is busy.
  *
  * A mailbox takes whatever comes: what the machines tell each other is bounded by what each has
- * under way (node/call.c). */
+ * under way (node/peers/calls.c). */
 #pragma once
 
-#include "node/note.h"
+#include "node/base/loop_message.h"
 
 #include <pthread.h>
 

@@ -3,10 +3,10 @@
  * shoald: reads the settings, opens the data directory, runs a node. */
 #include "node/io/check.h"
 #include "node/io/clock.h"
-#include "node/io/config.h"
+#include "node/io/config/config.h"
 #include "node/io/core_dump.h"
 #include "node/io/log.h"
-#include "node/io/net.h"
+#include "node/io/net/net.h"
 #include "node/io/setup.h"
 #include "proto/memory.h"
 

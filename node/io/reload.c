@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/reload.h"
 
-#include "node/io/auth_file.h"
+#include "node/io/config/auth_file.h"
 #include "node/io/log.h"
 
 #include <errno.h>

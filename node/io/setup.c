@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/setup.h"
 
-#include "node/io/auth_file.h"
+#include "node/io/admin/snapshots.h"
 #include "node/io/clock.h"
-#include "node/io/config_value.h"
+#include "node/io/config/auth_file.h"
+#include "node/io/config/memory_limit.h"
+#include "node/io/config/value.h"
+#include "node/io/disk/reshard.h"
+#include "node/io/disk/segments.h"
+#include "node/io/disk/store_parts.h"
+#include "node/io/disk/store_reader.h"
 #include "node/io/log.h"
-#include "node/io/memory_limit.h"
-#include "node/io/net.h"
-#include "node/io/redeal.h"
-#include "node/io/segments.h"
-#include "node/io/shown.h"
-#include "node/io/store_parts.h"
-#include "node/io/store_reader.h"
-#include "node/store_file.h"
+#include "node/io/net/net.h"
+#include "node/store/state_file.h"
 #include "proto/memory.h"
 
 #include <errno.h>

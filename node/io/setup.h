@@ -3,10 +3,10 @@
  * From settings to a running node: the parts of starting that touch the system. */
 #pragma once
 
-#include "node/io/admin.h"
-#include "node/io/config.h"
-#include "node/io/data_dir.h"
-#include "node/io/shown.h"
+#include "node/io/admin/admin.h"
+#include "node/io/admin/snapshots.h"
+#include "node/io/config/config.h"
+#include "node/io/disk/data_dir.h"
 
 enum { HOST_NAME_SIZE = 256 };
 

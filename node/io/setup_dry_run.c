@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The checks of a start, for --print-config. */
-#include "node/io/net.h"
+#include "node/io/net/net.h"
 #include "node/io/setup.h"
 
 #include <unistd.h>

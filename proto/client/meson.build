@@ -41,6 +41,6 @@ shoal = executable('shoal', 'tool/main.c', 'tool/bench.c', 'tool/inspect.c', 'to
 executable('shoal-demo', 'tool/demo.c', 'tool/demo_records.c', 'tool/demo_status.c',
   'tool/demo_replicas.c', 'tool/demo_storm.c', 'io/process.c', dependencies: [tool_dep, dep_msgpack])
 
-unit_tests += {'client': client_dep, 'client_repeat': client_dep, 'client_reply': client_dep,
-  'client_cluster': client_dep, 'client_write': client_dep,
-  'client_route': client_dep, 'client_tool': tool_dep}
+unit_tests += {'proto/client/client': client_dep, 'proto/client/client_repeat': client_dep, 'proto/client/client_reply': client_dep,
+  'proto/client/client_cluster': client_dep, 'proto/client/client_write': client_dep,
+  'proto/client/client_route': client_dep, 'proto/client/client_tool': tool_dep}

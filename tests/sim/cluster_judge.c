@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The end of a run: the cluster must heal by itself, and then hold what the ledger says. */
-#include "node/core.h"
-#include "node/store_file.h"
+#include "node/machine.h"
+#include "node/store/state_file.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/inspect.h"
 

@@ -2,7 +2,7 @@
 #include "tests/sim/control_rig.h"
 
 #include "gossip/gossip.h"
-#include "node/note.h"
+#include "node/base/loop_message.h"
 #include "proto/memory.h"
 
 #include <stdio.h>

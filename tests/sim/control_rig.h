@@ -5,7 +5,7 @@
  * datagram takes one millisecond. Sets of machines are bit masks. */
 #pragma once
 
-#include "node/control.h"
+#include "node/control/control.h"
 
 enum { CONTROL_RIG_MACHINES = 64 };
 

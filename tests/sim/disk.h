@@ -13,7 +13,7 @@
  *  - Small files are replaced wholly and for good, or not at all. */
 #pragma once
 
-#include "node/store.h"
+#include "node/store/store.h"
 #include "proto/prng.h"
 
 enum {

@@ -4,7 +4,7 @@
  * disk, reads, and writes nothing. */
 #pragma once
 
-#include "node/store.h"
+#include "node/store/store.h"
 #include "tests/sim/disk.h"
 
 struct inspection { /* only `store` is public */

@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include "node/store.h"
+#include "node/store/store.h"
 #include "tests/sim/disk.h"
 
 enum {

@@ -5,8 +5,8 @@
  * loops stays among the effects. */
 #pragma once
 
-#include "node/control.h"
-#include "node/note.h"
+#include "node/base/loop_message.h"
+#include "node/control/control.h"
 
 struct whole {
     struct control *control; /* NULL: with another loop */

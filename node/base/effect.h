@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The contract between the core and its drivers (node/io and tests/sim): what may happen to a
+ * node, and what a node may want done.
+ *
+ * A node is several machines: a control (node/control/control.h), and one for each loop
+ * (node/node.h). Each has its own driver: own clients and links, own store, own numbers of writes.
+ * What they have to say to each other goes through TELL and TOLD.
+ *
+ * The driver feeds one `struct event` at a time to node_step, then carries out the effects that
+ * the step left and clears the list. An effect that must wait for the disk says so in `after`;
+ * the driver holds it back until that write has been written or synced. Effects without `after`
+ * may be carried out in any order, except that sends on one link or to one client keep theirs.
+ *
+ * Writes. Each write effect carries a number; numbers grow by one. EVENT_WRITTEN(s) says that all
+ * writes up to s would survive the death of the process, EVENT_SYNCED(s) that all up to s would
+ * survive a power loss. The core collects what it appends during a loop turn and emits it as one
+ * DISK_WRITE when the driver feeds EVENT_TURN_END, so effects of the same turn may already be
+ * waiting for a write that is not emitted yet. Reads, too, are emitted when the turn ends, or as
+ * soon as there are several. The driver syncs on its own: as soon as some effect waits for `synced`
+ * and no sync is under way, and at the latest 100 ms after a write. A write that failed is emitted
+ * again under the same number, elsewhere; what waits, waits on. When the core gives up on the disk
+ * it says EFFECT_DISK_FAILED and the driver drops every effect that waits. Effects whose `after` is
+ * dropped are never carried out.
+ *
+ * A write that found no space is emitted again later, for the same place. A write without bytes
+ * touches no file.
+ *
+ * R-sync: FILE_REPLACE is carried out when the driver meets it in the list, wholly (written new,
+ * synced, renamed, directory synced) and before any effect behind it; it has no number and no
+ * answer. If it fails, the driver says why and, unless the core gave up on the disk, ends the
+ * process: nothing that depends on the file has left yet. DISK_UNLINK always waits for `synced`. */
+#pragma once
+
+#include "proto/address.h"
+
+enum effect_limits {
+    EFFECTS_MAX = 1 << 20, /* per step; a defect if passed */
+    SEGMENT_SIZE_DEFAULT = 64 << 20,
+};
+
+/* Small files beside and in the store, always written whole. */
+enum node_file { NODE_FILE_CLUSTER = 1, NODE_FILE_FORMAT, NODE_FILE_STATE };
+
+struct after {
+    uint64_t write; /* 0: nothing to wait for */
+    bool synced;    /* else: written */
+};
+
+enum effect_kind {
+    EFFECT_CLIENT_SEND = 1, /* to, bytes, after: one MessagePack-RPC message */
+    EFFECT_CLIENT_CLOSE,    /* to: after what was sent before it */
+    EFFECT_CLIENT_KNOWN,    /* to: it may be here, and need not make room for others */
+    EFFECT_CLIENT_PAUSE,    /* to: read no more from this client */
+    EFFECT_CLIENT_RESUME,   /* to */
+    EFFECT_LINK_OPEN,       /* to = node id, lane, address: answer with LINK_UP or LINK_DOWN */
+    EFFECT_LINK_SEND,       /* to = link, bytes, after: one frame's content; size: not 0, LINK_SENT
+                               tells of it when it has left, but for a rest */
+    EFFECT_LINK_CLOSE,      /* to = link */
+    EFFECT_DATAGRAM,        /* address, bytes */
+    EFFECT_DISK_WRITE,      /* write, file = segment, offset, bytes */
+    EFFECT_DISK_READ,       /* to = token, file = segment, offset, size: answer with DISK_READ */
+    EFFECT_DISK_UNLINK,     /* file = segment, after */
+    EFFECT_DISK_SYNC,       /* after: nothing but that its write be synced soon */
+    EFFECT_FILE_REPLACE,    /* file = enum node_file, bytes */
+    EFFECT_DISK_FAILED,     /* drop whatever waits for the disk */
+    EFFECT_LOG,             /* level in to, bytes = "event key=value ..." */
+    EFFECT_RELOAD,          /* to = client, offset = id of its request: read the files of keys and
+                               tokens again, feed what changed, then RELOADED */
+    EFFECT_STOPPED,         /* the orderly stop is complete: the process may end */
+    EFFECT_TELL, /* to = machine of this node, bytes = note (node/base/loop_message.h), after */
+};
+
+enum log_level { LOG_ERROR = 1, LOG_WARNING, LOG_INFO, LOG_DEBUG };
+
+struct effect {
+    enum effect_kind kind;
+    uint64_t to;    /* client, link, node id, token or level */
+    uint64_t write; /* the number of this write */
+    struct after after;
+    uint64_t file;   /* segment id or enum node_file */
+    uint64_t offset; /* in the file, bytes */
+    uint64_t size;   /* DISK_READ, bytes; LINK_SEND */
+    unsigned lane;   /* LINK_OPEN: handed back; odd: a link for bulk */
+    struct address address;
+    size_t bytes_at, bytes_size; /* in struct effects.bytes */
+};
+
+/* All zeroes is an empty list. */
+struct effects {
+    unsigned count, capacity;
+    struct effect *at;
+    struct buffer bytes;
+};
+
+enum event_kind {
+    EVENT_START = 1,      /* first, once */
+    EVENT_TICK,           /* node_wake_ms is reached */
+    EVENT_TURN_END,       /* the driver is about to carry out effects and wait */
+    EVENT_CLIENT_OPEN,    /* from = client, address */
+    EVENT_CLIENT_BYTES,   /* from = client, bytes: one complete message */
+    EVENT_CLIENT_REFUSED, /* from = client, bytes = reason: not MessagePack-RPC; driver closes it */
+    EVENT_CLIENT_FINISHED, /* from = client: it sends no more, and waits for what was asked */
+    EVENT_CLIENT_CLOSED,   /* from = client */
+    EVENT_LINK_UP,      /* from = link, peer = node id when dialled, 0 when accepted, lane, address,
+                           proven = the other side's node id, 0 where nothing proves it */
+    EVENT_LINK_BYTES,   /* from = link, bytes: one frame's content; empty: more of one arrived */
+    EVENT_LINK_DOWN,    /* from = link (0: it was never up), peer = node id when dialled, lane,
+                           address, error, bytes = why the two do not fit, if that is it */
+    EVENT_LINK_SENT,    /* from = link, write = sum of `size` of the sends that it tells of */
+    EVENT_DATAGRAM,     /* address, bytes */
+    EVENT_REFUSED,      /* address, bytes = why a datagram from there does not fit, in words */
+    EVENT_WRITTEN,      /* write: all writes up to it */
+    EVENT_SYNCED,       /* write: all writes up to it */
+    EVENT_WRITE_FAILED, /* write, error = errno: this write (and none after it) was not carried out
+                         */
+    EVENT_SYNC_FAILED,  /* write, error: everything after the last EVENT_SYNCED is in doubt */
+    EVENT_DISK_READ,    /* from = token, bytes, error (0 or errno; short = end of file), took_us */
+    EVENT_SEEDS,        /* bytes = array of struct address: what the seeds resolve to now */
+    EVENT_DISK_SPACE,   /* free_bytes, total_bytes of the store's file system */
+    EVENT_KEYS,         /* bytes = the cluster's keys now, the primary first: they changed */
+    EVENT_TOKENS,   /* bytes = content of client_auth_file now; with error: why it is unusable */
+    EVENT_RELOADED, /* from, write = `to` and `offset` of RELOAD; bytes = why a file cannot be
+                       used, a sentence; empty: all can */
+    EVENT_STOP,     /* to the control: drain, leave, stop cleanly */
+    EVENT_TOLD,     /* from = machine of this node, bytes = note (node/base/loop_message.h) */
+};
+
+/* `now_ms` is monotonic and the only clock for timeouts; `wall_ms` (Unix time) is for lww
+ * timestamps and expiry. Both are set in every event. */
+struct event {
+    enum event_kind kind;
+    uint64_t now_ms;
+    uint64_t now_us; /* the same clock, for latencies that are reported */
+    uint64_t wall_ms;
+    unsigned wall_extra_us; /* 0 to 999: the microseconds beyond `wall_ms` */
+    uint64_t waited_ms; /* CLIENT_BYTES: how long it may have lain unread while the loop stalled */
+    bool again;         /* TURN_END: not the first of this turn; what is paced by turns rests */
+    uint64_t busy_us;   /* how long the driver has not had to wait for anything */
+    uint64_t from;
+    uint64_t peer;
+    uint64_t proven;
+    unsigned lane; /* LINK_UP, LINK_DOWN of a dialled one: as in LINK_OPEN */
+    uint64_t write;
+    int error;
+    uint64_t took_us; /* DISK_READ: by the disk; 0: it came from memory */
+    uint64_t free_bytes, total_bytes;
+    uint64_t allocated_bytes; /* DISK_SPACE: unused, in files that this loop has for its log */
+    struct address address;
+    struct bytes bytes; /* borrowed for the call */
+};
+
+/* Adds a copy of `effect`; the bytes fields are overwritten with where `bytes` was put. */
+struct effect *effects_add(struct effects *effects, const struct effect *effect,
+                           struct bytes bytes);
+/* The same with what the caller appended to effects->bytes when it had the size `at`. */
+struct effect *effects_add_appended(struct effects *effects, const struct effect *effect,
+                                    size_t at);
+struct bytes effect_bytes(const struct effects *effects, const struct effect *effect);
+void effects_log(struct effects *effects, enum log_level level, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* For a value that stands between " in a line: the text with ' in place of each. Cut if longer. */
+enum { EFFECTS_QUOTED_SIZE = 512 };
+struct effects_quoted {
+    char text[EFFECTS_QUOTED_SIZE];
+} effects_quote(const char *text);
+/* Appends the first bytes of a bucket or key for the log. Spaces, quotes, backslashes and
+ * unprintable bytes become \xNN. */
+enum { EFFECTS_ESCAPED_MAX = 48 };
+void effects_escape(struct buffer *text, struct bytes value);
+void effects_clear(struct effects *effects); /* keeps the memory */
+void effects_fini(struct effects *effects);

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/base/timers.h"
+
+#include "proto/memory.h"
+
+enum { CHILDREN = 4 }; /* of a heap's entry: they lie side by side */
+
+static void place(struct timers *timers, unsigned index, struct timers_entry entry)
+{
+    timers->at[index] = entry;
+    entry.timer->place = index + 1;
+}
+
+static void rise(struct timers *timers, unsigned index)
+{
+    struct timers_entry entry = timers->at[index];
+
+    while (index > 0 && timers->at[(index - 1) / CHILDREN].at_ms > entry.at_ms) {
+        place(timers, index, timers->at[(index - 1) / CHILDREN]);
+        index = (index - 1) / CHILDREN;
+    }
+    place(timers, index, entry);
+}
+
+/* The earliest below `index`, or `index` where there is none. */
+static unsigned earliest_child(const struct timers *timers, unsigned index)
+{
+    unsigned first = index * CHILDREN + 1, end = MIN(first + CHILDREN, timers->count);
+    unsigned best = first < end ? first : index;
+
+    for (unsigned i = first + 1; i < end; i++)
+        if (timers->at[i].at_ms < timers->at[best].at_ms)
+            best = i;
+    return best;
+}
+
+static void sink(struct timers *timers, unsigned index)
+{
+    struct timers_entry entry = timers->at[index];
+    unsigned child = earliest_child(timers, index);
+
+    while (child != index && timers->at[child].at_ms < entry.at_ms) {
+        place(timers, index, timers->at[child]);
+        index = child;
+        child = earliest_child(timers, index);
+    }
+    place(timers, index, entry);
+}
+
+void timers_set(struct timers *timers, struct timer *timer, uint64_t at_ms)
+{
+    if (timer->place == 0) {
+        if (timers->count == timers->capacity) {
+            timers->capacity = MAX(64U, timers->capacity * 2);
+            timers->at = mem_resize(timers->at, timers->capacity, sizeof(*timers->at));
+        }
+        timer->place = ++timers->count;
+    }
+    timers->at[timer->place - 1] = (struct timers_entry){.at_ms = at_ms, .timer = timer};
+    rise(timers, timer->place - 1);
+    sink(timers, timer->place - 1);
+    assert(timers->at[timer->place - 1].timer == timer);
+}
+
+void timers_cancel(struct timers *timers, struct timer *timer)
+{
+    unsigned index = timer->place - 1;
+    struct timer *moved;
+
+    if (timer->place == 0)
+        return;
+    assert(timers->at[index].timer == timer);
+    timer->place = 0;
+    if (index == --timers->count)
+        return;
+    moved = timers->at[timers->count].timer;
+    place(timers, index, timers->at[timers->count]);
+    rise(timers, index);
+    sink(timers, moved->place - 1);
+}
+
+uint64_t timers_next_ms(const struct timers *timers)
+{
+    return timers->count ? timers->at[0].at_ms : UINT64_MAX;
+}
+
+struct timer *timers_pop(struct timers *timers, uint64_t now_ms)
+{
+    struct timer *timer;
+
+    if (timers->count == 0 || timers->at[0].at_ms > now_ms)
+        return NULL;
+    timer = timers->at[0].timer;
+    timers_cancel(timers, timer);
+    return timer;
+}
+
+void timers_fini(struct timers *timers)
+{
+    mem_free(timers->at);
+    *timers = (struct timers){0};
+}

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/cluster/member_record.h"
+
+#include "node/base/loop_message.h"
+
+const char *const member_setting_names[MEMBER_SETTINGS] = {[MEMBER_PARTITIONS] = "partitions",
+                                                           [MEMBER_N_MAX] = "n_max",
+                                                           [MEMBER_BUCKETS] = "bucket",
+                                                           [MEMBER_AUTH_FILE] = "client_auth_file",
+                                                           [MEMBER_TOKENS] = "tokens"};
+
+unsigned member_differs(const struct member_meta *mine, const struct member_meta *theirs)
+{
+    unsigned differs = 0;
+
+    if (theirs->partitions && theirs->partitions != mine->partitions)
+        differs |= 1U << MEMBER_PARTITIONS;
+    if (theirs->n_max && theirs->n_max != mine->n_max)
+        differs |= 1U << MEMBER_N_MAX;
+    if (theirs->bucket_digest != mine->bucket_digest)
+        differs |= 1U << MEMBER_BUCKETS;
+    if (theirs->tokens_digest && theirs->tokens_digest != mine->tokens_digest) {
+        bool open =
+            theirs->tokens_digest == MEMBER_NO_TOKENS || mine->tokens_digest == MEMBER_NO_TOKENS;
+
+        differs |= 1U << (open ? MEMBER_AUTH_FILE : MEMBER_TOKENS);
+    }
+    return differs;
+}
+
+uint64_t member_tokens_digest(const struct auth *auth)
+{
+    CLEANUP(buffer_fini) struct buffer grant = {0};
+    uint64_t sum = MEMBER_NO_TOKENS;
+
+    for (unsigned i = 0; i < auth->count; i++) {
+        const struct auth_token *token = &auth->at[i];
+
+        for (unsigned k = 0; k < MAX(token->prefix_count, 1U); k++) {
+            buffer_clear(&grant);
+            buffer_append(&grant, token->digest, sizeof(token->digest));
+            buffer_append_u8(&grant, (uint8_t)token->role);
+            buffer_append_text(&grant, token->prefix_count ? token->prefixes[k] : "");
+            sum += digest64(buffer_bytes(&grant));
+        }
+    }
+    return sum;
+}
+
+void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
+{
+    buffer_append_u8(buffer, MEMBER_META_VERSION);
+    buffer_append_text(buffer, meta->name);
+    buffer_append_text(buffer, meta->zone);
+    buffer_append_text(buffer, meta->client);
+    buffer_append_u32(buffer, meta->weight);
+    buffer_append_u32(buffer, meta->flags);
+    buffer_append_u64(buffer, meta->store_id);
+    buffer_append_u64(buffer, meta->expect_digest);
+    buffer_append_u64(buffer, meta->layout_digest);
+    buffer_append_u64(buffer, meta->bucket_digest);
+    buffer_append_u64(buffer, meta->purge_round);
+    buffer_append_u32(buffer, meta->partitions);
+    buffer_append_u32(buffer, meta->n_max);
+    assert(meta->key_count <= CLUSTER_KEYS_MAX);
+    buffer_append_u8(buffer, (uint8_t)meta->key_count);
+    for (unsigned i = 0; i < meta->key_count; i++)
+        buffer_append_u32(buffer, meta->key_ids[i]);
+    buffer_append_u8(buffer, (uint8_t)meta->loops);
+    buffer_append_u16(buffer, (uint16_t)meta->port_step);
+    buffer_append_text(buffer, meta->version);
+    buffer_append_u64(buffer, meta->tokens_digest);
+}
+
+static void decode_keys(struct reader *reader, struct member_meta *meta)
+{
+    uint8_t count = reader_u8(reader);
+
+    reader->failed |= count > CLUSTER_KEYS_MAX;
+    for (unsigned i = 0; i < count && !reader->failed; i++)
+        meta->key_ids[meta->key_count++] = reader_u32(reader);
+}
+
+bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
+{
+    struct reader reader = {.rest = bytes};
+
+    memset(ret_meta, 0, sizeof(*ret_meta));
+    if (reader_u8(&reader) == 0)
+        return false;
+    reader_text(&reader, ret_meta->name, NODE_NAME_SIZE_MAX);
+    reader_text(&reader, ret_meta->zone, ZONE_SIZE_MAX);
+    reader_text(&reader, ret_meta->client, MEMBER_CLIENT_SIZE_MAX);
+    ret_meta->weight = reader_u32(&reader);
+    ret_meta->flags = reader_u32(&reader);
+    ret_meta->store_id = reader_u64(&reader);
+    ret_meta->expect_digest = reader_u64(&reader);
+    ret_meta->layout_digest = reader_u64(&reader);
+    ret_meta->bucket_digest = reader_u64(&reader);
+    ret_meta->purge_round = reader_u64(&reader);
+    ret_meta->loops = 1;
+    if (reader.failed || reader.rest.size == 0)
+        return !reader.failed; /* of a version that said no more */
+    ret_meta->partitions = reader_u32(&reader);
+    ret_meta->n_max = reader_u32(&reader);
+    decode_keys(&reader, ret_meta);
+    if (reader.failed || reader.rest.size == 0)
+        return !reader.failed;
+    ret_meta->loops = reader_u8(&reader);
+    ret_meta->port_step = reader_u16(&reader);
+    if (reader.rest.size > 0)
+        reader_text(&reader, ret_meta->version, MEMBER_VERSION_SIZE_MAX);
+    if (reader.rest.size > 0)
+        ret_meta->tokens_digest = reader_u64(&reader);
+    return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
+}

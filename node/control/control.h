@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The control of a node: gossip, the first formation, the layout and the `cluster` file. It has a
+ * driver of its own, so that liveness never waits for data; the loops, which have the data, hear
+ * of members and layouts by notes (node/base/loop_message.h), and it hears from them how their
+ * stores are.
+ *
+ * Life: EVENT_START; each loop says NOTE_HELLO; NOTE_BEGIN gives all of them the incarnation, which
+ * each makes durable before gossip says it to anybody. EVENT_STOP: loops drain, then end, then
+ * EFFECT_STOPPED. Besides it takes TICK, DATAGRAM, SEEDS, KEYS and TOLD. Pure, like node/node.h. */
+#pragma once
+
+#include "node/node.h"
+
+struct control;
+
+/* As node_new; of `config` it copies what it needs. `states`: the file `state` of each loop. */
+MUST_CHECK int control_new(const struct node_config *config, const struct bytes *states,
+                           struct control **ret_control, char ret_error[static NODE_ERROR_SIZE]);
+void control_free(struct control *control);
+void control_step(struct control *control, const struct event *event, struct effects *effects);
+uint64_t control_wake_ms(const struct control *control); /* monotonic; UINT64_MAX: never */
+
+/* The incarnation in a file `cluster`; 0: none, or it is damaged, which control_new tells. */
+uint64_t control_kept_incarnation(struct bytes cluster_file);
+/* The id of this node's store when the cluster formed; 0: the file does not say. */
+uint64_t control_kept_store_id(struct bytes cluster_file, uint64_t node_id);
+
+/* Whether the cluster's other members let this node take these keys, by their ids, the primary
+ * first: none that was removed may lack the primary, where that is a new one or keys are left out.
+ * False: `ret_why` names them. Before EVENT_KEYS, which does not ask. */
+MUST_CHECK bool control_allows_keys(const struct control *control, const uint32_t *ids,
+                                    unsigned count, char ret_why[static NODE_ERROR_SIZE]);
+/* Its part of the node's numbers: gossip and members. */
+void control_metrics(const struct control *control, struct metrics *metrics);

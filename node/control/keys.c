@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The cluster's keys. A new primary is taken only if every member has it, and a key is let go only
+ * if every member uses another: else somebody could neither speak nor listen any more. Nodes
+ * outside the layout have no say: anyone with a leaked key can start one. */
+#include "node/control/machine.h"
+#include "proto/key_ring.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { NAMES_SHOWN_MAX = 6, NAMES_SIZE = 256 };
+
+static bool holds(const uint32_t *ids, unsigned count, uint32_t id)
+{
+    bool found = false;
+
+    for (unsigned i = 0; i < count && !found; i++)
+        found = ids[i] == id;
+    return found;
+}
+
+/* Why a member stands in the way: it lacks the new first key; nobody knows what it has; it uses a
+ * key that is left out. */
+enum { LACKS, UNSEEN, USES, REASONS };
+
+struct objectors {
+    unsigned count;
+    size_t size;
+    char names[NAMES_SIZE];
+};
+
+static void object(struct objectors *objectors, const char *name)
+{
+    size_t room = sizeof(objectors->names) - objectors->size;
+    int size;
+
+    if (objectors->count++ >= NAMES_SHOWN_MAX)
+        return;
+    size = snprintf(objectors->names + objectors->size, room, "%s%s", objectors->size ? ", " : "",
+                    name);
+    objectors->size += MIN((size_t)size, room - 1);
+}
+
+static void ask_member(const struct control *control, const struct gossip_member *member,
+                       const uint32_t *ids, unsigned count, struct objectors *objectors)
+{
+    const struct member_meta *meta = map_get(&control->metas, member->id);
+    char name[NODE_NAME_SIZE_MAX + 1];
+
+    if (member->id == control->config.node_id || member->state == GOSSIP_REMOVED ||
+        control_is_stray(control, member->id))
+        return;
+    (void)snprintf(name, sizeof(name), "%016" PRIx64, member->id);
+    if (!meta)
+        object(&objectors[UNSEEN], name);
+    else if (!holds(meta->key_ids, meta->key_count, ids[0]))
+        object(&objectors[LACKS], meta->name);
+    else if (!holds(ids, count, meta->key_ids[0]))
+        object(&objectors[USES], meta->name);
+}
+
+bool control_allows_keys(const struct control *control, const uint32_t *ids, unsigned count,
+                         char ret_why[static NODE_ERROR_SIZE])
+{
+    struct objectors objectors[REASONS] = {0};
+    bool safe = control->key_count > 0 && ids[0] == control->key_ids[0];
+    struct gossip_member member;
+
+    assert(count > 0);
+    for (unsigned i = 0; i < control->key_count && safe; i++)
+        safe = holds(ids, count, control->key_ids[i]);
+    if (safe)
+        return true;
+    for (unsigned i = 0; control->gossip && i < gossip_count(control->gossip); i++) {
+        gossip_at(control->gossip, i, &member);
+        ask_member(control, &member, ids, count, objectors);
+    }
+    for (unsigned i = 0; control->layout && i < control->layout->member_count; i++) {
+        const struct layout_member *unseen = control_unseen(control, i);
+
+        if (unseen)
+            object(&objectors[UNSEEN], unseen->name);
+    }
+    if (objectors[LACKS].count > 0) {
+        (void)snprintf(ret_why, NODE_ERROR_SIZE,
+                       "the key %08" PRIx32 " cannot be the first, as %u members lack it: %s%s; "
+                       "add it there before it is used",
+                       ids[0], objectors[LACKS].count, objectors[LACKS].names,
+                       objectors[LACKS].count > NAMES_SHOWN_MAX ? ", ..." : "");
+    } else if (objectors[UNSEEN].count > 0) {
+        (void)snprintf(ret_why, NODE_ERROR_SIZE,
+                       "the keys stay, as %u members were not heard of since this node started: "
+                       "%s%s; start them with %08" PRIx32 " in their files",
+                       objectors[UNSEEN].count, objectors[UNSEEN].names,
+                       objectors[UNSEEN].count > NAMES_SHOWN_MAX ? ", ..." : "", ids[0]);
+    } else if (objectors[USES].count > 0) {
+        (void)snprintf(ret_why, NODE_ERROR_SIZE,
+                       "a key is left out that %u members use: %s%s; make them use %08" PRIx32
+                       " before the other is removed",
+                       objectors[USES].count, objectors[USES].names,
+                       objectors[USES].count > NAMES_SHOWN_MAX ? ", ..." : "", ids[0]);
+    }
+    return objectors[LACKS].count + objectors[UNSEEN].count + objectors[USES].count == 0;
+}
+
+void control_keys(struct control *control, struct bytes secrets)
+{
+    /* The first layout is made with the key that is the first then, on all nodes. */
+    if (!control->layout)
+        cluster_keys_derive(&control->keys, bytes_of_string(control->config.cluster_name),
+                            secrets.data);
+    control->key_count = key_ring_ids(secrets, control->key_ids);
+    control_publish(control);
+    control_form(control);
+}

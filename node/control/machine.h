@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The inside of the control, shared by node/control*.c and by nobody else. */
+#pragma once
+
+#include "gossip/gate.h"
+#include "node/base/loop_message.h"
+#include "node/base/map.h"
+#include "node/cluster/member_record.h"
+#include "node/control/control.h"
+#include "proto/prng.h"
+#include "ring/formation.h"
+
+enum control_phase { OPENING, JOINING, SERVING, STOPPING, ENDING, STOPPED };
+
+struct loop_facts {
+    bool said_hello;
+    uint32_t flags; /* enum note_flag */
+    uint64_t incarnation, store_id, tokens_digest;
+};
+
+struct control {
+    struct node_config config;
+    struct cluster_keys keys;
+    uint32_t key_ids[CLUSTER_KEYS_MAX]; /* the primary first; none if insecure */
+    unsigned key_count;
+    enum control_phase phase;
+    struct effects *effects;
+    uint64_t now_ms, started_ms, stopping_until_ms, tick_ms;
+    struct prng prng;
+    struct loop_facts loops[LOOPS_MAX];
+    uint64_t incarnation, kept_incarnation;
+    struct gossip *gossip; /* NULL: some loop has not begun */
+    struct gate *gate;     /* stands before gossip */
+    struct layout *layout; /* NULL: none yet */
+    struct map metas;      /* node id: struct member_meta */
+    bool formed;           /* the layout was acked by all its members once */
+    bool form_due;         /* gossip brought news: look at the formation after the step */
+    struct buffer expect;  /* sorted names of `expect`, each ended by a newline */
+    char forming[FORMATION_WHY_SIZE]; /* what formation waits for or objects to */
+    uint64_t forming_log_ms;
+    uint64_t unseen_log_ms; /* when to tell who was not heard of; 0: that is done */
+    uint64_t refused_ms;    /* the loops are told of no refusal before */
+    unsigned seed_count;
+    struct address seeds[GOSSIP_SEEDS_MAX];
+
+    /* control_identity.c; the first two are kept in the cluster file */
+    struct address served_at;     /* where this node last settled; port 0: unknown */
+    struct gate_addresses banned; /* seeds that belong to another copy of this cluster */
+    bool has_twin;  /* another process has this identity and was there first: be still */
+    uint64_t twins; /* how often such a process was seen */
+    char doubt[FORMATION_WHY_SIZE]; /* why a seed was last refused */
+    uint64_t doubt_until_ms, gossip_started_ms, twin_log_ms, gate_log_ms;
+};
+
+/* control.c */
+void control_tell_all(struct control *control, const struct note *note, struct bytes bytes);
+bool control_some_say(const struct control *control, uint32_t flag); /* enum note_flag */
+void control_tell_state(struct control *control);
+void control_tell_layout(struct control *control);
+void control_persist(struct control *control);                     /* the cluster file */
+bool control_is_stray(const struct control *control, uint64_t id); /* the layout leaves it out */
+/* The layout's member at `index`, if it is another node and gossip has not shown it since this one
+ * started; else NULL. Gossip begins with nobody, and who is down says nothing. */
+const struct layout_member *control_unseen(const struct control *control, unsigned index);
+
+/* control_members.c */
+void control_start_gossip(struct control *control);
+void control_gossip(struct control *control, const struct gossip_event *event);
+void control_leave(struct control *control);
+void control_publish(struct control *control); /* this node's payload may have changed */
+void control_form(struct control *control);
+void control_tell_unseen(struct control *control);                   /* to the log, once */
+void control_learned(struct control *control, struct bytes encoded); /* that a peer sent */
+/* Who does not fit, and why: for the status, which the loops tell. */
+void control_refused(struct control *control, const struct address *address, struct bytes why);
+/* The name that a member announces, or else the one in the layout; NULL: neither is known. */
+const char *control_name_of(const struct control *control, uint64_t id);
+
+/* control_identity.c */
+bool control_has_moved(const struct control *control); /* and has not settled yet */
+void control_settle(struct control *control);          /* notes a new address, when that is due */
+/* Why this process must not serve yet, as it could be a copy; NULL: it may serve. */
+const char *control_identity_doubt(const struct control *control);
+void control_meet_twin(struct control *control, const struct address *twin, bool may_give_way);
+void control_gate_refused(void *context, const struct gate_refusal *refusal);
+
+/* control_keys.c */
+void control_keys(struct control *control, struct bytes secrets);

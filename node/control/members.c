@@ -1,0 +1,475 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The control's members: what gossip says, what this node says of itself, the first formation. */
+#include "gossip/datagram.h"
+#include "node/control/machine.h"
+#include "node/metrics/metrics.h"
+#include "proto/memory.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    SETTLE_MS = 500, /* what passes sooner is no news: others have not been heard yet */
+    FORMING_LOG_MS = 5000,
+    REFUSED_MS = 500, /* strangers may send many, and one is shown */
+    ALONE_MS = 3000,  /* seeds that are there have answered long before */
+    UNSEEN_MS = 5000, /* and have told of everybody who is there */
+};
+
+/* --- this node's payload --------------------------------------------------------------------- */
+
+static uint64_t cluster_digest(const struct control *control)
+{
+    return digest64(bytes_of_string(control->config.cluster_name));
+}
+
+static void describe(const struct control *control, struct member_meta *meta)
+{
+    const struct node_config *config = &control->config;
+
+    (void)snprintf(meta->name, sizeof(meta->name), "%s", config->name);
+    (void)snprintf(meta->zone, sizeof(meta->zone), "%s", config->zone);
+    (void)snprintf(meta->client, sizeof(meta->client), "%s", config->advertise_client);
+    (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
+    meta->weight = config->weight;
+    meta->flags = (control->phase == SERVING ? MEMBER_SERVING : 0) |
+                  (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
+                  (control->phase >= STOPPING ? MEMBER_STOPPING : 0);
+    meta->store_id = control->loops[0].store_id;
+    meta->tokens_digest = control->loops[0].tokens_digest;
+    meta->expect_digest = formation_expect_digest(buffer_bytes(&control->expect));
+    meta->layout_digest = control->layout ? control->layout->digest : 0;
+    meta->bucket_digest = node_config_buckets(config);
+    meta->partitions = config->partitions;
+    meta->n_max = config->n_max;
+    meta->key_count = control->key_count;
+    memcpy(meta->key_ids, control->key_ids, sizeof(meta->key_ids));
+    meta->loops = config->loops;
+    meta->port_step = config->loop_port_step;
+}
+
+static struct member_meta *meta_of(struct control *control, uint64_t id)
+{
+    struct member_meta *meta = map_get(&control->metas, id);
+
+    if (!meta) {
+        meta = mem_alloc(sizeof(*meta));
+        map_set(&control->metas, id, meta);
+    }
+    return meta;
+}
+
+static void tell_member(struct control *control, const struct gossip_member *member)
+{
+    const struct note note = {.kind = NOTE_MEMBER,
+                              .flags = member->changed_ms == control->now_ms ? NOTE_CHANGED : 0,
+                              .id = member->id,
+                              .address = member->address,
+                              .state = member->state,
+                              .incarnation = member->incarnation};
+
+    control_tell_all(control, &note, member->payload);
+}
+
+static void tell_self(struct control *control)
+{
+    struct gossip_member self;
+
+    if (gossip_find(control->gossip, control->config.node_id, &self))
+        tell_member(control, &self);
+}
+
+void control_publish(struct control *control)
+{
+    struct member_meta *meta = meta_of(control, control->config.node_id);
+    CLEANUP(buffer_fini) struct buffer payload = {0};
+
+    describe(control, meta);
+    if (!control->gossip)
+        return;
+    member_meta_encode(meta, &payload);
+    gossip_set_payload(control->gossip, buffer_bytes(&payload));
+    tell_self(control);
+}
+
+/* --- formation ------------------------------------------------------------------------------- */
+
+static bool several_zones(const struct layout *layout)
+{
+    for (unsigned i = 1; i < layout->member_count; i++)
+        if (strcmp(layout->members[i].zone, layout->members[0].zone) != 0)
+            return true;
+    return false;
+}
+
+static void adopt(struct control *control, struct layout **take_layout)
+{
+    assert(!control->layout);
+    control->layout = TAKE(*take_layout);
+    effects_log(control->effects, LOG_INFO,
+                "layout version=%" PRIu64 " digest=%016" PRIx64 " members=%u",
+                control->layout->version, control->layout->digest, control->layout->member_count);
+    if (control->layout->zones_shared && several_zones(control->layout))
+        effects_log(control->effects, LOG_WARNING,
+                    "zones-shared hint=\"too few zones: some partitions have two owners in one\"");
+    control_persist(control);
+    control_tell_layout(control);
+    control_publish(control);
+}
+
+static unsigned list_members(const struct control *control, struct formation_member *members)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
+        const struct member_meta *meta;
+        struct gossip_member member;
+
+        gossip_at(control->gossip, i, &member);
+        meta = map_get(&control->metas, member.id);
+        if (!meta || member.state == GOSSIP_REMOVED)
+            continue;
+        members[count++] = (struct formation_member){
+            .id = member.id,
+            .name = meta->name,
+            .zone = meta->zone,
+            .weight = meta->weight,
+            .store_id = meta->store_id,
+            .expect_digest = meta->expect_digest,
+            .layout_digest = meta->layout_digest,
+            .serving = meta->flags & MEMBER_SERVING,
+            .partitions = meta->partitions,
+            .n_max = meta->n_max,
+            .primary_key = meta->key_count > 0 ? meta->key_ids[0] : 0,
+            .gone = member.state == GOSSIP_DEAD || member.state == GOSSIP_LEFT,
+        };
+    }
+    return count;
+}
+
+static void note_forming(struct control *control, const char *why, bool conflict)
+{
+    bool news = strcmp(control->forming, why) != 0;
+
+    (void)snprintf(control->forming, sizeof(control->forming), "%s", why);
+    if (news) {
+        control_tell_state(control);
+        control->forming_log_ms = control->now_ms + SETTLE_MS;
+    }
+    if (!why[0] || control->now_ms < control->forming_log_ms)
+        return;
+    effects_log(control->effects, conflict ? LOG_ERROR : LOG_INFO, "forming %s=\"%s\"",
+                conflict ? "conflict" : "waits-for", effects_quote(why).text);
+    control->forming_log_ms = control->now_ms + FORMING_LOG_MS;
+}
+
+static void set_serving(struct control *control)
+{
+    if (control->phase != JOINING)
+        return;
+    control->phase = SERVING;
+    effects_log(control->effects, LOG_INFO, "serving layout=%016" PRIx64, control->layout->digest);
+    if (!control->formed) {
+        control->formed = true;
+        control_persist(control);
+    }
+    control_tell_state(control);
+    control_publish(control);
+}
+
+/* For a node that knows nobody: what is wrong with its seeds. */
+static const char *why_alone(const struct control *control)
+{
+    bool others = false, elsewhere = false;
+
+    if (gossip_count(control->gossip) > 1)
+        return "";
+    if (!control->config.has_seeds)
+        return "; no `seed` is set here, so others must have this node as theirs";
+    if (control->now_ms < control->started_ms + ALONE_MS)
+        return "";
+    if (control->seed_count == 0)
+        return "; no `seed` has an address yet";
+    for (unsigned i = 0; i < control->seed_count; i++) {
+        others = others || !address_equal(&control->seeds[i], &control->config.node_address);
+        elsewhere = elsewhere || !address_is_loopback(&control->seeds[i]);
+    }
+    if (elsewhere && address_is_loopback(&control->config.node_address))
+        return "; `listen_node` is an address of this machine only, and `seed` is elsewhere";
+    return others ? "; no `seed` answers: are they node ports, and does UDP reach them?"
+                  : "; `seed` names this node alone";
+}
+
+void control_form(struct control *control)
+{
+    CLEANUP(mem_freep) struct formation_member *members = NULL;
+    CLEANUP(formation_fini) struct formation formation = {0};
+    struct layout_parameters parameters = {.n_max = control->config.n_max,
+                                           .partitions = control->config.partitions};
+    struct formation_input input = {.parameters = &parameters,
+                                    .expect = buffer_bytes(&control->expect),
+                                    .seeds = control->config.has_seeds,
+                                    .self_id = control->config.node_id,
+                                    .layout = control->layout,
+                                    .formed = control->formed};
+    const char *doubt;
+
+    if (control->has_twin || control->phase != JOINING)
+        return;
+    doubt = control_identity_doubt(control);
+    if (doubt) {
+        note_forming(control, doubt, false);
+        return;
+    }
+    memcpy(parameters.ring_seed, control->keys.ring_seed, HASH_KEY_SIZE);
+    memcpy(parameters.tree_key, control->keys.tree_key, HASH_KEY_SIZE);
+    members = mem_alloc(gossip_count(control->gossip) * sizeof(*members));
+    input.members = members;
+    input.member_count = list_members(control, members);
+    formation_init(&formation, &input);
+    if (formation.state == FORMATION_WAITING)
+        (void)strncat(formation.why, why_alone(control),
+                      sizeof(formation.why) - strlen(formation.why) - 1);
+    note_forming(control, formation.why, formation.state == FORMATION_CONFLICT);
+    if (formation.layout)
+        adopt(control, &formation.layout);
+    if (formation.state == FORMATION_SERVING)
+        set_serving(control);
+}
+
+void control_tell_unseen(struct control *control)
+{
+    if (control->unseen_log_ms == 0 || control->now_ms < control->unseen_log_ms)
+        return;
+    control->unseen_log_ms = 0;
+    for (unsigned i = 0; control->layout && i < control->layout->member_count; i++) {
+        const struct layout_member *member = control_unseen(control, i);
+
+        if (!member)
+            continue;
+        effects_log(control->effects, LOG_WARNING,
+                    "peer-unreachable peer=%016" PRIx64 " name=%s reason=\"not heard of since this "
+                    "node started%s\"",
+                    member->id, member->name, why_alone(control));
+    }
+}
+
+void control_learned(struct control *control, struct bytes encoded)
+{
+    CLEANUP(layout_freep) struct layout *layout = NULL;
+
+    if (control->layout || layout_decode(encoded, &layout) != 0)
+        return;
+    if (layout->parameters.partitions != control->config.partitions ||
+        layout->parameters.n_max != control->config.n_max ||
+        layout_find(layout, control->config.node_id) < 0)
+        return;             /* ring/formation.h says what is wrong */
+    control->formed = true; /* by those who made it */
+    adopt(control, &layout);
+    control_form(control);
+}
+
+/* --- gossip ---------------------------------------------------------------------------------- */
+
+static void gossip_sends(void *context, const struct address *to, struct bytes datagram)
+{
+    struct control *control = context;
+
+    effects_add(control->effects, &(struct effect){.kind = EFFECT_DATAGRAM, .address = *to},
+                datagram);
+}
+
+static void log_differs(struct control *control, const struct member_meta *meta,
+                        const struct member_meta *before)
+{
+    const struct member_meta *mine = map_get(&control->metas, control->config.node_id);
+    unsigned differs = member_differs(mine, meta);
+
+    if (before)
+        differs &= ~member_differs(mine, before);
+    for (unsigned i = 0; i < MEMBER_SETTINGS; i++) {
+        if (!(differs & 1U << i))
+            continue;
+        effects_log(control->effects, LOG_WARNING,
+                    "member-differs name=%s setting=%s hint=\"give all nodes the same\"",
+                    meta->name, member_setting_names[i]);
+    }
+}
+
+const char *control_name_of(const struct control *control, uint64_t id)
+{
+    const struct member_meta *meta = map_get(&control->metas, id);
+    int at = control->layout ? layout_find(control->layout, id) : -1;
+
+    if (meta)
+        return meta->name;
+    return at >= 0 ? control->layout->members[at].name : NULL;
+}
+
+/* Called from inside gossip_step: only notes what changed. A member is news once it has a name. */
+static void gossip_tells(void *context, const struct gossip_member *member)
+{
+    struct control *control = context;
+    const char *states[] = {"alive", "suspect", "dead", "left", "removed"};
+    const struct member_meta *meta = map_get(&control->metas, member->id);
+    bool news = member->changed_ms == control->now_ms || !control_name_of(control, member->id);
+    struct member_meta decoded;
+
+    if (member->payload.size && member_meta_decode(member->payload, &decoded)) {
+        log_differs(control, &decoded, meta);
+        *meta_of(control, member->id) = decoded;
+    }
+    if (news && control_name_of(control, member->id) && member->id != control->config.node_id)
+        effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=%s",
+                    control_name_of(control, member->id), member->id, states[member->state]);
+    tell_member(control, member);
+    control->form_due = true;
+}
+
+static bool gossip_keeps(void *context, uint64_t id)
+{
+    return !control_is_stray(context, id);
+}
+
+static void gossip_forgets(void *context, uint64_t id)
+{
+    struct control *control = context;
+    const char *name = control_name_of(control, id);
+
+    if (name)
+        effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=forgotten",
+                    name, id);
+    mem_free(map_remove(&control->metas, id));
+    control_tell_all(control, &(struct note){.kind = NOTE_FORGET, .id = id}, bytes_of(NULL, 0));
+}
+
+static struct gossip_effects gossip_effects(struct control *control)
+{
+    return (struct gossip_effects){.context = control,
+                                   .send = gossip_sends,
+                                   .member = gossip_tells,
+                                   .keeps = gossip_keeps,
+                                   .forgotten = gossip_forgets};
+}
+
+void control_refused(struct control *control, const struct address *address, struct bytes why)
+{
+    if (control->now_ms < control->refused_ms)
+        return;
+    control->refused_ms = control->now_ms + REFUSED_MS;
+    control_tell_all(control, &(struct note){.kind = NOTE_REFUSED, .address = *address}, why);
+}
+
+/* Whoever has our address but is of another cluster is told by a datagram of ours, so that both
+ * sides log it. Only what opens a push-pull is answered, so the answers have no answers. */
+static void refuse_datagram(struct control *control, const struct gossip_event *event,
+                            const char *why)
+{
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+    const struct datagram empty = {.kind = DATAGRAM_GOSSIP, .from = control->config.node_id};
+    char from[ADDRESS_TEXT_SIZE];
+
+    address_text(&event->from, from);
+    effects_log(control->effects, LOG_ERROR, "datagram-refused peer=%s reason=\"%s\"", from, why);
+    control_refused(control, &event->from, bytes_of_string(why));
+    if (event->bytes.size < DATAGRAM_HEADER_SIZE || event->bytes.data[1] != DATAGRAM_DIGEST)
+        return;
+    datagram_begin(&answer, cluster_digest(control), &empty);
+    gossip_sends(control, &event->from, buffer_bytes(&answer));
+}
+
+void control_gossip(struct control *control, const struct gossip_event *event)
+{
+    const struct gate_effects effects = {gossip_effects(control), control_gate_refused};
+    struct gossip_counters before, after;
+
+    if (!control->gossip || control->has_twin || control->phase == STOPPED)
+        return;
+    before = gossip_counters(control->gossip);
+    gate_step(control->gate, event, &effects);
+    after = gossip_counters(control->gossip);
+    if (after.wrong_cluster > before.wrong_cluster) {
+        refuse_datagram(control, event,
+                        "it is of another cluster: `cluster_name` differs from this node's");
+    }
+    /* Two twins can pass the gates of different members. A dead one answers no refutation. */
+    if (after.twins > before.twins)
+        control_meet_twin(control, &after.twin, after.twins >= 2);
+    if (after.wrong_version > before.wrong_version)
+        refuse_datagram(control, event, "it speaks another version of the protocol");
+    if (control->form_due) {
+        control->form_due = false;
+        control_form(control);
+    }
+}
+
+void control_start_gossip(struct control *control)
+{
+    CLEANUP(buffer_fini) struct buffer payload = {0};
+    struct member_meta *meta = meta_of(control, control->config.node_id);
+    struct gossip_config config = {.self_id = control->config.node_id,
+                                   .address = control->config.node_address,
+                                   .cluster = cluster_digest(control),
+                                   .incarnation = control->incarnation,
+                                   .seed = prng_next(&control->prng)};
+
+    describe(control, meta);
+    member_meta_encode(meta, &payload);
+    control->gossip = gossip_new(&config, buffer_bytes(&payload), control->now_ms);
+    control->gate = gate_new(control->gossip, &control->banned);
+    control->gossip_started_ms = control->now_ms;
+    gossip_set_seeds(control->gossip, control->seeds, control->seed_count);
+    control->unseen_log_ms = control->now_ms + UNSEEN_MS;
+    tell_self(control);
+}
+
+void control_leave(struct control *control)
+{
+    struct gossip_effects effects = gossip_effects(control);
+
+    if (control->gossip && !control->has_twin)
+        gossip_leave(control->gossip, &effects);
+}
+
+static void count_differences(const struct control *control, const struct gossip_member *member,
+                              struct metrics *metrics)
+{
+    const struct member_meta *meta = map_get(&control->metas, member->id);
+    unsigned differs;
+
+    if (!meta || member->state > GOSSIP_SUSPECT || control_is_stray(control, member->id))
+        return;
+    differs = member_differs(map_get(&control->metas, control->config.node_id), meta);
+    for (unsigned i = 0; i < MEMBER_SETTINGS; i++)
+        metrics->differing[i] += differs >> i & 1;
+}
+
+void control_metrics(const struct control *control, struct metrics *metrics)
+{
+    struct gossip_counters gossip;
+
+    static_assert((int)METRICS_UNSEEN == (int)GOSSIP_REMOVED + 1, "one for each state");
+    if (!control->gossip)
+        return;
+    gossip = gossip_counters(control->gossip);
+    metrics->gossip.sent = gossip.sent;
+    metrics->gossip.received = gossip.received;
+    metrics->gossip.malformed = gossip.malformed;
+    metrics->gossip.wrong_version = gossip.wrong_version;
+    metrics->gossip.wrong_cluster = gossip.wrong_cluster;
+    metrics->gossip.probes = gossip.probes;
+    metrics->gossip.probes_failed = gossip.probes_failed;
+    metrics->gossip.refutations = gossip.refutations;
+    metrics->gossip.twins = control->twins;
+    metrics->gossip.health = gossip.health;
+    for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
+        struct gossip_member member;
+
+        gossip_at(control->gossip, i, &member);
+        metrics->members[member.id == control->config.node_id ? GOSSIP_ALIVE : member.state]++;
+        count_differences(control, &member, metrics);
+    }
+    for (unsigned i = 0; control->layout && i < control->layout->member_count; i++)
+        metrics->members[METRICS_UNSEEN] += control_unseen(control, i) != NULL;
+}

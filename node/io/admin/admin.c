@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/admin/admin.h"
+
+#include "node/io/clock.h"
+#include "node/io/log.h"
+#include "node/io/net/net.h"
+#include "node/io/timer.h"
+#include "node/metrics/exposition.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { READ_SIZE = 4096 };
+static const double exchange_s = 5., patience_s = ADMIN_WAIT_MS / 1e3;
+
+static const char plain[] = "text/plain; charset=utf-8";
+
+static void end(struct admin_connection *connection)
+{
+    struct ev_loop *loop = connection->admin->loop;
+
+    if (connection->fd < 0)
+        return;
+    ev_io_stop(loop, &connection->reader);
+    ev_io_stop(loop, &connection->writer);
+    ev_timer_stop(loop, &connection->deadline);
+    ev_timer_stop(loop, &connection->patience);
+    (void)close(connection->fd);
+    connection->fd = -1;
+    buffer_fini(&connection->input);
+    buffer_fini(&connection->output);
+}
+
+/* --- answers --- */
+
+static void add_line(struct buffer *body, const char *line)
+{
+    buffer_append(body, line, strlen(line));
+    buffer_append(body, "\n", 1);
+}
+
+/* Fills in the body and its type. */
+static enum http_status show(struct admin_source *source, struct bytes path, struct buffer *body,
+                             const char **ret_type)
+{
+    char why[NODE_ERROR_SIZE];
+
+    *ret_type = plain;
+    if (bytes_equal(path, bytes_of_string("/metrics"))) {
+        *ret_type = EXPOSITION_CONTENT_TYPE;
+        source->metrics(source, body);
+        return HTTP_OK;
+    }
+    if (bytes_equal(path, bytes_of_string("/status"))) {
+        *ret_type = "application/json";
+        source->status(source, body);
+        return HTTP_OK;
+    }
+    if (bytes_equal(path, bytes_of_string("/healthz"))) {
+        add_line(body, "ok");
+        return HTTP_OK;
+    }
+    if (bytes_equal(path, bytes_of_string("/readyz"))) {
+        bool ready = source->ready(source, why);
+
+        add_line(body, ready ? "ready" : why);
+        return ready ? HTTP_OK : HTTP_UNAVAILABLE;
+    }
+    add_line(body, "there are /metrics, /healthz, /readyz and /status");
+    return HTTP_NOT_FOUND;
+}
+
+/* HTTP_OK: what was asked for. */
+static void answer(struct admin_connection *connection, enum http_status status)
+{
+    CLEANUP(buffer_fini) struct buffer body = {0};
+    struct http_answer answer = {.type = plain, .now_s = clock_wall_ms() / 1000};
+
+    if (status == HTTP_OK) {
+        answer.status =
+            show(connection->admin->source, connection->request.path, &body, &answer.type);
+        answer.head = connection->request.head;
+    } else {
+        answer.status = status;
+        add_line(&body, http_status_text(status));
+        if (status == HTTP_FORBIDDEN)
+            add_line(&body, "use an IP address, or add this host name to the setting admin_host");
+    }
+    answer.body = buffer_bytes(&body);
+    http_answer_append(&answer, &connection->output);
+}
+
+/* --- the exchange --- */
+
+/* Closing with input unread would reset the connection, and could destroy the answer on its way. */
+static void finish(struct admin_connection *connection)
+{
+    ev_io_stop(connection->admin->loop, &connection->writer);
+    connection->finished = true;
+    if (shutdown(connection->fd, SHUT_WR) < 0 || !ev_is_active(&connection->reader))
+        end(connection);
+}
+
+static void flush(struct admin_connection *connection)
+{
+    const struct buffer *output = &connection->output;
+    ssize_t sent = send(connection->fd, output->data + connection->sent,
+                        output->size - connection->sent, MSG_NOSIGNAL | MSG_DONTWAIT);
+
+    if (sent < 0 && errno != EAGAIN && errno != EINTR) {
+        end(connection);
+        return;
+    }
+    connection->sent += (size_t)MAX(sent, 0);
+    if (connection->sent == output->size)
+        finish(connection);
+    else
+        ev_io_start(connection->admin->loop, &connection->writer);
+}
+
+static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    (void)loop;
+    (void)events;
+    flush(CONTAINER_OF(watcher, struct admin_connection, writer));
+}
+
+static void show_snapshot(struct admin_connection *connection)
+{
+    ev_timer_stop(connection->admin->loop, &connection->patience);
+    connection->awaited = 0;
+    answer(connection, HTTP_OK);
+    flush(connection);
+}
+
+static void on_patience(struct ev_loop *loop, ev_timer *watcher, int events)
+{
+    (void)loop;
+    (void)events;
+    show_snapshot(CONTAINER_OF(watcher, struct admin_connection, patience));
+}
+
+void admin_told(struct admin *admin, uint64_t snapshot)
+{
+    for (unsigned i = 0; i < ADMIN_CONNECTIONS_MAX; i++) {
+        struct admin_connection *connection = &admin->connections[i];
+
+        if (connection->fd >= 0 && connection->awaited > 0 && connection->awaited <= snapshot)
+            show_snapshot(connection);
+    }
+}
+
+/* Whether the process lives is told at once. */
+static bool needs_snapshot(struct admin_connection *connection)
+{
+    struct admin_source *source = connection->admin->source;
+
+    if (!bytes_equal(connection->request.path, bytes_of_string("/healthz")))
+        connection->awaited = source->ask(source);
+    return connection->awaited > 0;
+}
+
+static bool check_host(const struct admin_connection *connection)
+{
+    const struct admin *admin = connection->admin;
+    CLEANUP(buffer_fini) struct buffer host = {0};
+    char address[ADDRESS_TEXT_SIZE];
+
+    if (admin_host_allowed(admin->config, admin->loopback, &connection->request))
+        return true;
+    address_text(&connection->address, address);
+    effects_escape(&host, connection->request.host);
+    log_write(LOG_WARNING, "access-denied code=admin_host client=%s host=\"%.*s\"", address,
+              (int)host.size, (const char *)host.data);
+    return false;
+}
+
+static void take(struct admin_connection *connection, struct bytes arrived)
+{
+    enum http_status status = HTTP_OK;
+    int r;
+
+    buffer_append(&connection->input, arrived.data, arrived.size);
+    r = http_parse(buffer_bytes(&connection->input), &connection->request, &status);
+    if (r == HTTP_E_MORE)
+        return;
+    connection->asked = true;
+    if (r == 0 && !check_host(connection)) {
+        status = HTTP_FORBIDDEN;
+    } else if (r == 0 && needs_snapshot(connection)) {
+        timer_start(connection->admin->loop, &connection->patience, patience_s);
+        return;
+    }
+    answer(connection, status);
+    flush(connection);
+}
+
+static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    struct admin_connection *connection = CONTAINER_OF(watcher, struct admin_connection, reader);
+    uint8_t bytes[READ_SIZE];
+    ssize_t got = recv(connection->fd, bytes, sizeof(bytes), MSG_DONTWAIT);
+
+    (void)events;
+    if (got < 0 && (errno == EAGAIN || errno == EINTR))
+        return;
+    if (got < 0 || (got == 0 && (connection->finished || !connection->asked)))
+        end(connection);
+    else if (got == 0)
+        ev_io_stop(loop, &connection->reader); /* it may still take its answer */
+    else if (!connection->asked)
+        take(connection, bytes_of(bytes, (size_t)got));
+}
+
+static void on_deadline(struct ev_loop *loop, ev_timer *watcher, int events)
+{
+    (void)loop;
+    (void)events;
+    end(CONTAINER_OF(watcher, struct admin_connection, deadline));
+}
+
+/* --- connections --- */
+
+static bool has_room(struct listener *listener)
+{
+    (void)listener;
+    return true;
+}
+
+/* A free place, or that of whoever came first. */
+static struct admin_connection *place(struct admin *admin)
+{
+    struct admin_connection *oldest = &admin->connections[0];
+
+    for (unsigned i = 0; i < ADMIN_CONNECTIONS_MAX; i++) {
+        struct admin_connection *each = &admin->connections[i];
+
+        if (each->fd < 0)
+            return each;
+        if (each->number < oldest->number)
+            oldest = each;
+    }
+    end(oldest);
+    return oldest;
+}
+
+static void on_accept(struct listener *listener, int fd, const struct address *address)
+{
+    struct admin *admin = CONTAINER_OF(listener, struct admin, listener);
+    struct admin_connection *connection = place(admin);
+
+    *connection = (struct admin_connection){
+        .admin = admin, .fd = fd, .address = *address, .number = admin->accepted++};
+    net_tune(fd);
+    ev_io_init(&connection->reader, on_readable, fd, EV_READ);
+    ev_io_init(&connection->writer, on_writable, fd, EV_WRITE);
+    ev_init(&connection->deadline, on_deadline);
+    ev_init(&connection->patience, on_patience);
+    ev_io_start(admin->loop, &connection->reader);
+    timer_start(admin->loop, &connection->deadline, exchange_s);
+}
+
+int admin_init(struct admin *admin, const struct address *address, const struct config *config,
+               struct ev_loop *loop, struct admin_source *source)
+{
+    *admin = (struct admin){
+        .loop = loop, .source = source, .config = config, .loopback = address_is_loopback(address)};
+    source->admin = admin;
+    for (unsigned i = 0; i < ADMIN_CONNECTIONS_MAX; i++)
+        admin->connections[i] = (struct admin_connection){.admin = admin, .fd = -1};
+    return listener_init(&admin->listener, "admin", address, loop);
+}
+
+void admin_start(struct admin *admin)
+{
+    admin->listener.has_room = has_room;
+    admin->listener.on_accept = on_accept;
+    listener_start(&admin->listener);
+}
+
+void admin_fini(struct admin *admin)
+{
+    listener_stop(&admin->listener);
+    for (unsigned i = 0; i < ADMIN_CONNECTIONS_MAX; i++)
+        end(&admin->connections[i]);
+}

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The admin port: an HTTP/1.1 server that shows and changes nothing. /metrics, /healthz, /readyz
+ * and /status; deploy/OPERATIONS.md, "Watching". It asks whoever runs it for a snapshot, and knows
+ * nothing else of the node, so that it can run on a loop of its own. Others need time for the
+ * snapshot, or hang: the loop goes on meanwhile, and after ADMIN_WAIT_MS the last one is shown.
+ *
+ * One request a connection, which has five seconds in all. When every place is taken, the
+ * connection that has been there for longest makes room: whoever holds many keeps nobody out. */
+#pragma once
+
+#include "node/io/admin/host.h"
+#include "node/io/net/listener.h"
+#include "node/node.h"
+
+#include <ev.h>
+
+enum { ADMIN_CONNECTIONS_MAX = 32, ADMIN_WAIT_MS = 100 };
+
+struct admin;
+
+/* What is shown; called on the loop that the server runs on. None may wait. */
+struct admin_source {
+    struct admin *admin; /* set by admin_init: who is told */
+    /* Orders a new snapshot: its number, for admin_told when it is there; 0: it is. */
+    uint64_t (*ask)(struct admin_source *source);
+    /* The first and the last append text. */
+    void (*metrics)(struct admin_source *source, struct buffer *text);
+    bool (*ready)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
+    void (*status)(struct admin_source *source, struct buffer *json);
+};
+
+struct admin_connection {
+    struct admin *admin;
+    int fd; /* -1: free */
+    struct address address;
+    uint64_t number;
+    bool asked, finished; /* its request is here; its answer is sent, and the peer was told */
+    struct http_request request;
+    uint64_t awaited; /* snapshot that the answer waits for; 0: none */
+    struct buffer input, output;
+    size_t sent;
+    ev_io reader, writer;
+    ev_timer deadline, patience;
+};
+
+struct admin {
+    struct ev_loop *loop;
+    struct admin_source *source; /* the caller's */
+    const struct config *config; /* the caller's */
+    bool loopback;
+    struct listener listener;
+    uint64_t accepted;
+    struct admin_connection connections[ADMIN_CONNECTIONS_MAX];
+};
+
+/* A negative value: it cannot listen there. */
+MUST_CHECK int admin_init(struct admin *admin, const struct address *address,
+                          const struct config *config, struct ev_loop *loop,
+                          struct admin_source *source);
+void admin_start(struct admin *admin);
+void admin_told(struct admin *admin, uint64_t snapshot); /* all up to this one are there */
+void admin_fini(struct admin *admin);

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the driver counts and what the system says of the process, in the text of
+ * node/metrics/exposition.h. */
+#pragma once
+
+#include "node/io/control_loop.h"
+#include "node/io/loop.h"
+
+/* A copy, so that it can be shown elsewhere than on the loop. */
+struct io_metrics {
+    struct disk_counters disk;
+    struct traffic clients, links;
+    uint64_t link_count;
+    struct {
+        uint64_t sent, sent_bytes, received, received_bytes, unsent, unopened;
+    } gossip;
+    struct histogram turn_us;
+};
+
+void io_metrics_take(const struct loop *loop, struct io_metrics *ret_metrics);
+/* The control's part. */
+void io_metrics_take_gossip(const struct control_loop *loop, struct io_metrics *metrics);
+/* Adds what another loop of the same process has counted. */
+void io_metrics_add(struct io_metrics *sum, const struct io_metrics *part);
+void io_metrics_text(const struct io_metrics *metrics, struct buffer *text);
+
+/* process_*: what cannot be read is left out. */
+void process_metrics_text(struct buffer *text);

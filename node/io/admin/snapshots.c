@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/admin/snapshots.h"
+
+#include "node/io/clock.h"
+#include "proto/memory.h"
+#include "proto/pack.h"
+#include "proto/packed_json.h"
+
+#include <stdio.h>
+
+static void observe(struct loop_observer *observer, struct loop *loop)
+{
+    struct shown_part *part = CONTAINER_OF(observer, struct shown_part, observer);
+    struct shown *shown = part->shown;
+    uint64_t asked = __atomic_load_n(&shown->asked, __ATOMIC_ACQUIRE);
+
+    (void)pthread_mutex_lock(&part->mutex);
+    node_metrics(loop->node, &part->metrics);
+    io_metrics_take(loop, &part->io);
+    part->ready = node_ready(loop->node, part->why);
+    buffer_clear(&part->status);
+    node_status(loop->node, &part->status);
+    (void)pthread_mutex_unlock(&part->mutex);
+    __atomic_store_n(&part->given, asked, __ATOMIC_RELEASE);
+    ev_async_send(shown->threads->control_loop.ev, &shown->told);
+}
+
+static uint64_t ask(struct admin_source *source)
+{
+    struct shown *shown = CONTAINER_OF(source, struct shown, source);
+    uint64_t asked = __atomic_add_fetch(&shown->asked, 1, __ATOMIC_RELEASE);
+
+    for (unsigned i = 0; i < shown->count; i++)
+        mailbox_post(shown->threads->post.boxes[MACHINE_LOOP + i],
+                     &(struct mail){.kind = MAIL_OBSERVE});
+    return asked;
+}
+
+static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
+{
+    struct shown *shown = CONTAINER_OF(watcher, struct shown, told);
+    uint64_t all = UINT64_MAX;
+
+    (void)loop;
+    (void)events;
+    for (unsigned i = 0; i < shown->count; i++)
+        all = MIN(all, __atomic_load_n(&shown->parts[i]->given, __ATOMIC_ACQUIRE));
+    admin_told(shown->source.admin, all);
+}
+
+/* Whether the loop takes requests: what it gave last says nothing of one that stands still. */
+static bool is_ready(const struct shown *shown, unsigned loop, char ret_why[static NODE_ERROR_SIZE])
+{
+    const struct shown_part *part = shown->parts[loop];
+    uint64_t turned_us = loop_turned_us(&shown->threads->all[loop]->loop), now_us = clock_us();
+    uint64_t still_ms = (now_us - MIN(turned_us, now_us)) / 1000;
+
+    if (turned_us == 0 || still_ms < SHOWN_STILL_MS) {
+        memcpy(ret_why, part->why, sizeof(part->why));
+        return part->ready;
+    }
+    (void)snprintf(ret_why, NODE_ERROR_SIZE,
+                   "it has stood still for %u s and answers nobody: loop %u waits for the disk, or "
+                   "hangs",
+                   (unsigned)(still_ms / 1000), loop);
+    return false;
+}
+
+static void show_metrics(struct admin_source *source, struct buffer *text)
+{
+    const struct shown *shown = CONTAINER_OF(source, struct shown, source);
+    CLEANUP(mem_freep) struct metrics *sum = mem_alloc(sizeof(*sum));
+    struct io_metrics io = {0};
+    char why[NODE_ERROR_SIZE];
+    bool ready = true;
+
+    for (unsigned i = 0; i < shown->count; i++) {
+        struct shown_part *part = shown->parts[i];
+
+        (void)pthread_mutex_lock(&part->mutex);
+        if (i == 0)
+            *sum = part->metrics;
+        else
+            metrics_add(sum, &part->metrics);
+        if (i == 0)
+            io = part->io;
+        else
+            io_metrics_add(&io, &part->io);
+        ready = is_ready(shown, i, why) && ready;
+        (void)pthread_mutex_unlock(&part->mutex);
+    }
+    sum->ready = ready;
+    control_metrics(shown->threads->control, sum);
+    io_metrics_take_gossip(&shown->threads->control_loop, &io);
+    metrics_text(sum, text);
+    io_metrics_text(&io, text);
+    process_metrics_text(text);
+}
+
+static bool show_ready(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
+{
+    const struct shown *shown = CONTAINER_OF(source, struct shown, source);
+    bool ready = true;
+
+    ret_why[0] = '\0';
+    for (unsigned i = 0; i < shown->count && ready; i++) {
+        struct shown_part *part = shown->parts[i];
+
+        (void)pthread_mutex_lock(&part->mutex);
+        ready = is_ready(shown, i, ret_why);
+        (void)pthread_mutex_unlock(&part->mutex);
+    }
+    return ready;
+}
+
+static int append(const char *data, size_t size, void *text)
+{
+    buffer_append(text, data, size);
+    return 0;
+}
+
+static void show_status(struct admin_source *source, struct buffer *json)
+{
+    const struct shown *shown = CONTAINER_OF(source, struct shown, source);
+    struct shown_part *part = shown->parts[0];
+    CLEANUP(buffer_fini) struct buffer packed = {0};
+    json_t *status;
+
+    (void)pthread_mutex_lock(&part->mutex);
+    buffer_append(&packed, part->status.data, part->status.size);
+    (void)pthread_mutex_unlock(&part->mutex);
+    status = packed_json(buffer_bytes(&packed));
+    (void)json_dump_callback(status, append, json, JSON_INDENT(2));
+    buffer_append(json, "\n", 1);
+    json_decref(status);
+}
+
+void shown_init(struct shown *shown, struct threads *threads)
+{
+    *shown = (struct shown){
+        .source = {.ask = ask, .metrics = show_metrics, .ready = show_ready, .status = show_status},
+        .threads = threads,
+        .count = threads->count};
+    for (unsigned i = 0; i < shown->count; i++) {
+        struct shown_part *part = mem_alloc(sizeof(*part));
+        int r = pthread_mutex_init(&part->mutex, NULL);
+
+        assert(r == 0);
+        part->shown = shown;
+        part->observer.observe = observe;
+        (void)snprintf(part->why, sizeof(part->why), "it is starting");
+        pack_map(&part->status, 0);
+        threads->all[i]->loop.observer = &part->observer;
+        shown->parts[i] = part;
+    }
+    ev_async_init(&shown->told, on_told);
+    ev_async_start(threads->control_loop.ev, &shown->told);
+}
+
+void shown_fini(struct shown *shown)
+{
+    ev_async_stop(shown->threads->control_loop.ev, &shown->told);
+    for (unsigned i = 0; i < shown->count; i++) {
+        buffer_fini(&shown->parts[i]->status);
+        (void)pthread_mutex_destroy(&shown->parts[i]->mutex);
+        mem_free(shown->parts[i]);
+    }
+    *shown = (struct shown){0};
+}

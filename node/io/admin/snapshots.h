@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the admin port shows of a node and its loops. It runs beside the control, which must not
+ * wait for data: each loop is asked for a copy of its numbers, and tells when it has given it. One
+ * that stands still is not ready, whatever it gave last. */
+#pragma once
+
+#include "node/io/admin/admin.h"
+#include "node/io/admin/io_metrics.h"
+#include "node/io/threads.h"
+#include "node/metrics/metrics.h"
+
+/* Longer than a disk may take now and then; peers route around the node after 1 s, and clients give
+ * up after 5. */
+enum { SHOWN_STILL_MS = 3000 };
+
+/* What one loop has given; the mutex is for what follows it. */
+struct shown_part {
+    struct loop_observer observer;
+    struct shown *shown;
+    uint64_t given; /* the last question that it has answered; atomic */
+    pthread_mutex_t mutex;
+    struct metrics metrics;
+    struct io_metrics io;
+    bool ready;
+    char why[NODE_ERROR_SIZE];
+    struct buffer status; /* packed */
+};
+
+struct shown {
+    struct admin_source source;
+    const struct threads *threads;
+    uint64_t asked; /* questions so far; atomic */
+    ev_async told;
+    unsigned count;
+    struct shown_part *parts[LOOPS_MAX];
+};
+
+void shown_init(struct shown *shown, struct threads *threads); /* none of which runs yet */
+void shown_fini(struct shown *shown);                          /* all of which have ended */

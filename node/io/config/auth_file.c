@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/config/auth_file.h"
+
+#include "node/io/clock.h"
+#include "node/io/disk/data_dir.h"
+#include "proto/text_file.h"
+
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+__attribute__((format(printf, 2, 3))) static int unusable(char *ret_error, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
+    va_end(arguments);
+    return AUTH_FILE_E_UNUSABLE;
+}
+
+static const char *why(int outcome)
+{
+    switch ((enum auth_outcome)outcome) {
+    case AUTH_E_PRESENT:
+        return "a name or a token is there for the second time";
+    case AUTH_E_FULL:
+        return "more than 1,024 tokens";
+    case AUTH_E_EMPTY:
+        return "it holds no token, so nobody could do anything";
+    case AUTH_E_CUT:
+        return "the last line has no newline (LF or CRLF), so the file may be cut off; "
+               "if it is complete, add one";
+    case AUTH_E_NOT_ASCII:
+        return "a character is not ASCII: an accent, a no-break space or a typographic quote?";
+    case AUTH_E_AMBIGUOUS:
+        return "a comment or a comma follows the token: give comments a line of their own, "
+               "separate buckets by spaces, or quote the bucket";
+    case AUTH_E_MALFORMED:
+        break;
+    }
+    return "not a line as 'shoald --make-token NAME' prints on standard output; what it prints on "
+           "standard error is for the client";
+}
+
+int auth_file_read(const char *path, struct buffer *text, char ret_error[static NODE_ERROR_SIZE])
+{
+    CLEANUP(auth_fini) struct auth auth = {0};
+    char inner[NODE_ERROR_SIZE], place[32] = "";
+    unsigned line = 0;
+    int r = secret_file_read(AT_FDCWD, path, AUTH_FILE_SIZE_MAX, text, inner);
+
+    if (r != 0)
+        return unusable(ret_error, "client_auth_file: %.480s", inner);
+    if (text_file_is_utf16(buffer_bytes(text)))
+        return unusable(ret_error, "client_auth_file = %.300s " TEXT_FILE_UTF16, path);
+    r = auth_decode(buffer_bytes(text), &auth, &line);
+    if (r == 0)
+        return 0;
+    if (line > 0)
+        (void)snprintf(place, sizeof(place), ":%u", line);
+    return unusable(ret_error, "client_auth_file = %.300s%s: %s", path, place, why(r));
+}
+
+int auth_file_make(const struct auth_file_order *order, struct buffer *line, struct buffer *token,
+                   char ret_error[static NODE_ERROR_SIZE])
+{
+    struct auth_token made = {.prefix_count = order->bucket_count};
+    const char *allow = order->allow ? order->allow : auth_role_text(AUTH_READ);
+    uint8_t secret[AUTH_SECRET_SIZE];
+    bool fits = strlen(order->name) <= AUTH_NAME_SIZE_MAX;
+
+    if (!auth_role_of(bytes_of_string(allow), &made.role))
+        return unusable(ret_error, "--allow %.100s: must be read, write or admin", allow);
+    (void)snprintf(made.name, sizeof(made.name), "%s", order->name);
+    for (unsigned i = 0; i < order->bucket_count; i++) {
+        fits = fits && strlen(order->buckets[i]) <= AUTH_PREFIX_SIZE_MAX;
+        (void)snprintf(made.prefixes[i], sizeof(made.prefixes[i]), "%s", order->buckets[i]);
+    }
+    random_fill(secret, sizeof(secret));
+    auth_token_text(made.name, secret, token);
+    explicit_bzero(secret, sizeof(secret));
+    auth_digest(buffer_bytes(token), made.digest);
+    if (fits && auth_line(&made, line))
+        return 0;
+    buffer_clear(token);
+    return unusable(ret_error,
+                    "--make-token %.100s: a name has 1 to 63 printable characters "
+                    "without spaces or \" = , ; # and dots; a bucket's beginning has 1 "
+                    "to 63 without spaces",
+                    order->name);
+}

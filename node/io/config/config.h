@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The daemon's settings: flag over SHOAL_* variable over file over default. Each is kept with its
+ * origin. Pure but for what it is given.
+ *
+ * Errors name where, which setting, the value and what is allowed. Unknown keys and flags are
+ * errors; unknown SHOAL_* variables are warnings, and those that Kubernetes injects for a service
+ * called shoal (SHOAL_PORT, SHOAL_SERVICE_HOST, ...) are neither used nor mentioned. */
+#pragma once
+
+#include "node/io/config/auth_file.h"
+#include "node/node.h"
+
+enum {
+    CONFIG_LIST_MAX = NODE_EXPECT_MAX,
+    CONFIG_ERROR_SIZE = 4096, /* a line for each error, as far as there is room */
+    CONFIG_ORIGIN_SIZE = 256,
+    CONFIG_SETTINGS_MAX = 64,
+    CONFIG_LINE_SIZE_MAX = 190,   /* libinih cuts longer ones silently */
+    CONFIG_SECTION_SIZE_MAX = 48, /* this too */
+};
+
+enum config_outcome { CONFIG_E_INVALID = 1 };
+
+/* What overrides what. */
+enum config_rank { CONFIG_DEFAULT, CONFIG_FILE, CONFIG_VARIABLE, CONFIG_FLAG };
+
+struct config_list {
+    unsigned count;
+    char *at[CONFIG_LIST_MAX];
+    char *origins[CONFIG_LIST_MAX]; /* of each value, as in struct config_origin; else NULL */
+};
+
+struct config_origin {
+    enum config_rank rank;
+    char text[CONFIG_ORIGIN_SIZE]; /* "default", "FILE:LINE", "SHOAL_NAME", "--name" */
+};
+
+struct config {
+    char *name, *zone, *data_dir;
+    uint32_t weight;
+    char *cluster_name, *cluster_key_file;
+    bool insecure;
+    uint32_t partitions, n_max;
+    uint32_t loops, loop_port_step;
+    struct config_list expect, seed;
+    char *listen_node, *advertise_node, *listen_client, *advertise_client; /* "": none */
+    char *client_auth_file;
+    bool client_open;
+    char *listen_admin; /* "": none */
+    struct config_list admin_host;
+    uint32_t connections_max;
+    uint32_t siblings_max, client_requests_max;
+    uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
+    uint64_t memory_max; /* 0: 75 % of what the system allows */
+    uint64_t segment_bytes, unsynced_bytes_max, kept_bytes_max;
+    uint32_t read_repair_chance; /* per million */
+    uint32_t log_level;          /* enum log_level */
+    bool core_dumps;
+    uint32_t stop_timeout_ms;
+    uint32_t slow_request_ms; /* 0: none is logged */
+    unsigned bucket_count;
+    struct node_bucket *buckets;
+
+    struct config_origin origins[CONFIG_SETTINGS_MAX];
+    struct buffer warnings; /* lines, each ended by '\n' */
+};
+
+/* What the command line asks for, beside settings. */
+enum config_action {
+    ACTION_RUN = 0,
+    ACTION_HELP,
+    ACTION_VERSION,
+    ACTION_PRINT_CONFIG,
+    ACTION_MAKE_KEY, /* argument: the file to make */
+    ACTION_MAKE_TOKEN,
+    ACTION_CHECK, /* argument: a stopped node's data directory */
+};
+
+struct config_arguments {
+    enum config_action action;
+    const char *argument;
+    const char *config_file; /* NULL: none */
+    struct auth_file_order token;
+};
+
+/* Fills in the defaults; `host_name` is the default of `name`. */
+void config_init(struct config *config, const char *host_name);
+
+/* Each gives 0, or CONFIG_E_INVALID with a line for each thing that is wrong. Call them in any
+ * order. */
+MUST_CHECK int config_read_text(struct config *config, const char *path, const char *text,
+                                char ret_error[static CONFIG_ERROR_SIZE]);
+MUST_CHECK int config_read_variables(struct config *config, char *const *variables,
+                                     char ret_error[static CONFIG_ERROR_SIZE]);
+MUST_CHECK int config_read_flags(struct config *config, int count, char *const *arguments,
+                                 char ret_error[static CONFIG_ERROR_SIZE]);
+
+/* The other flags; the settings among them are only checked to be settings. */
+MUST_CHECK int config_read_arguments(struct config_arguments *ret_arguments, int count,
+                                     char *const *arguments,
+                                     char ret_error[static CONFIG_ERROR_SIZE]);
+
+/* Whether nobody set this setting. */
+bool config_is_default(const struct config *config, const char *key);
+
+/* Whether the settings go together; call it last. Warns of those that others make void. */
+MUST_CHECK int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]);
+
+/* Whether the names of nodes, zone and cluster are free of lookalikes (config_text.h). */
+MUST_CHECK int config_check_names(const struct config *config,
+                                  char ret_error[static CONFIG_ERROR_SIZE]);
+
+/* Appends each setting with its value and origin, in the form of a configuration file. */
+void config_print(const struct config *config, struct buffer *text);
+/* Appends the flags with what they mean. */
+void config_help(struct buffer *text);
+void config_fini(struct config *config);

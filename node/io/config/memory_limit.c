@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/config/memory_limit.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { PATH_SIZE = 4096, GROUPS_SIZE = 16384 };
+
+/* Reads a small text file; "" if there is none. */
+static void read_text(const char *path, char *ret_text, size_t size)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t got = 0;
+
+    if (fd >= 0) {
+        got = read(fd, ret_text, size - 1);
+        (void)close(fd);
+    }
+    ret_text[got > 0 ? got : 0] = '\0';
+}
+
+/* Lowers *limit to the number in a file, if it has one: "max" and no file are no limit. */
+static void lower(const char *path, uint64_t *limit)
+{
+    char text[64];
+    char *end;
+    unsigned long long number;
+
+    read_text(path, text, sizeof(text));
+    number = strtoull(text, &end, 10);
+    if (end != text && number > 0)
+        *limit = MIN(*limit, (uint64_t)number);
+}
+
+/* The group, and every one around it: each limits all that is inside. */
+static void lower_upwards(const char *mount, const char *file, char *group, uint64_t *limit)
+{
+    char path[2 * PATH_SIZE];
+    char *slash;
+
+    do {
+        (void)snprintf(path, sizeof(path), "%s%s/%s", mount, group, file);
+        lower(path, limit);
+        slash = strrchr(group, '/');
+        if (slash)
+            *slash = '\0';
+    } while (slash);
+}
+
+/* One line: "number:controllers:/group"; version 2 has the number 0 and no controllers. */
+static void lower_line(const char *root, char *line, uint64_t *limit)
+{
+    char mount[PATH_SIZE];
+    char *controllers = strchr(line, ':');
+    char *group = controllers ? strchr(controllers + 1, ':') : NULL;
+
+    if (!group || group[1] != '/' || strlen(group + 1) >= PATH_SIZE)
+        return;
+    *group++ = '\0';
+    controllers++;
+    if (strcmp(controllers, "") == 0) {
+        lower_upwards(root, "memory.max", group, limit);
+    } else if (strcmp(controllers, "memory") == 0) {
+        (void)snprintf(mount, sizeof(mount), "%.4000s/memory", root);
+        lower_upwards(mount, "memory.limit_in_bytes", group, limit);
+    }
+}
+
+uint64_t memory_limit_of(const char *root, const char *groups, uint64_t memory_bytes)
+{
+    char line[PATH_SIZE];
+    uint64_t limit = memory_bytes;
+
+    while (*groups) {
+        size_t size = strcspn(groups, "\n");
+
+        if (size < sizeof(line)) {
+            memcpy(line, groups, size);
+            line[size] = '\0';
+            lower_line(root, line, &limit);
+        }
+        groups += size + (groups[size] == '\n');
+    }
+    return limit;
+}
+
+uint64_t memory_limit_read(void)
+{
+    long pages = sysconf(_SC_PHYS_PAGES);
+    long page_bytes = sysconf(_SC_PAGESIZE);
+    uint64_t bytes =
+        pages > 0 && page_bytes > 0 ? (uint64_t)pages * (uint64_t)page_bytes : UINT64_MAX;
+    char groups[GROUPS_SIZE];
+
+    read_text("/proc/self/cgroup", groups, sizeof(groups));
+    return memory_limit_of("/sys/fs/cgroup", groups, bytes);
+}

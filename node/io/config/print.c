@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/config/config.h"
+#include "node/io/config/private.h"
+#include "node/io/config/text.h"
+#include "node/io/config/value.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { LINE_SIZE = 8192, ORIGIN_COLUMN = 52 };
+
+__attribute__((format(printf, 2, 3))) static void print(struct buffer *text, const char *format,
+                                                        ...)
+{
+    char line[LINE_SIZE];
+    va_list arguments;
+    int size;
+
+    va_start(arguments, format);
+    size = vsnprintf(line, sizeof(line), format, arguments);
+    va_end(arguments);
+    assert(size >= 0);
+    buffer_append(text, line, MIN((size_t)size, sizeof(line) - 1));
+}
+
+static const void *field_of(const struct config *config, const struct setting *setting)
+{
+    return (const char *)config + setting->offset;
+}
+
+static void value_text(const struct config *config, const struct setting *setting, char *text)
+{
+    const void *field = field_of(config, setting);
+
+    switch (setting->kind) {
+    case SETTING_SIZE:
+        value_size_text(*(const uint64_t *)field, text);
+        return;
+    case SETTING_DURATION:
+        value_duration_text(*(const uint32_t *)field, text);
+        return;
+    case SETTING_PERCENT:
+        value_percent_text(*(const uint32_t *)field, text);
+        return;
+    case SETTING_NUMBER:
+        (void)snprintf(text, VALUE_TEXT_SIZE, "%" PRIu32, *(const uint32_t *)field);
+        return;
+    case SETTING_BOOLEAN:
+        (void)snprintf(text, VALUE_TEXT_SIZE, "%s", *(const bool *)field ? "true" : "false");
+        return;
+    case SETTING_LEVEL:
+        (void)snprintf(text, VALUE_TEXT_SIZE, "%s", config_level_names[*(const uint32_t *)field]);
+        return;
+    case SETTING_TEXT:
+    case SETTING_HOST_PORT:
+    case SETTING_NAMES:
+    case SETTING_HOST_PORTS:
+        text[0] = '\0';
+        return;
+    }
+}
+
+static void print_value(struct buffer *text, const char *key, const char *value, const char *origin)
+{
+    const char *quote = config_quote_for(value);
+    size_t before = text->size;
+    size_t size;
+
+    print(text, "%s = %s%s%s", key, quote, value, quote);
+    size = text->size - before;
+    print(text, "%*s ; %s\n", size < ORIGIN_COLUMN ? (int)(ORIGIN_COLUMN - size) : 0, "", origin);
+}
+
+static void print_setting(const struct config *config, unsigned index, struct buffer *text)
+{
+    const struct setting *setting = setting_at(index);
+    const char *origin = config->origins[index].text;
+    char value[VALUE_TEXT_SIZE];
+
+    if (setting_is_list(setting)) {
+        const struct config_list *list = field_of(config, setting);
+
+        for (unsigned i = 0; i < list->count; i++)
+            print_value(text, setting->key, list->at[i], list->origins[i]);
+        if (list->count == 0)
+            print(text, "; %s is empty\n", setting->key);
+    } else if (setting->kind == SETTING_TEXT || setting->kind == SETTING_HOST_PORT) {
+        print_value(text, setting->key, *(char *const *)field_of(config, setting), origin);
+    } else {
+        value_text(config, setting, value);
+        print_value(text, setting->key, value, origin);
+    }
+}
+
+void config_print(const struct config *config, struct buffer *text)
+{
+    for (unsigned i = 0; setting_at(i); i++)
+        print_setting(config, i, text);
+    for (unsigned i = 0; i < config->bucket_count; i++) {
+        const char *quote = config_quote_for(config->buckets[i].name);
+
+        print(text, "[bucket %s%s%s]\n", quote, config->buckets[i].name, quote);
+        config_print_bucket(&config->buckets[i], text);
+    }
+}
+
+static void help_setting(const struct setting *setting, struct buffer *text)
+{
+    const char *help = setting->help;
+    char flag[VALUE_TEXT_SIZE];
+    const char *sample = "VALUE";
+
+    if (*help == '=') {
+        const char *end = strchr(help, '\n');
+
+        print(text, "\n%.*s\n", (int)(end - help - 1), help + 1);
+        help = end + 1;
+    }
+    if (setting->kind == SETTING_HOST_PORT || setting->kind == SETTING_HOST_PORTS)
+        sample = "HOST:PORT";
+    (void)snprintf(flag, sizeof(flag), "--%s%s%s", setting->key,
+                   setting->kind == SETTING_BOOLEAN ? "" : " ",
+                   setting->kind == SETTING_BOOLEAN ? "" : sample);
+    for (char *at = flag; *at; at++)
+        *at = *at == '_' ? '-' : *at;
+    print(text, "  %-30s %s", flag, help);
+    if (setting->default_text && *setting->default_text && setting->kind != SETTING_BOOLEAN)
+        print(text, " (%s)", setting->default_text);
+    print(text, "\n");
+}
+
+void config_help(struct buffer *text)
+{
+    print(text,
+          "usage: shoald [--config FILE] [--SETTING VALUE ...]\n"
+          "\n"
+          "Runs a node of Shoal, a replicated key-value store. Each setting below is a flag,\n"
+          "a line `setting = value` of the file, with underscores, and a variable\n"
+          "SHOAL_SETTING; the flag goes before the variable, that before the file.\n"
+          "\n"
+          "  --config FILE                  read settings from FILE (SHOAL_CONFIG)\n"
+          "  --print-config                 check the settings; show values and origins\n"
+          "  --make-key FILE                make a new cluster key in FILE\n"
+          "  --make-token NAME              draw a token for clients: prints a line for\n"
+          "                                 client_auth_file, and on standard error the token\n"
+          "    --allow read|write|admin     what it is for (read)\n"
+          "    --bucket PREFIX              only for buckets that begin so; may be repeated\n"
+          "  --check DIR                    read the store of a stopped node\n"
+          "  --version, --help\n");
+    for (unsigned i = 0; setting_at(i); i++)
+        help_setting(setting_at(i), text);
+    print(text, "\nDefaults of a bucket's requests (r, w, n, lww, ...) have a section of the\n"
+                "file: [bucket NAME].\n");
+}

@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/config/config.h"
+#include "node/io/config/private.h"
+#include "node/io/config/text.h"
+#include "node/io/config/value.h"
+#include "proto/memory.h"
+#include "proto/text_file.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <ini.h>
+
+enum { SETTING_KEY_SIZE = 64 };
+static const char variable_prefix[] = "SHOAL_";
+
+/* --- the file --- */
+
+struct file_reader {
+    struct config *config;
+    const char *path;
+    const char *rest;
+    char text[CONFIG_LINE_SIZE_MAX + 1]; /* of the current line */
+    unsigned line;
+    char *errors; /* "": none */
+};
+
+static void file_source(const struct file_reader *reader, char *text, struct source *ret_source)
+{
+    (void)snprintf(text, CONFIG_ORIGIN_SIZE, "%s:%u", reader->path, reader->line);
+    *ret_source = (struct source){CONFIG_FILE, text};
+}
+
+static const char *section_fault(const char *line)
+{
+    const char *end = strchr(line, ']');
+
+    if (!end)
+        return "the section's name does not end: [bucket NAME]";
+    if (end - line - 1 > CONFIG_SECTION_SIZE_MAX)
+        return "the section's name is too long: 48 bytes are allowed";
+    if (strcspn(end + 1, ";#") > strspn(end + 1, " \t"))
+        return "text follows the section's name: each setting takes a line of its own";
+    return NULL;
+}
+
+/* What libinih would take for something else, without saying so. */
+static const char *line_fault(const char *line, size_t size)
+{
+    if (size > CONFIG_LINE_SIZE_MAX)
+        return "the line is too long: 190 bytes are allowed; a list takes one line a value";
+    if (line[0] == ' ' || line[0] == '\t')
+        return "the line is indented: settings begin in the first column";
+    if (line[0] == '[')
+        return section_fault(line);
+    if (!strpbrk(line, "=:"))
+        return "neither `key = value`, nor [bucket NAME], nor a comment";
+    return NULL;
+}
+
+/* One line for libinih, counted: it calls this once for each. Comments and lines at fault are empty
+ * to it, and behind a section's head at fault nothing is read. */
+static char *next_line(char *line, int size, void *stream)
+{
+    struct file_reader *reader = stream;
+    const char *from =
+        (const char *)text_file_without_bom(bytes_of(reader->rest, strnlen(reader->rest, 3))).data;
+    size_t length = strcspn(from, "\r\n");
+    size_t indent = strspn(from, " \t");
+    const char *fault = NULL;
+
+    if (*from == '\0')
+        return NULL;
+    reader->line++;
+    reader->rest = from + length + (from[length] == '\r');
+    reader->rest += *reader->rest == '\n';
+    (void)snprintf(reader->text, sizeof(reader->text), "%.*s", (int)length, from);
+    if (indent >= length || from[indent] == '#' || from[indent] == ';')
+        length = 0;
+    else
+        fault = line_fault(reader->text, length);
+    if (fault) {
+        const struct lookalike odd = config_lookalike(reader->text);
+
+        config_invalid(reader->errors, "%s:%u: %s%s%s", reader->path, reader->line, fault,
+                       odd.at ? "; the line holds " : "", odd.at ? odd.name : "");
+        length = 0;
+        if (*from == '[')
+            reader->rest = "";
+    }
+    assert(length < (size_t)size - 1);
+    memcpy(line, from, length);
+    memcpy(line + length, "\n", 2);
+    return line;
+}
+
+static int unknown_key(char *error, const char *where, const char *what, const char *key,
+                       const char *close)
+{
+    return config_invalid(error, "%s: unknown %s '%s'%s%s%s", where, what, key,
+                          close ? "; did you mean '" : "", close ? close : "", close ? "'?" : "");
+}
+
+/* For libinih: 0 is an error, but what is wrong is noted, and it shall go on. */
+static int on_pair(void *user, const char *section, const char *key, const char *value)
+{
+    struct file_reader *reader = user;
+    const struct setting *setting = setting_find(key);
+    char origin[CONFIG_ORIGIN_SIZE], *errors = reader->errors;
+    const char *written = reader->text + strcspn(reader->text, "=:") + 1;
+    struct source source;
+
+    written += strspn(written, " \t");
+    if (*written == '"' || *written == '\'') /* libinih sees comments between quotes, too */
+        value = written;
+    file_source(reader, origin, &source);
+    if (*section)
+        config_set_bucket(reader->config, section, key, value, &source, errors);
+    else if (!setting)
+        unknown_key(errors, origin, "key", key, setting_suggest(key));
+    else
+        config_set(reader->config, setting, value, &source, errors);
+    return 1;
+}
+
+int config_read_text(struct config *config, const char *path, const char *text,
+                     char ret_error[static CONFIG_ERROR_SIZE])
+{
+    struct file_reader reader = {.config = config, .path = path, .rest = text, .errors = ret_error};
+    int r;
+
+    ret_error[0] = '\0';
+    r = ini_parse_stream(next_line, &reader, on_pair, &reader);
+    if (ret_error[0])
+        return CONFIG_E_INVALID;
+    return r == 0 ? 0 : config_invalid(ret_error, "%s:%d: cannot be parsed", path, MAX(r, 0));
+}
+
+/* --- the environment --- */
+
+/* Of names that are no setting's: the tool's, that of the file, and what Kubernetes injects for a
+ * service called shoal or shoal-something: SHOAL_SERVICE_HOST, SHOAL_PORT,
+ * SHOAL_PORT_7401_TCP_ADDR, SHOAL_CLIENT_SERVICE_PORT, ... */
+static bool is_others(const char *key)
+{
+    const char *port = strstr(key, "_PORT");
+
+    return strcmp(key, "CONFIG") == 0 || strcmp(key, "NODES") == 0 ||
+           strcmp(key, "TOKEN_FILE") == 0 || strncmp(key, "SERVICE_", 8) == 0 ||
+           strstr(key, "_SERVICE_") || strcmp(key, "PORT") == 0 || strncmp(key, "PORT_", 5) == 0 ||
+           (port && (port[5] == '\0' || port[5] == '_'));
+}
+
+static void warn_unknown(struct config *config, const char *name, const char *close)
+{
+    char why[2 * SETTING_KEY_SIZE];
+
+    (void)snprintf(why, sizeof(why), "there is no such setting%s%s",
+                   close ? "; the closest is " : "", close ? close : "");
+    config_warn(config, name, why);
+}
+
+/* A list's values are separated by commas or spaces. */
+static void set_list(struct config *config, const struct setting *setting, const char *text,
+                     const struct source *source, char *errors)
+{
+    CLEANUP(mem_freep) char *values = mem_string(text);
+    char *rest = NULL;
+
+    /* The whole list may stand in quotes. If not, it stays as it is, and each value is checked. */
+    (void)!config_unquote(values);
+    for (char *value = strtok_r(values, ", \t", &rest); value;
+         value = strtok_r(NULL, ", \t", &rest))
+        config_set(config, setting, value, source, errors);
+}
+
+/* The key that the variable `name` stands for, in lower case. */
+static void variable_key(const char *name, char key[static SETTING_KEY_SIZE])
+{
+    size_t size = 0;
+
+    for (name += strlen(variable_prefix); *name && size < SETTING_KEY_SIZE - 1; name++)
+        key[size++] = (char)(*name >= 'A' && *name <= 'Z' ? *name - 'A' + 'a' : *name);
+    key[size] = '\0';
+}
+
+static bool is_empty(const char *written)
+{
+    CLEANUP(mem_freep) char *text = mem_string(written);
+
+    return !config_unquote(text) && *text == '\0';
+}
+
+/* An empty variable counts as unset: Compose passes unset ones so. But deployments close the admin
+ * port with an empty SHOAL_LISTEN_ADMIN. That replaces the default only, never a configured value.
+ */
+static void read_empty(struct config *config, const struct setting *setting, const char *name,
+                       char *errors)
+{
+    if (setting != setting_find("listen_admin"))
+        return;
+    config_set(config, setting, "", &(struct source){CONFIG_DEFAULT, name}, errors);
+    if (*config->listen_admin)
+        config_warn(config, name, "it is empty; to close the admin port, set it to off");
+}
+
+static void read_variable(struct config *config, const char *variable, char *errors)
+{
+    const char *value = strchr(variable, '=');
+    char name[CONFIG_ORIGIN_SIZE], key[SETTING_KEY_SIZE];
+    const struct source source = {CONFIG_VARIABLE, name};
+    const struct setting *setting;
+
+    if (!value || strncmp(variable, variable_prefix, strlen(variable_prefix)) != 0)
+        return;
+    (void)snprintf(name, sizeof(name), "%.*s", (int)(value - variable), variable);
+    variable_key(name, key);
+    setting = setting_find(key);
+    if (!setting) {
+        if (!is_others(name + strlen(variable_prefix)))
+            warn_unknown(config, name, setting_suggest(key));
+    } else if (is_empty(value + 1)) {
+        read_empty(config, setting, name, errors);
+    } else if (setting_is_list(setting)) {
+        set_list(config, setting, value + 1, &source, errors);
+    } else {
+        config_set(config, setting, value + 1, &source, errors);
+    }
+}
+
+int config_read_variables(struct config *config, char *const *variables,
+                          char ret_error[static CONFIG_ERROR_SIZE])
+{
+    ret_error[0] = '\0';
+    for (; *variables; variables++)
+        read_variable(config, *variables, ret_error);
+    return ret_error[0] ? CONFIG_E_INVALID : 0;
+}
+
+/* --- the command line --- */
+
+static const struct {
+    const char *name;
+    enum config_action action;
+    bool has_argument;
+} actions[] = {
+    {"help", ACTION_HELP, false},
+    {"version", ACTION_VERSION, false},
+    {"make_key", ACTION_MAKE_KEY, true},
+    {"print_config", ACTION_PRINT_CONFIG, false},
+    {"check", ACTION_CHECK, true},
+    {"config", ACTION_RUN, true},
+    {"make_token", ACTION_MAKE_TOKEN, true},
+    {"allow", ACTION_RUN, true},
+    {"bucket", ACTION_RUN, true},
+};
+
+/* One flag and its value, wherever that is. */
+struct flag {
+    char key[SETTING_KEY_SIZE];        /* with underscores */
+    char origin[SETTING_KEY_SIZE + 2]; /* "--key" as written */
+    const char *value;                 /* NULL: none yet */
+    const struct setting *setting;     /* NULL: an action... */
+    int action;                        /* ... by index; negative: none */
+};
+
+static int action_find(const char *key)
+{
+    for (unsigned i = 0; i < ARRAY_SIZE(actions); i++) {
+        if (strcmp(actions[i].name, key) == 0)
+            return (int)i;
+    }
+    return -1;
+}
+
+static const char *flag_suggest(const char *key)
+{
+    const char *closest = setting_suggest(key);
+    unsigned distance = closest ? word_distance(key, closest) : UINT_MAX;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(actions); i++)
+        closest = word_is_closer(key, actions[i].name, &distance) ? actions[i].name : closest;
+    return closest;
+}
+
+static int parse_flag(const char *text, struct flag *flag, char *ret_error)
+{
+    size_t size;
+
+    *flag = (struct flag){.action = -1};
+    if (strcmp(text, "-h") == 0)
+        text = "--help";
+    if (strcmp(text, "-V") == 0)
+        text = "--version";
+    if (strncmp(text, "--", 2) != 0 || text[2] == '\0') {
+        return config_invalid(
+            ret_error,
+            "unexpected argument '%s': a configuration file is named by --config, and "
+            "shoald --help lists what there is",
+            text);
+    }
+    size = strcspn(text + 2, "=");
+    flag->value = text[2 + size] == '=' ? text + 3 + size : NULL;
+    size = MIN(size, sizeof(flag->key) - 1);
+    (void)snprintf(flag->origin, sizeof(flag->origin), "--%.*s", (int)size, text + 2);
+    for (size_t i = 0; i < size; i++)
+        flag->key[i] = (char)(text[2 + i] == '-' ? '_' : text[2 + i]);
+    flag->setting = setting_find(flag->key);
+    flag->action = action_find(flag->key);
+    if (!flag->setting && flag->action < 0)
+        return unknown_key(ret_error, flag->origin, "flag", flag->key, flag_suggest(flag->key));
+    return 0;
+}
+
+/* Reads the flag at *index and steps over it and its value, or over what may be the value of a flag
+ * that there is not. */
+static int next_flag(int count, char *const *arguments, int *index, struct flag *flag,
+                     char *ret_error)
+{
+    int r = parse_flag(arguments[(*index)++], flag, ret_error);
+    bool takes_value;
+
+    if (r != 0 && flag->key[0] && !flag->value && *index < count &&
+        strncmp(arguments[*index], "--", 2) != 0)
+        (*index)++;
+    if (r != 0)
+        return r;
+    if (flag->setting && flag->setting->kind == SETTING_BOOLEAN && !flag->value)
+        flag->value = "true";
+    takes_value = flag->setting || actions[flag->action].has_argument;
+    if (!takes_value && flag->value)
+        return config_invalid(ret_error, "%s takes no value", flag->origin);
+    if (takes_value && !flag->value) {
+        if (*index >= count)
+            return config_invalid(ret_error, "%s: its value is missing", flag->origin);
+        flag->value = arguments[(*index)++];
+    }
+    return 0;
+}
+
+int config_read_flags(struct config *config, int count, char *const *arguments,
+                      char ret_error[static CONFIG_ERROR_SIZE])
+{
+    ret_error[0] = '\0';
+    for (int i = 1; i < count;) {
+        struct flag flag;
+        struct source source = {CONFIG_FLAG, flag.origin};
+
+        if (next_flag(count, arguments, &i, &flag, ret_error) == 0 && flag.setting)
+            config_set(config, flag.setting, flag.value, &source, ret_error);
+    }
+    return ret_error[0] ? CONFIG_E_INVALID : 0;
+}
+
+int config_read_arguments(struct config_arguments *ret_arguments, int count, char *const *arguments,
+                          char ret_error[static CONFIG_ERROR_SIZE])
+{
+    struct config_arguments read = {0};
+
+    ret_error[0] = '\0';
+    for (int i = 1; i < count;) {
+        struct flag flag;
+
+        if (next_flag(count, arguments, &i, &flag, ret_error) != 0 || flag.action < 0)
+            continue;
+        if (strcmp(flag.key, "config") == 0) {
+            read.config_file = flag.value;
+        } else if (strcmp(flag.key, "allow") == 0) {
+            read.token.allow = flag.value;
+        } else if (strcmp(flag.key, "bucket") == 0) {
+            if (read.token.bucket_count == AUTH_PREFIXES_MAX)
+                return config_invalid(ret_error, "--bucket: more than %d", AUTH_PREFIXES_MAX);
+            read.token.buckets[read.token.bucket_count++] = flag.value;
+        } else {
+            read.action = actions[flag.action].action;
+            read.argument = flag.value;
+        }
+    }
+    if (ret_error[0])
+        return CONFIG_E_INVALID;
+    if ((read.token.allow || read.token.bucket_count > 0) && read.action != ACTION_MAKE_TOKEN)
+        return config_invalid(ret_error, "--allow and --bucket say what --make-token is to make");
+    read.token.name = read.argument;
+    *ret_arguments = read;
+    return 0;
+}

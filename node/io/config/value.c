@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/config/value.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { WORD_SIZE_MAX = 64, MISSPELT_MAX = 3 };
+
+struct unit {
+    const char *name;
+    uint64_t size;
+};
+
+/* From small to large. */
+static const struct unit size_units[] = {
+    {"B", 1}, {"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", UINT64_C(1) << 40}};
+static const struct unit duration_units[] = {
+    {"ms", 1}, {"s", 1000}, {"min", 60000}, {"h", 3600000}};
+
+/* Takes digits off *text. */
+static bool take_number(const char **text, uint64_t *ret_number)
+{
+    uint64_t number = 0;
+    size_t digits = strspn(*text, "0123456789");
+
+    if (digits == 0 || digits > 18)
+        return false;
+    for (size_t i = 0; i < digits; i++)
+        number = number * 10 + (uint64_t)((*text)[i] - '0');
+    *text += digits;
+    *ret_number = number;
+    return true;
+}
+
+bool value_number(const char *text, uint64_t *ret_number)
+{
+    uint64_t number;
+
+    if (!take_number(&text, &number) || *text != '\0')
+        return false;
+    *ret_number = number;
+    return true;
+}
+
+static bool with_unit(const char *text, const struct unit *units, unsigned count,
+                      uint64_t *ret_value)
+{
+    uint64_t number;
+
+    if (!take_number(&text, &number))
+        return false;
+    text += strspn(text, " ");
+    for (unsigned i = 0; i < count; i++) {
+        if (strcmp(text, units[i].name) != 0)
+            continue;
+        if (number > UINT64_MAX / units[i].size)
+            return false;
+        *ret_value = number * units[i].size;
+        return true;
+    }
+    return false;
+}
+
+bool value_size(const char *text, uint64_t *ret_bytes)
+{
+    return value_number(text, ret_bytes) ||
+           with_unit(text, size_units, ARRAY_SIZE(size_units), ret_bytes);
+}
+
+bool value_duration(const char *text, uint64_t *ret_ms)
+{
+    if (strcmp(text, "0") == 0) /* the same in every unit */
+        return with_unit("0 ms", duration_units, ARRAY_SIZE(duration_units), ret_ms);
+    return with_unit(text, duration_units, ARRAY_SIZE(duration_units), ret_ms);
+}
+
+bool value_percent(const char *text, uint64_t *ret_per_million)
+{
+    uint64_t whole, part = 0, scale = PER_MILLION / 100;
+
+    if (!take_number(&text, &whole) || whole > 100)
+        return false;
+    whole *= scale;
+    if (*text == '.') {
+        text++;
+        if (strspn(text, "0123456789") == 0)
+            return false;
+        for (; *text >= '0' && *text <= '9' && scale > 1; text++) {
+            scale /= 10;
+            part += (uint64_t)(*text - '0') * scale;
+        }
+    }
+    text += strspn(text, " ");
+    if (strcmp(text, "%") != 0 || whole + part > PER_MILLION)
+        return false;
+    *ret_per_million = whole + part;
+    return true;
+}
+
+bool value_boolean(const char *text, bool *ret_boolean)
+{
+    bool yes = strcasecmp(text, "true") == 0;
+
+    if (!yes && strcasecmp(text, "false") != 0)
+        return false;
+    *ret_boolean = yes;
+    return true;
+}
+
+static void unit_text(uint64_t value, const struct unit *units, unsigned count, char *ret_text)
+{
+    unsigned largest = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        if (value > 0 && value % units[i].size == 0)
+            largest = i;
+    }
+    (void)snprintf(ret_text, VALUE_TEXT_SIZE, "%" PRIu64 " %s", value / units[largest].size,
+                   units[largest].name);
+}
+
+void value_size_text(uint64_t bytes, char ret_text[static VALUE_TEXT_SIZE])
+{
+    unit_text(bytes, size_units, ARRAY_SIZE(size_units), ret_text);
+}
+
+void value_duration_text(uint64_t ms, char ret_text[static VALUE_TEXT_SIZE])
+{
+    unit_text(ms, duration_units, ARRAY_SIZE(duration_units), ret_text);
+}
+
+void value_percent_text(uint64_t per_million, char ret_text[static VALUE_TEXT_SIZE])
+{
+    const uint64_t scale = PER_MILLION / 100;
+    int size = snprintf(ret_text, VALUE_TEXT_SIZE, "%" PRIu64 ".%04" PRIu64, per_million / scale,
+                        per_million % scale);
+
+    assert(size > 0 && size < VALUE_TEXT_SIZE - 2);
+    while (ret_text[size - 1] == '0')
+        size--;
+    if (ret_text[size - 1] == '.')
+        size--;
+    memcpy(ret_text + size, " %", 3);
+}
+
+unsigned word_distance(const char *a, const char *b)
+{
+    unsigned row[WORD_SIZE_MAX + 1];
+    size_t columns = MIN(strlen(b), (size_t)WORD_SIZE_MAX);
+
+    for (unsigned j = 0; j <= columns; j++)
+        row[j] = j;
+    for (unsigned i = 1; a[i - 1] != '\0'; i++) {
+        unsigned diagonal = row[0];
+
+        row[0] = i;
+        for (unsigned j = 1; j <= columns; j++) {
+            unsigned replaced = diagonal + (a[i - 1] != b[j - 1]);
+
+            diagonal = row[j];
+            row[j] = MIN(replaced, MIN(row[j], row[j - 1]) + 1);
+        }
+    }
+    return row[columns];
+}
+
+bool word_is_closer(const char *text, const char *word, unsigned *distance)
+{
+    unsigned found = word_distance(text, word);
+    bool is_part = strstr(word, text) && strlen(text) * 2 >= strlen(word);
+
+    if (found >= *distance || (!is_part && (found > MISSPELT_MAX || found * 2 >= strlen(word))))
+        return false;
+    *distance = found;
+    return true;
+}

@@ -1,0 +1,444 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/disk/data_dir.h"
+
+#include "node/io/clock.h"
+#include "node/io/disk/segment_pool.h"
+#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_switch.h"
+#include "node/io/log.h"
+#include "proto/memory.h"
+#include "proto/secret_mode.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { SMALL_FILE_SIZE_MAX = 64 << 20 };
+
+__attribute__((format(printf, 2, 3))) static int unusable(char *ret_error, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
+    va_end(arguments);
+    return DATA_DIR_E_UNUSABLE;
+}
+
+const char *data_dir_file_name(enum node_file file)
+{
+    switch (file) {
+    case NODE_FILE_CLUSTER:
+        return "cluster";
+    case NODE_FILE_FORMAT:
+        return "FORMAT";
+    case NODE_FILE_STATE:
+        return "state";
+    }
+    assert(false);
+    return "";
+}
+
+static int file_directory(const struct data_dir *data, enum node_file file)
+{
+    return file == NODE_FILE_CLUSTER ? data->directory : data->store;
+}
+
+static int open_directory(int at, const char *path, bool create)
+{
+    int fd;
+
+    if (create && mkdirat(at, path, 0700) < 0 && errno != EEXIST)
+        return -errno;
+    fd = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    /* So that the new directory's name survives a power loss. */
+    if (create && fsync(fd) == 0 && at != AT_FDCWD)
+        (void)fsync(at);
+    return fd;
+}
+
+/* What to do about a directory, or a file in it, that cannot be opened. */
+static const char *remedy(int error, bool create)
+{
+    switch (error) {
+    case ENOENT:
+        return create ? ": make the directory that it is to be in"
+                      : ": the data_dir of a node holds identity, cluster and store";
+    case EACCES:
+    case EPERM:
+        return ": it must exist and belong to the user that shoald runs as";
+    case ENOTDIR:
+        return ": there is a file in its place";
+    case EROFS:
+        return ": it must be where shoald can write";
+    default:
+        return "";
+    }
+}
+
+static int take_lock(struct data_dir *data, char *ret_error)
+{
+    data->lock = openat(data->directory, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (data->lock < 0)
+        return unusable(ret_error, "%s/lock: %s%s", data->path, strerror(errno),
+                        remedy(errno, true));
+    if (flock(data->lock, LOCK_EX | LOCK_NB) < 0) {
+        return unusable(ret_error,
+                        "%s is in use by another shoald: stop it, or give this one a "
+                        "data_dir of its own",
+                        data->path);
+    }
+    return 0;
+}
+
+static int check_switch(const struct data_dir *data, int r, char *ret_error)
+{
+    if (r == 0)
+        return 0;
+    return unusable(ret_error, "%s: a change of loops cannot be finished: %s%s", data->path,
+                    strerror(-r), r == -ENOENT ? "" : remedy(-r, true));
+}
+
+int data_dir_open(struct data_dir *data, const char *path, bool create,
+                  char ret_error[static NODE_ERROR_SIZE])
+{
+    int r;
+
+    *data = (struct data_dir){.path = path, .directory = -1, .store = -1, .lock = -1};
+    data->directory = open_directory(AT_FDCWD, path, create);
+    if (data->directory < 0)
+        return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path,
+                        strerror(-data->directory), remedy(-data->directory, create));
+    r = create ? take_lock(data, ret_error) : 0;
+    if (create && r == 0)
+        r = check_switch(data, store_switch_recover_beside(data->directory), ret_error);
+    if (r != 0)
+        return r;
+    data->store = open_directory(data->directory, "store", create);
+    if (data->store < 0)
+        return unusable(ret_error, "%s/store cannot be opened: %s%s", path, strerror(-data->store),
+                        remedy(-data->store, create));
+    if (create)
+        return check_switch(data, store_switch_recover(data->store), ret_error);
+    r = take_lock(data, ret_error);
+    if (r == 0 && store_switch_unfinished(data->store))
+        return unusable(ret_error,
+                        "%s: a change of loops was interrupted: start the node to finish it", path);
+    return r;
+}
+
+int data_dir_open_fresh(const struct data_dir *data, const char *name, struct data_dir *ret_data,
+                        char ret_error[static NODE_ERROR_SIZE])
+{
+    *ret_data = (struct data_dir){
+        .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
+    if (ret_data->directory < 0)
+        return unusable(ret_error, "%s: %s", data->path, strerror(errno));
+    ret_data->store = open_directory(data->store, name, true);
+    if (ret_data->store < 0)
+        return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name,
+                        strerror(-ret_data->store));
+    return 0;
+}
+
+int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loops,
+                       struct data_dir *ret_data, char ret_error[static NODE_ERROR_SIZE])
+{
+    const struct store_place_name name = store_place_name(loops > 1 ? loop : STORE_PLACE_SINGLE);
+
+    *ret_data = (struct data_dir){
+        .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
+    if (ret_data->directory < 0)
+        return unusable(ret_error, "%s: %s", data->path, strerror(errno));
+    ret_data->store = open_directory(data->store, name.text, loops > 1);
+    if (ret_data->store < 0)
+        return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name.text,
+                        strerror(-ret_data->store));
+    return 0;
+}
+
+static int read_all(int fd, size_t size_max, struct buffer *buffer)
+{
+    for (;;) {
+        uint8_t chunk[4096];
+        ssize_t got = read(fd, chunk, sizeof(chunk));
+
+        if (got < 0 && errno == EINTR)
+            continue;
+        if (got <= 0)
+            return got < 0 ? -errno : 0;
+        buffer_append(buffer, chunk, (size_t)got);
+        if (buffer->size > size_max)
+            return -EFBIG;
+    }
+}
+
+static int write_all(int fd, struct bytes bytes)
+{
+    while (bytes.size > 0) {
+        ssize_t written = write(fd, bytes.data, bytes.size);
+
+        if (written < 0 && errno == EINTR)
+            continue;
+        if (written <= 0)
+            return written < 0 ? -errno : -EIO;
+        bytes.data += written;
+        bytes.size -= (size_t)written;
+    }
+    return 0;
+}
+
+static int write_synced(int fd, struct bytes bytes)
+{
+    int r = write_all(fd, bytes);
+
+    if (r == 0 && fsync(fd) < 0)
+        r = -errno;
+    if (close(fd) < 0 && r == 0)
+        r = -errno;
+    return r;
+}
+
+int data_dir_read(struct data_dir *data, enum node_file file, struct buffer *buffer,
+                  bool *ret_exists, char ret_error[static NODE_ERROR_SIZE])
+{
+    int fd = openat(file_directory(data, file), data_dir_file_name(file), O_RDONLY | O_CLOEXEC);
+    int r;
+
+    *ret_exists = fd >= 0;
+    if (fd < 0 && errno == ENOENT)
+        return 0;
+    r = fd < 0 ? -errno : read_all(fd, SMALL_FILE_SIZE_MAX, buffer);
+    if (fd >= 0)
+        (void)close(fd);
+    if (r < 0) {
+        return unusable(ret_error, "%s/%s%s cannot be read: %s%s", data->path,
+                        file == NODE_FILE_CLUSTER ? "" : "store/", data_dir_file_name(file),
+                        strerror(-r), remedy(-r, true));
+    }
+    return 0;
+}
+
+static int replace(struct data_dir *data, enum node_file file, struct bytes bytes)
+{
+    int directory = file_directory(data, file);
+    char fresh[32];
+    int fd, r;
+
+    (void)snprintf(fresh, sizeof(fresh), "%s.new", data_dir_file_name(file));
+    fd = openat(directory, fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -errno;
+    r = write_synced(fd, bytes);
+    if (r < 0)
+        return r;
+    if (renameat(directory, fresh, directory, data_dir_file_name(file)) < 0 || fsync(directory) < 0)
+        return -errno;
+    return 0;
+}
+
+static int open_whole_store(const struct data_dir *data)
+{
+    return open_directory(data->directory, "store", false);
+}
+
+uint64_t data_dir_spare_bytes(const struct data_dir *data)
+{
+    CLEANUP(store_place_close) int store = open_whole_store(data);
+
+    return spares_node_bytes(store, data->store);
+}
+
+bool data_dir_make_room(const struct data_dir *data, int directory)
+{
+    CLEANUP(store_place_close) int store = open_whole_store(data);
+
+    return spares_node_drop(store, directory);
+}
+
+int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes bytes)
+{
+    int r;
+
+    do
+        r = replace(data, file, bytes);
+    while ((r == -ENOSPC || r == -EDQUOT) && data_dir_make_room(data, file_directory(data, file)));
+    return r;
+}
+
+int secret_file_create(int directory, const char *path, struct bytes bytes)
+{
+    char fresh[PATH_MAX];
+    int fd, r;
+
+    /* Of this process alone: who makes the same secret at the same time must not end up in it. */
+    if (snprintf(fresh, sizeof(fresh), "%s.%d", path, (int)getpid()) >= (int)sizeof(fresh))
+        return -ENAMETOOLONG;
+    (void)unlinkat(directory, fresh, 0); /* of one that was cut short and had the same id */
+    fd = openat(directory, fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0400);
+    if (fd < 0)
+        return -errno;
+    r = write_synced(fd, bytes);
+    if (r == 0 && linkat(directory, fresh, directory, path, 0) < 0)
+        r = -errno;
+    (void)unlinkat(directory, fresh, 0);
+    return r;
+}
+
+static const char *secret_remedy(int error)
+{
+    switch (error) {
+    case ENOENT:
+        return ": copy it there, or correct its path";
+    case EACCES:
+        return ": give it to the user that shoald runs as (chown)";
+    case EISDIR:
+        return ": name the file in it";
+    case EFBIG:
+        return ": it must be another file that is meant";
+    default:
+        return "";
+    }
+}
+
+int secret_file_read(int directory, const char *path, size_t size_max, struct buffer *buffer,
+                     char ret_error[static NODE_ERROR_SIZE])
+{
+    int fd = openat(directory, path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    struct stat status;
+    int r;
+
+    if (fd < 0)
+        return unusable(ret_error, "%s cannot be opened: %s%s", path, strerror(errno),
+                        secret_remedy(errno));
+    if (fstat(fd, &status) == 0 && !S_ISDIR(status.st_mode) &&
+        !secret_mode_is_safe(status.st_mode, status.st_uid)) {
+        r = unusable(ret_error,
+                     "%s holds a secret and others may open it (mode %03o): " SECRET_MODE_HINT,
+                     path, status.st_mode & 0777U);
+    } else if ((r = read_all(fd, size_max, buffer)) < 0) {
+        r = unusable(ret_error, "%s cannot be read: %s%s", path, strerror(-r), secret_remedy(-r));
+    }
+    (void)close(fd);
+    return r;
+}
+
+static int make_identity(struct data_dir *data, const char *name, struct identity *ret_identity,
+                         char *ret_error)
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    uint8_t secret[IDENTITY_KEY_SIZE];
+    int r;
+
+    if (store_places_used(data->store)) {
+        return unusable(ret_error,
+                        "%s/identity is missing but %s/store holds data of that identity: "
+                        "restore the file, or move the store away to join as a new node",
+                        data->path, data->path);
+    }
+    do
+        random_fill(secret, sizeof(secret));
+    while (identity_init(ret_identity, name, secret) != 0);
+    identity_encode(ret_identity, &text);
+    r = secret_file_create(data->directory, "identity", buffer_bytes(&text));
+    if (r == 0 && fsync(data->directory) < 0)
+        r = -errno;
+    if (r < 0)
+        return unusable(ret_error, "%s/identity cannot be written: %s", data->path, strerror(-r));
+    return 0;
+}
+
+static int decode_identity(const struct data_dir *data, struct bytes text, const char *name,
+                           struct identity *ret_identity, char *ret_error)
+{
+    if (identity_decode(text, ret_identity) != 0)
+        return unusable(ret_error, "%s/identity is damaged or of another version: restore it",
+                        data->path);
+    if (strcmp(ret_identity->name, name) != 0) {
+        return unusable(ret_error,
+                        "%s belongs to the node named '%s', but this one's name is '%s': set "
+                        "name, or give this node a data_dir of its own",
+                        data->path, ret_identity->name, name);
+    }
+    return 0;
+}
+
+/* Kubernetes opens every file of a volume to the pod's group, each time it mounts the volume. */
+static void protect_identity(const struct data_dir *data)
+{
+    struct stat status;
+
+    if (fstatat(data->directory, "identity", &status, 0) == 0 && S_ISREG(status.st_mode) &&
+        (status.st_mode & (S_IRWXG | S_IRWXO)) != 0 &&
+        fchmodat(data->directory, "identity", S_IRUSR, 0) == 0)
+        log_write(LOG_WARNING, "mode-corrected file=identity from=%03o to=400",
+                  status.st_mode & 0777U);
+}
+
+int data_dir_identity(struct data_dir *data, const char *name, struct identity *ret_identity,
+                      char ret_error[static NODE_ERROR_SIZE])
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    char inner[NODE_ERROR_SIZE];
+
+    if (faccessat(data->directory, "identity", F_OK, 0) < 0 && errno == ENOENT)
+        return make_identity(data, name, ret_identity, ret_error);
+    protect_identity(data);
+    if (secret_file_read(data->directory, "identity", SECRET_FILE_SIZE_MAX, &text, inner) != 0)
+        return unusable(ret_error, "in %.200s: %.250s", data->path, inner);
+    return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
+}
+
+/* Whether shoald could write to the directory, or make it. 0 or -errno. */
+static int could_write(const struct data_dir *data)
+{
+    CLEANUP(mem_freep) char *path = mem_string(data->path);
+
+    if (data->directory < 0 && data->directory != -ENOENT)
+        return data->directory;
+    return access(data->directory < 0 ? dirname(path) : path, W_OK | X_OK) < 0 ? -errno : 0;
+}
+
+int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
+                     struct identity *ret_identity, char ret_error[static NODE_ERROR_SIZE])
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    int fd, r;
+
+    *data = (struct data_dir){.path = path, .store = -1, .lock = -1};
+    data->directory = open_directory(AT_FDCWD, path, false);
+    r = could_write(data);
+    if (r < 0)
+        return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path, strerror(-r),
+                        remedy(-r, true));
+    if (data->directory < 0)
+        return 0;
+    fd = openat(data->directory, "identity", O_RDONLY | O_CLOEXEC);
+    r = fd < 0 ? -errno : read_all(fd, SECRET_FILE_SIZE_MAX, &text);
+    if (fd >= 0)
+        (void)close(fd);
+    if (r == 0)
+        return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
+    return r == -ENOENT ? 0
+                        : unusable(ret_error, "%s/identity cannot be read: %s", path, strerror(-r));
+}
+
+void data_dir_close(struct data_dir *data)
+{
+    int *all[] = {&data->store, &data->directory, &data->lock};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(all); i++) {
+        if (*all[i] >= 0)
+            (void)close(*all[i]);
+        *all[i] = -1;
+    }
+}

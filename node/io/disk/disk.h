@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Carries out the core's disk effects on the log's segments and tells it what came of them; the
+ * rules are in node/base/effect.h.
+ *
+ * Writes go to the page cache at once, on the loop. Syncs, unlinks and the making of spare files
+ * (spares.h) run one after the other on a helper thread. Reads are tried without waiting - through
+ * a window where the bytes are known to be in memory - and go to a second helper thread when they
+ * are not, or when a turn has read its share. */
+#pragma once
+
+#include "node/io/disk/data_dir.h"
+#include "node/io/disk/segments.h"
+#include "node/io/feed.h"
+#include "node/io/worker.h"
+#include "node/metrics/histogram.h"
+
+/* Without waiting; the rest of a turn's reads goes to the helper. Each takes 1 to 2 us: turns stay
+ * short, but a helper costs more than the read. */
+enum { DISK_TURN_READS_MAX = 2048 };
+
+/* So many records are fetched from memory at the same time: that takes little longer than one. */
+enum { DISK_READS_TOGETHER = 8 };
+
+/* Reads that were asked for and are not carried out yet. */
+struct coming_reads {
+    struct coming_read {
+        struct segment *segment; /* NULL: it could not be opened, `error` */
+        uint64_t token, offset, size;
+        int error;
+    } * at;
+    unsigned next, fetched; /* before these they are carried out; fetched from memory */
+    unsigned count, capacity;
+};
+
+struct disk_counters {
+    uint64_t write_bytes, writes_failed, syncs_failed;
+    uint64_t reads_here, reads_elsewhere; /* on the loop; by the helper thread */
+    struct histogram write_us, sync_us;
+    uint64_t free_bytes, total_bytes; /* of the file system, as last seen */
+};
+
+struct disk {
+    struct disk_counters counters;
+    struct ev_loop *loop;
+    struct feed *feed;
+    int store;                   /* descriptor of the store directory, the caller's */
+    const struct data_dir *data; /* leads to the spares of other loops; NULL: there are none */
+    unsigned loops;              /* that share the file system */
+    struct segments segments;
+    uint64_t written, synced; /* write numbers */
+    bool syncing;
+    bool sync_overdue;
+    bool directory_unsynced;
+    bool write_failed; /* until the failed write comes again */
+    bool in_doubt;     /* a sync failed and nothing was written again yet */
+    bool reads_wait;   /* the file system knows no RWF_NOWAIT */
+    bool reads_nowait; /* it does: what was read or written may be read through windows */
+    long waits;        /* pages that this thread had to wait for, when that was looked up */
+    double waits_checked;
+    bool spares_refused;   /* the file system cannot allocate */
+    uint64_t free_bytes;   /* of the file system, when last looked at, less what spares will take */
+    uint64_t usable_bytes; /* what the core is told: spares may count as free */
+    uint64_t told_at_bytes;     /* counters.write_bytes when it was told */
+    uint64_t log_file, log_end; /* of the last write to the log */
+    uint64_t turn_reads, turn_read_bytes;
+    struct coming_reads coming;
+    struct read_job *first_read, *last_read; /* waiting for the helper */
+    unsigned helper_reads;
+    uint64_t helper_bytes;
+    struct buffer scratch;
+    struct worker syncer, reader;
+    ev_timer background, space;
+};
+
+MUST_CHECK int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loop *loop,
+                         struct feed *feed);
+void disk_start(struct disk *disk); /* begins to tell the free space */
+
+void disk_write(struct disk *disk, const struct effect *effect, struct bytes bytes);
+/* disk_next_read carries it out. */
+void disk_read(struct disk *disk, const struct effect *effect);
+/* Carries out reads, the oldest first, until one has an end to tell. False: none has; or, if not
+ * `all` are wanted, a few wait for others to join them. The event's bytes live until the next
+ * call. */
+MUST_CHECK bool disk_next_read(struct disk *disk, bool all, struct event *ret_event);
+void disk_unlink(struct disk *disk, const struct effect *effect);
+
+/* Only for disk.c (disk_space.c). */
+void disk_prepare_file(struct disk *disk); /* before its first write */
+void disk_tell_space(struct disk *disk);   /* and makes spares */
+bool disk_wants_spare(struct disk *disk);  /* of a segment that is given up */
+
+void disk_drop_reads(struct disk *disk); /* only for disk_fini */
+
+/* At the end of a turn: starts a sync if one is due, or wanted for what is written. */
+void disk_turn_end(struct disk *disk, bool sync_wanted);
+/* Finishes what is under way. False: the disk hangs, so the memory must stay. */
+MUST_CHECK bool disk_fini(struct disk *disk);

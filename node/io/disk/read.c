@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The reads of disk.h. */
+#include "node/io/clock.h"
+#include "node/io/disk/disk.h"
+#include "node/io/log.h"
+#include "proto/memory.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+enum {
+    TURN_READ_BYTES_MAX = 8 << 20,
+    SMALL_READ_SIZE = 16 << 10,  /* does not wait behind large ones */
+    HELPER_READS_MAX = 32,       /* with a buffer each; the others wait without */
+    HELPER_BYTES_MAX = 16 << 20, /* of these buffers; a larger read goes alone */
+    SCRATCH_KEPT_MAX = 1 << 20,
+    READ_AHEAD_FROM = 1 << 20,
+    READ_AHEAD_SIZE = 8 << 20,
+};
+
+struct read_job {
+    struct job job;
+    struct disk *disk;
+    struct segment *segment;
+    uint64_t token, offset, size, begun_us;
+    int error;
+    uint8_t *data;
+    size_t got;
+    struct read_job *next;
+};
+
+static void run_read(struct job *job)
+{
+    struct read_job *read = CONTAINER_OF(job, struct read_job, job);
+
+    while (read->got < read->size) {
+        ssize_t got = pread(read->segment->fd, read->data + read->got, read->size - read->got,
+                            (off_t)(read->offset + read->got));
+
+        if (got < 0 && errno == EINTR)
+            continue;
+        if (got < 0)
+            read->error = errno;
+        if (got <= 0)
+            return;
+        read->got += (size_t)got;
+    }
+}
+
+static void start_reads(struct disk *disk)
+{
+    while (disk->first_read && disk->helper_reads < HELPER_READS_MAX) {
+        struct read_job *read = disk->first_read;
+
+        if (disk->helper_reads > 0 && disk->helper_bytes + read->size > HELPER_BYTES_MAX)
+            return; /* what is read is worked on in one turn */
+        disk->first_read = read->next;
+        disk->helper_reads++;
+        disk->helper_bytes += read->size;
+        read->data = mem_resize(NULL, read->size, 1);
+        worker_add(&disk->reader, &read->job);
+    }
+}
+
+static void done_read(struct job *job)
+{
+    struct read_job *read = CONTAINER_OF(job, struct read_job, job);
+    struct disk *disk = read->disk;
+
+    disk->helper_reads--;
+    disk->helper_bytes -= read->size;
+    segments_release(&disk->segments, read->segment);
+    feed_event(disk->feed,
+               (struct event){.kind = EVENT_DISK_READ,
+                              .from = read->token,
+                              .bytes = bytes_of(read->data, read->error ? 0 : read->got),
+                              .error = read->error,
+                              .took_us = MAX(clock_us() - read->begun_us, UINT64_C(1))});
+    mem_free(read->data);
+    mem_free(read);
+    start_reads(disk);
+}
+
+static void read_elsewhere(struct disk *disk, const struct coming_read *coming)
+{
+    struct read_job *read = mem_alloc(sizeof(*read));
+
+    *read = (struct read_job){.job = {.run = run_read, .done = done_read},
+                              .disk = disk,
+                              .segment = coming->segment,
+                              .token = coming->token,
+                              .offset = coming->offset,
+                              .size = coming->size,
+                              .begun_us = clock_us()};
+    disk->counters.reads_elsewhere++;
+    if (disk->first_read)
+        disk->last_read->next = read;
+    else
+        disk->first_read = read;
+    disk->last_read = read;
+    start_reads(disk);
+}
+
+/* The bytes when they can be had without waiting: all of them, or false. */
+static bool read_now(struct disk *disk, const struct coming_read *read)
+{
+    struct segment *segment = read->segment;
+    struct iovec into;
+    bool small = read->size <= SMALL_READ_SIZE;
+    ssize_t got;
+
+    if (disk->turn_reads >= DISK_TURN_READS_MAX ||
+        (disk->turn_read_bytes >= TURN_READ_BYTES_MAX && !small))
+        return false;
+    disk->turn_reads++;
+    disk->turn_read_bytes += read->size;
+    buffer_clear(&disk->scratch);
+    buffer_reserve(&disk->scratch, read->size);
+    if (window_read(&segment->window, read->offset, read->size, disk->scratch.data))
+        return true;
+    into = (struct iovec){.iov_base = disk->scratch.data, .iov_len = read->size};
+    got = preadv2(segment->fd, &into, 1, (off_t)read->offset, disk->reads_wait ? 0 : RWF_NOWAIT);
+    if (got < 0 && errno == EOPNOTSUPP && !disk->reads_wait) {
+        disk->reads_wait = true;
+        log_write(LOG_WARNING, "reads-wait reason=\"the store's file system cannot say whether a "
+                               "read would wait: slow reads will delay other requests\"");
+        got = preadv2(segment->fd, &into, 1, (off_t)read->offset, 0);
+    }
+    if (got < 0 || (uint64_t)got != read->size)
+        return false;
+    if (!disk->reads_wait) {
+        disk->reads_nowait = true;
+        window_note(&segment->window, read->offset, read->size);
+    }
+    return true;
+}
+
+/* A store that opens, or compacts, reads on from where it was: the disk does, too, while the store
+ * looks at what came. One large value is no reason to. */
+static void read_ahead(const struct coming_read *read)
+{
+    struct segment *segment = read->segment;
+    uint64_t end = read->offset + read->size;
+
+    if (read->size < READ_AHEAD_FROM)
+        return;
+    if (read->offset <= segment->read_to && end > segment->read_to)
+        (void)posix_fadvise(segment->fd, (off_t)end, READ_AHEAD_SIZE, POSIX_FADV_WILLNEED);
+    segment->read_to = end;
+}
+
+void disk_read(struct disk *disk, const struct effect *effect)
+{
+    struct coming_reads *coming = &disk->coming;
+    struct coming_read read = {.token = effect->to, .offset = effect->offset, .size = effect->size};
+    bool created;
+
+    read.error = -segments_open(&disk->segments, effect->file, false, &read.segment, &created);
+    if (read.error == 0) {
+        read.segment->users++;
+        read_ahead(&read);
+    }
+    if (coming->count == coming->capacity) {
+        coming->capacity = MAX(16U, coming->capacity * 2);
+        coming->at = mem_resize(coming->at, coming->capacity, sizeof(*coming->at));
+    }
+    coming->at[coming->count++] = read;
+}
+
+/* Fetches what the next reads want from memory, all at the same time. */
+static void fetch(struct coming_reads *coming)
+{
+    unsigned end = MIN(coming->count, coming->next + DISK_READS_TOGETHER);
+
+    for (; coming->fetched < end; coming->fetched++) {
+        const struct coming_read *read = &coming->at[coming->fetched];
+
+        if (read->segment)
+            window_expect(&read->segment->window, read->offset, read->size);
+    }
+}
+
+/* NULL: there is none, or so few that others should join them. */
+static const struct coming_read *next_coming(struct coming_reads *coming, bool all)
+{
+    unsigned left = coming->count - coming->next;
+
+    if (left == 0)
+        coming->count = coming->next = coming->fetched = 0;
+    if (left == 0 || (!all && coming->next == coming->fetched && left < DISK_READS_TOGETHER))
+        return NULL;
+    if (coming->next == coming->fetched)
+        fetch(coming);
+    return &coming->at[coming->next++];
+}
+
+bool disk_next_read(struct disk *disk, bool all, struct event *ret_event)
+{
+    const struct coming_read *read;
+
+    if (disk->scratch.capacity > SCRATCH_KEPT_MAX)
+        buffer_fini(&disk->scratch);
+    while ((read = next_coming(&disk->coming, all))) {
+        *ret_event =
+            (struct event){.kind = EVENT_DISK_READ, .from = read->token, .error = read->error};
+        if (read->error)
+            return true;
+        if (read_now(disk, read)) {
+            disk->counters.reads_here++;
+            segments_release(&disk->segments, read->segment);
+            ret_event->bytes = bytes_of(disk->scratch.data, read->size);
+            return true;
+        }
+        read_elsewhere(disk, read);
+    }
+    return false;
+}
+
+void disk_drop_reads(struct disk *disk)
+{
+    struct coming_reads *coming = &disk->coming;
+
+    for (; coming->next < coming->count; coming->next++) {
+        if (coming->at[coming->next].segment)
+            segments_release(&disk->segments, coming->at[coming->next].segment);
+    }
+    mem_free(coming->at);
+    *coming = (struct coming_reads){0};
+    while (disk->first_read) {
+        struct read_job *read = disk->first_read;
+
+        disk->first_read = read->next;
+        segments_release(&disk->segments, read->segment);
+        mem_free(read);
+    }
+}

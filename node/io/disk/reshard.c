@@ -1,0 +1,428 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/disk/reshard.h"
+
+#include "node/io/clock.h"
+#include "node/io/disk/store_parts.h"
+#include "node/io/disk/store_places.h"
+#include "node/io/disk/store_reader.h"
+#include "node/io/disk/store_switch.h"
+#include "node/io/log.h"
+#include "node/store/copy.h"
+#include "node/store/state_file.h"
+#include "proto/memory.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { TURN_BYTES = 4 << 20, SETTLE_ROUNDS_MAX = 16 };
+
+/* A store that is being written. */
+struct target {
+    struct data_dir data;
+    struct segments segments;
+    struct store *store;
+    struct effects effects;
+    uint64_t turn_bytes; /* put since the last turn */
+};
+
+struct redealing {
+    const struct redeal_options *options;
+    struct data_dir *data;
+    struct data_dir fresh; /* whose `store` is the copy */
+    struct target targets[LOOPS_MAX];
+    struct store_file state;
+    uint64_t store_ids[LOOPS_MAX]; /* of the parts there are: one that was wiped has its own */
+    bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
+    struct store_log_end log_ends[LOOPS_MAX];
+    struct buffer format, layout;
+    unsigned part;  /* the one being copied */
+    bool misplaced; /* it has a record that belongs to another part */
+    struct copied {
+        uint64_t records, unreadable;
+    } copied;
+};
+
+/* --- writing --------------------------------------------------------------------------------- */
+
+static int carry_out(struct target *target, const struct effect *effect, struct bytes bytes)
+{
+    struct event done = {.write = effect->write};
+    struct store_result result;
+    struct segment *segment;
+    bool created;
+    int r;
+
+    if (effect->kind != EFFECT_DISK_WRITE)
+        return 0;
+    r = segments_open_alone(&target->segments, effect->file, true, &segment, &created);
+    if (r == 0)
+        r = segment_write(segment, effect->offset, bytes);
+    if (r == 0 && fdatasync(segment->fd) < 0)
+        r = -errno;
+    if (r < 0)
+        return r;
+    done.kind = EVENT_WRITTEN;
+    (void)!store_step(target->store, &done, &target->effects, &result);
+    done.kind = EVENT_SYNCED;
+    (void)!store_step(target->store, &done, &target->effects, &result);
+    return 0;
+}
+
+/* Writes what was put; true while more comes of it. */
+static int end_turn(struct target *target, bool *ret_more)
+{
+    struct effects effects;
+    int r = 0;
+
+    store_turn_end(target->store, false, &target->effects);
+    effects = target->effects;
+    target->effects = (struct effects){0};
+    *ret_more = false;
+    for (unsigned i = 0; i < effects.count && r == 0; i++) {
+        *ret_more = *ret_more || effects.at[i].kind == EFFECT_DISK_WRITE;
+        r = carry_out(target, &effects.at[i], effect_bytes(&effects, &effects.at[i]));
+    }
+    effects_fini(&effects);
+    target->turn_bytes = 0;
+    return r;
+}
+
+static int settle(struct target *target)
+{
+    bool more = true;
+    int r = 0;
+
+    for (unsigned i = 0; i < SETTLE_ROUNDS_MAX && more && r == 0; i++)
+        r = end_turn(target, &more);
+    return r == 0 && more ? -EIO : r;
+}
+
+static int put(struct redealing *redealing, const struct store_record *record, bool readable)
+{
+    struct target *target = &redealing->targets[record->key.partition % redealing->options->to];
+    uint64_t write;
+    bool more;
+    int r;
+
+    /* The store had more parts than were found: older versions did not write their number down. */
+    redealing->misplaced = record->key.partition % redealing->options->from != redealing->part;
+    if (redealing->misplaced)
+        return -ENOENT;
+    r = readable ? store_put(target->store, record, &write)
+                 : store_put_unreadable(target->store, record, &write);
+    if (r != 0)
+        return -EIO;
+    redealing->copied.records++;
+    redealing->copied.unreadable += !readable;
+    target->turn_bytes += record->object.size + record->key.key.size;
+    return target->turn_bytes >= TURN_BYTES ? end_turn(target, &more) : 0;
+}
+
+/* --- reading --------------------------------------------------------------------------------- */
+
+static void read_on(struct store_copy *copy, struct store_reader *reader)
+{
+    uint64_t offset, size;
+    uint8_t *data;
+    ssize_t got;
+
+    store_copy_want(copy, &offset, &size);
+    data = mem_resize(NULL, size, 1);
+    got = store_reader_read(reader, copy->segment, offset, size, data);
+    store_copy_feed(copy, bytes_of(data, (size_t)MAX(got, 0)), got < 0 ? (int)-got : 0);
+    mem_free(data);
+}
+
+static int copy_segment(struct redealing *redealing, struct store_reader *reader,
+                        const struct store_segment *segment, struct store_copy *copy)
+{
+    int r = 0, next = STORE_COPY_E_READ;
+
+    store_copy_begin(copy, reader->store, segment);
+    while (next != STORE_COPY_E_END && r == 0) {
+        struct store_record record;
+        bool readable;
+
+        next = store_copy_next(copy, &record, &readable);
+        if (next == 0)
+            r = put(redealing, &record, readable);
+        else if (next == STORE_COPY_E_READ)
+            read_on(copy, reader);
+    }
+    return r;
+}
+
+/* A copy of less than the store has does not take its place. `before` counts what came of other
+ * parts. */
+static bool is_whole(const struct copied *copied, const struct copied *before,
+                     const struct store_status *status)
+{
+    return copied->records - before->records == status->keys + status->kept &&
+           copied->unreadable - before->unreadable == status->unreadable;
+}
+
+static int copy_store(struct redealing *redealing, int directory, unsigned index)
+{
+    const struct store_options options = {.segment_bytes = redealing->options->segment_bytes,
+                                          .partitions = redealing->options->partitions,
+                                          .store_id = redealing->store_ids[index],
+                                          .machine_crashed = redealing->crashed[index],
+                                          .log_end = redealing->log_ends[index]};
+    const struct copied before = redealing->copied;
+    CLEANUP(store_reader_fini) struct store_reader reader = {0};
+    CLEANUP(store_copy_fini) struct store_copy copy = {0};
+    struct store_status status;
+    int r = store_reader_open(&reader, directory, &options);
+
+    if (r < 0)
+        return r;
+    store_status(reader.store, &status);
+    redealing->state.lost_history |= status.lost_keys;
+    for (unsigned i = 0; i < reader.count && r == 0; i++)
+        if (reader.listed[i].id < STORE_CHECKPOINT)
+            r = copy_segment(redealing, &reader, &reader.listed[i], &copy);
+    if (r == 0 && reader.error) /* what recovery could not read it took for lost */
+        return -reader.error;
+    return r == 0 && !is_whole(&redealing->copied, &before, &status) ? -EIO : r;
+}
+
+/* --- small files ----------------------------------------------------------------------------- */
+
+static int merge_state(struct redealing *redealing, struct data_dir *part, unsigned index,
+                       char *ret_error)
+{
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    struct store_file *sum = &redealing->state, file;
+    char boot_id[BOOT_ID_SIZE];
+    bool exists = false;
+
+    buffer_clear(&redealing->format);
+    if (data_dir_read(part, NODE_FILE_STATE, &bytes, &exists, ret_error) != 0 ||
+        data_dir_read(part, NODE_FILE_FORMAT, &redealing->format, &exists, ret_error) != 0)
+        return REDEAL_E_FAILED;
+    if (!exists || store_file_decode(buffer_bytes(&bytes), &file) != 0) {
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "part %u of the store in %s lacks FORMAT or state, or they are damaged: set "
+                       "loops back to %u, and the next start says what helps",
+                       index, part->path, redealing->options->from);
+        return REDEAL_E_FAILED;
+    }
+    boot_id_read(boot_id);
+    redealing->store_ids[index] = file.store_id;
+    redealing->log_ends[index] = file.log_end;
+    redealing->crashed[index] = !file.clean && strcmp(file.boot_id, boot_id) != 0;
+    if (file.incarnation < redealing->options->kept_incarnation)
+        file.lost_history = true; /* an older copy of this part was put back */
+    if (redealing->layout.size == 0)
+        buffer_append(&redealing->layout, file.layout.data, file.layout.size);
+    if (index == 0) {
+        *sum = file;
+        return 0;
+    }
+    if (sum->clean && !file.clean)
+        memcpy(sum->boot_id, file.boot_id, sizeof(sum->boot_id));
+    else if (!file.clean && strcmp(sum->boot_id, file.boot_id) != 0)
+        memset(sum->boot_id, 0, sizeof(sum->boot_id)); /* one is not this boot's: nor is this */
+    sum->clean = sum->clean && file.clean;
+    sum->recovered = sum->recovered && file.recovered;
+    sum->lost_history = sum->lost_history || file.lost_history || file.store_id != sum->store_id;
+    sum->incarnation = MAX(sum->incarnation, file.incarnation);
+    return 0;
+}
+
+static int write_files(const struct redealing *redealing, struct target *target)
+{
+    CLEANUP(buffer_fini) struct buffer state = {0};
+    struct store_file file = redealing->state;
+    struct store_status status;
+    int r = data_dir_replace(&target->data, NODE_FILE_FORMAT, buffer_bytes(&redealing->format));
+
+    store_status(target->store, &status);
+    file.log_end = status.log_end;
+    file.loops = redealing->options->to;
+    file.layout = buffer_bytes(&redealing->layout);
+    store_file_encode(&file, &state);
+    small_file_end(&state);
+    if (r == 0)
+        r = data_dir_replace(&target->data, NODE_FILE_STATE, buffer_bytes(&state));
+    return r;
+}
+
+/* --- all of it ------------------------------------------------------------------------------- */
+
+/* The copy lies on the file system of `store`: a part that is elsewhere would change disks. */
+static int check_places(const struct redealing *redealing, char *ret_error)
+{
+    for (unsigned i = 0; i < LOOPS_MAX; i++) {
+        if (!store_place_elsewhere(redealing->data->store, i))
+            continue;
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "loops cannot change while %s/store/loop%u is a mount point or a symbolic "
+                       "link: make it a plain directory, or set loops back to %u",
+                       redealing->data->path, i, redealing->options->from);
+        return REDEAL_E_FAILED;
+    }
+    return 0;
+}
+
+static int open_targets(struct redealing *redealing, char *ret_error)
+{
+    const struct store_options options = {.segment_bytes = redealing->options->segment_bytes,
+                                          .kept_bytes_max = UINT64_MAX,
+                                          .checkpoint_bytes = UINT64_MAX / 2,
+                                          .partitions = redealing->options->partitions,
+                                          .store_id = redealing->state.store_id};
+
+    for (unsigned i = 0; i < redealing->options->to; i++) {
+        struct target *target = &redealing->targets[i];
+
+        if (data_dir_open_loop(&redealing->fresh, i, redealing->options->to, &target->data,
+                               ret_error) != 0)
+            return REDEAL_E_FAILED;
+        segments_init(&target->segments, target->data.store, redealing->options->segment_bytes);
+        target->store = store_new(&options, NULL, 0, &target->effects);
+    }
+    return 0;
+}
+
+static int copy_all(struct redealing *redealing)
+{
+    int r = 0;
+
+    for (unsigned i = 0; i < redealing->options->from && r == 0; i++) {
+        CLEANUP(data_dir_close) struct data_dir part = {.directory = -1, .store = -1, .lock = -1};
+        char error[NODE_ERROR_SIZE];
+
+        if (data_dir_open_loop(redealing->data, i, redealing->options->from, &part, error) != 0)
+            return -EIO;
+        redealing->part = i;
+        r = copy_store(redealing, part.store, i);
+    }
+    for (unsigned i = 0; i < redealing->options->to && r == 0; i++) {
+        r = settle(&redealing->targets[i]);
+        if (r == 0)
+            r = write_files(redealing, &redealing->targets[i]);
+    }
+    return r;
+}
+
+static int read_states(struct redealing *redealing, char *ret_error)
+{
+    int r = 0;
+
+    for (unsigned i = 0; i < redealing->options->from && r == 0; i++) {
+        CLEANUP(data_dir_close) struct data_dir part = {.directory = -1, .store = -1, .lock = -1};
+
+        r = data_dir_open_loop(redealing->data, i, redealing->options->from, &part, ret_error);
+        if (r == 0)
+            r = merge_state(redealing, &part, i, ret_error);
+    }
+    return r;
+}
+
+static int check_partitions(struct redealing *redealing, char *ret_error)
+{
+    char line[32];
+
+    buffer_append_u8(&redealing->format, 0);
+    redealing->format.size--;
+    if (store_file_features((const char *)redealing->format.data, ret_error))
+        return REDEAL_E_FAILED;
+    (void)snprintf(line, sizeof(line), "\npartitions %u\n", redealing->options->partitions);
+    if (strstr((const char *)redealing->format.data, line))
+        return 0;
+    (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                   "store/FORMAT in %s says another number of partitions than the configuration",
+                   redealing->data->path);
+    return REDEAL_E_FAILED;
+}
+
+static void release(struct redealing *redealing)
+{
+    for (unsigned i = 0; i < LOOPS_MAX; i++) {
+        struct target *target = &redealing->targets[i];
+
+        if (!target->store)
+            continue;
+        store_free(target->store);
+        segments_fini(&target->segments);
+        effects_fini(&target->effects);
+        data_dir_close(&target->data);
+    }
+    buffer_fini(&redealing->format);
+    buffer_fini(&redealing->layout);
+    data_dir_close(&redealing->fresh);
+}
+
+static const char *remedy(int error)
+{
+    switch (error) {
+    case ENOSPC:
+    case EDQUOT:
+        return "make room";
+    case EMFILE:
+    case ENFILE:
+        return "raise the limit of open files (ulimit -n, LimitNOFILE)";
+    default:
+        return "check the disk and start again";
+    }
+}
+
+static int make_copy(struct data_dir *data, const struct redeal_options *options,
+                     uint64_t *ret_records, char *ret_error)
+{
+    CLEANUP(release)
+    struct redealing redealing = {
+        .options = options, .data = data, .fresh = {.directory = -1, .store = -1, .lock = -1}};
+    int r = read_states(&redealing, ret_error);
+
+    if (r == 0)
+        r = check_partitions(&redealing, ret_error);
+    if (r == 0)
+        r = check_places(&redealing, ret_error);
+    if (r == 0)
+        r = data_dir_open_fresh(data, STORE_SWITCH_PARTIAL, &redealing.fresh, ret_error);
+    if (r == 0)
+        r = open_targets(&redealing, ret_error);
+    if (r != 0)
+        return r;
+    log_write(LOG_INFO, "loops-change from=%u to=%u hint=\"the store is copied\"", options->from,
+              options->to);
+    r = copy_all(&redealing);
+    if (redealing.misplaced)
+        return store_parts_missing(data, options->from, ret_error);
+    if (r == 0)
+        r = store_switch_commit(data->store);
+    if (r < 0) {
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "the store in %s cannot be copied for loops = %u: %s; it is as it was: %s, "
+                       "or set loops back to %u",
+                       data->path, options->to, strerror(-r), remedy(-r), options->from);
+        return REDEAL_E_FAILED;
+    }
+    *ret_records = redealing.copied.records;
+    return 0;
+}
+
+int redeal(struct data_dir *data, const struct redeal_options *options,
+           char ret_error[static NODE_ERROR_SIZE])
+{
+    uint64_t records = 0;
+    const bool committed = make_copy(data, options, &records, ret_error) == 0;
+    int r = store_switch_recover(data->store); /* a failed copy must not fill the disk */
+
+    if (!committed)
+        return REDEAL_E_FAILED;
+    if (r < 0) {
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "the store in %s was copied for loops = %u, but the copy cannot replace it "
+                       "yet: %s: %s",
+                       data->path, options->to, strerror(-r), remedy(-r));
+        return REDEAL_E_FAILED;
+    }
+    log_write(LOG_INFO, "loops-changed records=%" PRIu64, records);
+    return 0;
+}

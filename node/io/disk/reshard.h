@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A start with another number of loops: everything that lives in the store is copied into stores
+ * for that number, in a directory inside `store`. When the copy is synced it replaces the original
+ * (store_switch.h). If the process dies, the next start begins again or finishes the switch. It
+ * needs room for a second copy, and the time to write it. */
+#pragma once
+
+#include "node/io/disk/data_dir.h"
+#include "node/store/store.h"
+
+struct redeal_options {
+    unsigned from, to; /* loops */
+    uint64_t segment_bytes;
+    unsigned partitions;
+    uint64_t kept_incarnation; /* of the file `cluster`: a part with a lower one is an older copy */
+};
+
+enum redeal_outcome { REDEAL_E_FAILED = 1 };
+
+/* REDEAL_E_FAILED with a sentence. */
+MUST_CHECK int redeal(struct data_dir *data, const struct redeal_options *options,
+                      char ret_error[static NODE_ERROR_SIZE]);

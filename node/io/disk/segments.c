@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/disk/segments.h"
+
+#include "proto/memory.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { ID_DIGITS = 16 };
+
+void segment_name(uint64_t id, char ret_name[static SEGMENT_NAME_SIZE])
+{
+    (void)snprintf(ret_name, SEGMENT_NAME_SIZE, "%016" PRIx64 "%s", id,
+                   id < STORE_CHECKPOINT ? ".log" : ".index");
+}
+
+bool segment_id(const char *name, uint64_t *ret_id)
+{
+    char again[SEGMENT_NAME_SIZE];
+    uint64_t id;
+
+    if (strspn(name, "0123456789abcdef") != ID_DIGITS)
+        return false;
+    id = strtoull(name, NULL, 16);
+    segment_name(id, again);
+    *ret_id = id;
+    return strcmp(name, again) == 0;
+}
+
+static int compare_segments(const void *a, const void *b)
+{
+    const struct store_segment *left = a, *right = b;
+
+    return (left->id > right->id) - (left->id < right->id);
+}
+
+static int list(DIR *directory, struct store_segment **found, unsigned *count)
+{
+    unsigned capacity = 0;
+    struct dirent *entry;
+
+    while ((errno = 0, entry = readdir(directory))) {
+        struct stat status;
+        uint64_t id;
+
+        if (!segment_id(entry->d_name, &id))
+            continue;
+        if (fstatat(dirfd(directory), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) < 0)
+            return -errno;
+        if (*count == capacity) {
+            capacity = MAX(16U, capacity * 2);
+            *found = mem_resize(*found, capacity, sizeof(**found));
+        }
+        (*found)[(*count)++] = (struct store_segment){.id = id, .size = (uint64_t)status.st_size};
+    }
+    return -errno;
+}
+
+int segments_list(int directory, struct store_segment **ret_segments, unsigned *ret_count)
+{
+    struct store_segment *found = NULL;
+    int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *opened = fd < 0 ? NULL : fdopendir(fd);
+    unsigned count = 0;
+    int r;
+
+    if (!opened) {
+        r = -errno;
+        if (fd >= 0)
+            (void)close(fd);
+        return r;
+    }
+    r = list(opened, &found, &count);
+    (void)closedir(opened);
+    if (r < 0) {
+        mem_free(found);
+        return r;
+    }
+    if (count > 1)
+        qsort(found, count, sizeof(*found), compare_segments);
+    *ret_segments = found;
+    *ret_count = count;
+    return 0;
+}
+
+int segments_sync(int directory, const struct store_segment *segments, unsigned count,
+                  char ret_name[static SEGMENT_NAME_SIZE])
+{
+    for (unsigned i = 0; i < count; i++) {
+        int fd, r;
+
+        segment_name(segments[i].id, ret_name);
+        fd = openat(directory, ret_name, O_RDONLY | O_CLOEXEC);
+        if (fd < 0)
+            return -errno;
+        r = fdatasync(fd) < 0 ? -errno : 0;
+        (void)close(fd);
+        if (r < 0)
+            return r;
+    }
+    ret_name[0] = 0;
+    return fsync(directory) < 0 ? -errno : 0;
+}
+
+void segments_init(struct segments *segments, int directory, uint64_t size)
+{
+    *segments = (struct segments){.directory = directory, .size = size};
+    spares_init(&segments->spares, directory, size);
+}
+
+/* Where the segment is, or belongs. */
+static unsigned position(const struct segments *segments, uint64_t id)
+{
+    unsigned low = 0, high = segments->count;
+
+    while (low < high) {
+        unsigned middle = low + (high - low) / 2;
+
+        if (segments->at[middle]->id < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static struct segment *add(struct segments *segments, uint64_t id, int fd)
+{
+    struct segment *segment = mem_alloc(sizeof(*segment));
+    unsigned at = position(segments, id);
+
+    *segment = (struct segment){.id = id, .fd = fd};
+    if (id < STORE_CHECKPOINT)
+        window_open(&segment->window, fd, segments->size);
+    if (segments->count == segments->capacity) {
+        segments->capacity = MAX(16U, segments->capacity * 2);
+        segments->at = mem_resize(segments->at, segments->capacity, sizeof(struct segment *));
+    }
+    memmove(&segments->at[at + 1], &segments->at[at],
+            (segments->count - at) * sizeof(struct segment *));
+    segments->at[at] = segment;
+    segments->count++;
+    return segment;
+}
+
+/* A segment with its blocks allocated syncs faster, and cannot run out of room half written; how
+ * large a checkpoint will be nobody knows, and it may. */
+static int create_file(struct segments *segments, uint64_t id, const char *name)
+{
+    int fd, r;
+
+    if (id < STORE_CHECKPOINT && segments->space != SEGMENTS_SHORT &&
+        spares_take(&segments->spares, name) == 0) {
+        fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
+        return fd < 0 ? -errno : fd;
+    }
+    fd = openat(segments->directory, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -errno;
+    if (id >= STORE_CHECKPOINT || segments->space != SEGMENTS_AMPLE)
+        return fd;
+    if (fallocate(fd, 0, 0, (off_t)segments->size) == 0 || errno == EOPNOTSUPP)
+        return fd;
+    r = -errno;
+    (void)close(fd);
+    (void)unlinkat(segments->directory, name, 0);
+    return r;
+}
+
+/* There are as many segments as there is data, but not as many descriptors. */
+static bool close_idle(struct segments *segments)
+{
+    for (unsigned i = 0; i < segments->count; i++) {
+        const struct segment *segment = segments->at[i];
+
+        if (segment->users > 0 || segment->unsynced || segment->sync_failed)
+            continue;
+        (void)segments_forget(segments, segment->id);
+        return true;
+    }
+    return false;
+}
+
+int segments_open(struct segments *segments, uint64_t id, bool create, struct segment **ret_segment,
+                  bool *ret_created)
+{
+    char name[SEGMENT_NAME_SIZE];
+    unsigned at = position(segments, id);
+    bool created = false;
+    int fd;
+
+    if (at < segments->count && segments->at[at]->id == id) {
+        *ret_segment = segments->at[at];
+        *ret_created = false;
+        return 0;
+    }
+    while (segments->open_max > 0 && segments->count >= segments->open_max && close_idle(segments))
+        ;
+    segment_name(id, name);
+    fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT && create) {
+        fd = create_file(segments, id, name);
+        if (fd < 0)
+            return fd;
+        created = true;
+    }
+    if (fd < 0)
+        return -errno;
+    *ret_segment = add(segments, id, fd);
+    *ret_created = created;
+    return 0;
+}
+
+int segment_write(const struct segment *segment, uint64_t offset, struct bytes bytes)
+{
+    while (bytes.size > 0) {
+        ssize_t written = pwrite(segment->fd, bytes.data, bytes.size, (off_t)offset);
+
+        if (written < 0 && errno == EINTR)
+            continue;
+        if (written <= 0)
+            return written < 0 ? -errno : -EIO;
+        bytes.data += written;
+        bytes.size -= (size_t)written;
+        offset += (size_t)written;
+    }
+    return 0;
+}
+
+static void close_segment(struct segment *segment)
+{
+    window_close(&segment->window);
+    (void)close(segment->fd);
+    mem_free(segment);
+}
+
+void segments_release(struct segments *segments, struct segment *segment)
+{
+    (void)segments;
+    assert(segment->users > 0);
+    if (--segment->users == 0 && segment->unlinked)
+        close_segment(segment);
+}
+
+bool segments_forget(struct segments *segments, uint64_t id)
+{
+    unsigned at = position(segments, id);
+    struct segment *segment;
+    bool sound;
+
+    if (at == segments->count || segments->at[at]->id != id)
+        return true;
+    segment = segments->at[at];
+    sound = !segment->sync_failed;
+    segments->count--;
+    memmove(&segments->at[at], &segments->at[at + 1],
+            (segments->count - at) * sizeof(struct segment *));
+    segment->unlinked = true;
+    if (segment->users == 0)
+        close_segment(segment);
+    return sound;
+}
+
+int segments_open_alone(struct segments *segments, uint64_t id, bool create,
+                        struct segment **ret_segment, bool *ret_created)
+{
+    assert(segments->count <= 1);
+    if (segments->count == 1 && segments->at[0]->id != id)
+        (void)segments_forget(segments, segments->at[0]->id);
+    return segments_open(segments, id, create, ret_segment, ret_created);
+}
+
+void segments_fini(struct segments *segments)
+{
+    for (unsigned i = 0; i < segments->count; i++)
+        close_segment(segments->at[i]);
+    mem_free(segments->at);
+    *segments = (struct segments){.directory = segments->directory};
+}

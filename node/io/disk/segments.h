@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The store's files in its directory, `<16 hexadecimal digits>.log` and, for checkpoints, `.index`,
+ * opened when first used.
+ * A file stays open while a helper thread works on it, even if it has been unlinked. */
+#pragma once
+
+#include "node/io/disk/mapped_segment.h"
+#include "node/io/disk/segment_pool.h"
+#include "node/store/store.h"
+
+#include <sys/types.h>
+
+enum { SEGMENT_NAME_SIZE = 32 };
+
+struct segment {
+    uint64_t id;
+    int fd;
+    unsigned users;   /* jobs on helper threads */
+    bool unsynced;    /* written since its last sync began */
+    bool sync_failed; /* R-sync: never written or synced again */
+    bool unlinked;
+    uint64_t read_to; /* end of its last large read */
+    struct window window;
+};
+
+/* How much space the disk has decides how the file of a new segment is made. */
+enum segments_space {
+    SEGMENTS_AMPLE,     /* of a spare, or allocated whole */
+    SEGMENTS_SHORT,     /* empty: it takes only what is written, so a start costs no space */
+    SEGMENTS_EXHAUSTED, /* less than a segment is free: of a spare, or empty */
+};
+
+/* Fields are private but for reading. */
+struct segments {
+    int directory;     /* descriptor of the store directory, the caller's */
+    uint64_t size;     /* of a segment: what is allocated when it is first written */
+    unsigned open_max; /* with so many open another is closed first, if it can be; 0: no bound */
+    enum segments_space space; /* the caller sets it */
+    unsigned count, capacity;
+    struct segment **at; /* by id */
+    struct spares spares;
+};
+
+void segments_init(struct segments *segments, int directory, uint64_t size);
+
+/* Lists these files of a store directory; the caller frees *ret_segments (mem_free). */
+MUST_CHECK int segments_list(int directory, struct store_segment **ret_segments,
+                             unsigned *ret_count);
+
+/* Makes sure that what a process before this one wrote, and the names, are on the disk. -errno:
+ * ret_name is the file that cannot be opened or synced; empty: it is the directory. */
+MUST_CHECK int segments_sync(int directory, const struct store_segment *segments, unsigned count,
+                             char ret_name[static SEGMENT_NAME_SIZE]);
+
+/* The open segment. With `create` a missing file is made, of a spare one or allocated as far as the
+ * file system can, if it is a segment: *ret_created tells. Else -errno. */
+MUST_CHECK int segments_open(struct segments *segments, uint64_t id, bool create,
+                             struct segment **ret_segment, bool *ret_created);
+/* The same, and no other stays open: for who goes through a store, however many files it has. No
+ * job may be under way. */
+MUST_CHECK int segments_open_alone(struct segments *segments, uint64_t id, bool create,
+                                   struct segment **ret_segment, bool *ret_created);
+/* All of it or -errno. */
+MUST_CHECK int segment_write(const struct segment *segment, uint64_t offset, struct bytes bytes);
+/* Drops one use of a segment. */
+void segments_release(struct segments *segments, struct segment *segment);
+/* Takes the segment out, if it is open; its file is closed when nobody uses it. False: a sync of it
+ * has failed, so it is of no more use. */
+bool segments_forget(struct segments *segments, uint64_t id);
+void segment_name(uint64_t id, char ret_name[static SEGMENT_NAME_SIZE]);
+MUST_CHECK bool segment_id(const char *name, uint64_t *ret_id); /* false: not such a name */
+void segments_fini(struct segments *segments);                  /* no job may be under way */

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/disk/store_parts.h"
+
+#include "node/io/disk/store_places.h"
+#include "node/store/state_file.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+struct parts {
+    uint32_t present; /* a bit for each directory loopN */
+    unsigned end;     /* behind the last of them */
+    unsigned stated;  /* by their files `state`; 0: none says it */
+    bool used, disagree;
+};
+
+int store_parts_missing(const struct data_dir *data, unsigned part,
+                        char ret_error[static NODE_ERROR_SIZE])
+{
+    (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                   "%.250s/store/loop%u is missing: restore it; if it is lost, make an empty "
+                   "directory in its place, and this node starts as catching up",
+                   data->path, part);
+    return DATA_DIR_E_UNUSABLE;
+}
+
+/* 0: not known. The loop that opens the part reports a damaged file. */
+static unsigned stated_count(const struct data_dir *data, int directory)
+{
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    struct data_dir part = {.path = data->path, .store = directory};
+    char error[NODE_ERROR_SIZE];
+    struct store_file file;
+    bool exists;
+
+    if (data_dir_read(&part, NODE_FILE_STATE, &bytes, &exists, error) != 0 ||
+        store_file_decode(buffer_bytes(&bytes), &file) != 0)
+        return 0;
+    return file.loops;
+}
+
+static void look_at(const struct data_dir *data, unsigned number, struct parts *parts)
+{
+    CLEANUP(store_place_close) int directory = store_place_open(data->store, number);
+    unsigned stated;
+
+    if (directory == -ENOENT)
+        return;
+    parts->present |= 1U << number;
+    parts->end = number + 1;
+    parts->used |= store_place_used(data->store, number);
+    stated = stated_count(data, directory);
+    parts->disagree |= stated && parts->stated && stated != parts->stated;
+    parts->stated = MAX(parts->stated, stated);
+}
+
+int store_parts_count(const struct data_dir *data, unsigned *ret_count,
+                      char ret_error[static NODE_ERROR_SIZE])
+{
+    const bool single = store_place_used(data->store, STORE_PLACE_SINGLE);
+    struct parts parts = {0};
+
+    for (unsigned i = 0; i < LOOPS_MAX; i++)
+        look_at(data, i, &parts);
+    if (!parts.used) { /* an interrupted first start leaves empty directories */
+        *ret_count = single;
+        return 0;
+    }
+    if (parts.disagree || single) {
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "%.250s/store mixes files that were written with different numbers of "
+                       "loops; " NODE_STORE_LOST,
+                       data->path);
+        return DATA_DIR_E_UNUSABLE;
+    }
+    *ret_count = MAX(parts.stated ? parts.stated : parts.end, 2U);
+    for (unsigned i = 0; i < *ret_count; i++) {
+        if (!(parts.present & 1U << i))
+            return store_parts_missing(data, i, ret_error);
+    }
+    return 0;
+}

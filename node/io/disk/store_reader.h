@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A store that nobody uses, opened read_only and at once: for `--check`, and to deal its partitions
+ * out anew. */
+#pragma once
+
+#include "node/io/disk/segments.h"
+
+/* All zeroes is closed. */
+struct store_reader {
+    struct segments segments;
+    struct store_segment *listed;
+    unsigned count;
+    struct store *store;
+    int error; /* errno of the last read that failed, and may succeed another time; 0: none did */
+};
+
+/* `directory` stays the caller's. Returns when recovery is over; -errno: it cannot be listed. */
+MUST_CHECK int store_reader_open(struct store_reader *reader, int directory,
+                                 const struct store_options *options);
+/* Whether the log in `directory` is that of this store: some file begins as only its files do. */
+bool store_reader_knows(int directory, const struct store_segment *files, unsigned count,
+                        uint64_t store_id);
+/* Reads one of its files: how many bytes, or -errno. */
+MUST_CHECK ssize_t store_reader_read(struct store_reader *reader, uint64_t segment, uint64_t offset,
+                                     uint64_t size, uint8_t *ret_bytes);
+void store_reader_fini(struct store_reader *reader);

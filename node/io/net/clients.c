@@ -1,0 +1,302 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/net/clients.h"
+
+#include "node/io/log.h"
+#include "node/io/net/net.h"
+#include "proto/rpc.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+enum {
+    /* A client that pipelines large reads and does not take the answers is first read no more,
+     * then, by what was under way already, cut off. */
+    OUTPUT_PAUSE = 1 << 20,
+    OUTPUT_MAX = 128 << 20,
+    SURPLUS_RETRY_MS = 1000,
+    STALL_MS = 150, /* an idle loop wakes every 50 ms */
+};
+
+/* Fields are private. */
+struct client_connection {
+    struct connection connection;
+    struct stranger stranger; /* in no ring: the client is known */
+    bool surplus;             /* accepted when there were too many already */
+    /* The next `stale_bytes` of its input lay unread through a stall of `stall_ms`. The kernel
+     * knows the age of the last message only. */
+    size_t stale_bytes;
+    uint64_t stall_ms, last_age_ms;
+};
+
+static struct clients *clients_of(struct connection *connection)
+{
+    return connection->set->owner;
+}
+
+static void stranger_add(struct clients *clients, struct stranger *stranger)
+{
+    *stranger = (struct stranger){clients->strangers.before, &clients->strangers};
+    stranger->before->after = stranger->after->before = stranger;
+}
+
+static void stranger_remove(struct stranger *stranger)
+{
+    stranger->before->after = stranger->after;
+    stranger->after->before = stranger->before;
+    *stranger = (struct stranger){stranger, stranger};
+}
+
+static void refuse_surplus(struct connection *connection, struct bytes message)
+{
+    const struct rpc_details details = {-1, -1, 0, SURPLUS_RETRY_MS};
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+    CLEANUP(buffer_fini) struct buffer scratch = {0};
+    char words[RPC_MESSAGE_SIZE_MAX], address[ADDRESS_TEXT_SIZE];
+    struct rpc_request request;
+    struct rpc_refusal refusal;
+
+    (void)snprintf(words, sizeof(words),
+                   "this node has its connections_max of %u connections; use another node, or one "
+                   "connection for many requests",
+                   clients_of(connection)->connections_max);
+    address_text(&connection->address, address);
+    log_write(LOG_WARNING, "client-refused code=connections_max client=%s reason=\"%s\"", address,
+              words);
+    if (rpc_request_decode(message, &request, &refusal) != RPC_E_GARBAGE) {
+        rpc_error_encode(&answer, request.id, RPC_OVERLOADED, words, &details);
+        connection_send(connection, request.options.string_errors
+                                        ? rpc_with_string_error(buffer_bytes(&answer), &scratch)
+                                        : buffer_bytes(&answer));
+    }
+    connection_close(connection);
+}
+
+/* How long the client's next message may have lain unread in a stall. */
+static uint64_t take_waited_ms(struct client_connection *client, size_t message_size)
+{
+    if (client->stale_bytes == 0)
+        return 0;
+    if (message_size == client->stale_bytes)
+        client->stall_ms = MIN(client->stall_ms, client->last_age_ms);
+    client->stale_bytes -= MIN(client->stale_bytes, message_size);
+    return client->stall_ms;
+}
+
+static void on_message(struct connection *connection, struct bytes message)
+{
+    struct client_connection *client =
+        CONTAINER_OF(connection, struct client_connection, connection);
+    const struct clients *clients = clients_of(connection);
+
+    client->surplus = client->surplus && clients->connections.count > clients->connections_max;
+    if (client->surplus) {
+        refuse_surplus(connection, message);
+        return;
+    }
+    feed_event(clients->feed, (struct event){.kind = EVENT_CLIENT_BYTES,
+                                             .waited_ms = take_waited_ms(client, message.size),
+                                             .from = connection->id,
+                                             .address = connection->address,
+                                             .bytes = message});
+}
+
+static void on_refused(struct connection *connection, const char *why)
+{
+    feed_event(clients_of(connection)->feed, (struct event){.kind = EVENT_CLIENT_REFUSED,
+                                                            .from = connection->id,
+                                                            .address = connection->address,
+                                                            .bytes = bytes_of_string(why)});
+    connection_close(connection);
+}
+
+static void on_finished(struct connection *connection)
+{
+    feed_event(clients_of(connection)->feed, (struct event){.kind = EVENT_CLIENT_FINISHED,
+                                                            .from = connection->id,
+                                                            .address = connection->address});
+}
+
+static void on_ended(struct connection *connection, int error)
+{
+    stranger_remove(&CONTAINER_OF(connection, struct client_connection, connection)->stranger);
+    feed_event(clients_of(connection)->feed, (struct event){.kind = EVENT_CLIENT_CLOSED,
+                                                            .from = connection->id,
+                                                            .address = connection->address,
+                                                            .error = error});
+}
+
+static const struct connection_type client_type = {
+    .name = "client",
+    .size = sizeof(struct client_connection),
+    .measure = measure_request,
+    .output_pause = OUTPUT_PAUSE,
+    .output_max = OUTPUT_MAX,
+    .on_message = on_message,
+    .on_refused = on_refused,
+    .on_finished = on_finished,
+    .on_ended = on_ended,
+};
+
+/* Those who say nothing, or show no token where one is asked for, must not keep out who has one: to
+ * say hello takes no time, so who has not done it for longest makes room. */
+static void make_room(struct clients *clients)
+{
+    struct stranger *oldest = clients->strangers.after;
+    struct connection *connection;
+
+    if (oldest == &clients->strangers)
+        return;
+    connection = &CONTAINER_OF(oldest, struct client_connection, stranger)->connection;
+    log_write(LOG_WARNING,
+              "client-refused code=crowded client=%s reason=\"connections_max (%u) is reached, "
+              "and it had shown no token\"",
+              connection_name(connection).text, clients->connections_max);
+    connection_end(connection, EBUSY);
+}
+
+static bool has_room(struct listener *listener)
+{
+    struct clients *clients = CONTAINER_OF(listener, struct clients, listener);
+
+    return clients->connections.count < clients->connections_max + clients->surplus_max;
+}
+
+static void on_accept(struct listener *listener, int fd, const struct address *address)
+{
+    struct clients *clients = CONTAINER_OF(listener, struct clients, listener);
+    struct connection *connection =
+        connection_new(&clients->connections, fd, address, CONNECTION_OPEN);
+    struct client_connection *client =
+        CONTAINER_OF(connection, struct client_connection, connection);
+
+    if (clients->connections.count > clients->connections_max)
+        make_room(clients);
+    client->surplus = clients->connections.count > clients->connections_max;
+    connection->stranger = true;
+    stranger_add(clients, &client->stranger);
+    feed_event(
+        clients->feed,
+        (struct event){.kind = EVENT_CLIENT_OPEN, .from = connection->id, .address = *address});
+}
+
+int clients_init(struct clients *clients, const struct address *address,
+                 const struct clients_options *options, struct ev_loop *loop, struct feed *feed)
+{
+    int r;
+
+    *clients = (struct clients){.feed = feed,
+                                .connections_max = options->connections_max,
+                                .surplus_max = options->surplus_max};
+    clients->strangers = (struct stranger){&clients->strangers, &clients->strangers};
+    r = listener_init(&clients->listener, "client", address, loop);
+    if (r < 0)
+        return r;
+    clients->listener.has_room = has_room;
+    clients->listener.on_accept = on_accept;
+    connections_init(&clients->connections, &client_type, loop, clients);
+    clients->connections.unsent_max = options->unsent_bytes_max;
+    clients->connections.kept_max = options->unsent_bytes_max;
+    return 0;
+}
+
+void clients_start(struct clients *clients)
+{
+    listener_start(&clients->listener);
+}
+
+void clients_stop(struct clients *clients)
+{
+    listener_stop(&clients->listener);
+}
+
+static void note_stall(struct connection *connection, uint64_t stall_ms)
+{
+    struct client_connection *client =
+        CONTAINER_OF(connection, struct client_connection, connection);
+
+    client->stall_ms = client->stale_bytes ? MAX(client->stall_ms, stall_ms) : stall_ms;
+    client->stale_bytes = connection->input.kept.size + net_unread(connection->fd);
+    if (client->stale_bytes)
+        client->last_age_ms = net_silent_ms(connection->fd);
+}
+
+void clients_awake(struct clients *clients, uint64_t now_ms)
+{
+    const struct connections *set = &clients->connections;
+    uint64_t gap_ms = clients->awake_ms ? now_ms - clients->awake_ms : 0;
+
+    clients->awake_ms = now_ms;
+    if (gap_ms < STALL_MS)
+        return;
+    listener_accept_waiting(&clients->listener);
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+
+        if (connection && connection->state == CONNECTION_OPEN)
+            note_stall(connection, gap_ms);
+    }
+}
+
+void clients_send(struct clients *clients, uint64_t id, struct bytes bytes)
+{
+    struct connection *connection = connection_find(&clients->connections, id);
+
+    if (connection)
+        connection_send(connection, bytes);
+}
+
+void clients_promise(struct clients *clients, uint64_t id, size_t size)
+{
+    struct connection *connection = connection_find(&clients->connections, id);
+
+    if (connection)
+        connection_promise(connection, size);
+}
+
+void clients_promised(struct clients *clients, uint64_t id, size_t size)
+{
+    struct connection *connection = connection_find(&clients->connections, id);
+
+    if (connection)
+        connection_promised(connection, size);
+}
+
+void clients_known(struct clients *clients, uint64_t id)
+{
+    struct connection *connection = connection_find(&clients->connections, id);
+
+    if (!connection)
+        return;
+    connection->stranger = false;
+    stranger_remove(&CONTAINER_OF(connection, struct client_connection, connection)->stranger);
+}
+
+void clients_close(struct clients *clients, uint64_t id)
+{
+    struct connection *connection = connection_find(&clients->connections, id);
+
+    if (connection)
+        connection_close(connection);
+}
+
+void clients_pause(struct clients *clients, uint64_t id)
+{
+    struct connection *connection = connection_find(&clients->connections, id);
+
+    if (connection)
+        connection_pause(connection);
+}
+
+void clients_resume(struct clients *clients, uint64_t id)
+{
+    struct connection *connection = connection_find(&clients->connections, id);
+
+    if (connection)
+        connection_resume(connection);
+}
+
+void clients_fini(struct clients *clients)
+{
+    listener_stop(&clients->listener);
+    connections_fini(&clients->connections);
+}

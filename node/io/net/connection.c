@@ -1,0 +1,600 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/net/connection.h"
+
+#include "node/io/clock.h"
+#include "node/io/log.h"
+#include "node/io/net/net.h"
+#include "proto/memory.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum {
+    READ_SIZE = 256 << 10,   /* per turn: those who have something to say share it, ... */
+    READ_SIZE_MIN = 4 << 10, /* ... but each gets this, and what it has begun; */
+    READ_CURBED = 1 << 10,   /* where the owner wants less, only this */
+    SEAL_SIZE = 256 << 10,   /* sealed at a time: more would wait for the socket anyway */
+    CROWDED_PAUSE = 16,      /* times less may be unsent before a connection is read no more */
+    SHARE_US = 20000,        /* of a turn, for the messages of one connection, ... */
+    CLOCK_MESSAGES = 8,      /* ... looked at when so many more are through */
+};
+
+static void id_list_add(struct id_list *list, uint64_t id)
+{
+    if (list->count == list->capacity) {
+        list->capacity = MAX(16U, list->capacity * 2);
+        list->at = mem_resize(list->at, list->capacity, sizeof(*list->at));
+    }
+    list->at[list->count++] = id;
+}
+
+static uint64_t now_ms(void)
+{
+    return clock_us() / 1000;
+}
+
+void connections_init(struct connections *set, const struct connection_type *type,
+                      struct ev_loop *loop, void *owner)
+{
+    assert(type->size >= sizeof(struct connection));
+    *set = (struct connections){.type = type, .loop = loop, .owner = owner, .share_us = SHARE_US};
+    set->scratch = mem_alloc(READ_SIZE);
+}
+
+struct connection *connection_find(struct connections *set, uint64_t id)
+{
+    uint32_t slot = (uint32_t)id;
+
+    if (slot >= set->slot_count || set->slots[slot].generation != id >> 32)
+        return NULL;
+    return set->slots[slot].connection;
+}
+
+static uint64_t slot_take(struct connections *set, struct connection *connection)
+{
+    uint32_t slot = set->slot_count;
+
+    if (set->first_free > 0) {
+        slot = set->first_free - 1;
+        set->first_free = set->slots[slot].next_free;
+    } else {
+        set->slots = mem_resize(set->slots, ++set->slot_count, sizeof(*set->slots));
+        set->slots[slot] = (struct connection_slot){0};
+    }
+    set->slots[slot].connection = connection;
+    set->slots[slot].generation++;
+    return (uint64_t)set->slots[slot].generation << 32 | slot;
+}
+
+static void slot_give(struct connections *set, uint64_t id)
+{
+    uint32_t slot = (uint32_t)id;
+
+    set->slots[slot].connection = NULL;
+    set->slots[slot].next_free = set->first_free;
+    set->first_free = slot + 1;
+}
+
+/* Reads whenever what arrives could be used. */
+static void arm(struct connection *connection)
+{
+    bool reads = connection->state == CONNECTION_LINGERING ||
+                 (connection->state == CONNECTION_OPEN && !connection->paused &&
+                  !connection->choked && !connection->late && !connection->finished);
+
+    if (reads)
+        ev_io_start(connection->set->loop, &connection->reader);
+    else
+        ev_io_stop(connection->set->loop, &connection->reader);
+}
+
+static size_t queued(const struct connection *connection)
+{
+    return output_pending(&connection->output).size + output_pending(&connection->content).size;
+}
+
+static size_t unsent(const struct connection *connection)
+{
+    return queued(connection) + connection->promised;
+}
+
+static void count_unsent(struct connection *connection)
+{
+    size_t now = connection->state == CONNECTION_ENDED ? 0 : unsent(connection);
+
+    assert(connection->set->unsent >= connection->counted);
+    connection->set->unsent += now - connection->counted;
+    connection->counted = now;
+}
+
+void connection_end(struct connection *connection, int error)
+{
+    struct connections *set = connection->set;
+
+    if (connection->state == CONNECTION_ENDED)
+        return;
+    connection->state = CONNECTION_ENDED;
+    count_unsent(connection);
+    connection_count_kept(connection);
+    ev_io_stop(set->loop, &connection->reader);
+    ev_io_stop(set->loop, &connection->writer);
+    (void)close(connection->fd);
+    set->count--;
+    id_list_add(&set->ended, connection->id);
+    set->type->on_ended(connection, error);
+}
+
+static bool blocked(struct connection *connection)
+{
+    const struct connections *set = connection->set;
+    size_t pause = set->type->output_pause;
+
+    if (set->unsent_max > 0 && set->unsent > set->unsent_max / 2)
+        pause /= CROWDED_PAUSE;
+    if (pause > 0 && !connection->reads_on && unsent(connection) > pause)
+        connection->choked = true;
+    return connection->state != CONNECTION_OPEN || connection->paused || connection->choked ||
+           connection->late;
+}
+
+static void note_partial(struct connection *connection, bool progress)
+{
+    if (connection->input.kept.size == 0 || blocked(connection))
+        connection->partial_since_ms = 0;
+    else if (progress || connection->partial_since_ms == 0)
+        connection->partial_since_ms = now_ms();
+}
+
+/* Few messages may be much work: what is left of them waits for the next turn, behind others. */
+static void check_share(struct connection *connection, unsigned handed, uint64_t *began_us)
+{
+    uint64_t now_us;
+
+    if (handed % CLOCK_MESSAGES != 0)
+        return;
+    now_us = clock_us();
+    if (handed == CLOCK_MESSAGES)
+        *began_us = now_us;
+    else if (now_us - *began_us >= connection->set->share_us && !connection->late) {
+        connection->late = true;
+        id_list_add(&connection->set->late, connection->id);
+    }
+}
+
+/* Cuts messages off what arrived and hands them on, until nothing is complete or the core has
+ * had enough. */
+static bool hand_on(struct connection *connection, struct bytes arrived)
+{
+    const struct connection_type *type = connection->set->type;
+    struct bytes rest = input_add(&connection->input, arrived);
+    unsigned handed = 0;
+    uint64_t began_us = 0;
+
+    while (!blocked(connection)) {
+        struct bytes message;
+        const char *why = "";
+        int r = input_next(&connection->input, &rest, &message, &why);
+
+        if (r == INPUT_E_MORE)
+            break;
+        if (r != 0) {
+            rest.size = 0;
+            type->on_refused(connection, why);
+            break;
+        }
+        type->on_message(connection, message);
+        check_share(connection, ++handed, &began_us);
+    }
+    input_keep(&connection->input, rest);
+    if (connection->state == CONNECTION_ENDED)
+        return handed > 0;
+    note_partial(connection, handed > 0);
+    arm(connection);
+    connection_count_kept(connection);
+    return handed > 0;
+}
+
+void connection_receive(struct connection *connection, struct bytes content)
+{
+    if (connection->state == CONNECTION_OPEN)
+        (void)hand_on(connection, content);
+}
+
+/* What was complete has been handed on already: whoever is blocked is not read from. */
+static void finish(struct connection *connection)
+{
+    connection->finished = true;
+    input_fini(&connection->input);
+    connection_count_kept(connection);
+    connection->partial_since_ms = 0;
+    arm(connection);
+    connection->set->type->on_finished(connection);
+}
+
+/* Turns stay short, so that the answers of other nodes are not kept waiting by a crowd. */
+static size_t read_size(struct connection *connection)
+{
+    struct connections *set = connection->set;
+    size_t kept = connection->input.kept.size, need = connection->input.need;
+    size_t share = (size_t)READ_SIZE / MAX(1U, set->readers_before);
+
+    set->readers++;
+    share = set->curbed ? READ_CURBED : MAX(share, (size_t)READ_SIZE_MIN);
+    return MIN((size_t)READ_SIZE, MAX(share, need > kept ? need - kept : 0));
+}
+
+static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    struct connection *connection = CONTAINER_OF(watcher, struct connection, reader);
+    struct connections *set = connection->set;
+    ssize_t got = recv(connection->fd, set->scratch, read_size(connection), MSG_DONTWAIT);
+
+    (void)loop;
+    (void)events;
+    if (got < 0 && (errno == EAGAIN || errno == EINTR))
+        return;
+    set->traffic.received_bytes += (size_t)MAX(got, 0);
+    if (got == 0 && connection->state == CONNECTION_OPEN && set->type->on_finished)
+        finish(connection);
+    else if (got <= 0)
+        connection_end(connection, got < 0 ? errno : 0);
+    else if (connection->state == CONNECTION_OPEN && set->type->on_bytes)
+        set->type->on_bytes(connection, bytes_of(set->scratch, (size_t)got));
+    else
+        connection_receive(connection, bytes_of(set->scratch, (size_t)got));
+}
+
+/* Closing while input is unread would reset the connection and could destroy the last answer on
+ * its way; so it says that it is done and waits for the peer. */
+static void linger(struct connection *connection)
+{
+    connection->state = CONNECTION_LINGERING;
+    connection->closing_since_ms = now_ms();
+    if (shutdown(connection->fd, SHUT_WR) < 0) {
+        connection_end(connection, 0);
+        return;
+    }
+    arm(connection);
+}
+
+static void note_resumed(struct connection *connection)
+{
+    if (connection->resumed)
+        return;
+    connection->resumed = true;
+    id_list_add(&connection->set->resumed, connection->id);
+}
+
+static void after_flush(struct connection *connection)
+{
+    struct connections *set = connection->set;
+
+    if (queued(connection) == 0) {
+        ev_io_stop(set->loop, &connection->writer);
+        if (connection->state == CONNECTION_FLUSHING)
+            linger(connection);
+    } else {
+        ev_io_start(set->loop, &connection->writer);
+    }
+    if (connection->choked && unsent(connection) <= set->type->output_pause / 2) {
+        connection->choked = false;
+        note_resumed(connection);
+    }
+}
+
+static void seal(struct connection *connection)
+{
+    struct bytes content = output_pending(&connection->content);
+
+    if (content.size == 0 || output_pending(&connection->output).size >= SEAL_SIZE)
+        return;
+    content.size = MIN(content.size, (size_t)SEAL_SIZE);
+    connection->set->type->seal(connection, content, output_open(&connection->output));
+    output_sent(&connection->content, content.size);
+}
+
+static void flush(struct connection *connection)
+{
+    struct bytes pending;
+
+    seal(connection);
+    if (connection->state == CONNECTION_ENDED)
+        return;
+    pending = output_pending(&connection->output);
+    if (pending.size > 0) {
+        ssize_t sent =
+            send(connection->fd, pending.data, pending.size, MSG_NOSIGNAL | MSG_DONTWAIT);
+
+        if (sent < 0 && errno != EAGAIN && errno != EINTR) {
+            connection_end(connection, errno);
+            return;
+        }
+        output_sent(&connection->output, (size_t)MAX(sent, 0));
+        if (sent > 0 && connection->state == CONNECTION_FLUSHING)
+            connection->closing_since_ms = now_ms();
+        connection->set->traffic.sent_bytes += (size_t)MAX(sent, 0);
+    }
+    count_unsent(connection);
+    after_flush(connection);
+}
+
+static void on_dialled(struct connection *connection)
+{
+    int error = 0;
+    socklen_t size = sizeof(error);
+
+    if (getsockopt(connection->fd, SOL_SOCKET, SO_ERROR, &error, &size) < 0)
+        error = errno;
+    if (error != 0) {
+        connection_end(connection, error);
+        return;
+    }
+    connection->state = CONNECTION_OPEN;
+    ev_io_stop(connection->set->loop, &connection->writer);
+    arm(connection);
+    connection->set->type->on_dialled(connection);
+}
+
+static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    struct connection *connection = CONTAINER_OF(watcher, struct connection, writer);
+
+    (void)loop;
+    (void)events;
+    if (connection->state == CONNECTION_DIALLING)
+        on_dialled(connection);
+    else
+        flush(connection);
+}
+
+struct connection *connection_new(struct connections *set, int fd, const struct address *address,
+                                  enum connection_state state)
+{
+    struct connection *connection = mem_alloc(set->type->size);
+
+    assert(state == CONNECTION_DIALLING || state == CONNECTION_OPEN);
+    *connection = (struct connection){.set = set,
+                                      .fd = fd,
+                                      .state = state,
+                                      .address = *address,
+                                      .input.measure = set->type->measure};
+    connection->id = slot_take(set, connection);
+    set->count++;
+    set->traffic.opened++;
+    net_tune(fd);
+    ev_io_init(&connection->reader, on_readable, fd, EV_READ);
+    ev_io_init(&connection->writer, on_writable, fd, EV_WRITE);
+    if (state == CONNECTION_DIALLING)
+        ev_io_start(set->loop, &connection->writer);
+    arm(connection);
+    return connection;
+}
+
+static void note_dirty(struct connection *connection)
+{
+    if (connection->dirty)
+        return;
+    connection->dirty = true;
+    id_list_add(&connection->set->dirty, connection->id);
+}
+
+/* True when there is room for `more` bytes; else the connection has ended. */
+static bool make_room(struct connection *connection, size_t more)
+{
+    struct connections *set = connection->set;
+    size_t pending = queued(connection);
+
+    if (connection->state != CONNECTION_OPEN)
+        return false;
+    if (pending > 0 && pending + more > set->type->output_max) {
+        log_write(LOG_WARNING, "output-overflow kind=%s unsent_bytes=%zu address=%s",
+                  set->type->name, pending, connection_name(connection).text);
+        connection_end(connection, ENOBUFS);
+        return false;
+    }
+    note_dirty(connection);
+    return true;
+}
+
+static struct connection *greediest(const struct connections *set)
+{
+    struct connection *most = NULL;
+
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+
+        if (connection && (!most || connection->counted > most->counted))
+            most = connection;
+    }
+    assert(most && most->counted > 0);
+    return most;
+}
+
+/* Turns may be long: who reads gets its bytes now, and what others held is given back at once. */
+static void make_spare(struct connections *set)
+{
+    while (set->unsent > set->unsent_max) {
+        struct connection *connection = greediest(set);
+
+        if (queued(connection) > 0 && !ev_is_active(&connection->writer)) {
+            flush(connection);
+            continue;
+        }
+        log_write(LOG_WARNING,
+                  "output-overflow kind=%s unsent_bytes=%zu all_bytes=%zu address=%s "
+                  "reason=\"it has the most unread answers, and the node holds too many\"",
+                  set->type->name, connection->counted, set->unsent,
+                  connection_name(connection).text);
+        connection_end(connection, ENOBUFS);
+        output_fini(&connection->content);
+        output_fini(&connection->output);
+    }
+}
+
+static void note_sent(struct connection *connection)
+{
+    struct connections *set = connection->set;
+
+    count_unsent(connection);
+    if (set->unsent_max > 0)
+        make_spare(set);
+}
+
+static struct buffer *open_content(struct connection *connection)
+{
+    bool seals = connection->set->type->seal;
+
+    return output_open(seals ? &connection->content : &connection->output);
+}
+
+void connection_promise(struct connection *connection, size_t size)
+{
+    connection->promised += size;
+    if (connection->state != CONNECTION_ENDED)
+        note_sent(connection);
+}
+
+void connection_promised(struct connection *connection, size_t size)
+{
+    assert(connection->promised >= size);
+    connection->promised -= size;
+    count_unsent(connection);
+}
+
+void connection_send(struct connection *connection, struct bytes bytes)
+{
+    if (!make_room(connection, bytes.size))
+        return;
+    buffer_append(open_content(connection), bytes.data, bytes.size);
+    note_sent(connection);
+}
+
+void connection_send_frame(struct connection *connection, struct bytes content)
+{
+    if (!make_room(connection, FRAME_HEAD_SIZE + content.size))
+        return;
+    frame_append(open_content(connection), content);
+    note_sent(connection);
+}
+
+struct buffer *connection_wire(struct connection *connection)
+{
+    note_dirty(connection);
+    return output_open(&connection->output);
+}
+
+void connection_pause(struct connection *connection)
+{
+    connection->paused = true;
+    connection->partial_since_ms = 0;
+    arm(connection);
+}
+
+void connection_resume(struct connection *connection)
+{
+    connection->paused = false;
+    note_resumed(connection);
+}
+
+void connection_close(struct connection *connection)
+{
+    if (connection->state == CONNECTION_DIALLING) {
+        connection_end(connection, 0);
+    } else if (connection->state == CONNECTION_OPEN) {
+        connection->state = CONNECTION_FLUSHING;
+        connection->closing_since_ms = now_ms();
+        arm(connection);
+        note_dirty(connection);
+    }
+}
+
+void connections_close_all(struct connections *set)
+{
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        if (set->slots[i].connection)
+            connection_close(set->slots[i].connection);
+    }
+}
+
+/* Both lists may grow while they are walked: what is added is walked too, once. */
+bool connections_hand_on(struct connections *set)
+{
+    bool any = false;
+
+    for (unsigned i = 0; i < set->resumed.count; i++) {
+        struct connection *connection = connection_find(set, set->resumed.at[i]);
+
+        if (!connection || connection->state == CONNECTION_ENDED)
+            continue;
+        connection->resumed = false;
+        any = hand_on(connection, bytes_of(NULL, 0)) || any;
+    }
+    set->resumed.count = 0;
+    return any;
+}
+
+bool connections_next_turn(struct connections *set)
+{
+    bool any = set->late.count > 0;
+
+    for (unsigned i = 0; i < set->late.count; i++) {
+        struct connection *connection = connection_find(set, set->late.at[i]);
+
+        if (!connection || connection->state == CONNECTION_ENDED)
+            continue;
+        connection->late = false;
+        note_resumed(connection);
+    }
+    set->late.count = 0;
+    return any;
+}
+
+void connections_flush(struct connections *set)
+{
+    for (unsigned i = 0; i < set->dirty.count; i++) {
+        struct connection *connection = connection_find(set, set->dirty.at[i]);
+
+        if (!connection || connection->state == CONNECTION_ENDED)
+            continue;
+        connection->dirty = false;
+        if (!ev_is_active(&connection->writer))
+            flush(connection);
+    }
+    set->dirty.count = 0;
+}
+
+static void release(struct connection *connection)
+{
+    slot_give(connection->set, connection->id);
+    input_fini(&connection->input);
+    output_fini(&connection->content);
+    output_fini(&connection->output);
+    mem_free(connection);
+}
+
+void connections_reap(struct connections *set)
+{
+    for (unsigned i = 0; i < set->ended.count; i++)
+        release(connection_find(set, set->ended.at[i]));
+    set->ended.count = 0;
+    set->readers_before = set->readers;
+    set->readers = 0;
+}
+
+void connections_fini(struct connections *set)
+{
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        if (set->slots[i].connection)
+            connection_end(set->slots[i].connection, 0);
+    }
+    connections_reap(set);
+    mem_free(set->slots);
+    mem_free(set->dirty.at);
+    mem_free(set->resumed.at);
+    mem_free(set->late.at);
+    mem_free(set->ended.at);
+    mem_free(set->scratch);
+    *set = (struct connections){0};
+}

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * TCP connections that carry messages: what clients and links have in common. A set of them is
+ * found by id, read with one read per turn and connection, and flushed with one write per turn
+ * and connection; EV_WRITE is armed only when the socket is full.
+ *
+ * Nothing is freed while callbacks run: connections that ended are freed by connections_reap, at
+ * the end of the turn. */
+#pragma once
+
+#include "node/io/net/stream.h"
+#include "proto/address.h"
+
+#include <ev.h>
+
+enum connection_state {
+    CONNECTION_DIALLING = 1, /* nothing can be sent yet */
+    CONNECTION_OPEN,
+    CONNECTION_FLUSHING,  /* closes as soon as what is queued is gone; reads nothing */
+    CONNECTION_LINGERING, /* sent all and said so: discards what arrives until the peer closes */
+    CONNECTION_ENDED,
+};
+
+struct connections;
+
+struct connection {
+    struct connections *set;
+    uint64_t id; /* generation and slot: never 0, never used again */
+    int fd;
+    enum connection_state state;
+    bool paused;               /* the core wants no more */
+    bool choked;               /* the peer does not take what it asked for */
+    bool reads_on;             /* whatever is unsent: it waits for the peer's answers */
+    bool finished;             /* the peer sends no more, and may still read */
+    bool dirty;                /* in the list of those to flush */
+    bool resumed;              /* in the list of those with input that is kept back */
+    bool late;                 /* in the list of those whose input waits for the next turn */
+    bool stranger;             /* set by the owner: ended before others, for what it keeps */
+    uint64_t partial_since_ms; /* when the message that is incomplete began; 0: none is */
+    uint64_t closing_since_ms;
+    struct address address;
+    struct input input;
+    struct output content; /* what was sent, as long as the type's `seal` has not taken it */
+    struct output output;  /* what leaves */
+    size_t promised;       /* bytes that are coming, but wait for the disk */
+    size_t counted;        /* of all three, in the set's `unsent` */
+    size_t kept;           /* of what `input` keeps, in the set's `kept` */
+    ev_io reader, writer;
+};
+
+/* What a set's connections are for. Called outside node_step, or while effects are carried out. */
+struct connection_type {
+    const char *name; /* in the log */
+    size_t size;      /* of the struct that embeds the connection as its first member */
+    measure_function *measure;
+    size_t output_pause; /* with more unsent bytes it reads no more; 0: reads on */
+    size_t output_max;   /* with more it is ended */
+    void (*on_dialled)(struct connection *connection);
+    /* Both or none: what arrives and leaves is sealed. on_bytes is given what arrived, and gives
+     * connection_receive what it holds; `seal` appends to `wire` what is to leave for `content`. */
+    void (*on_bytes)(struct connection *connection, struct bytes arrived);
+    void (*seal)(struct connection *connection, struct bytes content, struct buffer *wire);
+    void (*on_message)(struct connection *connection, struct bytes message);
+    void (*on_refused)(struct connection *connection, const char *why);
+    /* The peer sends no more: who set this closes the connection when all is answered. NULL: the
+     * end of what arrives is the end of the connection. */
+    void (*on_finished)(struct connection *connection);
+    void (*on_ended)(struct connection *connection, int error); /* 0: the peer closed */
+};
+
+struct id_list {
+    uint64_t *at;
+    unsigned count, capacity;
+};
+
+/* Since the start. */
+struct traffic {
+    uint64_t opened, received_bytes, sent_bytes;
+};
+
+/* Fields are private, but for `count`, `traffic` and `slots`. */
+struct connections {
+    struct traffic traffic;
+    const struct connection_type *type;
+    struct ev_loop *loop;
+    void *owner; /* for the type's functions */
+    unsigned count;
+    /* Bytes that wait for the peers of all connections, or for the disk. Beyond half of the bound
+     * they are read from only while little waits for them; beyond the bound the one with the most
+     * is ended. */
+    size_t unsent, unsent_max; /* unsent_max 0: no bound */
+    /* Bytes of messages that are not complete. Beyond the bound the connection is ended that holds
+     * the most for the longest, strangers first. */
+    size_t kept, kept_max; /* kept_max 0: no bound */
+    struct connection_slot {
+        struct connection *connection; /* NULL: free */
+        uint32_t generation;
+        uint32_t next_free; /* index + 1; 0: none */
+    } * slots;
+    uint32_t slot_count, first_free;
+    struct id_list dirty, resumed, late, ended;
+    uint64_t share_us; /* how long a turn may be with one connection's messages, about */
+    uint8_t *scratch;
+    unsigned readers, readers_before; /* read from in this turn and in the one before */
+    bool curbed; /* set by the owner: each is read little in a turn, whoever else reads */
+};
+
+void connections_init(struct connections *set, const struct connection_type *type,
+                      struct ev_loop *loop, void *owner);
+
+/* Takes the descriptor. State CONNECTION_DIALLING calls on_dialled or on_ended later. */
+struct connection *connection_new(struct connections *set, int fd, const struct address *address,
+                                  enum connection_state state);
+struct connection *connection_find(struct connections *set, uint64_t id); /* NULL: ended */
+
+void connection_send(struct connection *connection, struct bytes bytes);
+/* Bytes that will be sent, or will not any more, count as unsent: a turn that reads on meanwhile
+ * has no other bound. */
+void connection_promise(struct connection *connection, size_t size);
+void connection_promised(struct connection *connection, size_t size); /* as many, now or never */
+void connection_send_frame(struct connection *connection, struct bytes content);
+/* Cuts messages off what arrived and hands them on. Only for a type's on_bytes. */
+void connection_receive(struct connection *connection, struct bytes content);
+/* Where to append what leaves as it is, ahead of what was sent and not yet sealed. */
+struct buffer *connection_wire(struct connection *connection);
+void connection_pause(struct connection *connection);
+void connection_resume(struct connection *connection);
+void connection_close(struct connection *connection);          /* after what is queued */
+void connection_end(struct connection *connection, int error); /* at once; calls on_ended */
+
+/* The other end's address, for the log. */
+struct connection_name {
+    char text[ADDRESS_TEXT_SIZE];
+};
+static inline struct connection_name connection_name(const struct connection *connection)
+{
+    struct connection_name name;
+
+    address_text(&connection->address, name.text);
+    return name;
+}
+
+/* Whenever what `input` keeps has changed; may end any connection. Only for connection.c. */
+void connection_count_kept(struct connection *connection);
+
+void connections_close_all(struct connections *set);
+
+/* At the end of a turn: hands on input of connections that were resumed, then... */
+bool connections_hand_on(struct connections *set); /* true: some was handed on */
+/* ... writes what is queued, then... */
+void connections_flush(struct connections *set);
+/* ... frees what ended. */
+void connections_reap(struct connections *set);
+/* Whoever took its share of this turn goes on in the next, which must not wait: true. */
+bool connections_next_turn(struct connections *set);
+
+/* Every second or so: ends connections that are overdue. */
+void connections_sweep(struct connections *set, uint64_t now);
+void connections_fini(struct connections *set);

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The node port's UDP side: gossip, sealed (proto/seal.h). What cannot be sent or taken at once is
+ * lost, as datagrams are. What does not open is dropped and logged, and whoever sent it is told
+ * why, at a bounded rate and in fewer bytes than came. */
+#pragma once
+
+#include "node/io/feed.h"
+#include "node/io/net/sealing.h"
+#include "proto/seal.h"
+
+#include <ev.h>
+
+struct datagram {
+    struct ev_loop *loop;
+    struct feed *feed;
+    const struct sealing *sealing; /* the caller's */
+    struct seal seal;
+    struct buffer sealed, opened; /* the one that is on its way */
+    int fd, family;
+    ev_io reader;
+    uint64_t sent, sent_bytes, received, received_bytes; /* as sealed */
+    uint64_t unsent;                                     /* could not be sent */
+    uint64_t unopened;                                   /* did not open */
+    uint64_t second;                                     /* in which... */
+    unsigned refusals;                                   /* ... so many refusals were sent */
+};
+
+MUST_CHECK int datagram_init(struct datagram *datagram, const struct address *address,
+                             struct ev_loop *loop, struct feed *feed,
+                             const struct sealing *sealing);
+void datagram_start(struct datagram *datagram);
+void datagram_send(struct datagram *datagram, const struct address *address, struct bytes bytes);
+void datagram_fini(struct datagram *datagram);

@@ -1,0 +1,467 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/net/links.h"
+
+#include "node/io/clock.h"
+#include "node/io/log.h"
+#include "node/io/net/net.h"
+#include "node/io/timer.h"
+#include "proto/channel.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum {
+    STRANGERS_MAX = 2048,
+    OUTPUT_PAUSE = 4 << 20, /* answers: with more unsent, no more requests are read */
+    OUTPUT_MAX = 64 << 20,  /* a peer that takes nothing for so long has failed */
+    SENT_REST = 1 << 20, /* what is sent counts as gone when no more is left: the line stays busy */
+    WHY_SIZE = 256,
+    /* What was sent and is not acknowledged for so long ends the link; TCP by itself goes on for a
+     * quarter of an hour. The core gives up on links that it dialled after the same time. */
+    UNACKNOWLEDGED_MS = 10000,
+    /* The kernel also counts the time in which a paused peer's receive buffer is full. */
+    UNACKNOWLEDGED_BULK_MS = 70000,
+};
+static const double dial_s = 1., shake_s = 2., timer_step_s = 0.25;
+
+/* After a key was removed: each of the links that this node dialled ends so long after the one
+ * before it, all of them within `retire_all_s`. Their other ends leave them that time, and some
+ * more. */
+static const double retire_s = 0.25, retire_all_s = 5., retire_accepted_s = 10.;
+
+enum link_phase {
+    LINK_DIALLING, /* the connection is not made */
+    LINK_SHAKING,  /* the channel is not open */
+    LINK_UP,
+    LINK_OVER, /* the core was told, or never knew */
+};
+
+struct link {
+    struct connection connection;
+    enum link_phase phase;
+    uint64_t peer;        /* when dialled */
+    unsigned lane;        /* the same: the core's */
+    struct key_ring keys; /* those that the handshake began with; wiped at its end */
+    struct channel channel;
+    bool begun;             /* the channel is: an accepted one begins with the first byte */
+    uint64_t shaking_since; /* counts handshakes */
+    ev_timer timer;         /* of the phase */
+    double timer_left_s;    /* after the step that `timer` is set to */
+    uint64_t tell;          /* to the core, when it is sent */
+};
+
+static struct links *links_of(struct connection *connection)
+{
+    return connection->set->owner;
+}
+
+static struct link *link_of(struct connection *connection)
+{
+    return CONTAINER_OF(connection, struct link, connection);
+}
+
+static struct ev_loop *loop_of(struct link *link)
+{
+    return link->connection.set->loop;
+}
+
+static void feed_link(struct link *link, struct event event)
+{
+    event.peer = link->peer;
+    event.lane = link->lane;
+    event.address = link->connection.address;
+    feed_event(links_of(&link->connection)->feed, event);
+}
+
+/* The time passes in steps, and a turn of the loop counts as one step however long it takes. So a
+ * peer is not blamed for time in which this node neither sent nor read. */
+static void set_timer(struct link *link, double seconds)
+{
+    const double step_s = MIN(seconds, timer_step_s);
+
+    link->timer_left_s = seconds - step_s;
+    timer_start(loop_of(link), &link->timer, step_s);
+}
+
+static void forget_stranger(struct link *link)
+{
+    links_of(&link->connection)->strangers -= link->connection.stranger;
+    link->connection.stranger = false;
+}
+
+/* Tells the core, once; an accepted link that was never up it has not heard of. */
+static void end_link(struct link *link, int error, const char *why)
+{
+    struct event event = {.kind = EVENT_LINK_DOWN, .bytes = bytes_of_string(why), .error = error};
+    bool known = link->phase == LINK_UP || (link->phase != LINK_OVER && link->peer);
+
+    if (link->phase == LINK_UP)
+        event.from = link->connection.id;
+    link->phase = LINK_OVER;
+    ev_timer_stop(loop_of(link), &link->timer);
+    key_ring_fini(&link->keys);
+    if (known)
+        feed_link(link, event);
+}
+
+/* In words, to the log and, where this node dialled, to the core. What the other side is told is on
+ * the wire already. */
+static void refuse(struct link *link, const char *why)
+{
+    char address[ADDRESS_TEXT_SIZE];
+
+    address_text(&link->connection.address, address);
+    log_write(link->peer ? LOG_ERROR : LOG_WARNING, "link-refused peer=%s reason=\"%s\"", address,
+              why);
+    end_link(link, EPROTO, why);
+    connection_close(&link->connection);
+}
+
+static void begin(struct link *link)
+{
+    const struct sealing *sealing = links_of(&link->connection)->sealing;
+    uint8_t ephemeral[NOISE_KEY_SIZE];
+
+    link->begun = true;
+    link->keys = sealing->ring;
+    random_fill(ephemeral, sizeof(ephemeral));
+    channel_init(&link->channel,
+                 &(struct channel_config){.initiator = link->peer != 0,
+                                          .identity = sealing->identity,
+                                          .keys = &link->keys,
+                                          .cluster_name = sealing->cluster_name,
+                                          .ephemeral_secret = ephemeral},
+                 connection_wire(&link->connection));
+    explicit_bzero(ephemeral, sizeof(ephemeral));
+}
+
+static void shake(struct link *link)
+{
+    link->phase = LINK_SHAKING;
+    link->shaking_since = ++links_of(&link->connection)->shakes;
+    set_timer(link, shake_s);
+}
+
+static void on_dialled(struct connection *connection)
+{
+    shake(link_of(connection));
+    begin(link_of(connection));
+}
+
+static bool has_key(struct link *link)
+{
+    const struct key_ring *ring = &links_of(&link->connection)->sealing->ring;
+
+    return key_ring_find(ring, channel_key_id(&link->channel)) != NULL;
+}
+
+static void on_open(struct link *link)
+{
+    uint64_t proven = channel_peer_id(&link->channel);
+    char why[WHY_SIZE];
+
+    ev_timer_stop(loop_of(link), &link->timer);
+    key_ring_fini(&link->keys);
+    if (link->peer && link->peer != proven) {
+        (void)snprintf(why, sizeof(why),
+                       "another node answers at its address: %016" PRIx64 " instead of %016" PRIx64,
+                       proven, link->peer);
+        refuse(link, why);
+    } else if (!has_key(link)) {
+        refuse(link, "the key that both had was removed during the handshake");
+    } else {
+        link->phase = LINK_UP;
+        forget_stranger(link);
+        feed_link(link, (struct event){
+                            .kind = EVENT_LINK_UP, .from = link->connection.id, .proven = proven});
+    }
+}
+
+static void on_bytes(struct connection *connection, struct bytes arrived)
+{
+    struct links *links = links_of(connection);
+    struct link *link = link_of(connection);
+    int r;
+
+    if (!link->begun)
+        begin(link);
+    buffer_clear(&links->content);
+    r = channel_receive(&link->channel, arrived, &links->content, connection_wire(connection));
+    if (link->phase == LINK_SHAKING && channel_is_open(&link->channel))
+        on_open(link);
+    if (links->content.size > 0 && link->phase == LINK_UP)
+        connection_receive(connection, buffer_bytes(&links->content));
+    if (connection->input.kept.size > 0 && link->phase == LINK_UP && link->peer)
+        feed_link(link, (struct event){.kind = EVENT_LINK_BYTES, .from = connection->id});
+    if (r != 0 && connection->state == CONNECTION_OPEN)
+        refuse(link, channel_why(&link->channel));
+}
+
+static void seal(struct connection *connection, struct bytes content, struct buffer *wire)
+{
+    struct channel *channel = &link_of(connection)->channel;
+    bool had_failed = *channel_why(channel);
+
+    if (channel_send(channel, content, wire) == 0 || had_failed)
+        return;
+    log_write(LOG_WARNING, "link-ended reason=\"%s\"", channel_why(channel));
+    connection_end(connection, EPROTO);
+}
+
+static void on_message(struct connection *connection, struct bytes message)
+{
+    struct bytes content = bytes_of(message.data + FRAME_HEAD_SIZE, message.size - FRAME_HEAD_SIZE);
+
+    feed_link(link_of(connection),
+              (struct event){.kind = EVENT_LINK_BYTES, .from = connection->id, .bytes = content});
+}
+
+static void on_refused(struct connection *connection, const char *why)
+{
+    refuse(link_of(connection), why);
+}
+
+static void on_ended(struct connection *connection, int error)
+{
+    struct link *link = link_of(connection);
+    char address[ADDRESS_TEXT_SIZE];
+
+    if (link->phase == LINK_SHAKING && link->peer) {
+        address_text(&connection->address, address);
+        log_write(LOG_WARNING, "link-refused peer=%s reason=\"during the handshake: %s\"", address,
+                  error ? strerror(error) : "the peer closed the connection");
+    }
+    end_link(link, error, "");
+    forget_stranger(link);
+    channel_fini(&link->channel);
+}
+
+static const struct connection_type link_type = {
+    .name = "link",
+    .size = sizeof(struct link),
+    .measure = measure_frame,
+    .output_pause = OUTPUT_PAUSE,
+    .output_max = OUTPUT_MAX,
+    .on_dialled = on_dialled,
+    .on_bytes = on_bytes,
+    .seal = seal,
+    .on_message = on_message,
+    .on_refused = on_refused,
+    .on_ended = on_ended,
+};
+
+/* A link whose key was removed; it may have been added again meanwhile. */
+static void retire(struct link *link)
+{
+    if (has_key(link))
+        return;
+    log_write(LOG_INFO, "link-retired key=%08" PRIx32 " reason=\"its key was removed\"",
+              channel_key_id(&link->channel));
+    end_link(link, 0, "");
+    connection_close(&link->connection);
+}
+
+static void on_timer(struct ev_loop *loop, ev_timer *watcher, int events)
+{
+    struct link *link = CONTAINER_OF(watcher, struct link, timer);
+
+    (void)loop;
+    (void)events;
+    if (link->timer_left_s > 0.) {
+        set_timer(link, link->timer_left_s);
+        return;
+    }
+    switch (link->phase) {
+    case LINK_DIALLING:
+    case LINK_SHAKING:
+        connection_end(&link->connection, ETIMEDOUT);
+        break;
+    case LINK_UP:
+        retire(link);
+        break;
+    case LINK_OVER:
+        break;
+    }
+}
+
+/* Strangers who connect and say nothing, not enough or nonsense must not keep nodes out: a
+ * handshake is a matter of milliseconds, so who came before the others makes room. */
+static void make_room(struct links *links)
+{
+    struct connections *set = &links->connections;
+    struct link *oldest = NULL;
+
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+
+        if (!connection || !connection->stranger)
+            continue;
+        if (!oldest || link_of(connection)->shaking_since < oldest->shaking_since)
+            oldest = link_of(connection);
+    }
+    assert(oldest != NULL);
+    log_write(LOG_WARNING, "link-refused code=crowded reason=\"too many who do not prove who they "
+                           "are\"");
+    connection_end(&oldest->connection, EBUSY);
+}
+
+static struct link *link_new(struct links *links, int fd, const struct address *address,
+                             enum connection_state state, unsigned limit_ms)
+{
+    struct link *link = link_of(connection_new(&links->connections, fd, address, state));
+
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit_ms, sizeof(limit_ms));
+    ev_init(&link->timer, on_timer);
+    return link;
+}
+
+static void on_accept(struct listener *listener, int fd, const struct address *address)
+{
+    struct links *links = CONTAINER_OF(listener, struct links, listener);
+    struct link *link = link_new(links, fd, address, CONNECTION_OPEN, UNACKNOWLEDGED_MS);
+
+    link->connection.stranger = true;
+    links->strangers++;
+    shake(link);
+    if (links->strangers > links->strangers_max)
+        make_room(links);
+}
+
+int links_init(struct links *links, const struct address *address, struct ev_loop *loop,
+               struct feed *feed, const struct sealing *sealing)
+{
+    int r;
+
+    assert(sealing->ring.count > 0);
+    *links = (struct links){.feed = feed, .sealing = sealing, .strangers_max = STRANGERS_MAX};
+    r = listener_init(&links->listener, "node", address, loop);
+    if (r < 0)
+        return r;
+    links->listener.on_accept = on_accept;
+    connections_init(&links->connections, &link_type, loop, links);
+    return 0;
+}
+
+void links_start(struct links *links)
+{
+    listener_start(&links->listener);
+}
+
+/* The descriptor of a socket that is being connected, or -errno. */
+static int dial(const struct address *address)
+{
+    int family = address_is_ipv4(address) ? AF_INET : AF_INET6;
+    struct sockaddr_storage to;
+    socklen_t size = net_to_socket(address, family, &to);
+    int fd = socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int r;
+
+    if (fd < 0)
+        return -errno;
+    if (connect(fd, (const struct sockaddr *)&to, size) == 0 || errno == EINPROGRESS)
+        return fd;
+    r = -errno;
+    (void)close(fd);
+    return r;
+}
+
+void links_open(struct links *links, uint64_t peer, unsigned lane, const struct address *address)
+{
+    int fd = dial(address);
+    struct link *link;
+
+    assert(peer != 0);
+    if (fd < 0) {
+        feed_event(links->feed, (struct event){.kind = EVENT_LINK_DOWN,
+                                               .peer = peer,
+                                               .lane = lane,
+                                               .address = *address,
+                                               .error = -fd});
+        return;
+    }
+    link = link_new(links, fd, address, CONNECTION_DIALLING,
+                    lane % 2 ? UNACKNOWLEDGED_BULK_MS : UNACKNOWLEDGED_MS);
+    link->peer = peer;
+    link->lane = lane;
+    link->connection.reads_on = true; /* else two nodes could wait for each other */
+    set_timer(link, dial_s);
+}
+
+void links_send(struct links *links, uint64_t id, struct bytes content)
+{
+    struct connection *connection = connection_find(&links->connections, id);
+
+    if (connection)
+        connection_send_frame(connection, content);
+}
+
+void links_tell(struct links *links, uint64_t id, uint64_t size)
+{
+    struct connection *connection = connection_find(&links->connections, id);
+
+    if (!connection)
+        return;
+    link_of(connection)->tell += size;
+    links->telling = true;
+}
+
+void links_tell_sent(struct links *links)
+{
+    struct connections *set = &links->connections;
+    bool telling = links->telling;
+
+    links->telling = false;
+    for (uint32_t i = 0; telling && i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+        struct link *link = connection ? link_of(connection) : NULL;
+        struct event event = {.kind = EVENT_LINK_SENT};
+
+        if (!link || link->tell == 0 || link->phase != LINK_UP)
+            continue;
+        if (connection->counted > SENT_REST) {
+            links->telling = true;
+            continue;
+        }
+        event.from = connection->id;
+        event.write = link->tell;
+        link->tell = 0; /* first: the core may send more */
+        feed_link(link, event);
+    }
+}
+
+void links_close(struct links *links, uint64_t id)
+{
+    struct connection *connection = connection_find(&links->connections, id);
+
+    if (connection)
+        connection_close(connection);
+}
+
+void links_keys_changed(struct links *links)
+{
+    struct connections *set = &links->connections;
+    double step_s = MIN(retire_s, retire_all_s / MAX(set->count, 1U)), at_s = 0.;
+
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+        struct link *link = connection ? link_of(connection) : NULL;
+
+        if (!link || link->phase != LINK_UP || has_key(link))
+            continue;
+        set_timer(link, link->peer ? at_s : retire_accepted_s);
+        at_s += link->peer ? step_s : 0.;
+    }
+}
+
+void links_fini(struct links *links)
+{
+    listener_stop(&links->listener);
+    connections_fini(&links->connections);
+    buffer_fini(&links->content);
+}

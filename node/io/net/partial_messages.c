@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Messages that have begun: how much of them all connections of a set may keep together, for each
+ * may begin one that is large, and never end it; and how long each may take. */
+#include "node/io/clock.h"
+#include "node/io/log.h"
+#include "node/io/net/connection.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+enum {
+    PARTIAL_MS = 30000,        /* to complete a message that has begun, and... */
+    PARTIAL_BYTES_PER_MS = 32, /* ... as much longer as its size takes at this rate */
+    FLUSHING_MS = 30000,       /* without taking any of what is left */
+    LINGERING_MS = 1000,
+    STRANGER_TIMES = 1 << 16, /* what a stranger holds counts so much more */
+};
+
+static uint64_t age_ms(const struct connection *connection, uint64_t now_ms)
+{
+    uint64_t since_ms = connection->partial_since_ms;
+
+    return since_ms > 0 && now_ms > since_ms ? now_ms - since_ms : 0;
+}
+
+/* Who holds the most for the longest: a message that is on its way is there soon. */
+static struct connection *idlest(const struct connections *set)
+{
+    uint64_t now_ms = clock_us() / 1000, most = 0;
+    struct connection *found = NULL;
+
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+        uint64_t held = connection ? connection->kept * (1 + age_ms(connection, now_ms)) : 0;
+
+        if (connection && connection->stranger)
+            held *= STRANGER_TIMES;
+        if (held <= most)
+            continue;
+        most = held;
+        found = connection;
+    }
+    return found;
+}
+
+void connection_count_kept(struct connection *connection)
+{
+    struct connections *set = connection->set;
+    bool ended = connection->state == CONNECTION_ENDED;
+    size_t now = ended ? 0 : connection->input.kept.capacity;
+
+    assert(set->kept >= connection->kept);
+    set->kept += now - connection->kept;
+    connection->kept = now;
+    while (!ended && set->kept_max > 0 && set->kept > set->kept_max) {
+        struct connection *other = idlest(set);
+
+        assert(other != NULL);
+        if (other->kept == set->kept)
+            return; /* alone it may */
+        log_write(LOG_WARNING,
+                  "input-overflow kind=%s kept_bytes=%zu all_bytes=%zu ms=%" PRIu64 " address=%s"
+                  " reason=\"it does not complete its message, and too many others are begun\"",
+                  set->type->name, other->kept, set->kept, age_ms(other, clock_us() / 1000),
+                  connection_name(other).text);
+        connection_end(other, ENOBUFS);
+        input_fini(&other->input);
+    }
+}
+
+static bool overdue(const struct connection *connection, uint64_t now)
+{
+    uint64_t allowed = PARTIAL_MS + connection->input.need / PARTIAL_BYTES_PER_MS;
+
+    switch (connection->state) {
+    case CONNECTION_OPEN:
+        return connection->partial_since_ms > 0 && now > connection->partial_since_ms + allowed;
+    case CONNECTION_FLUSHING:
+        return now > connection->closing_since_ms + FLUSHING_MS;
+    case CONNECTION_LINGERING:
+        return now > connection->closing_since_ms + LINGERING_MS;
+    case CONNECTION_DIALLING: /* has a timer of its own */
+    case CONNECTION_ENDED:
+        break;
+    }
+    return false;
+}
+
+void connections_sweep(struct connections *set, uint64_t now)
+{
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+
+        if (connection && overdue(connection, now))
+            connection_end(connection, ETIMEDOUT);
+    }
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What this node seals links and datagrams with: its identity, the cluster's name and the cluster's
+ * keys. The keys are read when the process starts, and again when it is told that they changed
+ * (SIGHUP). With `insecure = true` the key is made of the cluster's name: everything else is the
+ * same. */
+#pragma once
+
+#include "node/io/config/config.h"
+#include "proto/identity.h"
+#include "proto/key_ring.h"
+
+enum { SEALING_IDS_SIZE = 9 * KEY_RING_MAX + 1 };
+
+enum sealing_outcome {
+    SEALING_E_UNUSABLE = 1, /* *ret_error is a sentence; the keys are those of before */
+    SEALING_E_SAME,         /* nothing changed */
+};
+
+struct sealing {
+    const char *path; /* of the key file, the caller's; NULL: insecure */
+    struct bytes cluster_name;
+    const struct identity *identity; /* the caller's, set before the node runs */
+    uint64_t run;                    /* the same; random, of this process alone (proto/seal.h) */
+    struct key_ring ring;
+};
+
+/* SEALING_E_UNUSABLE. */
+MUST_CHECK int sealing_init(struct sealing *sealing, const struct config *config,
+                            char ret_error[static NODE_ERROR_SIZE]);
+
+/* Reads the key file again; the ring is for the caller to put in place, or to drop. One that shares
+ * no key with the ring in use is refused: with it this node could talk to nobody. UNUSABLE or
+ * SAME. */
+MUST_CHECK int sealing_reload(const struct sealing *sealing, struct key_ring *ret_ring,
+                              char ret_error[static NODE_ERROR_SIZE]);
+
+/* Appends the keys themselves, the primary first (EVENT_KEYS); nothing if insecure. */
+void sealing_secrets(const struct sealing *sealing, struct buffer *secrets);
+
+/* The ids of the keys, for people, the primary first. */
+void sealing_ids(const struct key_ring *ring, char ret_text[static SEALING_IDS_SIZE]);
+
+void sealing_fini(struct sealing *sealing);

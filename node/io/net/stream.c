@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/net/stream.h"
+
+#include "proto/message.h"
+#include "proto/pack.h"
+
+int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
+{
+    return message_size(bytes, &scan_request, ret_size, ret_why);
+}
+
+int measure_frame(struct bytes bytes, size_t *ret_size, const char **ret_why)
+{
+    uint32_t content;
+
+    if (bytes.size < FRAME_HEAD_SIZE) {
+        *ret_size = FRAME_HEAD_SIZE;
+        return SCAN_E_MORE;
+    }
+    content = (uint32_t)bytes.data[0] << 24 | (uint32_t)bytes.data[1] << 16 |
+              (uint32_t)bytes.data[2] << 8 | bytes.data[3];
+    if (content == 0 || content > FRAME_SIZE_MAX) {
+        *ret_why = content ? "frame too large" : "empty frame";
+        return SCAN_E_REFUSED;
+    }
+    *ret_size = FRAME_HEAD_SIZE + (size_t)content;
+    return bytes.size < *ret_size ? SCAN_E_MORE : 0;
+}
+
+void frame_append(struct buffer *buffer, struct bytes content)
+{
+    uint32_t size = (uint32_t)content.size;
+    uint8_t head[FRAME_HEAD_SIZE] = {(uint8_t)(size >> 24), (uint8_t)(size >> 16),
+                                     (uint8_t)(size >> 8), (uint8_t)size};
+
+    assert(content.size > 0);
+    assert(content.size <= FRAME_SIZE_MAX);
+    buffer_append(buffer, head, sizeof(head));
+    buffer_append(buffer, content.data, content.size);
+}
+
+struct bytes input_add(struct input *input, struct bytes arrived)
+{
+    if (input->kept.size == 0)
+        return arrived;
+    buffer_append(&input->kept, arrived.data, arrived.size);
+    return buffer_bytes(&input->kept);
+}
+
+int input_next(struct input *input, struct bytes *rest, struct bytes *ret_message,
+               const char **ret_why)
+{
+    size_t size = 0;
+    int r;
+
+    if (rest->size == 0 || rest->size < input->need)
+        return INPUT_E_MORE;
+    r = input->measure(*rest, &size, ret_why);
+    if (r == SCAN_E_MORE) {
+        assert(size > rest->size);
+        input->need = size;
+        return INPUT_E_MORE;
+    }
+    if (r != 0)
+        return INPUT_E_REFUSED;
+    assert(size > 0 && size <= rest->size);
+    input->need = 0;
+    *ret_message = bytes_of(rest->data, size);
+    rest->data += size;
+    rest->size -= size;
+    return 0;
+}
+
+static void shrink(struct buffer *buffer)
+{
+    if (buffer->size == 0 && buffer->capacity > STREAM_KEPT_SIZE_MAX)
+        buffer_fini(buffer);
+}
+
+void input_keep(struct input *input, struct bytes rest)
+{
+    assert(input->kept.size == 0 || rest.size <= input->kept.size);
+    if (input->kept.size == 0)
+        buffer_append(&input->kept, rest.data, rest.size);
+    else
+        buffer_consume(&input->kept, input->kept.size - rest.size);
+    shrink(&input->kept);
+}
+
+void input_fini(struct input *input)
+{
+    buffer_fini(&input->kept);
+    input->need = 0;
+}
+
+struct bytes output_pending(const struct output *output)
+{
+    if (output->queue.size == 0)
+        return bytes_of(NULL, 0);
+    return bytes_of(output->queue.data + output->sent, output->queue.size - output->sent);
+}
+
+/* What is gone is moved over only when it is the greater part, so each byte moves once. */
+struct buffer *output_open(struct output *output)
+{
+    if (output->sent > output->queue.size / 2) {
+        buffer_consume(&output->queue, output->sent);
+        output->sent = 0;
+    }
+    return &output->queue;
+}
+
+void output_sent(struct output *output, size_t size)
+{
+    assert(size <= output->queue.size - output->sent);
+    output->sent += size;
+    if (output->sent == output->queue.size) {
+        buffer_clear(&output->queue);
+        output->sent = 0;
+        shrink(&output->queue);
+    }
+}
+
+void output_fini(struct output *output)
+{
+    buffer_fini(&output->queue);
+    output->sent = 0;
+}

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/metrics/exposition.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { NUMBER_SIZE = 32, NAME_SIZE_MAX = 128, SECOND_US = 1000000 };
+
+const struct histogram_scale histogram_time = {
+    .count = 18,
+    .microseconds = true,
+    .bounds = {50, 100, 250, 500, 1000, 2500, 5000, 10000, 25000, 50000, 100000, 250000, 500000,
+               1000000, 2500000, 5000000, 10000000, 30000000}};
+const struct histogram_scale histogram_bytes = {.count = 10,
+                                                .bounds = {64, 256, 1 << 10, 4 << 10, 16 << 10,
+                                                           64 << 10, 256 << 10, 1 << 20, 4 << 20,
+                                                           16 << 20}};
+const struct histogram_scale histogram_count = {.count = 9,
+                                                .bounds = {0, 1, 2, 3, 5, 10, 20, 50, 100}};
+
+static void put_text(struct buffer *text, const char *more)
+{
+    buffer_append(text, more, strlen(more));
+}
+
+/* A value as the format wants it, without floats, so that nothing is lost: 1500000 us are 1.5. */
+static void put_number(struct buffer *text, uint64_t value, enum exposition_unit unit)
+{
+    char number[NUMBER_SIZE];
+    unsigned size = 0;
+
+    if (unit == EXPOSITION_MICROSECONDS && value % SECOND_US != 0) {
+        size = (unsigned)snprintf(number, sizeof(number), "%" PRIu64 ".%06" PRIu64,
+                                  value / SECOND_US, value % SECOND_US);
+        while (number[size - 1] == '0')
+            size--;
+    } else {
+        value /= unit == EXPOSITION_MICROSECONDS ? SECOND_US : 1;
+        size = (unsigned)snprintf(number, sizeof(number), "%" PRIu64, value);
+    }
+    buffer_append(text, number, size);
+}
+
+static void put_label(struct buffer *text, const struct exposition_label *label)
+{
+    put_text(text, label->name);
+    put_text(text, "=\"");
+    for (const char *at = label->value; *at; at++) {
+        if (*at == '\n')
+            put_text(text, "\\n");
+        else if (*at == '"' || *at == '\\')
+            buffer_append(text, (const char[]){'\\', *at}, 2);
+        else
+            buffer_append(text, at, 1);
+    }
+    put_text(text, "\"");
+}
+
+void exposition_family(struct buffer *text, const char *name, enum exposition_type type,
+                       const char *help)
+{
+    static const char *const types[] = {"counter", "gauge", "histogram"};
+
+    assert(!strpbrk(help, "\n\\"));
+    put_text(text, "# HELP ");
+    put_text(text, name);
+    put_text(text, " ");
+    put_text(text, help);
+    put_text(text, "\n# TYPE ");
+    put_text(text, name);
+    put_text(text, " ");
+    put_text(text, types[type]);
+    put_text(text, "\n");
+}
+
+void exposition_sample(struct buffer *text, const char *name, const struct exposition_label *labels,
+                       unsigned label_count, uint64_t value, enum exposition_unit unit)
+{
+    put_text(text, name);
+    for (unsigned i = 0; i < label_count; i++) {
+        put_text(text, i == 0 ? "{" : ",");
+        put_label(text, &labels[i]);
+    }
+    put_text(text, label_count ? "} " : " ");
+    put_number(text, value, unit);
+    put_text(text, "\n");
+}
+
+void exposition_histogram(struct buffer *text, const char *name,
+                          const struct exposition_label *label, const struct histogram *histogram,
+                          const struct histogram_scale *scale)
+{
+    enum exposition_unit unit = scale->microseconds ? EXPOSITION_MICROSECONDS : EXPOSITION_NUMBER;
+    char series[NAME_SIZE_MAX], number[NUMBER_SIZE + 1];
+    struct exposition_label labels[2] = {label ? *label : (struct exposition_label){0}};
+    unsigned known = label ? 1 : 0;
+    uint64_t count = 0;
+
+    labels[known] = (struct exposition_label){"le", number};
+    (void)snprintf(series, sizeof(series), "%s_bucket", name);
+    for (unsigned i = 0; i <= scale->count; i++) {
+        CLEANUP(buffer_fini) struct buffer bound = {0};
+
+        if (i < scale->count)
+            put_number(&bound, scale->bounds[i], unit);
+        else
+            put_text(&bound, "+Inf");
+        (void)snprintf(number, sizeof(number), "%.*s", (int)bound.size, (const char *)bound.data);
+        count += histogram->buckets[i];
+        exposition_sample(text, series, labels, known + 1, count, EXPOSITION_NUMBER);
+    }
+    (void)snprintf(series, sizeof(series), "%s_sum", name);
+    exposition_sample(text, series, labels, known, histogram->sum, unit);
+    (void)snprintf(series, sizeof(series), "%s_count", name);
+    exposition_sample(text, series, labels, known, count, EXPOSITION_NUMBER);
+}
+
+void exposition_one(struct buffer *text, const char *name, enum exposition_type type,
+                    const char *help, uint64_t value)
+{
+    exposition_family(text, name, type, help);
+    exposition_sample(text, name, NULL, 0, value, EXPOSITION_NUMBER);
+}

@@ -1,0 +1,430 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/metrics/metrics.h"
+
+#include <string.h>
+
+#define LABEL(name, value) ((const struct exposition_label[]){{(name), (value)}})
+
+static_assert(sizeof(struct counters) % sizeof(uint64_t) == 0, "summed word by word");
+static_assert(sizeof(struct metrics_load) % sizeof(uint64_t) == 0, "summed word by word");
+
+static void add_words(void *sum, const void *part, size_t size)
+{
+    uint64_t *to = sum;
+    const uint64_t *from = part;
+
+    for (size_t i = 0; i < size / sizeof(uint64_t); i++)
+        to[i] += from[i];
+}
+
+/* Both list the layout's members, in its order. */
+static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
+{
+    sum->routed_around = sum->routed_around || part->routed_around;
+    sum->mean_us = MAX(sum->mean_us, part->mean_us);
+    sum->p95_us = MAX(sum->p95_us, part->p95_us);
+    sum->clock_difference_us = MAX(sum->clock_difference_us, part->clock_difference_us);
+    sum->outstanding += part->outstanding;
+    sum->outstanding_bytes += part->outstanding_bytes;
+    sum->hints += part->hints;
+    sum->hints_age_us = MAX(sum->hints_age_us, part->hints_age_us);
+}
+
+void metrics_add(struct metrics *sum, const struct metrics *part)
+{
+    add_words(&sum->counters, &part->counters, sizeof(sum->counters));
+    add_words(&sum->load, &part->load, sizeof(sum->load));
+    survey_report_add(&sum->repair, &part->repair);
+    sum->ready = sum->ready && part->ready;
+    sum->catching_up = sum->catching_up || part->catching_up;
+    sum->disk_failed = sum->disk_failed || part->disk_failed;
+    sum->phase = MIN(sum->phase, part->phase);
+    sum->floor = MAX(sum->floor, part->floor);
+    sum->memory_max += part->memory_max;
+    sum->clients += part->clients;
+    for (unsigned i = 0; i < MIN(sum->peer_count, part->peer_count); i++)
+        add_peer(&sum->peers[i], &part->peers[i]);
+}
+
+/* --- requests -------------------------------------------------------------------------------- */
+
+static const char *method_name(unsigned method)
+{
+    return method == 0 ? "unknown" : rpc_method_text((enum rpc_method)method);
+}
+
+/* All codes of what clients are here for, so that their first error is seen as an increase; of the
+ * rest only what has happened. */
+static void requests_text(const struct counters *counters, struct buffer *text)
+{
+    static const char name[] = "shoal_requests_total";
+
+    exposition_family(text, name, EXPOSITION_COUNTER,
+                      "Clients' requests that this node answered, by outcome.");
+    for (unsigned method = 0; method < METRICS_METHODS; method++) {
+        bool data = method == RPC_GET || method == RPC_PUT || method == RPC_DELETE;
+
+        for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
+            const struct exposition_label labels[] = {
+                {"method", method_name(method)}, {"code", rpc_error_text((enum rpc_error)code)}};
+            uint64_t count = counters->requests[method][code];
+
+            if (data || count > 0 || (method > 0 && code == RPC_OK))
+                exposition_sample(text, name, labels, 2, count, EXPOSITION_NUMBER);
+        }
+    }
+}
+
+static void operations_text(const struct counters *counters, struct buffer *text)
+{
+    static const char name[] = "shoal_peer_operations_total";
+    static const char *const operations[] = {"read", "apply", "forward"};
+    static const char *const outcomes[] = {"done",       "absent",    "stale",
+                                           "overloaded", "disk_full", "disk_failed",
+                                           "unreadable", "not_ready", "memory_full"};
+
+    static_assert(ARRAY_SIZE(outcomes) == MESSAGE_OUTCOME_END, "a word for each outcome");
+    exposition_family(text, name, EXPOSITION_COUNTER,
+                      "What peers asked of this node, by outcome: to read a key, to apply a "
+                      "write, repair or hint, to coordinate a write.");
+    for (unsigned i = 0; i < METRICS_OPERATIONS; i++) {
+        for (unsigned k = 0; k < MESSAGE_OUTCOME_END; k++) {
+            const struct exposition_label labels[] = {{"operation", operations[i]},
+                                                      {"outcome", outcomes[k]}};
+
+            exposition_sample(text, name, labels, 2, counters->operations[i][k], EXPOSITION_NUMBER);
+        }
+    }
+}
+
+struct histograms {
+    const char *name, *help;
+    const struct histogram_scale *scale;
+    const char *label; /* NULL: only one */
+    unsigned count;
+    struct {
+        const char *value; /* of the label */
+        const struct histogram *histogram;
+    } series[METRICS_DATA_METHODS];
+};
+
+static void histograms_text(const struct counters *c, struct buffer *text)
+{
+    const struct histograms all[] = {
+        {"shoal_request_duration_seconds",
+         "From the arrival of a client's request to its answer.",
+         &histogram_time,
+         "method",
+         METRICS_DATA_METHODS,
+         {{"get", &c->request_us[0]}, {"put", &c->request_us[1]}, {"delete", &c->request_us[2]}}},
+        {"shoal_replica_operation_duration_seconds",
+         "From the arrival of a peer's operation to its outcome, without the wait until it is "
+         "written.",
+         &histogram_time,
+         "operation",
+         2,
+         {{"read", &c->operation_us[METRICS_READ]}, {"apply", &c->operation_us[METRICS_APPLY]}}},
+        {"shoal_siblings",
+         "Values that a get found, or that a put or delete left.",
+         &histogram_count,
+         "method",
+         2,
+         {{"get", &c->siblings[0]}, {"put", &c->siblings[1]}}},
+        {"shoal_get_answer_bytes",
+         "Size of the answers to gets.",
+         &histogram_bytes,
+         NULL,
+         1,
+         {{NULL, &c->get_bytes}}},
+        {"shoal_put_object_bytes",
+         "Size of the objects that puts and deletes left.",
+         &histogram_bytes,
+         NULL,
+         1,
+         {{NULL, &c->put_bytes}}},
+    };
+
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+        const struct histograms *family = &all[i];
+
+        exposition_family(text, family->name, EXPOSITION_HISTOGRAM, family->help);
+        for (unsigned k = 0; k < family->count; k++) {
+            const struct exposition_label label = {family->label, family->series[k].value};
+
+            exposition_histogram(text, family->name, family->label ? &label : NULL,
+                                 family->series[k].histogram, family->scale);
+        }
+    }
+}
+
+/* --- single numbers -------------------------------------------------------------------------- */
+
+struct number {
+    const char *name;
+    enum exposition_type type;
+    const char *help;
+    uint64_t value;
+};
+
+static void numbers_text(struct buffer *text, const struct number *numbers, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        exposition_one(text, numbers[i].name, numbers[i].type, numbers[i].help, numbers[i].value);
+}
+
+static void counters_text(const struct counters *c, struct buffer *text)
+{
+    const struct number numbers[] = {
+        {"shoal_forwards_sent_total", EXPOSITION_COUNTER,
+         "Writes handed on to an owner that coordinates them.", c->forwarded},
+        {"shoal_hedges_total", EXPOSITION_COUNTER,
+         "Further replicas asked because an answer to a read was late.", c->hedges},
+        {"shoal_read_repairs_total", EXPOSITION_COUNTER,
+         "Merged objects sent to owners that a read found behind.", c->repairs},
+        {"shoal_fallback_reads_total", EXPOSITION_COUNTER,
+         "Times a fallback was asked for a read in place of an owner.", c->fallback_reads},
+        {"shoal_fallback_writes_total", EXPOSITION_COUNTER,
+         "Times a fallback was asked to keep a write for an owner (sloppy quorum).",
+         c->fallback_writes},
+        {"shoal_hints_stored_total", EXPOSITION_COUNTER,
+         "Writes that this node took to keep for owners that were down.", c->hints_stored},
+        {"shoal_hints_refused_total", EXPOSITION_COUNTER,
+         "Writes for owners that were down which this node had no room to keep.", c->hints_refused},
+        {"shoal_hints_delivered_total", EXPOSITION_COUNTER,
+         "Kept copies that an owner acknowledged durably.", c->handed_off},
+        {"shoal_repair_records_total", EXPOSITION_COUNTER,
+         "Records that a comparison with another owner brought up to date.", c->repair_records},
+        {"shoal_repair_failures_total", EXPOSITION_COUNTER,
+         "Records that a comparison fetched and this node could not store.", c->repair_failures},
+        {"shoal_repair_tree_bytes_total", EXPOSITION_COUNTER,
+         "Bytes of this node's questions about hash trees and of their answers, without records.",
+         c->repair_tree_bytes},
+        {"shoal_slow_requests_total", EXPOSITION_COUNTER,
+         "Requests that took longer than slow_request.", c->slow},
+        {"shoal_garbage_clients_total", EXPOSITION_COUNTER,
+         "Client connections closed because they did not speak MessagePack-RPC.", c->garbage},
+        {"shoal_lost_history_total", EXPOSITION_COUNTER,
+         "Times this store was seen to be older than it should be.", c->evidence},
+    };
+
+    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+}
+
+static void load_text(const struct metrics_load *l, struct buffer *text)
+{
+    const struct number numbers[] = {
+        {"shoal_requests_in_flight", EXPOSITION_GAUGE, "Requests under way.", l->requests},
+        {"shoal_requests_in_flight_bytes", EXPOSITION_GAUGE,
+         "What they hold in memory; inflight_bytes_max is the limit.", l->request_bytes},
+        {"shoal_requests_queued", EXPOSITION_GAUGE, "Requests not begun for want of room.",
+         l->requests_queued},
+        {"shoal_peer_calls_in_flight", EXPOSITION_GAUGE, "Calls to peers without an answer yet.",
+         l->calls},
+        {"shoal_peer_operations_bytes", EXPOSITION_GAUGE,
+         "Peers' operations that wait for the disk or a key.", l->operation_bytes},
+        {"shoal_store_reads_waiting", EXPOSITION_GAUGE, "Reads that wait for the disk.", l->reads},
+        {"shoal_store_locked_keys", EXPOSITION_GAUGE,
+         "Keys with a read-modify-write that waits for the disk.", l->locked_keys},
+        {"shoal_store_writes_unwritten", EXPOSITION_GAUGE,
+         "Writes of the log not yet handed to the system.", l->unwritten},
+        {"shoal_store_writes_unsynced", EXPOSITION_GAUGE, "Writes of the log not yet synced.",
+         l->unsynced},
+        {"shoal_memory_bytes", EXPOSITION_GAUGE, "Index and buffers, about.", l->memory_bytes},
+        {"shoal_store_keys", EXPOSITION_GAUGE, "Records of this node's own partitions.", l->keys},
+        {"shoal_store_live_bytes", EXPOSITION_GAUGE, "Log bytes of records that are current.",
+         l->live_bytes},
+        {"shoal_store_log_bytes", EXPOSITION_GAUGE, "Size of the log.", l->log_bytes},
+        {"shoal_store_segments", EXPOSITION_GAUGE, "Files of the log.", l->segments},
+        {"shoal_store_unreadable_keys", EXPOSITION_GAUGE, "Records known to be damaged.",
+         l->unreadable_keys},
+        {"shoal_store_corrupt_bytes", EXPOSITION_GAUGE,
+         "Damage of the log, found when it was opened and not yet mended.", l->corrupt_bytes},
+        {"shoal_store_compactions_total", EXPOSITION_COUNTER, "Segments compacted.",
+         l->compactions},
+        {"shoal_store_scrubs_total", EXPOSITION_COUNTER,
+         "Finished passes of the scrub over a loop's log.", l->scrubs},
+        {"shoal_store_scrub_pending_bytes", EXPOSITION_GAUGE,
+         "Log bytes that the current pass of the scrub has yet to read.", l->scrub_pending_bytes},
+        {"shoal_hints_pending", EXPOSITION_GAUGE, "Copies kept for owners that are down.",
+         l->hints},
+        {"shoal_hints_pending_bytes", EXPOSITION_GAUGE, "Their size; kept_bytes_max is the limit.",
+         l->hint_bytes},
+    };
+
+    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+}
+
+static void replicas_text(const struct survey_report *r, const struct survey_copies *c,
+                          struct buffer *text)
+{
+    const struct number numbers[] = {
+        {"shoal_partitions_owned", EXPOSITION_GAUGE, "Partitions that this node owns.",
+         r->of[SURVEY_PARTITIONS]},
+        {"shoal_partitions_behind", EXPOSITION_GAUGE, "Own partitions that may lack writes.",
+         r->of[SURVEY_BEHIND]},
+        {"shoal_partitions_recovering", EXPOSITION_GAUGE,
+         "Own partitions that have lost data: their answers count like a fallback's.",
+         r->of[SURVEY_RECOVERING]},
+        {"shoal_repair_behind_bytes", EXPOSITION_GAUGE,
+         "Estimate of the data that this node has still to fetch.", r->of[SURVEY_BEHIND_BYTES]},
+        {"shoal_repair_behind_seconds", EXPOSITION_GAUGE,
+         "For how long some own partition has been behind.", r->of[SURVEY_BEHIND_MS] / 1000},
+        {"shoal_repair_oldest_comparison_seconds", EXPOSITION_GAUGE,
+         "Age of the oldest comparison of an own partition with another owner; at most the uptime.",
+         r->of[SURVEY_OLDEST_MS] / 1000},
+        {"shoal_partitions_degraded", EXPOSITION_GAUGE,
+         "Partitions of the cluster with an owner that is unreachable or behind, as this node sees "
+         "it.",
+         c->partitions_degraded},
+        {"shoal_partitions_below_quorum", EXPOSITION_GAUGE,
+         "Degraded partitions in which no majority of the owners has a good copy.",
+         c->partitions_below_quorum},
+        {"shoal_keys_degraded", EXPOSITION_GAUGE,
+         "Keys of degraded partitions. One running owner counts each key: sum over all nodes.",
+         c->keys_degraded},
+        {"shoal_keys_below_quorum", EXPOSITION_GAUGE,
+         "Keys of partitions below quorum. One running owner counts each key: sum over all nodes.",
+         c->keys_below_quorum},
+    };
+
+    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+}
+
+/* --- the node and its peers ------------------------------------------------------------------ */
+
+static void state_text(const struct metrics *metrics, struct buffer *text)
+{
+    static const char *const states[] = {"opening", "joining", "serving", "stopping"};
+    static const char *const members[] = {"alive", "suspect", "dead", "left", "removed", "unseen"};
+    unsigned phase = MIN(metrics->phase, (unsigned)ARRAY_SIZE(states) - 1);
+
+    static_assert(ARRAY_SIZE(members) == METRICS_MEMBER_STATES, "a word for each state");
+    exposition_family(text, "shoal_build_info", EXPOSITION_GAUGE, "1, with the version.");
+    exposition_sample(text, "shoal_build_info", LABEL("version", SHOAL_VERSION), 1, 1,
+                      EXPOSITION_NUMBER);
+    exposition_family(text, "shoal_node_state", EXPOSITION_GAUGE, "1 for the state it is in.");
+    for (unsigned i = 0; i < ARRAY_SIZE(states); i++)
+        exposition_sample(text, "shoal_node_state", LABEL("state", states[i]), 1, i == phase,
+                          EXPOSITION_NUMBER);
+    exposition_family(
+        text, "shoal_members", EXPOSITION_GAUGE,
+        "Nodes, this one too, by what gossip says of them; unseen: of the layout, but "
+        "not heard of since this one started.");
+    for (unsigned i = 0; i < METRICS_MEMBER_STATES; i++)
+        exposition_sample(text, "shoal_members", LABEL("state", members[i]), 1, metrics->members[i],
+                          EXPOSITION_NUMBER);
+    exposition_family(text, "shoal_members_differing", EXPOSITION_GAUGE,
+                      "Running members in which this setting differs from this node's.");
+    for (unsigned i = 0; i < MEMBER_SETTINGS; i++) {
+        exposition_sample(text, "shoal_members_differing",
+                          LABEL("setting", member_setting_names[i]), 1, metrics->differing[i],
+                          EXPOSITION_NUMBER);
+    }
+}
+
+static void whole_text(const struct metrics *m, struct buffer *text)
+{
+    const struct number numbers[] = {
+        {"shoal_node_ready", EXPOSITION_GAUGE, "1 if /readyz says so.", m->ready},
+        {"shoal_store_catching_up", EXPOSITION_GAUGE,
+         "1 while this node refills partitions that have lost data.", m->catching_up},
+        {"shoal_disk_failed", EXPOSITION_GAUGE, "1 once the disk failed: no writes any more.",
+         m->disk_failed},
+        {"shoal_tokens_stale", EXPOSITION_GAUGE,
+         "1 if the last reload of client_auth_file failed: revoked tokens still work.",
+         m->tokens_stale},
+        {"shoal_disk_floor", EXPOSITION_GAUGE,
+         "Free space of the disk: 0 enough, 1 no puts of clients, 2 nor hints, 3 only what makes "
+         "room.",
+         m->floor},
+        {"shoal_layout_version", EXPOSITION_GAUGE, "Version of the layout; 0: none yet.",
+         m->layout_version},
+        {"shoal_memory_max_bytes", EXPOSITION_GAUGE,
+         "Limit of shoal_memory_bytes, past which new keys are refused; 0: none.", m->memory_max},
+        {"shoal_client_connections", EXPOSITION_GAUGE, "Clients connected.", m->clients},
+        {"shoal_gossip_sent_datagrams_total", EXPOSITION_COUNTER, "Gossip datagrams sent.",
+         m->gossip.sent},
+        {"shoal_gossip_received_datagrams_total", EXPOSITION_COUNTER,
+         "Gossip datagrams received and opened.", m->gossip.received},
+        {"shoal_gossip_probes_total", EXPOSITION_COUNTER, "Peers probed.", m->gossip.probes},
+        {"shoal_gossip_probes_failed_total", EXPOSITION_COUNTER, "Probes without an answer.",
+         m->gossip.probes_failed},
+        {"shoal_gossip_refutations_total", EXPOSITION_COUNTER,
+         "Times others took this node for dead and it spoke up.", m->gossip.refutations},
+        {"shoal_gossip_twins_total", EXPOSITION_COUNTER,
+         "Times another process was seen under this node's identity.", m->gossip.twins},
+        {"shoal_gossip_health", EXPOSITION_GAUGE, "Lifeguard's local score: 0 is well, 8 is slow.",
+         m->gossip.health},
+    };
+
+    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+}
+
+static void dropped_text(const struct metrics *metrics, struct buffer *text)
+{
+    static const char name[] = "shoal_gossip_dropped_datagrams_total";
+    const struct number reasons[] = {
+        {"malformed", EXPOSITION_COUNTER, NULL, metrics->gossip.malformed},
+        {"wrong_version", EXPOSITION_COUNTER, NULL, metrics->gossip.wrong_version},
+        {"wrong_cluster", EXPOSITION_COUNTER, NULL, metrics->gossip.wrong_cluster}};
+
+    exposition_family(text, name, EXPOSITION_COUNTER, "Gossip datagrams opened and not used.");
+    for (size_t i = 0; i < ARRAY_SIZE(reasons); i++)
+        exposition_sample(text, name, LABEL("reason", reasons[i].name), 1, reasons[i].value,
+                          EXPOSITION_NUMBER);
+}
+
+static uint64_t peer_value(const struct metrics_peer *peer, unsigned which)
+{
+    const uint64_t values[] = {
+        peer->routed_around, peer->mean_us,           peer->p95_us,
+        peer->outstanding,   peer->outstanding_bytes, peer->clock_difference_us,
+        peer->hints,         peer->hints_age_us};
+
+    return values[which];
+}
+
+static void peers_text(const struct metrics *metrics, struct buffer *text)
+{
+    static const struct {
+        const char *name, *help;
+        enum exposition_unit unit;
+    } families[] = {
+        {"shoal_peer_routed_around", "1 while this node believes the peer down.",
+         EXPOSITION_NUMBER},
+        {"shoal_peer_latency_mean_seconds", "What its answers to reads have taken lately.",
+         EXPOSITION_MICROSECONDS},
+        {"shoal_peer_latency_p95_seconds",
+         "95th percentile of the same, after which a read is hedged.", EXPOSITION_MICROSECONDS},
+        {"shoal_peer_outstanding", "Calls to the peer without an answer yet.", EXPOSITION_NUMBER},
+        {"shoal_peer_outstanding_bytes", "Their size.", EXPOSITION_NUMBER},
+        {"shoal_peer_clock_difference_seconds",
+         "How far its wall clock is ahead of or behind this node's; 0 if unknown.",
+         EXPOSITION_MICROSECONDS},
+        {"shoal_peer_hints_pending", "Hints that this node keeps for the peer.", EXPOSITION_NUMBER},
+        {"shoal_peer_hints_age_seconds",
+         "How long hints have been waiting for the peer; at most this node's uptime.",
+         EXPOSITION_MICROSECONDS},
+    };
+
+    for (unsigned i = 0; i < ARRAY_SIZE(families); i++) {
+        exposition_family(text, families[i].name, EXPOSITION_GAUGE, families[i].help);
+        for (unsigned k = 0; k < metrics->peer_count; k++)
+            exposition_sample(text, families[i].name, LABEL("peer", metrics->peers[k].name), 1,
+                              peer_value(&metrics->peers[k], i), families[i].unit);
+    }
+}
+
+void metrics_text(const struct metrics *metrics, struct buffer *text)
+{
+    state_text(metrics, text);
+    whole_text(metrics, text);
+    requests_text(&metrics->counters, text);
+    histograms_text(&metrics->counters, text);
+    operations_text(&metrics->counters, text);
+    counters_text(&metrics->counters, text);
+    load_text(&metrics->load, text);
+    replicas_text(&metrics->repair, &metrics->load.copies, text);
+    dropped_text(metrics, text);
+    peers_text(metrics, text);
+}

@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Requests to peers that have no answer yet: their numbers, the bound on what waits for one peer,
+ * and who is told of an answer or of its loss. */
+#include "node/machine.h"
+#include "proto/memory.h"
+#include "repair/handoff.h"
+
+enum {
+    PEER_CALLS_MAX = 1 << 16,
+    PEER_BYTES_MAX = 48 << 20,   /* below what a driver takes for one link */
+    REPAIR_BYTES_MAX = 12 << 20, /* read repair leaves room for copies that come home */
+    CALL_OVERHEAD = 128,
+    CALLS_MAX = 1 << 20,
+    CALL_SLOT_BITS = 20,
+};
+
+static struct call *call_new(struct node *node)
+{
+    struct call *call = node->free_call;
+
+    if (call) {
+        node->free_call = call->next;
+        call->id += UINT64_C(1) << CALL_SLOT_BITS;
+    } else {
+        if (node->call_count == node->call_capacity) {
+            node->call_capacity = MAX(256U, node->call_capacity * 2);
+            node->calls = mem_resize(node->calls, node->call_capacity, sizeof(struct call *));
+        }
+        call = mem_alloc(sizeof(*call));
+        call->id = (UINT64_C(1) << CALL_SLOT_BITS) | node->call_count;
+        node->calls[node->call_count++] = call;
+    }
+    node->calls_open++;
+    return call;
+}
+
+struct call *call_find(const struct node *node, uint64_t id)
+{
+    uint64_t slot = id & ((UINT64_C(1) << CALL_SLOT_BITS) - 1);
+    struct call *call = slot < node->call_count ? node->calls[slot] : NULL;
+
+    return call && call->kind != CALL_FREE && call->id == id ? call : NULL;
+}
+
+/* What nobody waits for goes on a link of its own, so that requests and pings never wait for it. */
+static struct peer *lane_for(struct peer *peer, enum call_kind kind)
+{
+    bool bulk = kind == CALL_HANDOFF || kind == CALL_REPAIR || kind == CALL_EXCHANGE;
+
+    return peer && bulk ? peer->bulk : peer;
+}
+
+/* A message larger than the bound may go alone. */
+static bool queue_is_full(const struct peer *peer, enum call_kind kind, uint64_t bytes)
+{
+    uint64_t bytes_max = kind == CALL_REPAIR ? REPAIR_BYTES_MAX : PEER_BYTES_MAX;
+
+    return peer->outstanding >= PEER_CALLS_MAX ||
+           (peer->outstanding > 0 && peer->outstanding_bytes + bytes > bytes_max);
+}
+
+struct call *peer_call(struct node *node, struct peer *peer, struct call_for what,
+                       struct message *message, struct after after)
+{
+    uint64_t bytes = CALL_OVERHEAD + message->bucket.size + message->key.size +
+                     message->object.size + message->payload.size;
+    struct call *call;
+
+    peer = lane_for(peer, what.kind);
+    if (!peer || !peer->greeted || node->calls_open >= CALLS_MAX ||
+        (what.kind != CALL_PING && queue_is_full(peer, what.kind, bytes)))
+        return NULL;
+    call = call_new(node);
+    call->kind = what.kind;
+    call->bytes = bytes;
+    call->peer = peer;
+    call->owner = what.owner;
+    call->target = what.target;
+    call->sent_awake_ms = node->awake_ms;
+    call->sent_us = node->now_us;
+    call->late_awake_ms =
+        node->awake_ms + handoff_timeout_ms(peer->outstanding_bytes + call->bytes);
+    call->next = NULL;
+    call->previous = peer->last_call;
+    if (peer->last_call)
+        peer->last_call->next = call;
+    else
+        peer->first_call = call;
+    peer->last_call = call;
+    peer->outstanding++;
+    peer->outstanding_bytes += bytes;
+    message->id = call->id;
+    link_send(node, peer->link, message, after);
+    return call;
+}
+
+uint64_t peer_latency_us(const struct node *node, const struct peer *peer)
+{
+    uint64_t owed_us = peer->first_call ? node->now_us - peer->first_call->sent_us : 0;
+
+    return MAX(peer->latency.mean_us, owed_us);
+}
+
+uint64_t peer_cost(const struct node *node, const struct peer *peer)
+{
+    return (peer_latency_us(node, peer) + 1) * (peer->outstanding + 1);
+}
+
+void call_end(struct node *node, struct call *call)
+{
+    struct peer *peer = call->peer;
+
+    assert(call->kind != CALL_FREE);
+    if (call->previous)
+        call->previous->next = call->next;
+    else
+        peer->first_call = call->next;
+    if (call->next)
+        call->next->previous = call->previous;
+    else
+        peer->last_call = call->previous;
+    assert(peer->outstanding > 0);
+    peer->outstanding--;
+    peer->outstanding_bytes -= call->bytes;
+    call->kind = CALL_FREE;
+    call->owner = NULL;
+    call->previous = NULL;
+    call->next = node->free_call;
+    node->free_call = call;
+    node->calls_open--;
+}
+
+void call_abandon(struct call *call)
+{
+    assert(call->kind != CALL_FREE);
+    call->kind = CALL_ABANDONED;
+    call->owner = NULL;
+}
+
+void call_fail(struct node *node, struct call *call, unsigned outcome)
+{
+    switch (call->kind) {
+    case CALL_GET:
+    case CALL_PUT:
+    case CALL_FORWARD:
+        requests_failed(node, call, outcome);
+        break;
+    case CALL_EXCHANGE:
+        repair_driver_answer(node, NULL);
+        break;
+    case CALL_HANDOFF:
+        handoff_failed(node, call);
+        break;
+    case CALL_PING:
+        call->peer->pinging = false;
+        call_end(node, call);
+        break;
+    case CALL_REPAIR:
+    case CALL_LAYOUT:
+    case CALL_ABANDONED:
+        call_end(node, call);
+        break;
+    case CALL_FREE:
+        assert(false);
+        break;
+    }
+}
+
+/* What they do about it may end other calls of the list and begin new ones: so the ids are noted
+ * first. */
+void calls_tell_down(struct node *node, struct peer *peer)
+{
+    CLEANUP(mem_freep) uint64_t *ids = mem_alloc(peer->outstanding * sizeof(*ids));
+    unsigned count = 0;
+
+    for (const struct call *call = peer->first_call; call; call = call->next)
+        ids[count++] = call->id;
+    assert(count == peer->outstanding);
+    for (unsigned i = 0; i < count; i++) {
+        struct call *call = call_find(node, ids[i]);
+
+        if (call &&
+            (call->kind == CALL_GET || call->kind == CALL_PUT || call->kind == CALL_FORWARD))
+            requests_down(node, call);
+    }
+}
+
+static enum message_kind answer_kind(enum call_kind kind)
+{
+    switch (kind) {
+    case CALL_PING:
+        return MESSAGE_PONG;
+    case CALL_GET:
+        return MESSAGE_READ_REPLY;
+    case CALL_PUT:
+    case CALL_REPAIR:
+    case CALL_HANDOFF:
+        return MESSAGE_APPLIED;
+    case CALL_FORWARD:
+        return MESSAGE_FORWARDED;
+    case CALL_LAYOUT:
+        return MESSAGE_LAYOUT;
+    case CALL_EXCHANGE:
+        return MESSAGE_EXCHANGED;
+    case CALL_FREE:
+    case CALL_ABANDONED:
+        break;
+    }
+    return MESSAGE_KIND_END;
+}
+
+bool call_answered(struct node *node, const struct peer *peer, const struct message *message)
+{
+    struct call *call = call_find(node, message->id);
+
+    if (!call || call->peer != peer)
+        return true;
+    if (call->kind != CALL_ABANDONED && message->kind != answer_kind(call->kind))
+        return false;
+    if (message->kind == MESSAGE_READ_REPLY) /* late ones too */
+        latency_add(&call->peer->latency, node->now_us - call->sent_us);
+    switch (call->kind) {
+    case CALL_GET:
+    case CALL_PUT:
+    case CALL_FORWARD:
+        requests_reply(node, call, message);
+        break;
+    case CALL_EXCHANGE:
+        repair_driver_answer(node, message);
+        break;
+    case CALL_HANDOFF:
+        handoff_reply(node, call, message);
+        break;
+    case CALL_PING:
+        peer_clock_sample(node, call->peer, message, call->sent_us / 1000);
+        survey_pong(node, call->peer, message);
+        call->peer->pinging = false;
+        call_end(node, call);
+        break;
+    case CALL_LAYOUT:
+        call_end(node, call);
+        membership_learned(node, message->payload);
+        break;
+    case CALL_REPAIR:
+    case CALL_ABANDONED:
+        call_end(node, call);
+        break;
+    case CALL_FREE:
+        assert(false);
+        break;
+    }
+    return true;
+}

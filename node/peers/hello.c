@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/hello.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+void link_hello(struct node *node, struct link *link, const struct known *greeter)
+{
+    struct message hello = {
+        .kind = MESSAGE_HELLO,
+        .features = MESSAGE_FEATURE_EXCHANGE,
+        .flags = greeter && greeter->older ? MESSAGE_OLDER : 0,
+        .version_min = LINK_VERSION,
+        .version_max = LINK_VERSION,
+        .node_id = node->config.node_id,
+        .incarnation = node->incarnation,
+        .store_id = node->store_id,
+        .name = bytes_of_string(node->config.name),
+        .cluster = bytes_of_string(node->config.cluster_name),
+        .partitions = node->config.partitions,
+        .n_max = node->config.n_max,
+        .layout = node->layout ? node->layout->digest : 0,
+        .expect = buffer_bytes(&node->expect),
+        .loop = node->config.loop,
+        .loops = node->config.loops,
+        .clock_ms = node->now_ms,
+        .wall_ms = node->wall_ms,
+    };
+
+    link_send(node, link->id, &hello, (struct after){0});
+}
+
+/* The first line of `a` that is not in `b`; both are sorted lines. Empty: there is none. */
+static struct bytes line_missing(struct bytes a, struct bytes b)
+{
+    while (a.size) {
+        const uint8_t *end = memchr(a.data, '\n', a.size);
+        size_t size = end ? (size_t)(end - a.data) + 1 : a.size;
+        struct bytes line = bytes_of(a.data, size);
+        bool at_start = b.size >= size && memcmp(b.data, line.data, size) == 0;
+
+        if (!end || !at_start)
+            return line;
+        a = bytes_of(a.data + size, a.size - size);
+        b = bytes_of(b.data + size, b.size - size);
+    }
+    return bytes_of(NULL, 0);
+}
+
+static bool check_expect(const struct node *node, const struct message *hello, char *ret_why)
+{
+    struct bytes mine = buffer_bytes(&node->expect);
+    struct bytes odd = line_missing(mine, hello->expect);
+    const char *side = "only here";
+
+    if (node->layout || hello->layout || bytes_equal(mine, hello->expect))
+        return true;
+    if (odd.size == 0) {
+        odd = line_missing(hello->expect, mine);
+        side = "only at the peer";
+    }
+    (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                   "the lists under `expect` differ: '%.*s' is named %s; give all nodes the "
+                   "same list",
+                   (int)(odd.size ? MIN(odd.size - 1, 64U) : 0),
+                   odd.size ? (const char *)odd.data : "", side);
+    return false;
+}
+
+static bool check_number(const char *field, uint64_t mine, uint64_t theirs, char *ret_why)
+{
+    if (mine == theirs)
+        return true;
+    (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                   "`%s` differs: %" PRIu64 " here, %" PRIu64 " at the peer; it must be the same "
+                   "on all nodes of a cluster",
+                   field, mine, theirs);
+    return false;
+}
+
+/* The layout's member of this name is another node. */
+static bool check_name(const struct node *node, const struct message *hello, char *ret_why)
+{
+    for (unsigned i = 0; node->layout && i < node->layout->member_count; i++) {
+        const struct layout_member *member = &node->layout->members[i];
+
+        if (member->removed || member->id == hello->node_id ||
+            !bytes_equal(hello->name, bytes_of_string(member->name)))
+            continue;
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                       "two nodes are called '%s': the layout has one with the identity "
+                       "%016" PRIx64
+                       "; give the other another name or, if it is the same that lost "
+                       "its data_dir, its file `identity` back",
+                       member->name, member->id);
+        return false;
+    }
+    return true;
+}
+
+static bool check_identity(const struct node *node, const struct link *link,
+                           const struct message *hello, char *ret_why)
+{
+    if (link->proven && link->proven != hello->node_id) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                       "it claims the identity %016" PRIx64 ", but its key is that of %016" PRIx64,
+                       hello->node_id, link->proven);
+        return false;
+    }
+    if (hello->node_id == node->config.node_id) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                       "two nodes have the identity %016" PRIx64 "; each needs its own: one data "
+                       "directory was copied from the other",
+                       hello->node_id);
+        return false;
+    }
+    if (bytes_equal(hello->name, bytes_of_string(node->config.name))) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                       "two nodes are called '%s'; give each its own name", node->config.name);
+        return false;
+    }
+    if (link->peer && link->peer->id != hello->node_id) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                       "another node answers at its address: %016" PRIx64 " instead of "
+                       "%016" PRIx64,
+                       hello->node_id, link->peer->id);
+        return false;
+    }
+    return true;
+}
+
+/* It was started with another number of loops, and gossip has not said so yet. */
+static bool check_loop(const struct link *link, const struct message *hello, char *ret_why)
+{
+    unsigned loops = MAX(hello->loops, 1U); /* an older version has one, and does not say so */
+
+    if (!link->dialled || (hello->loop == link->peer->loop && loops == link->peer->loops))
+        return true;
+    (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                   "loop %u of %u answers at the address of loop %u of %u: it is told anew",
+                   hello->loop, loops, link->peer->loop, link->peer->loops);
+    return false;
+}
+
+/* Two processes with one identity: whose link lives is there, the other stays out. */
+static bool check_twin(const struct node *node, const struct link *link,
+                       const struct message *hello, char *ret_why)
+{
+    const struct peer *peer = peer_of(node, hello->node_id);
+
+    if (node->has_twin) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE, "another process has this node's identity");
+        return false;
+    }
+    if (link->dialled || !peer_usable(peer) || peer->incarnation == hello->incarnation)
+        return true;
+    (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                   "another process has the identity %016" PRIx64 " and lives: a data directory "
+                   "was copied, or a node was started twice",
+                   hello->node_id);
+    return false;
+}
+
+bool link_check_hello(const struct node *node, const struct link *link, const struct message *hello,
+                      char ret_why[static LINK_REFUSAL_SIZE])
+{
+    struct bytes cluster = bytes_of_string(node->config.cluster_name);
+
+    if (hello->version_min > LINK_VERSION || hello->version_max < LINK_VERSION) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                       "no common protocol version: %d here, %u to %u at the peer; upgrade one "
+                       "version at a time",
+                       LINK_VERSION, hello->version_min, hello->version_max);
+        return false;
+    }
+    if (!bytes_equal(hello->cluster, cluster)) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                       "`cluster_name` differs: '%s' here, '%.*s' at the peer",
+                       node->config.cluster_name, (int)MIN(hello->cluster.size, 64U),
+                       (const char *)hello->cluster.data);
+        return false;
+    }
+    if (!check_number("partitions", node->config.partitions, hello->partitions, ret_why) ||
+        !check_number("n_max", node->config.n_max, hello->n_max, ret_why) ||
+        !check_identity(node, link, hello, ret_why) || !check_name(node, hello, ret_why) ||
+        !check_twin(node, link, hello, ret_why) || !check_expect(node, hello, ret_why) ||
+        !check_loop(link, hello, ret_why))
+        return false;
+    if (node->layout && hello->layout && node->layout->digest != hello->layout) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
+                       "two clusters of one name were formed apart: layout %016" PRIx64
+                       " here, %016" PRIx64 " at the peer; merging them is not possible yet: keep "
+                       "them apart, or give up what one of them stores",
+                       node->layout->digest, hello->layout);
+        return false;
+    }
+    return true;
+}

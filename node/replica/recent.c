@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replica/recent.h"
+
+#include "proto/memory.h"
+#include "proto/siphash.h"
+
+enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS };
+
+static_assert(RECENT_TABLE_IDS <= PLACES / 4 * 3, "a free place is a few steps away");
+
+struct __attribute__((packed)) place {
+    uint64_t mark; /* 0: free */
+    uint16_t variant;
+};
+
+/* Open addressing: an id lies at the place that its mark says, or in the next free one. */
+struct table {
+    uint64_t last_ms; /* when it took its last id */
+    uint32_t count;
+    struct place places[PLACES];
+};
+
+/* Tables are filled one after the other and never rearranged: growing costs no pause, and what is
+ * written lies in one table. Only a retry looks at all of them. */
+struct recent {
+    uint8_t key[HASH_KEY_SIZE];
+    uint64_t lost_ms; /* the newest id that is in no table any more */
+    unsigned count;
+    struct table *tables[RECENT_TABLES_MAX]; /* the newest first: it is being filled */
+};
+
+/* Clients choose the id: without a secret, theirs could take the mark of another key's. */
+static uint64_t mark_of(const struct recent *recent, uint64_t position, const struct request_id *id)
+{
+    uint8_t bytes[sizeof(position) + REQUEST_ID_SIZE];
+    uint64_t mark;
+
+    memcpy(bytes, &position, sizeof(position));
+    memcpy(bytes + sizeof(position), id->bytes, REQUEST_ID_SIZE);
+    mark = siphash64(recent->key, bytes_of(bytes, sizeof(bytes)));
+    return mark ? mark : 1;
+}
+
+static uint32_t home_of(uint64_t mark)
+{
+    return (uint32_t)(mark >> (64 - PLACE_BITS));
+}
+
+/* Where `mark` lies, or would. */
+static uint32_t place_of(const struct table *table, uint64_t mark)
+{
+    uint32_t place = home_of(mark);
+
+    while (table->places[place].mark != 0 && table->places[place].mark != mark)
+        place = (place + 1) % PLACES;
+    return place;
+}
+
+struct recent *recent_new(const uint8_t key[static HASH_KEY_SIZE])
+{
+    struct recent *recent = mem_alloc(sizeof(*recent));
+
+    memcpy(recent->key, key, HASH_KEY_SIZE);
+    recent->tables[recent->count++] = mem_alloc(sizeof(struct table));
+    return recent;
+}
+
+void recent_free(struct recent *recent)
+{
+    while (recent && recent->count > 0)
+        mem_free(recent->tables[--recent->count]);
+    mem_free(recent);
+}
+
+uint64_t recent_memory(const struct recent *recent)
+{
+    return sizeof(*recent) + recent->count * sizeof(struct table);
+}
+
+/* The first table is full: puts an empty one before it, the last one if that is old enough. */
+static void turn_over(struct recent *recent, uint64_t now_ms)
+{
+    struct table *table = NULL;
+
+    while (recent->count == RECENT_TABLES_MAX ||
+           (recent->count > 0 && now_ms - recent->tables[recent->count - 1]->last_ms > RECENT_MS)) {
+        mem_free(table);
+        table = recent->tables[--recent->count];
+        recent->lost_ms = table->last_ms;
+    }
+    if (table)
+        memset(table, 0, sizeof(*table));
+    else
+        table = mem_alloc(sizeof(*table));
+    for (unsigned i = recent->count; i > 0; i--)
+        recent->tables[i] = recent->tables[i - 1];
+    recent->tables[0] = table;
+    recent->count++;
+}
+
+void recent_expect(const struct recent *recent, uint64_t position, const struct request_id *id)
+{
+    __builtin_prefetch(&recent->tables[0]->places[home_of(mark_of(recent, position, id))], 1);
+}
+
+struct recent_put recent_put_of(const struct version *version)
+{
+    struct recent_put put = {.id = version->request_id};
+
+    if (version->flags & VERSION_NAMED) {
+        put.variant = request_id_variant(&put.id);
+        request_id_set_variant(&put.id, 0);
+    }
+    return put;
+}
+
+void recent_add(struct recent *recent, uint64_t position, const struct recent_put *put,
+                uint64_t now_ms)
+{
+    uint64_t mark = mark_of(recent, position, &put->id);
+    struct table *table;
+
+    if (recent->tables[0]->count == RECENT_TABLE_IDS)
+        turn_over(recent, now_ms);
+    table = recent->tables[0];
+    table->places[place_of(table, mark)] = (struct place){mark, put->variant};
+    table->last_ms = now_ms;
+    table->count++;
+}
+
+/* Stands at the complement of the position, and outlives all ids that came before it. */
+static const struct recent_put forgotten;
+
+void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)
+{
+    recent_add(recent, ~position, &forgotten, now_ms);
+}
+
+static const struct place *find(const struct recent *recent, uint64_t mark)
+{
+    for (unsigned i = 0; i < recent->count; i++) {
+        const struct table *table = recent->tables[i];
+        const struct place *place = &table->places[place_of(table, mark)];
+
+        if (place->mark == mark)
+            return place;
+    }
+    return NULL;
+}
+
+bool recent_forgot(const struct recent *recent, const struct request_id *id, uint64_t now_ms,
+                   uint64_t wall_ms)
+{
+    return recent->lost_ms > 0 && request_id_unix_ms(id) + (now_ms - recent->lost_ms) <= wall_ms;
+}
+
+bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id)
+{
+    return find(recent, mark_of(recent, position, id)) &&
+           !find(recent, mark_of(recent, ~position, &forgotten.id));
+}
+
+bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put)
+{
+    const struct place *place = find(recent, mark_of(recent, position, &put->id));
+
+    return place && place->variant == put->variant && recent_has(recent, position, &put->id);
+}

@@ -1,0 +1,414 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Who coordinates (R-coordinator): gets where they arrive; puts and deletes at an owner, to which
+ * they are handed on. Where no owner can be reached, at the first live fallback; but if that one
+ * reaches an owner, it hands them on once more. Its copy would go there at once, and with it the
+ * right to mint: the clock would grow with every put. */
+#include "node/requests/request.h"
+#include "proto/memory.h"
+#include "proto/token.h"
+
+enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20 };
+
+static int32_t resolve(int32_t value, unsigned n)
+{
+    switch (value) {
+    case RPC_QUORUM_ONE:
+        return 1;
+    case RPC_QUORUM_MAJORITY:
+        return (int32_t)n / 2 + 1;
+    case RPC_QUORUM_ALL:
+        return (int32_t)n;
+    default:
+        return value;
+    }
+}
+
+/* Checks one of n, r, w, pr, pw, dw against the layout; false: the request was failed. What the
+ * request does not say itself is a default, and gives way to n. */
+static bool resolve_option(struct node *node, struct request *request, enum rpc_option option,
+                           const char *name, int32_t value, unsigned *ret_value)
+{
+    int32_t least = name[0] == 'p' || name[0] == 'd' ? 0 : 1;
+    int32_t resolved = resolve(value, request->n);
+
+    if (!(request->options.set & option))
+        resolved = MIN(resolved, (int32_t)request->n);
+    if (resolved < least || resolved > (int32_t)request->n) {
+        struct rpc_details details = {-1, -1, 0, -1};
+
+        request_fail(node, request, RPC_BAD_REQUEST, &details,
+                     "`%s` is %d; it must be %d to %u, the number of copies of the key (n)", name,
+                     resolved, least, request->n);
+        return false;
+    }
+    *ret_value = (unsigned)resolved;
+    return true;
+}
+
+static bool resolve_options(struct node *node, struct request *request)
+{
+    const struct rpc_options *options = &request->options;
+    unsigned owners = request->list.owner_count;
+
+    request->n = owners;
+    if (options->n != 0 &&
+        !resolve_option(node, request, RPC_OPTION_N, "n", options->n, &request->n))
+        return false;
+    return resolve_option(node, request, RPC_OPTION_R, "r", options->r, &request->r) &&
+           resolve_option(node, request, RPC_OPTION_W, "w", options->w, &request->w) &&
+           resolve_option(node, request, RPC_OPTION_PR, "pr", options->pr, &request->pr) &&
+           resolve_option(node, request, RPC_OPTION_PW, "pw", options->pw, &request->pw) &&
+           resolve_option(node, request, RPC_OPTION_DW, "dw", options->dw, &request->dw);
+}
+
+/* The best owner to hand the request to, or -1. */
+static int best_owner(const struct node *node, const struct request *request)
+{
+    int best = -1;
+
+    for (unsigned i = 0; i < request->list.owner_count; i++) {
+        const struct peer *peer = request_peer(node, request, i);
+        bool tried = request->forward_tried & (1U << i);
+
+        if (tried || !peer_usable(peer))
+            continue;
+        if (best < 0 ||
+            peer_cost(node, peer) < peer_cost(node, request_peer(node, request, (unsigned)best)))
+            best = (int)i;
+    }
+    return best;
+}
+
+static int first_fallback(const struct node *node, const struct request *request)
+{
+    if (request->forwarded_here)
+        return request->self;
+    for (unsigned i = request->list.owner_count; i < request->list.count; i++) {
+        bool tried = request->forward_tried & (1U << i);
+
+        if ((int)i == request->self || (!tried && peer_usable(request_peer(node, request, i))))
+            return (int)i;
+    }
+    return -1;
+}
+
+void request_draw_id(struct node *node, struct request *request)
+{
+    const uint64_t drawn[] = {prng_next(&node->prng), prng_next(&node->prng)};
+
+    static_assert(sizeof(drawn) == REQUEST_ID_SIZE, "two draws make an id");
+    memcpy(request->options.request_id.bytes, drawn, sizeof(drawn));
+    request_id_stamp(&request->options.request_id, node->wall_ms);
+}
+
+/* R-deadline: states the request's times on the receiver's clock. A node that does not tell its
+ * clock is older, and would refuse these options. */
+static void translate_times(const struct request *request, const struct remote_clock *clock,
+                            struct rpc_options *onward)
+{
+    if (!clock->known) {
+        onward->set &=
+            ~(uint32_t)(RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS | RPC_OPTION_AFTER_US);
+        return;
+    }
+    onward->set |= RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS;
+    onward->deadline_ms = remote_clock_earliest(clock, request->deadline_ms);
+    onward->sent_ms = remote_clock_latest(clock, request->sent_ms);
+}
+
+/* R-retry: an overwrite goes on with the context of the read that was done here, so that all its
+ * attempts replace the same values. After an incomplete read the owner may see more. */
+static void fix_overwrite(const struct node *node, const struct request *request,
+                          struct buffer *token, struct rpc_options *onward)
+{
+    if (!onward->overwrite || onward->lww || !request->has_context || request->was_applied ||
+        request->get.outcome != GET_OK)
+        return;
+    onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
+    onward->set |= RPC_OPTION_CONTEXT;
+    token_seal(&node->keys, request->bucket, request->key, &request->context, token);
+    onward->context = buffer_bytes(token);
+}
+
+/* The request as it is handed on: with a request id, so that it can be tried again elsewhere. */
+static void encode_for_owner(struct node *node, struct request *request, unsigned target,
+                             struct buffer *ret_raw)
+{
+    CLEANUP(buffer_fini) struct buffer token = {0};
+    struct rpc_request onward = {.id = request->id,
+                                 .method = request->method,
+                                 .bucket = request->bucket,
+                                 .key = request->key,
+                                 .value = request->value};
+
+    if (request_repeatable(request) && !(request->options.set & RPC_OPTION_REQUEST_ID)) {
+        request_draw_id(node, request);
+        request->options.set |= RPC_OPTION_REQUEST_ID;
+    }
+    onward.options = request->options;
+    translate_times(request, &request_peer(node, request, target)->clock, &onward.options);
+    fix_overwrite(node, request, &token, &onward.options);
+    rpc_request_encode(&onward, ret_raw);
+}
+
+static void fail_unreachable(struct node *node, struct request *request)
+{
+    struct rpc_details details = {(int)request->w, 0, 0, RETRY_LATER_MS};
+    enum rpc_error error = RPC_UNAVAILABLE;
+    const char *why = "no node that may coordinate this write can be reached from here";
+
+    if (request->refusal == MESSAGE_OVERLOADED) {
+        error = RPC_OVERLOADED;
+        why = "the nodes that may coordinate this write have too much under way";
+    } else if (request->refusal == MESSAGE_DISK_FULL) {
+        error = RPC_DISK_FULL;
+        why = "the disks of the nodes that may coordinate this write are nearly full; make room "
+              "(deletes still work)";
+    } else if (request->refusal == MESSAGE_MEMORY_FULL) {
+        error = RPC_MEMORY_FULL;
+        why = "the nodes that may coordinate this write have no room in memory for new keys "
+              "(memory_max); add nodes or memory";
+    } else if (request->refusal == MESSAGE_DISK_FAILED) {
+        error = RPC_DISK_FAILED;
+        why = "the disks of the nodes that may coordinate this write failed";
+    } else if (request->refusal == MESSAGE_UNREADABLE) {
+        why = "the nodes that may coordinate this write cannot read what they have of this key";
+    }
+    request_fail(node, request, error, &details, "%s", why);
+    request_release(node, request);
+}
+
+/* R-retry: the first attempt may surface later, so the second must be known as one. And whoever
+ * fails it must not say that nothing was done. */
+static void mark_repeated(struct request *request)
+{
+    if (!request->forward_lost)
+        return;
+    assert(request->options.set & RPC_OPTION_REQUEST_ID);
+    request->options.retry = true;
+    request->options.set |= RPC_OPTION_RETRY;
+}
+
+/* False: there was no way to send it. */
+static bool forward_to(struct node *node, struct request *request, unsigned target)
+{
+    CLEANUP(buffer_fini) struct buffer raw = {0};
+    struct message message = {.kind = MESSAGE_FORWARD,
+                              .layout = node->layout->digest,
+                              .timeout_ms = request_remaining_ms(node, request)};
+
+    /* The coordinator's own answer, with its counts, should be here in time. */
+    message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)FORWARD_MARGIN_MS);
+    request->stage = REQUEST_FORWARDED;
+    request->forward_tried |= 1U << target;
+    encode_for_owner(node, request, target, &raw);
+    message.payload = buffer_bytes(&raw);
+    request->forward_call =
+        peer_call(node, request_peer(node, request, target),
+                  (struct call_for){CALL_FORWARD, request, target}, &message, (struct after){0});
+    request->forwarded_us[target] = request->forward_call ? node->now_us : 0;
+    node->counters.forwarded += request->forward_call != NULL;
+    return request->forward_call != NULL;
+}
+
+/* Overload must not create load: of the owners two are asked, and nobody stands in for them. */
+static bool gives_up(const struct request *request)
+{
+    return request->refusal == MESSAGE_OVERLOADED && __builtin_popcount(request->forward_tried) > 1;
+}
+
+/* Fallbacks keep copies for owners that cannot be reached. Where all can, and none has room, the
+ * copies would only come home to them. */
+static bool nobody_has_room(const struct request *request)
+{
+    const uint32_t owners = (UINT32_C(1) << request->list.owner_count) - 1;
+    bool full = request->refusal == MESSAGE_DISK_FULL || request->refusal == MESSAGE_MEMORY_FULL;
+
+    return full && (request->forward_tried & owners) == owners;
+}
+
+void request_forward(struct node *node, struct request *request)
+{
+    int target;
+
+    mark_repeated(request);
+    do {
+        target = gives_up(request) ? -1 : best_owner(node, request);
+        if (target < 0 && request->options.sloppy && request->refusal != MESSAGE_OVERLOADED &&
+            !nobody_has_room(request))
+            target = first_fallback(node, request);
+        if (target >= 0 && target == request->self) {
+            request_put_start(node, request);
+            return;
+        }
+        if (target < 0) {
+            fail_unreachable(node, request);
+            return;
+        }
+    } while (!forward_to(node, request, (unsigned)target));
+    request_arm(node, request);
+}
+
+void request_forward_on(struct node *node, struct request *request, enum message_outcome why)
+{
+    request->refusal = why;
+    /* A refusal says that nothing was done. That is not known if this node lost a forward. */
+    if (request->forwarded_here && request->forward_lost) {
+        fail_unreachable(node, request);
+        return;
+    }
+    if (request->forwarded_here) {
+        request_refuse(node, request, why);
+        request_release(node, request);
+        return;
+    }
+    if (request->self >= 0) {
+        request->forward_tried |= 1U << request->self;
+        request->forwarded_us[request->self] = 0;
+    }
+    request->self = -1;
+    request_forward(node, request);
+}
+
+bool request_forward_slow(struct node *node, struct request *request)
+{
+    if (request->stage != REQUEST_WRITING || request->put_started || best_owner(node, request) < 0)
+        return false;
+    request_forward_on(node, request, MESSAGE_OVERLOADED);
+    return true;
+}
+
+bool request_forward_unwritable(struct node *node, struct request *request)
+{
+    bool full = request->method == RPC_PUT && store_floor(node->store) >= STORE_FLOOR_CLIENT;
+
+    if (!node->disk_failed && !full)
+        return false;
+    request_forward_on(node, request, node->disk_failed ? MESSAGE_DISK_FAILED : MESSAGE_DISK_FULL);
+    return true;
+}
+
+static void fail_hop(struct node *node, struct request *request)
+{
+    struct rpc_details details = {-1, -1, request->options.retry, RETRY_SOON_MS};
+
+    request_fail(node, request, RPC_OVERLOADED, &details,
+                 "the loop that has this key has too much under way");
+    request_release(node, request);
+}
+
+void request_hop(struct node *node, struct request *request)
+{
+    struct message message = {.kind = MESSAGE_FORWARD,
+                              .flags = MESSAGE_HOP,
+                              .clock_ms = node->now_ms,
+                              .layout = node->layout->digest,
+                              .payload = buffer_bytes(&request->block),
+                              .timeout_ms = request_remaining_ms(node, request)};
+
+    message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)HOP_MARGIN_MS);
+    request->stage = REQUEST_FORWARDED;
+    request->forward_call =
+        peer_call(node, request->hop, (struct call_for){CALL_FORWARD, request, 0}, &message,
+                  (struct after){0});
+    if (request->forward_call)
+        request_arm(node, request);
+    else
+        fail_hop(node, request);
+}
+
+void request_forward_reply(struct node *node, struct request *request,
+                           const struct message *message)
+{
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    assert(!request->hop || message->outcome == MESSAGE_DONE);
+    if (message->outcome != MESSAGE_DONE || message->payload.size == 0) {
+        request->refusal = message->outcome;
+        request_forward(node, request); /* it did nothing: another may */
+        return;
+    }
+    buffer_append(&answer, message->payload.data, message->payload.size);
+    request_answer(node, request, &answer);
+    request_release(node, request);
+}
+
+bool request_mints(const struct request *request)
+{
+    return request->method == RPC_PUT || request->options.lww;
+}
+
+bool request_repeatable(const struct request *request)
+{
+    return request_mints(request) || request->options.context.data;
+}
+
+void request_forward_lost(struct node *node, struct request *request)
+{
+    struct rpc_details details = {-1, -1, 1, -1};
+
+    request->forward_lost = true;
+    if (request_repeatable(request) && node->now_ms < request->deadline_ms) {
+        request_forward(node, request);
+        return;
+    }
+    request_fail(node, request, RPC_UNKNOWN, &details,
+                 "the owner that coordinates this request was lost before it answered; it may "
+                 "have been done");
+    request_release(node, request);
+}
+
+bool request_open_context(struct node *node, struct request *request)
+{
+    struct rpc_details details = {-1, -1, 0, -1};
+    int r;
+
+    if (!request->options.context.data)
+        return true;
+    r = token_open(&node->keys, request->bucket, request->key, request->options.context,
+                   &request->context);
+    request->has_context = r == 0;
+    if (r == TOKEN_E_EXPIRED) {
+        request_fail(node, request, RPC_CONTEXT_EXPIRED, &details,
+                     "the context was made under a key that is gone; read again");
+    } else if (r != 0) {
+        request_fail(node, request, RPC_BAD_REQUEST, &details,
+                     "`context` is not one that this cluster gave out for this bucket and key");
+    }
+    if (r != 0)
+        request_release(node, request);
+    return r == 0;
+}
+
+void request_route(struct node *node, struct request *request)
+{
+    request->position =
+        ring_position(node->layout->parameters.ring_seed, request->bucket, request->key);
+    request->partition = layout_partition(node->layout, request->position);
+    layout_preflist(node->layout, request->partition, &request->list);
+    for (unsigned i = 0; i < request->list.count; i++) {
+        if ((int)request->list.member[i] == node->self_member)
+            request->self = (int)i;
+        request->get_calls[i] = request->put_calls[i] = NULL;
+    }
+    if (!resolve_options(node, request)) {
+        request_release(node, request);
+        return;
+    }
+    if (request->method == RPC_GET) {
+        if (request_open_context(node, request))
+            request_get_start(node, request); /* which arms it */
+        return;
+    }
+    request_arm(node, request);
+    if (request->self >= 0 && request->self < (int)request->list.owner_count) {
+        request_put_start(node, request);
+    } else if (request->options.overwrite && !request->options.lww) {
+        request->reads_for_owner = true;
+        request_name(node, request);
+        request_get_start(node, request);
+    } else {
+        request_forward(node, request);
+    }
+}

@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/requests/put_coordinator.h"
+
+#include "proto/message.h"
+
+/* Copies that are there, or that may come: those that w, pw and dw ask for. */
+struct copies {
+    unsigned all, owners, durable;
+    unsigned for_pw; /* of the owners */
+};
+
+/* An owner is covered by its own copy, or by one that a fallback keeps for it. Both for one owner
+ * are one, because the fallback's goes once the owner has it. A fallback that coordinates keeps its
+ * copy for all owners: it covers one that nobody else does. With `hoped`, what may still come
+ * counts, too. */
+static struct copies count_copies(const struct put_coordinator *put, bool hoped)
+{
+    const uint32_t spare = UINT32_C(1) << PREFLIST_MAX;
+    uint32_t covered = 0, durably = 0;
+    struct copies copies = {0};
+
+    for (unsigned i = 0; i < put->count; i++) {
+        const struct put_target *target = &put->targets[i];
+        bool acked = target->state == PUT_ACKED;
+        uint32_t owner = UINT32_C(1) << target->stands_for;
+
+        if (!acked && !(hoped && target->state == PUT_ASKED))
+            continue;
+        if (target->owner)
+            owner = UINT32_C(1) << i;
+        else if (i == put->self)
+            owner = spare;
+        covered |= owner;
+        durably |= acked && !target->durable ? 0 : owner;
+        copies.owners += target->owner;
+    }
+    /* R-coordinator: an owner that has lost its disk finds every write that it acknowledged at the
+     * write's coordinator, but only if that is an owner. */
+    copies.for_pw = put->self < put->owner_count ? copies.owners : MIN(copies.owners, 1U);
+    copies.all = MIN((unsigned)__builtin_popcount(covered), put->owner_count);
+    copies.durable = MIN((unsigned)__builtin_popcount(durably), put->owner_count);
+    return copies;
+}
+
+void put_coordinator_init(struct put_coordinator *put, const struct put_options *options,
+                          const struct preflist *list, unsigned self, const bool *down)
+{
+    assert(self < list->count);
+    assert(list->owner_count >= 1 && list->count <= PREFLIST_MAX);
+    memset(put, 0, offsetof(struct put_coordinator, targets));
+    put->options = *options;
+    put->count = list->count;
+    put->owner_count = list->owner_count;
+    put->self = self;
+    for (unsigned i = 0; i < list->count; i++)
+        put->targets[i] =
+            (struct put_target){.owner = i < list->owner_count, .down = down[i] && i != self};
+}
+
+static void ask(struct put_coordinator *put, unsigned target, int stands_for, uint64_t now_us,
+                struct put_effects *effects)
+{
+    assert(put->targets[target].state == PUT_UNASKED);
+    put->targets[target].state = PUT_ASKED;
+    put->targets[target].asked_us = now_us;
+    if (stands_for >= 0) {
+        put->targets[target].stands_for = (uint8_t)stands_for;
+        put->targets[stands_for].stood_in = true;
+    }
+    if (target == put->self)
+        return; /* its write is under way already */
+    effects->asks[effects->ask_count].target = target;
+    effects->asks[effects->ask_count++].stands_for = stands_for;
+}
+
+/* Asks the next fallback to take the copy of `owner`. Where nobody is left, the owner stays
+ * without: what it misses comes by repair. */
+static void stand_in(struct put_coordinator *put, unsigned owner, uint64_t now_us,
+                     struct put_effects *effects)
+{
+    assert(put->targets[owner].owner);
+    if (!put->options.sloppy || put->targets[owner].state == PUT_ACKED)
+        return;
+    for (unsigned i = put->owner_count; i < put->count; i++) {
+        if (put->targets[i].state != PUT_UNASKED || put->targets[i].down)
+            continue;
+        ask(put, i, (int)owner, now_us, effects);
+        return;
+    }
+}
+
+static void on_start(struct put_coordinator *put, uint64_t now_us, struct put_effects *effects)
+{
+    if (put->self < put->owner_count)
+        ask(put, put->self, -1, now_us, effects);
+    else
+        ask(put, put->self, 0, now_us, effects); /* keeps it for every owner; stands for one */
+    for (unsigned i = 0; i < put->owner_count; i++) {
+        if (put->targets[i].state != PUT_UNASKED)
+            continue;
+        if (!put->targets[i].down) {
+            ask(put, i, -1, now_us, effects);
+            continue;
+        }
+        put->targets[i].state = PUT_REFUSED;
+        put->targets[i].outcome = MESSAGE_NOT_READY;
+        if (!put->targets[i].stood_in)
+            stand_in(put, i, now_us, effects);
+    }
+}
+
+static void on_failed(struct put_coordinator *put, const struct put_event *event,
+                      struct put_effects *effects)
+{
+    struct put_target *target = &put->targets[event->target];
+    unsigned owner = target->owner ? event->target : target->stands_for;
+
+    if (target->state != PUT_ASKED)
+        return;
+    target->state = PUT_REFUSED;
+    target->outcome = (uint8_t)event->outcome;
+    target->answered_us = event->now_us;
+    if (!target->owner)
+        put->targets[owner].stood_in = false;
+    if (!put->targets[owner].stood_in)
+        stand_in(put, owner, event->now_us, effects);
+}
+
+/* The next fallback takes the copy, be it from an owner or from its stand-in. */
+static void on_down(struct put_coordinator *put, unsigned index, uint64_t now_us,
+                    struct put_effects *effects)
+{
+    const struct put_target *target = &put->targets[index];
+
+    if (target->state != PUT_ASKED || index == put->self)
+        return;
+    if (!target->owner)
+        stand_in(put, target->stands_for, now_us, effects);
+    else if (!target->stood_in)
+        stand_in(put, index, now_us, effects);
+}
+
+static void note(struct put_coordinator *put, const struct put_event *event,
+                 struct put_effects *effects)
+{
+    struct put_target *target = &put->targets[event->target];
+
+    assert(event->target < put->count);
+    switch (event->kind) {
+    case PUT_START:
+        on_start(put, event->now_us, effects);
+        break;
+    case PUT_ACK:
+        if (target->state == PUT_ASKED || target->state == PUT_REFUSED) {
+            target->state = PUT_ACKED;
+            target->durable = event->durable;
+            target->answered_us = event->now_us;
+        }
+        break;
+    case PUT_FAILED:
+        on_failed(put, event, effects);
+        break;
+    case PUT_DOWN:
+        target->down = true;
+        on_down(put, event->target, event->now_us, effects);
+        break;
+    case PUT_HALF:
+        for (unsigned i = 0; i < put->owner_count; i++)
+            if (put->targets[i].state == PUT_ASKED && !put->targets[i].stood_in && i != put->self)
+                stand_in(put, i, event->now_us, effects);
+        break;
+    case PUT_DEADLINE:
+        for (unsigned i = 0; i < put->count; i++)
+            if (put->targets[i].state == PUT_ASKED)
+                put->targets[i].state = PUT_REFUSED;
+        break;
+    }
+}
+
+static bool satisfied(const struct put_options *options, const struct copies *copies)
+{
+    return copies->all >= options->w && copies->for_pw >= options->pw &&
+           copies->durable >= options->dw;
+}
+
+/* `best` is what may still come: after the deadline nothing does, and it is what is there. */
+static void name_lack(struct put_coordinator *put, const struct copies *best)
+{
+    const struct put_options *options = &put->options;
+
+    put->lacks = PUT_LACKS_DW;
+    put->needed = options->dw;
+    put->got = best->durable;
+    if (best->for_pw < options->pw) {
+        put->lacks = PUT_LACKS_PW;
+        put->needed = options->pw;
+        put->got = best->for_pw;
+    }
+    if (best->all < options->w) {
+        put->lacks = PUT_LACKS_W;
+        put->needed = options->w;
+        put->got = best->all;
+    }
+}
+
+/* Whether the client can be told how it ends: w, pw and dw hold, or cannot any more. */
+static bool decide(struct put_coordinator *put, const struct put_event *event)
+{
+    struct copies now = count_copies(put, false), best;
+
+    put->acks.owners = now.owners;
+    put->acks.fallbacks = now.all - now.owners;
+    put->acks.durable = now.durable;
+    put->outcome = PUT_OK;
+    if (satisfied(&put->options, &now))
+        return true;
+    best = count_copies(put, true);
+    put->outcome = event->kind == PUT_DEADLINE ? PUT_E_TIMEOUT : PUT_E_UNAVAILABLE;
+    name_lack(put, &best);
+    return !satisfied(&put->options, &best);
+}
+
+void put_coordinator_step(struct put_coordinator *put, const struct put_event *event,
+                          struct put_effects *ret_effects)
+{
+    assert(!put->finished);
+    ret_effects->ask_count = 0;
+    ret_effects->answer = false;
+    note(put, event, ret_effects);
+    if (!put->answered)
+        put->answered = ret_effects->answer = decide(put, event);
+    put->finished = put->answered;
+    for (unsigned i = 0; i < put->count; i++)
+        if (put->targets[i].state == PUT_ASKED && !put->targets[i].down)
+            put->finished = false;
+}

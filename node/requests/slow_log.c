@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What is kept of a request when it is answered: its place in the counters and, if it was slow, a
+ * line of the log that says what it waited for. */
+#include "node/requests/request.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    SLOW_LINES_MAX = 5, /* a second: whoever is slow is so for many */
+    SLOW_WINDOW_MS = 1000,
+    ASKED_SIZE_MAX = 1024,
+};
+
+static const char *stage_text(const struct request *request)
+{
+    if (request->queued || !request->begun)
+        return "queued";
+    switch (request->stage) {
+    case REQUEST_FORWARDED:
+        return "forwarded";
+    case REQUEST_READING:
+        return "reading";
+    case REQUEST_WRITING:
+        break;
+    }
+    return request->put_started ? "writing" : "local-write";
+}
+
+/* The nodes that were asked to coordinate; the last one answered, or was waited for. */
+static void append_coordinators(const struct node *node, const struct request *request,
+                                struct buffer *text)
+{
+    for (unsigned i = 0; i < request->list.count; i++) {
+        const char *name;
+
+        if (!(request->forward_tried & (1U << i)))
+            continue;
+        name = node->layout->members[request->list.member[i]].name;
+        if (text->size > 0)
+            buffer_append(text, " ", 1);
+        buffer_append(text, name, strlen(name));
+        buffer_append(text, ":coordinator", strlen(":coordinator"));
+    }
+}
+
+/* Whom a request waited for the longest. */
+struct held_up {
+    const char *name;
+    uint64_t us;
+};
+
+static void consider(struct held_up *longest, const char *name, uint64_t from_us, uint64_t until_us)
+{
+    if (from_us > 0 && until_us > from_us + longest->us)
+        *longest = (struct held_up){name, until_us - from_us};
+}
+
+/* When the next one was asked to coordinate, or now. */
+static uint64_t next_forward_us(const struct node *node, const struct request *request,
+                                uint64_t after_us)
+{
+    uint64_t next_us = node->now_us;
+
+    for (unsigned i = 0; i < request->list.count; i++)
+        if (request->forward_tried & (1U << i) && request->forwarded_us[i] > after_us)
+            next_us = MIN(next_us, request->forwarded_us[i]);
+    return next_us;
+}
+
+/* Who is asked together is waited for together, so whoever takes longest is it. */
+static struct held_up find_held_up(const struct node *node, const struct request *request)
+{
+    const uint64_t read_us = request->write_us ? request->write_us : node->now_us;
+    struct held_up longest = {node->config.name, 0};
+
+    if (!request->begun || request->hop)
+        longest.us = node->now_us - request->begun_us;
+    consider(&longest, node->config.name, request->write_us,
+             request->put_started ? request->put.targets[request->self].asked_us
+                                  : next_forward_us(node, request, request->write_us));
+    for (unsigned i = 0; i < request->list.count; i++) {
+        const char *name = node->layout->members[request->list.member[i]].name;
+        const struct get_target *get = &request->get.targets[i];
+        const struct put_target *put = &request->put.targets[i];
+
+        if (request->get_started)
+            consider(&longest, name, get->asked_us, get->answered_us ? get->answered_us : read_us);
+        if (request->put_started)
+            consider(&longest, name, put->asked_us,
+                     put->answered_us ? put->answered_us : node->now_us);
+        if (request->forward_tried & (1U << i))
+            consider(&longest, name, request->forwarded_us[i],
+                     next_forward_us(node, request, request->forwarded_us[i]));
+    }
+    return longest;
+}
+
+static void log_slow(struct node *node, const struct request *request, enum rpc_error code,
+                     uint64_t took_us)
+{
+    CLEANUP(buffer_fini) struct buffer bucket = {0}, key = {0}, asked = {0};
+    const struct held_up held_up = find_held_up(node, request);
+
+    effects_escape(&bucket, request->bucket);
+    effects_escape(&key, request->key);
+    if (request->begun && request->stage == REQUEST_FORWARDED)
+        append_coordinators(node, request, &asked);
+    else if (request->begun)
+        request_explain_text(node, request, &asked);
+    effects_log(node->effects, LOG_WARNING,
+                "request-slow method=%s bucket=\"%.*s\" key=\"%.*s\" ms=%" PRIu64
+                " outcome=%s for=%s stage=%s held_up_by=%s held_up_ms=%" PRIu64
+                " asked=\"%.*s\" unlogged=%" PRIu64,
+                rpc_method_text(request->method), (int)bucket.size, (const char *)bucket.data,
+                (int)key.size, (const char *)key.data, took_us / 1000, rpc_error_text(code),
+                request->client ? "client" : "peer", stage_text(request), held_up.name,
+                held_up.us / 1000, (int)MIN(asked.size, (size_t)ASKED_SIZE_MAX),
+                (const char *)asked.data, node->slow_unlogged);
+}
+
+static void note_slow(struct node *node, const struct request *request, enum rpc_error code,
+                      uint64_t took_us)
+{
+    node->counters.slow++;
+    if (node->now_ms >= node->slow_window_ms + SLOW_WINDOW_MS) {
+        node->slow_window_ms = node->now_ms;
+        node->slow_lines = 0;
+    }
+    if (node->slow_lines == SLOW_LINES_MAX) {
+        node->slow_unlogged++;
+        return;
+    }
+    node->slow_lines++;
+    log_slow(node, request, code, took_us);
+    node->slow_unlogged = 0;
+}
+
+void request_note_end(struct node *node, const struct request *request, enum rpc_error code)
+{
+    uint64_t took_us = node->now_us - request->begun_us;
+    uint64_t slow_us = node->config.slow_request_ms * UINT64_C(1000);
+
+    if (request->client) {
+        node->counters.requests[request->method][code]++;
+        histogram_add(&node->counters.request_us[metrics_data_method(request->method)],
+                      &histogram_time, took_us);
+    } else if (request->forwarded_here) {
+        node->counters.operations[METRICS_FORWARD][MESSAGE_DONE]++;
+    }
+    if (slow_us > 0 && took_us >= slow_us)
+        note_slow(node, request, code, took_us);
+}

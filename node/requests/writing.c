@@ -1,0 +1,485 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes at their coordinator: the read that some need first, the read-modify-write of the own
+ * copy (mint, merge, write), the copies for the others, the answer. */
+#include "node/requests/lww.h"
+#include "node/requests/request.h"
+#include "proto/memory.h"
+
+#include <stdio.h>
+
+/* By how much a value must have expired before a write gives it up: clocks differ. */
+enum { EXPIRED_MS = 60000 };
+
+/* --- waiting for the own copy -------------------------------------------------------------- */
+
+static void wait_begin(struct node *node, struct request *request, bool synced)
+{
+    struct request **first = synced ? &node->first_synced : &node->first_written;
+    struct request **last = synced ? &node->last_synced : &node->last_written;
+
+    if (synced) {
+        effects_add(node->effects,
+                    &(struct effect){.kind = EFFECT_DISK_SYNC,
+                                     .after = {.write = request->written, .synced = true}},
+                    bytes_of(NULL, 0));
+    }
+    request->waits_synced = synced;
+    request->waits_written = !synced;
+    request->wait_next = NULL;
+    request->wait_previous = *last;
+    if (*last)
+        (*last)->wait_next = request;
+    else
+        *first = request;
+    *last = request;
+}
+
+void request_put_wait_end(struct node *node, struct request *request)
+{
+    struct request **first = request->waits_synced ? &node->first_synced : &node->first_written;
+    struct request **last = request->waits_synced ? &node->last_synced : &node->last_written;
+
+    if (!request->waits_synced && !request->waits_written)
+        return;
+    if (request->wait_previous)
+        request->wait_previous->wait_next = request->wait_next;
+    else
+        *first = request->wait_next;
+    if (request->wait_next)
+        request->wait_next->wait_previous = request->wait_previous;
+    else
+        *last = request->wait_previous;
+    request->waits_written = request->waits_synced = false;
+}
+
+static void own_copy_is_there(struct node *node, struct request *request, bool failed)
+{
+    struct put_event event = {.kind = failed ? PUT_FAILED : PUT_ACK,
+                              .target = (unsigned)request->self,
+                              .durable = request->waits_synced,
+                              .outcome = MESSAGE_DISK_FAILED};
+
+    request_put_wait_end(node, request);
+    request_put_event(node, request, &event);
+}
+
+void requests_durable(struct node *node)
+{
+    bool failed = node->disk_failed;
+
+    while (node->first_written && (failed || node->first_written->written <= node->written))
+        own_copy_is_there(node, node->first_written, failed);
+    while (node->first_synced && (failed || node->first_synced->written <= node->synced))
+        own_copy_is_there(node, node->first_synced, failed);
+}
+
+/* --- the answer ------------------------------------------------------------------------------ */
+
+static void answer_put(struct node *node, struct request *request)
+{
+    struct buffer *answer = request_answer_begin(node, request);
+
+    pack_map(answer,
+             4U + request->options.return_body + request->options.lww + request->options.explain);
+    pack_str(answer, "layout");
+    pack_uint(answer, node->layout->digest);
+    pack_str(answer, "siblings");
+    pack_uint(answer, request->siblings);
+    pack_str(answer, "acks");
+    pack_map(answer, 3);
+    pack_str(answer, "owners");
+    pack_uint(answer, request->put.acks.owners);
+    pack_str(answer, "fallbacks");
+    pack_uint(answer, request->put.acks.fallbacks);
+    pack_str(answer, "durable");
+    pack_uint(answer, request->put.acks.durable);
+    pack_raw(answer, buffer_bytes(&request->body));
+    if (request->options.explain)
+        request_explain_put(node, request, answer);
+    request_answer(node, request, answer);
+}
+
+static void fail_put(struct node *node, struct request *request)
+{
+    static const struct {
+        const char *option, *who;
+    } lacks[] = {[PUT_LACKS_W] = {"w", "nodes"},
+                 [PUT_LACKS_PW] = {"pw", "owners"},
+                 [PUT_LACKS_DW] = {"dw", "disks"}};
+    const struct put_coordinator *put = &request->put;
+    struct rpc_details details = {(int)put->needed, (int)put->got, 1, RETRY_LATER_MS};
+    const bool late = put->outcome == PUT_E_TIMEOUT;
+
+    request_fail(node, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
+                 "%s=%u %s; %s that %s it: %u", lacks[put->lacks].option, put->needed,
+                 late ? "was not met in time" : "cannot be met", lacks[put->lacks].who,
+                 late ? "took" : "can take", put->got);
+}
+
+/* What a get would show: expired versions, and those that say deleted, are none. */
+static uint32_t count_siblings(const struct node *node, const struct object *object)
+{
+    const struct version *few[REQUEST_FEW_VERSIONS], **shown = few;
+    CLEANUP(mem_freep) const struct version **more = NULL;
+
+    if (object->version_count > ARRAY_SIZE(few)) {
+        more = mem_alloc(object->version_count * sizeof(struct version *));
+        shown = more;
+    }
+    return object_shown(object, node->wall_ms, false, shown);
+}
+
+/* Packs what the answer says about the object while it is at hand. R-context: a context only when
+ * the client knows everything that it covers; a retry may find its version replaced by others. */
+static void describe(struct node *node, struct request *request, const struct object *object)
+{
+    bool alone = object->version_count == 1 &&
+                 request_id_same_name(&object->versions[0].request_id, &request->name);
+    bool knows = alone || request->options.return_body;
+
+    request->siblings = count_siblings(node, object);
+    buffer_clear(&request->body);
+    pack_str(&request->body, "context");
+    if (request->method == RPC_DELETE && request->options.context.data)
+        pack_bin(&request->body, request->options.context);
+    else if (request->method == RPC_DELETE && !request->was_applied && !request->options.lww)
+        request_pack_context(node, request, &request->get.merged, &request->body);
+    else if (request->method == RPC_PUT && knows)
+        request_pack_context(node, request, object, &request->body);
+    else
+        pack_nil(&request->body);
+    if (request->options.return_body)
+        request_pack_values(node, request, object, &request->body);
+    if (request->options.lww) {
+        pack_str(&request->body, "timestamp_us");
+        pack_uint(&request->body, lww_us_of_stamp(object_stamp(object)));
+    }
+}
+
+/* --- the own copy ---------------------------------------------------------------------------- */
+
+static void fail_local(struct node *node, struct request *request, enum rpc_error error,
+                       const char *why)
+{
+    struct rpc_details details = {-1, -1, 0, error == RPC_OVERLOADED ? RETRY_SOON_MS : -1};
+
+    request_fail(node, request, error, &details, "%s", why);
+    request->done = true;
+}
+
+/* Changes the object as the request says. False: the request was failed. */
+static bool change(struct node *node, struct request *request, const struct store_record *record,
+                   struct object *object, struct actor *ret_mint)
+{
+    size_t bytes_before = object_value_bytes(object);
+    unsigned count_before = object->version_count;
+
+    request_change(node, request, record, object, ret_mint);
+    if (request->was_applied && !request->options.retry && !request_mints(request)) {
+        /* A late first attempt has no client any more. A new delete must not seem to succeed. */
+        request_fail(
+            node, request, RPC_BAD_REQUEST, &(struct rpc_details){-1, -1, 1, -1},
+            "a delete with this 'request_id' was applied before; give each write its own id");
+        request->done = true;
+        return false;
+    }
+    (void)object_expire(object, node->wall_ms - MIN(node->wall_ms, (uint64_t)EXPIRED_MS));
+    if (!object_fits(object)) {
+        fail_local(node, request, RPC_TOO_LARGE,
+                   "what is known of the key would pass the limits of an object; resolve its "
+                   "siblings");
+        return false;
+    }
+    if (request->was_applied)
+        return true;
+    if (object->version_count > node->config.siblings_max && object->version_count > count_before) {
+        fail_local(node, request, RPC_TOO_MANY_SIBLINGS,
+                   "the key has as many siblings as are allowed; read it and put one value with "
+                   "the context");
+        return false;
+    }
+    if (object_value_bytes(object) > node->config.object_bytes_max &&
+        object_value_bytes(object) > bytes_before) {
+        fail_local(node, request, RPC_TOO_LARGE,
+                   "the key's values together would pass object_bytes_max; resolve its siblings");
+        return false;
+    }
+    return true;
+}
+
+/* The store did not take the write. Another node may, but overload must not create load. */
+static void fail_store(struct node *node, struct request *request, int outcome)
+{
+    enum message_outcome why = replica_outcome(node, outcome);
+
+    if (request->forwarded_here || why != MESSAGE_OVERLOADED) {
+        request_forward_on(node, request, why);
+    } else {
+        fail_local(node, request, RPC_OVERLOADED,
+                   "this node holds as much as it may for its disk, or for owners that are down; "
+                   "try again later");
+    }
+}
+
+static bool store_object(struct node *node, struct request *request,
+                         const struct store_record *found, const struct object *object,
+                         struct actor minted)
+{
+    struct store_record record = {.key = request->write_op.key};
+    int r;
+
+    if (found) {
+        record = *found;
+        record.key = request->write_op.key;
+    }
+    if (minted.e)
+        record.mint = minted;
+    for (unsigned i = 0; record.key.space == STORE_KEPT && i < request->list.owner_count; i++)
+        record.targets[i] = node->layout->members[request->list.member[i]].id;
+    if (record.key.space == STORE_KEPT)
+        record.target_count = request->list.owner_count;
+    buffer_clear(&request->object);
+    object_encode(object, &request->object);
+    request_charge(node, request, request->object.size);
+    histogram_add(&node->counters.siblings[1], &histogram_count, request->siblings);
+    histogram_add(&node->counters.put_bytes, &histogram_bytes, request->object.size);
+    record.object = buffer_bytes(&request->object);
+    record.essential = replica_makes_room(object);
+    if (found && !node->disk_stalled && found->target_count == record.target_count &&
+        bytes_equal(found->object, record.object)) {
+        request->written = node->appended; /* nothing new: but the record may not be written yet */
+        return true;
+    }
+    r = replica_write(node, &record);
+    if (record.key.space == STORE_KEPT)
+        handoff_count_hint(node, replica_outcome(node, r));
+    if (r != 0)
+        fail_store(node, request, r);
+    else
+        replica_remember_news(node, &record.key, 0);
+    request->written = node->appended;
+    return r == 0;
+}
+
+static void answer_nothing_to_delete(struct node *node, struct request *request)
+{
+    request->put = (struct put_coordinator){0};
+    request->put.acks.owners = request->get.answers.owners;
+    request->put.acks.fallbacks = request->get.answers.fallbacks;
+    answer_put(node, request);
+    request->done = true;
+}
+
+/* R-lww: no clock orders the writes of a key whose timestamp lies in the future. A read does. */
+static bool must_read_timestamps(const struct node *node, const struct request *request,
+                                 const struct object *object)
+{
+    return request->options.lww && !request->get_started &&
+           lww_us_of_stamp(object_stamp(object)) > node->wall_us + LWW_SKEW_US;
+}
+
+static void write_local(struct node *node, struct request *request,
+                        const struct store_record *record)
+{
+    struct object *object = &node->changed;
+    struct put_event start = {.kind = PUT_START};
+    struct actor minted = {0};
+    struct put_options options = {
+        .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
+    bool down[PREFLIST_MAX];
+
+    object_clear(object);
+    if (record && !object_decode(object, record->object)) {
+        request_forward_on(node, request, MESSAGE_UNREADABLE);
+        return;
+    }
+    if (must_read_timestamps(node, request, object)) {
+        request_get_start(node, request);
+        return;
+    }
+    if (!change(node, request, record, object, &minted))
+        return;
+    if (replica_no_room(node, &request->write_op.key, object)) {
+        fail_store(node, request, REPLICA_E_MEMORY);
+        return;
+    }
+    describe(node, request, object);
+    if (object_empty(object) && request_mints(request)) {
+        fail_local(node, request, RPC_UNAVAILABLE,
+                   "this put was applied before, and no node that can be reached has it");
+        return;
+    }
+    if (object_empty(object)) {
+        answer_nothing_to_delete(node, request);
+        return;
+    }
+    if (!store_object(node, request, record, object, minted))
+        return;
+    for (unsigned i = 0; i < request->list.count; i++)
+        down[i] = request_target_down(node, request, i);
+    put_coordinator_init(&request->put, &options, &request->list, (unsigned)request->self, down);
+    request->put_started = true;
+    request_put_event(node, request, &start);
+    wait_begin(node, request, request->dw > 0);
+}
+
+static void write_run(struct node *node, struct replica_op *op, int outcome,
+                      const struct store_record *record)
+{
+    struct request *request = CONTAINER_OF(op, struct request, write_op);
+
+    assert(request->busy > 0);
+    if (request->done || request->stage != REQUEST_WRITING)
+        ; /* its time was over, or another owner got it, before the disk answered */
+    else if (node->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
+        fail_local(node, request, RPC_TIMEOUT, "the timeout passed before this node could write");
+    else if (outcome == 0 || outcome == STORE_E_ABSENT ||
+             (outcome == STORE_E_UNREADABLE && op->key.space == STORE_KEPT))
+        write_local(node, request, record);
+    else
+        request_forward_on(node, request, MESSAGE_UNREADABLE);
+    request->busy--;
+    if (request->done && request->busy == 0)
+        request_release(node, request);
+}
+
+static void begin_write(struct node *node, struct request *request)
+{
+    bool owner = request->self < (int)request->list.owner_count;
+
+    assert(request->self >= 0);
+    request->stage = REQUEST_WRITING;
+    request->write_us = node->now_us;
+    request->write_op.key = (struct store_key){.space = owner ? STORE_OWN : STORE_KEPT,
+                                               .partition = request->partition,
+                                               .position = request->position,
+                                               .bucket = request->bucket,
+                                               .key = request->key};
+    request->write_op.exclusive = true;
+    request->write_op.run = write_run;
+    if (request->half_told) { /* the read took the first half: R-slow needs half of what is left */
+        request->half_told = false;
+        request->half_ms = node->now_ms + request_remaining_ms(node, request) / 2;
+        request_arm(node, request);
+    }
+    request->busy++;
+    replica_begin(node, &request->write_op);
+}
+
+/* --- steps ----------------------------------------------------------------------------------- */
+
+void request_put_start(struct node *node, struct request *request)
+{
+    struct rpc_options *options = &request->options;
+    bool blind_delete = !request_mints(request) && !options->context.data;
+    bool reads = (options->retry && request_mints(request)) || options->overwrite || blind_delete;
+
+    if (request_forward_unwritable(node, request) || !request_open_context(node, request))
+        return;
+    request_name(node, request);
+    if (reads && !request->get_started)
+        request_get_start(node, request);
+    else
+        begin_write(node, request);
+}
+
+void request_put_read(struct node *node, struct request *request)
+{
+    const struct get_coordinator *get = &request->get;
+    struct rpc_details details = {(int)request->r, (int)get_coordinator_counted(get), 0, -1};
+    bool blind_delete = !request_mints(request) && !request->has_context;
+    bool forgotten;
+
+    if (blind_delete && get->outcome != GET_OK) {
+        request_fail(node, request, RPC_INCOMPLETE, &details,
+                     "a delete without a context reads first, and fewer than r=%u replicas "
+                     "answered",
+                     request->r);
+        request->done = true;
+        return;
+    }
+    request->was_applied = get->applied || request_was_applied(request, &get->merged);
+    if (request_mints(request) && request->options.retry) {
+        forgotten = get->forgotten || recent_forgot(node->recent, &request->options.request_id,
+                                                    node->now_ms, node->wall_ms);
+        if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */
+            fail_local(node, request, RPC_UNKNOWN,
+                       "this was first sent too long ago to say whether it was done; read the key, "
+                       "and put under a new 'request_id' what is still wanted");
+            return;
+        }
+    }
+    if (blind_delete || request->options.overwrite) {
+        context_of(&request->context, &get->merged);
+        request->has_context = true;
+    }
+    if (request->reads_for_owner)
+        request_forward(node, request);
+    else
+        begin_write(node, request);
+}
+
+static bool put_there(struct node *node, struct request *request, unsigned target, int stands_for)
+{
+    struct message message = {.kind = MESSAGE_APPLY,
+                              .layout = node->layout->digest,
+                              .bucket = request->bucket,
+                              .key = request->key,
+                              .object = buffer_bytes(&request->object),
+                              .flags = request->dw > 0 ? MESSAGE_SYNC : 0,
+                              .timeout_ms = request_remaining_ms(node, request)};
+
+    if (stands_for >= 0)
+        message.target = node->layout->members[request->list.member[stands_for]].id;
+    request->put_calls[target] = peer_call(
+        node, request_peer(node, request, target), (struct call_for){CALL_PUT, request, target},
+        &message, (struct after){.write = request->written > node->written ? request->written : 0});
+    return request->put_calls[target] != NULL;
+}
+
+/* One step of the machine; returns the bits of those whom there was no way to ask. */
+static uint32_t put_step(struct node *node, struct request *request, struct put_event *event)
+{
+    struct put_effects effects;
+    uint32_t failed = 0;
+
+    if (request->put.finished)
+        return 0;
+    event->now_us = node->now_us;
+    put_coordinator_step(&request->put, event, &effects);
+    for (unsigned i = 0; i < effects.ask_count; i++) {
+        unsigned target = effects.asks[i].target;
+
+        node->counters.fallback_writes += effects.asks[i].stands_for >= 0;
+        if (!put_there(node, request, target, effects.asks[i].stands_for))
+            failed |= UINT32_C(1) << target;
+    }
+    if (effects.answer && request->put.outcome == PUT_OK)
+        answer_put(node, request);
+    else if (effects.answer)
+        fail_put(node, request);
+    return failed;
+}
+
+void request_put_event(struct node *node, struct request *request, struct put_event *event)
+{
+    uint32_t failed;
+
+    if (!request->put_started || request->put.finished)
+        return;
+    request->busy++;
+    failed = put_step(node, request, event);
+    while (failed) {
+        struct put_event refused = {.kind = PUT_FAILED,
+                                    .target = (unsigned)__builtin_ctz(failed),
+                                    .outcome = MESSAGE_NOT_READY};
+
+        failed &= failed - 1;
+        failed |= put_step(node, request, &refused);
+    }
+    request->busy--;
+    request->done |= request->put.finished;
+    if (request->done && request->busy == 0)
+        request_release(node, request);
+}

@@ -1,0 +1,552 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a node says about itself, its cluster and its layout. PROTOCOL.md, "Answers". */
+#include "gossip/datagram.h"
+#include "node/machine.h"
+#include "proto/token.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static void pack_entry_uint(struct buffer *buffer, const char *name, uint64_t value)
+{
+    pack_str(buffer, name);
+    pack_uint(buffer, value);
+}
+
+static void pack_entry_str(struct buffer *buffer, const char *name, const char *value)
+{
+    pack_str(buffer, name);
+    pack_text(buffer, value);
+}
+
+static void pack_entry_bool(struct buffer *buffer, const char *name, bool value)
+{
+    pack_str(buffer, name);
+    pack_bool(buffer, value);
+}
+
+static void pack_entry_text(struct buffer *buffer, const char *name, const char *value)
+{
+    pack_str(buffer, name);
+    if (value[0])
+        pack_text(buffer, value);
+    else
+        pack_nil(buffer);
+}
+
+void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer)
+{
+    pack_str(buffer, "keys");
+    pack_array(buffer, count);
+    for (unsigned i = 0; i < count; i++)
+        pack_uint(buffer, ids[i]);
+}
+
+static void pack_differs(unsigned differs, struct buffer *buffer)
+{
+    pack_str(buffer, "differs");
+    pack_array(buffer, (uint32_t)__builtin_popcount(differs));
+    for (unsigned i = 0; i < MEMBER_SETTINGS; i++)
+        if (differs & 1U << i)
+            pack_str(buffer, member_setting_names[i]);
+}
+
+static void pack_limits(const struct node *node, struct buffer *buffer)
+{
+    const struct {
+        const char *name;
+        uint64_t value;
+    } limits[] = {
+        {"bucket_bytes", BUCKET_SIZE_MAX},
+        {"key_bytes", KEY_SIZE_MAX},
+        {"value_bytes", node->config.value_bytes_max},
+        {"object_bytes", node->config.object_bytes_max},
+        {"siblings", node->config.siblings_max},
+        {"request_bytes", scan_request.size_max},
+        {"context_bytes", TOKEN_SIZE_MAX},
+        {"timeout_ms", TIMEOUT_MS_MAX},
+        {"ttl_ms", TTL_MS_MAX},
+        {"connection_requests", node->config.client_requests_max},
+        {"connection_bytes", node->config.client_bytes_max},
+    };
+
+    pack_str(buffer, "limits");
+    pack_map(buffer, ARRAY_SIZE(limits));
+    for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
+        pack_entry_uint(buffer, limits[i].name, limits[i].value);
+}
+
+static void pack_quorum(struct buffer *buffer, const char *name, int32_t value)
+{
+    pack_str(buffer, name);
+    if (value == RPC_QUORUM_ONE)
+        pack_str(buffer, "one");
+    else if (value == RPC_QUORUM_MAJORITY)
+        pack_str(buffer, "quorum");
+    else if (value == RPC_QUORUM_ALL)
+        pack_str(buffer, "all");
+    else
+        pack_uint(buffer, (uint64_t)value);
+}
+
+/* The options whose bit is in `which`. */
+static void pack_options(const struct rpc_options *options, uint32_t which, struct buffer *buffer)
+{
+    const struct {
+        uint32_t bit;
+        const char *name;
+        int32_t value;
+    } quorums[] = {{RPC_OPTION_R, "r", options->r},    {RPC_OPTION_W, "w", options->w},
+                   {RPC_OPTION_PR, "pr", options->pr}, {RPC_OPTION_PW, "pw", options->pw},
+                   {RPC_OPTION_DW, "dw", options->dw}, {RPC_OPTION_N, "n", options->n}};
+    const struct {
+        uint32_t bit;
+        const char *name;
+        bool value;
+    } flags[] = {{RPC_OPTION_SLOPPY, "sloppy", options->sloppy},
+                 {RPC_OPTION_LWW, "lww", options->lww},
+                 {RPC_OPTION_NOTFOUND_OK, "notfound_ok", options->notfound_ok}};
+    uint32_t known = RPC_OPTION_TIMEOUT_MS | RPC_OPTION_TTL_MS;
+
+    for (size_t i = 0; i < ARRAY_SIZE(quorums); i++)
+        known |= quorums[i].bit;
+    for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
+        known |= flags[i].bit;
+    pack_map(buffer, (uint32_t)__builtin_popcount(which & known));
+    for (size_t i = 0; i < ARRAY_SIZE(quorums); i++)
+        if (which & quorums[i].bit)
+            pack_quorum(buffer, quorums[i].name, quorums[i].value);
+    for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
+        if (which & flags[i].bit)
+            pack_entry_bool(buffer, flags[i].name, flags[i].value);
+    if (which & RPC_OPTION_TIMEOUT_MS)
+        pack_entry_uint(buffer, "timeout_ms", options->timeout_ms);
+    if (which & RPC_OPTION_TTL_MS)
+        pack_entry_uint(buffer, "ttl_ms", options->ttl_ms);
+}
+
+static bool may_see(const struct auth_token *token, const struct node_bucket *bucket)
+{
+    return !token || auth_reaches(token, bytes_of_string(bucket->name));
+}
+
+static void pack_defaults(const struct node *node, const struct auth_token *token,
+                          struct buffer *buffer)
+{
+    unsigned visible = 0;
+    struct rpc_options options;
+    uint32_t shown = RPC_OPTION_R | RPC_OPTION_W | RPC_OPTION_PR | RPC_OPTION_PW | RPC_OPTION_DW |
+                     RPC_OPTION_SLOPPY | RPC_OPTION_LWW | RPC_OPTION_NOTFOUND_OK |
+                     RPC_OPTION_TIMEOUT_MS;
+
+    rpc_options_default(&options);
+    pack_str(buffer, "defaults");
+    pack_map(buffer, 2);
+    pack_str(buffer, "options");
+    pack_options(&options, shown, buffer);
+    pack_str(buffer, "buckets");
+    for (unsigned i = 0; i < node->config.bucket_count; i++)
+        visible += may_see(token, &node->config.buckets[i]);
+    pack_map(buffer, visible);
+    for (unsigned i = 0; i < node->config.bucket_count; i++) {
+        const struct node_bucket *bucket = &node->config.buckets[i];
+
+        if (!may_see(token, bucket))
+            continue;
+        pack_str(buffer, bucket->name);
+        pack_options(&bucket->options, bucket->options.set, buffer);
+    }
+}
+
+static void pack_client(const struct auth_token *token, struct buffer *buffer)
+{
+    pack_str(buffer, "client");
+    if (!token) {
+        pack_nil(buffer);
+        return;
+    }
+    pack_map(buffer, 3);
+    pack_entry_str(buffer, "name", token->name);
+    pack_entry_str(buffer, "allow", auth_role_text(token->role));
+    pack_str(buffer, "buckets");
+    pack_array(buffer, token->prefix_count);
+    for (unsigned i = 0; i < token->prefix_count; i++)
+        pack_str(buffer, token->prefixes[i]);
+}
+
+void status_cluster_id(const struct node *node, char ret_id[static CLUSTER_ID_SIZE])
+{
+    ret_id[0] = '\0';
+    if (node->layout)
+        (void)snprintf(ret_id, CLUSTER_ID_SIZE, "%016" PRIx64, node->layout->digest);
+}
+
+static void pack_cluster(const struct node *node, struct buffer *buffer)
+{
+    char id[CLUSTER_ID_SIZE];
+
+    status_cluster_id(node, id);
+    pack_entry_str(buffer, "cluster", node->config.cluster_name);
+    pack_entry_text(buffer, "cluster_id", id);
+}
+
+void status_pack_hello(struct node *node, const struct client *client, struct buffer *buffer)
+{
+    static const char *const methods[] = {"hello",  "ping",   "get",    "put",    "delete",
+                                          "status", "locate", "layout", "reload", "repair"};
+
+    pack_map(buffer, 15);
+    pack_entry_str(buffer, "server", "shoal");
+    pack_entry_uint(buffer, "clock_ms", node->now_ms);
+    pack_entry_str(buffer, "version", SHOAL_VERSION);
+    pack_entry_uint(buffer, "protocol_min", RPC_PROTOCOL_VERSION);
+    pack_entry_uint(buffer, "protocol_max", RPC_PROTOCOL_VERSION);
+    pack_entry_str(buffer, "node", node->config.name);
+    pack_entry_str(buffer, "zone", node->config.zone);
+    pack_cluster(node, buffer);
+    pack_entry_uint(buffer, "id", node->config.node_id);
+    pack_str(buffer, "methods");
+    pack_array(buffer, ARRAY_SIZE(methods));
+    for (size_t i = 0; i < ARRAY_SIZE(methods); i++)
+        pack_str(buffer, methods[i]);
+    pack_str(buffer, "features");
+    pack_array(buffer, 0);
+    pack_client(authorize_token(node, client), buffer);
+    pack_limits(node, buffer);
+    pack_defaults(node, authorize_token(node, client), buffer);
+}
+
+static const char *state_of(const struct node *node, uint64_t id)
+{
+    static const char *const states[] = {"alive", "suspect", "dead", "left", "removed"};
+    const struct known *known = membership_find(node, id);
+
+    if (id == node->config.node_id)
+        return states[GOSSIP_ALIVE];
+    return known ? states[known->state] : "unseen";
+}
+
+static const char *client_address(const struct node *node, uint64_t id)
+{
+    const struct known *known = membership_find(node, id);
+
+    return known ? known->meta.client : "";
+}
+
+/* Where the loop that has the partition answers clients. */
+static void pack_loop_address(const struct node *node, uint64_t id, unsigned partition,
+                              struct buffer *buffer)
+{
+    const struct known *known = membership_find(node, id);
+    const char *colon = known ? strrchr(known->meta.client, ':') : NULL;
+    char address[MEMBER_CLIENT_SIZE_MAX + 8];
+    uint64_t port;
+
+    if (!colon) {
+        pack_entry_str(buffer, "address", client_address(node, id));
+        return;
+    }
+    port = strtoul(colon + 1, NULL, 10) +
+           (uint64_t)(partition % known->meta.loops) * known->meta.port_step;
+    (void)snprintf(address, sizeof(address), "%.*s:%" PRIu64, (int)(colon - known->meta.client),
+                   known->meta.client, port);
+    pack_entry_str(buffer, "address", address);
+}
+
+static void pack_locations(const struct node *node, const struct preflist *list, unsigned partition,
+                           unsigned from, unsigned to, struct buffer *buffer)
+{
+    pack_array(buffer, to - from);
+    for (unsigned i = from; i < to; i++) {
+        const struct layout_member *member = &node->layout->members[list->member[i]];
+
+        pack_map(buffer, 5);
+        pack_entry_uint(buffer, "id", member->id);
+        pack_entry_str(buffer, "name", member->name);
+        pack_entry_str(buffer, "zone", member->zone);
+        pack_loop_address(node, member->id, partition, buffer);
+        pack_entry_str(buffer, "state", state_of(node, member->id));
+    }
+}
+
+void status_pack_locate(struct node *node, struct bytes bucket, struct bytes key,
+                        struct buffer *buffer)
+{
+    uint64_t position = ring_position(node->layout->parameters.ring_seed, bucket, key);
+    unsigned partition = layout_partition(node->layout, position);
+    struct preflist list;
+
+    layout_preflist(node->layout, partition, &list);
+    pack_map(buffer, 5);
+    pack_entry_uint(buffer, "partition", partition);
+    pack_entry_uint(buffer, "position", position);
+    pack_str(buffer, "owners");
+    pack_locations(node, &list, partition, 0, list.owner_count, buffer);
+    pack_str(buffer, "fallbacks");
+    pack_locations(node, &list, partition, list.owner_count, list.count, buffer);
+    pack_entry_uint(buffer, "layout", node->layout->digest);
+}
+
+static void pack_owner_table(const struct layout *layout, struct buffer *buffer)
+{
+    CLEANUP(buffer_fini) struct buffer table = {0};
+
+    for (unsigned i = 0; i < layout->parameters.partitions * layout->owner_count; i++) {
+        buffer_append_u8(&table, (uint8_t)(layout->owners[i] >> 8));
+        buffer_append_u8(&table, (uint8_t)layout->owners[i]);
+    }
+    pack_str(buffer, "owners");
+    pack_bin(buffer, buffer_bytes(&table));
+}
+
+/* The port of each loop: partition p is the business of loop p modulo their number. */
+static void pack_loops(const struct node *node, uint64_t id, struct buffer *buffer)
+{
+    const struct known *known = membership_find(node, id);
+    const char *colon = known ? strrchr(known->meta.client, ':') : NULL;
+    uint64_t port = colon ? strtoul(colon + 1, NULL, 10) : 0;
+
+    pack_str(buffer, "ports");
+    pack_array(buffer, colon ? known->meta.loops : 0);
+    for (unsigned i = 0; colon && i < known->meta.loops; i++)
+        pack_uint(buffer, port + (uint64_t)i * known->meta.port_step);
+}
+
+void status_pack_layout(struct node *node, struct buffer *buffer)
+{
+    const struct layout *layout = node->layout;
+
+    pack_map(buffer, 8);
+    pack_entry_uint(buffer, "version", layout->version);
+    pack_entry_uint(buffer, "digest", layout->digest);
+    pack_str(buffer, "seed");
+    pack_bin(buffer, bytes_of(layout->parameters.ring_seed, HASH_KEY_SIZE));
+    pack_entry_uint(buffer, "partitions", layout->parameters.partitions);
+    pack_entry_uint(buffer, "n_max", layout->parameters.n_max);
+    pack_entry_uint(buffer, "owner_count", layout->owner_count);
+    pack_str(buffer, "members");
+    pack_array(buffer, layout->member_count);
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+
+        pack_map(buffer, 8);
+        pack_entry_uint(buffer, "id", member->id);
+        pack_entry_str(buffer, "name", member->name);
+        pack_entry_str(buffer, "zone", member->zone);
+        pack_entry_uint(buffer, "weight", member->weight);
+        pack_loops(node, member->id, buffer);
+        pack_entry_str(buffer, "address", client_address(node, member->id));
+        pack_entry_str(buffer, "state", state_of(node, member->id));
+        pack_entry_bool(buffer, "removed", member->removed);
+    }
+    pack_owner_table(layout, buffer);
+}
+
+static bool routed_around(const struct node *node, const struct node_share *share, uint64_t id)
+{
+    int index = node->layout ? layout_find(node->layout, id) : -1;
+
+    if (id == node->config.node_id)
+        return false;
+    if (index < 0)
+        return !peer_usable(peer_of(node, id));
+    return share->routed_around[index / 64] & UINT64_C(1) << (index % 64);
+}
+
+static void pack_wall(struct peer_wall wall, struct buffer *buffer)
+{
+    pack_str(buffer, "clock_offset_ms");
+    if (wall.known)
+        pack_int(buffer, wall.offset_ms);
+    else
+        pack_nil(buffer);
+    pack_entry_bool(buffer, "clock_differs", wall.differs);
+}
+
+static void pack_member(const struct node *node, const struct node_share *share,
+                        const struct known *member, struct buffer *buffer)
+{
+    const struct member_meta *meta = &member->meta;
+    const struct peer *peer = peer_of(node, member->id);
+    const struct known *self = membership_find(node, node->config.node_id);
+    char address[ADDRESS_TEXT_SIZE] = "";
+
+    if (member->address.port != 0)
+        address_text(&member->address, address);
+    pack_map(buffer, 21);
+    pack_entry_uint(buffer, "id", member->id);
+    pack_entry_str(buffer, "name", meta->name);
+    pack_entry_str(buffer, "version", meta->version);
+    pack_entry_str(buffer, "zone", meta->zone);
+    pack_entry_uint(buffer, "weight", meta->weight);
+    pack_entry_str(buffer, "address", meta->client);
+    pack_entry_str(buffer, "node_address", address);
+    pack_entry_str(buffer, "state", state_of(node, member->id));
+    pack_entry_bool(buffer, "stray", membership_is_stray(node, member->id));
+    pack_entry_uint(buffer, "incarnation", member->incarnation);
+    pack_entry_bool(buffer, "routed_around", routed_around(node, share, member->id));
+    pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(node, peer) : 0);
+    pack_wall(peer_wall(peer), buffer); /* 2 */
+    pack_entry_uint(buffer, "layout", meta->layout_digest);
+    pack_entry_bool(buffer, "catching_up", meta->flags & MEMBER_CATCHING_UP);
+    survey_pack_member(node, member->id, buffer); /* 2 */
+    pack_differs(self && member->has_meta ? member_differs(&self->meta, meta) : 0, buffer);
+    status_pack_keys(meta->key_ids, meta->key_count, buffer);
+    pack_entry_str(buffer, "refusal", peer ? peer->refusal : "");
+}
+
+/* Of the layout, but not heard of since this node started: who is down is a member all the same. */
+static bool is_unseen(const struct node *node, const struct layout_member *member)
+{
+    return !member->removed && member->id != node->config.node_id &&
+           !membership_find(node, member->id);
+}
+
+/* Who was not heard of, or has not said who it is, is called what the layout calls it. */
+static void pack_known(const struct node *node, const struct node_share *share, struct known known,
+                       struct buffer *buffer)
+{
+    int at = node->layout ? layout_find(node->layout, known.id) : -1;
+
+    if (!known.has_meta && at >= 0) {
+        const struct layout_member *member = &node->layout->members[at];
+
+        known.meta.weight = member->weight;
+        memcpy(known.meta.name, member->name, sizeof(known.meta.name));
+        memcpy(known.meta.zone, member->zone, sizeof(known.meta.zone));
+    }
+    pack_member(node, share, &known, buffer);
+}
+
+static void pack_members(const struct node *node, const struct node_share *share,
+                         struct buffer *buffer)
+{
+    unsigned layout_count = node->layout ? node->layout->member_count : 0, unseen = 0;
+
+    for (unsigned i = 0; i < layout_count; i++)
+        unseen += is_unseen(node, &node->layout->members[i]);
+    pack_str(buffer, "members");
+    pack_array(buffer, node->known_count + unseen);
+    for (unsigned i = 0; i < node->known_count; i++)
+        pack_known(node, share, node->known[i], buffer);
+    for (unsigned i = 0; i < layout_count; i++)
+        if (is_unseen(node, &node->layout->members[i]))
+            pack_known(node, share, (struct known){.id = node->layout->members[i].id}, buffer);
+}
+
+static void pack_refused(const struct node *node, struct buffer *buffer)
+{
+    char address[ADDRESS_TEXT_SIZE];
+
+    pack_str(buffer, "refused");
+    if (!observe_refused(node)) {
+        pack_nil(buffer);
+        return;
+    }
+    address_text(&node->refused.address, address);
+    pack_map(buffer, 3);
+    pack_entry_str(buffer, "address", address);
+    pack_entry_str(buffer, "reason", node->refused.why);
+    pack_entry_uint(buffer, "ago_ms", node->now_ms - node->refused.at_ms);
+}
+
+static void pack_counters(const struct node_share *c, struct buffer *buffer)
+{
+    const struct {
+        const char *name;
+        uint64_t value;
+    } counters[] = {{"gets", c->gets},       {"puts", c->puts},
+                    {"deletes", c->deletes}, {"forwarded", c->forwarded},
+                    {"errors", c->errors},   {"hedges", c->hedges},
+                    {"repairs", c->repairs}, {"handed_off", c->handed_off}};
+
+    pack_str(buffer, "counters");
+    pack_map(buffer, ARRAY_SIZE(counters));
+    for (size_t i = 0; i < ARRAY_SIZE(counters); i++)
+        pack_entry_uint(buffer, counters[i].name, counters[i].value);
+}
+
+static void pack_store(const struct node_share *share, struct buffer *buffer)
+{
+    pack_entry_uint(buffer, "keys", share->keys);
+    pack_entry_uint(buffer, "bytes", share->live_bytes);
+    pack_entry_uint(buffer, "hints_pending", share->kept);
+    pack_entry_uint(buffer, "log_bytes", share->log_bytes);
+    pack_entry_uint(buffer, "segments", share->segments);
+    pack_entry_uint(buffer, "unreadable_keys", share->unreadable);
+    pack_entry_uint(buffer, "corrupt_bytes", share->corrupt_bytes);
+}
+
+static void pack_layout_summary(const struct node *node, struct buffer *buffer)
+{
+    pack_str(buffer, "layout");
+    if (!node->layout) {
+        pack_nil(buffer);
+        return;
+    }
+    pack_map(buffer, 5);
+    pack_entry_uint(buffer, "version", node->layout->version);
+    pack_entry_uint(buffer, "digest", node->layout->digest);
+    pack_entry_uint(buffer, "partitions", node->layout->parameters.partitions);
+    pack_entry_uint(buffer, "n_max", node->layout->parameters.n_max);
+    pack_entry_bool(buffer, "zones_shared", node->layout->zones_shared);
+}
+
+/* What must fit when nodes of two versions meet. */
+static void pack_versions(struct buffer *buffer)
+{
+    pack_str(buffer, "versions");
+    pack_map(buffer, 4);
+    pack_entry_uint(buffer, "clients", RPC_PROTOCOL_VERSION);
+    pack_entry_uint(buffer, "links", LINK_VERSION);
+    pack_entry_uint(buffer, "gossip", DATAGRAM_VERSION);
+    pack_entry_uint(buffer, "store", STORE_FORMAT_VERSION);
+}
+
+void status_pack(struct node *node, const struct auth_token *token, struct buffer *buffer)
+{
+    static const char *const phases[] = {"opening", "joining", "serving", "stopping", "stopping"};
+    char waiting[NODE_ERROR_SIZE];
+    const struct survey_copies copies = survey_copies(node);
+    struct node_share share;
+
+    siblings_sum(node, &share);
+    observe_waiting(node, waiting);
+    pack_map(buffer, 39);
+    pack_entry_str(buffer, "node", node->config.name);
+    pack_entry_str(buffer, "zone", node->config.zone);
+    pack_entry_uint(buffer, "id", node->config.node_id);
+    pack_cluster(node, buffer);
+    pack_entry_str(buffer, "version", SHOAL_VERSION);
+    pack_versions(buffer);
+    pack_entry_str(buffer, "state", phases[node->phase]);
+    pack_entry_text(buffer, "waiting_for", waiting);
+    pack_entry_bool(buffer, "alone", node->alone);
+    pack_refused(node, buffer);
+    pack_entry_uint(buffer, "uptime_ms", node->now_ms - node->started_ms);
+    pack_entry_uint(buffer, "incarnation", node->incarnation);
+    /* Its digest: the id itself seeds checksums that clients must not be able to forge. */
+    pack_entry_uint(buffer, "store_id",
+                    digest64(bytes_of(&node->store_id, sizeof(node->store_id))));
+    pack_entry_bool(buffer, "insecure", node->config.cluster_key == NULL);
+    pack_entry_text(buffer, "tokens_error", node->tokens_error);
+    pack_store(&share, buffer); /* 7 */
+    pack_entry_text(buffer, "catching_up", share.catching_up);
+    pack_entry_uint(buffer, "partitions_degraded", copies.partitions_degraded);
+    pack_entry_uint(buffer, "partitions_below_quorum", copies.partitions_below_quorum);
+    pack_entry_bool(buffer, "disk_failed", share.disk_failed);
+    pack_entry_bool(buffer, "disk_full", share.disk_full);
+    pack_entry_uint(buffer, "requests", share.requests);
+    pack_entry_uint(buffer, "inflight_bytes", share.inflight_bytes);
+    pack_entry_uint(buffer, "memory_bytes", share.memory_bytes);
+    pack_entry_uint(buffer, "memory_max", node->config.memory_max * node->config.loops);
+    pack_entry_uint(buffer, "loops", node->config.loops);
+    pack_counters(&share, buffer);
+    pack_layout_summary(node, buffer);
+    pack_entry_bool(buffer, "machine_crashed", share.machine_crashed);
+    pack_members(node, &share, buffer);
+    pack_limits(node, buffer);
+    pack_defaults(node, token, buffer);
+}

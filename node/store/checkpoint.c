@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/checkpoint.h"
+
+#include "node/store/live.h"
+
+#include <endian.h>
+
+enum {
+    SLICE_BYTES = 64 << 10, /* at least, but whole shards: what a turn can afford */
+    AHEAD_BYTES = 4 << 20,  /* written before they must be synced: the disk is for clients */
+    STOP_SLICE_BYTES = 8 << 20,
+    STOP_AHEAD_BYTES = 64 << 20, /* nobody else wants it any more */
+};
+
+void store_checkpoint_fini(struct store_checkpoint *checkpoint)
+{
+    buffer_fini(&checkpoint->object);
+}
+
+uint64_t store_checkpoint_bytes(const struct store *store)
+{
+    return store->index.count * CHECKPOINT_ENTRY_SIZE +
+           (uint64_t)store->kept.count * CHECKPOINT_KEPT_SIZE + store->kept.name_bytes;
+}
+
+/* How much log a start may have to read: four segments, or what takes as long as the checkpoint. */
+static uint64_t behind_max(const struct store *store)
+{
+    uint64_t segment = store->options.segment_bytes;
+    uint64_t limit = store->options.checkpoint_bytes
+                         ? store->options.checkpoint_bytes
+                         : MAX(4 * segment, 2 * store_checkpoint_bytes(store));
+
+    return store->stopping ? MIN(limit, segment / 16) : limit;
+}
+
+/* Compaction waits for the round. So the round writes at least as fast as the log grows. */
+static uint64_t lag_of(const struct store *store)
+{
+    const uint64_t grown = store->writer.appended - store->checkpoint.begun;
+
+    return grown - MIN(grown, store->checkpoint.offset);
+}
+
+static uint64_t slice_bytes(const struct store *store)
+{
+    if (store->options.checkpoint_bytes)
+        return MIN(store->options.checkpoint_bytes / 64, (uint64_t)SLICE_BYTES);
+    if (store->stopping)
+        return STOP_SLICE_BYTES;
+    return MIN(MAX(lag_of(store), (uint64_t)SLICE_BYTES), (uint64_t)STOP_SLICE_BYTES);
+}
+
+/* It is what the last floor leaves, for this and for what makes room. */
+static bool has_room(const struct store *store)
+{
+    uint64_t needed =
+        store->options.segment_bytes + store->options.loops * store_checkpoint_bytes(store);
+
+    return store->total_bytes == 0 || store->free_bytes >= needed;
+}
+
+bool store_checkpoint_due(const struct store *store)
+{
+    if (store->failed || store->failed_once || store->options.checkpoint_bytes == UINT64_MAX)
+        return false;
+    if (store->checkpoint.outdated)
+        return has_room(store);
+    if (store->compaction.first_passes > 0 && !store->stopping)
+        return false;
+    return store->writer.appended - store->checkpoint.base >= behind_max(store) && has_room(store);
+}
+
+bool store_checkpoint_wanted(const struct store *store)
+{
+    return store->checkpoint.state != CHECKPOINT_IDLE || store->stopping ||
+           store_checkpoint_due(store);
+}
+
+static uint8_t *put32(uint8_t *at, uint32_t value)
+{
+    value = htole32(value);
+    memcpy(at, &value, sizeof(value));
+    return at + sizeof(value);
+}
+
+static uint8_t *put64(uint8_t *at, uint64_t value)
+{
+    value = htole64(value);
+    memcpy(at, &value, sizeof(value));
+    return at + sizeof(value);
+}
+
+static void encode_entry(uint8_t *at, const struct entry *entry)
+{
+    at = put64(at, entry->position);
+    at = put64(at, entry->sequence | ((uint64_t)entry->flags << 56));
+    at = put32(at, entry->fingerprint);
+    at = put32(at, entry->segment);
+    at = put32(at, entry->offset);
+    at = put32(at, entry->size);
+    at = put32(at, entry->older);
+    (void)put64(at, entry->hash);
+}
+
+static void encode_kept(struct buffer *object, const struct kept *kept)
+{
+    buffer_append_u16(object, kept->partition);
+    buffer_append_u8(object, kept->target_count);
+    for (unsigned i = 0; i < kept->target_count; i++)
+        buffer_append_u64(object, kept->targets[i]);
+    buffer_append_u8(object, kept->bucket_size);
+    buffer_append_u16(object, kept->key_size);
+    buffer_append(object, kept->name, (size_t)kept->bucket_size + kept->key_size);
+}
+
+/* The shard's entries, in order; what its kept copies are comes behind all entries. */
+static void encode_shard(const struct store *store, unsigned number, struct buffer *object)
+{
+    const struct index_shard *shard = &store->index.shards[number];
+
+    if (shard->count == 0)
+        return;
+    buffer_append_u32(object, number);
+    buffer_append_u32(object, shard->count);
+    buffer_reserve(object, (size_t)shard->count * CHECKPOINT_ENTRY_SIZE);
+    for (uint32_t slot = 0; slot < shard->slots; slot++) {
+        if (shard->at[slot].size == 0)
+            continue;
+        encode_entry(object->data + object->size, &shard->at[slot]);
+        object->size += CHECKPOINT_ENTRY_SIZE;
+    }
+    for (uint32_t slot = 0; slot < shard->slots; slot++) {
+        const struct entry *entry = &shard->at[slot];
+        const struct kept *kept;
+
+        if (entry->size == 0 || (entry->flags & (ENTRY_KEPT | ENTRY_ERASED)) != ENTRY_KEPT)
+            continue;
+        kept = store_kept_find_sequence(&store->kept, entry->position, entry->sequence);
+        assert(kept != NULL);
+        encode_kept(object, kept);
+    }
+}
+
+/* Writes one record of the checkpoint, at the end of the file or at its root. */
+static void put(struct store *store, enum log_kind kind, uint64_t offset, uint64_t *ret_size)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+    struct log_record record = {.kind = kind};
+
+    record.record.object = buffer_bytes(&checkpoint->object);
+    checkpoint->write =
+        store_writer_aside(&store->writer, checkpoint->file, offset, &record, ret_size);
+    checkpoint->ahead += *ret_size;
+}
+
+static void append(struct store *store, enum log_kind kind)
+{
+    uint64_t size;
+
+    put(store, kind, store->checkpoint.offset, &size);
+    store->checkpoint.offset += size;
+}
+
+static void begin(struct store *store)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+
+    checkpoint->state = CHECKPOINT_CUT;
+    checkpoint->file++;
+    checkpoint->offset = CHECKPOINT_ROOT_SIZE;
+    checkpoint->shard = 0;
+    checkpoint->entries = 0;
+    checkpoint->ahead = 0;
+    checkpoint->begun = store->writer.appended;
+    store_writer_end(&store->writer, &checkpoint->replay_segment, &checkpoint->replay_offset);
+}
+
+static void cut(struct store *store, struct effects *effects)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+    struct buffer *object = &checkpoint->object;
+    size_t head;
+
+    store_writer_end(&store->writer, &checkpoint->cover_segment, &checkpoint->cover_offset);
+    buffer_clear(object);
+    buffer_append_u64(object, checkpoint->cover_segment);
+    buffer_append_u64(object, checkpoint->cover_offset);
+    buffer_append_u32(object, checkpoint->shard);
+    buffer_append_u32(object, 0); /* the shard behind the last: filled in below */
+    head = object->size;
+    for (uint64_t end = head + slice_bytes(store);
+         checkpoint->shard < INDEX_SHARDS && object->size < end;) {
+        checkpoint->entries += store->index.shards[checkpoint->shard].count;
+        encode_shard(store, checkpoint->shard++, object);
+    }
+    (void)put32(object->data + head - sizeof(uint32_t), checkpoint->shard);
+    if (object->size > LOG_OBJECT_SIZE_MAX) {
+        effects_log(effects, LOG_WARNING,
+                    "checkpoint-skipped reason=\"too many keys lie in one 4,096th of the ring: the "
+                    "next start reads more of the log\"");
+        buffer_fini(object);
+        store_checkpoint_abandon(store, effects);
+        checkpoint->base = store->writer.appended;
+        checkpoint->outdated = false;
+        return;
+    }
+    append(store, LOG_SLICE);
+    if (checkpoint->shard == INDEX_SHARDS)
+        checkpoint->state = CHECKPOINT_COVER;
+}
+
+static uint8_t flags_of(const struct store *store)
+{
+    unsigned lost = store->lost_keys ? CHECKPOINT_LOST_KEYS : 0;
+    unsigned frozen = store->erasures_frozen ? CHECKPOINT_FROZEN : 0;
+    unsigned inexact = store->inexact ? CHECKPOINT_INEXACT : 0;
+
+    return (uint8_t)(lost | frozen | inexact);
+}
+
+static void encode_segments(const struct store *store, struct buffer *object)
+{
+    for (unsigned i = 0; i < store->segments.count; i++) {
+        const struct segment *segment = &store->segments.at[i];
+        unsigned damaged = segment->damaged ? CHECKPOINT_DAMAGED : 0;
+        unsigned doubtful = segment->doubtful ? CHECKPOINT_DOUBTFUL : 0;
+        unsigned stuck = segment->stuck ? CHECKPOINT_STUCK : 0;
+        unsigned flawed = segment->flawed ? CHECKPOINT_FLAWED : 0;
+
+        buffer_append_u64(object, segment->id);
+        buffer_append_u64(object, segment->size);
+        buffer_append_u32(object, (uint32_t)segment->end);
+        buffer_append_u32(object, (uint32_t)segment->loose);
+        buffer_append_u8(object, (uint8_t)(damaged | doubtful | stuck | flawed));
+    }
+}
+
+static void close_round(struct store *store)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+    struct buffer *object = &checkpoint->object;
+    uint64_t size;
+
+    buffer_clear(object);
+    buffer_append_u64(object, checkpoint->replay_segment);
+    buffer_append_u64(object, checkpoint->replay_offset);
+    buffer_append_u64(object, checkpoint->cover_segment);
+    buffer_append_u64(object, checkpoint->cover_offset);
+    buffer_append_u64(object, checkpoint->entries);
+    buffer_append_u64(object, store->writer.next_sequence);
+    buffer_append_u64(object, store->writer.next_batch);
+    buffer_append_u64(object, store->writer.next_segment);
+    buffer_append_u64(object, store->corrupt_bytes);
+    buffer_append_u8(object, flags_of(store));
+    encode_segments(store, object);
+    append(store, LOG_CLOSE);
+    buffer_clear(object);
+    buffer_append_u64(object, CHECKPOINT_WITH_HASHES);
+    buffer_append_u64(object, checkpoint->offset);
+    put(store, LOG_ROOT, 0, &size);
+    assert(size <= CHECKPOINT_ROOT_SIZE);
+    checkpoint->state = CHECKPOINT_CLOSED;
+}
+
+static void unlink_file(uint64_t file, uint64_t write, struct effects *effects)
+{
+    effects_add(effects,
+                &(struct effect){.kind = EFFECT_DISK_UNLINK,
+                                 .file = file,
+                                 .after = {.write = write, .synced = true}},
+                bytes_of(NULL, 0));
+}
+
+static void end(struct store *store, struct effects *effects)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+
+    if (checkpoint->former)
+        unlink_file(checkpoint->former, checkpoint->write, effects);
+    checkpoint->former = checkpoint->file;
+    checkpoint->former_size = checkpoint->offset;
+    checkpoint->base = checkpoint->begun;
+    checkpoint->outdated = false;
+    checkpoint->state = CHECKPOINT_IDLE;
+    store->checkpoints++;
+    store->compaction.first_passes = COMPACTION_FIRST_PASSES;
+    store->compaction.look = true;
+}
+
+static void go_on(struct store *store, struct effects *effects)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+    uint64_t ahead_max = store->stopping ? STOP_AHEAD_BYTES : AHEAD_BYTES;
+    bool synced = checkpoint->write <= store->writer.synced;
+
+    if (synced)
+        checkpoint->ahead = 0;
+    if (checkpoint->state == CHECKPOINT_CUT && (checkpoint->ahead < ahead_max || lag_of(store) > 0))
+        cut(store, effects);
+    else if (checkpoint->state == CHECKPOINT_COVER && synced)
+        close_round(store);
+    else if (checkpoint->state == CHECKPOINT_CLOSED && synced)
+        end(store, effects);
+}
+
+void store_checkpoint_turn(struct store *store, struct effects *effects)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+    uint64_t before = checkpoint->write;
+
+    if (checkpoint->state == CHECKPOINT_IDLE) {
+        if (store->compaction.state != COMPACTION_IDLE || !store_checkpoint_due(store))
+            return;
+        begin(store);
+    }
+    go_on(store, effects);
+    if (checkpoint->write == before)
+        return;
+    store_writer_emit(&store->writer, effects);
+    if (store->stopping || checkpoint->state != CHECKPOINT_CUT)
+        store_writer_hurry(checkpoint->write, effects);
+}
+
+void store_checkpoint_discard(struct store *store, struct effects *effects)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+
+    if (checkpoint->state == CHECKPOINT_IDLE)
+        return;
+    unlink_file(checkpoint->file, 0, effects);
+    checkpoint->state = CHECKPOINT_IDLE;
+    checkpoint->base = store->writer.appended;
+    checkpoint->outdated = false;
+}
+
+void store_checkpoint_abandon(struct store *store, struct effects *effects)
+{
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+
+    if (checkpoint->state == CHECKPOINT_IDLE)
+        return;
+    unlink_file(checkpoint->file, store->writer.last_number, effects);
+    checkpoint->state = CHECKPOINT_IDLE;
+}

@@ -1,0 +1,525 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/compaction.h"
+
+#include "node/store/live.h"
+#include "proto/memory.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+enum {
+    REST_MS = 60 * 1000, /* of a segment that the disk refuses to read */
+    PACE = 8, /* bytes read or copied for each byte put; 2 would do if no sync took time */
+    BUDGET_MAX = 32 << 20,
+    COUNT_COST = 32, /* to look up a dead record, in bytes of the budget */
+    COUNT_AHEAD = 8, /* records whose places in the index are fetched meanwhile */
+};
+
+void store_compaction_fini(struct store_compaction *compaction)
+{
+    store_scan_fini(&compaction->scan);
+    buffer_fini(&compaction->ids);
+    buffer_fini(&compaction->held);
+    mem_free(compaction->items);
+    mem_free(compaction->sorted);
+    mem_free(compaction->dead);
+}
+
+/* --- The pace --- */
+
+static uint64_t debt_of(const struct store *store)
+{
+    return store->writer.appended - store->compaction.paid;
+}
+
+/* What clients write comes first, until compaction has fallen behind. */
+static bool has_room(const struct store *store)
+{
+    const uint64_t unsynced = store_writer_unsynced(&store->writer);
+    const uint64_t limit = store->options.unsynced_bytes_max;
+
+    return unsynced <= limit / 2 || debt_of(store) > limit / 2;
+}
+
+static void spend(struct store_compaction *compaction, uint64_t bytes)
+{
+    compaction->budget -= MIN(compaction->budget, bytes);
+}
+
+/* --- Copies --- */
+
+static void append(struct store *store, struct log_record *record, uint64_t *ret_segment,
+                   uint64_t *ret_offset)
+{
+    store->compaction.write = store_writer_append(&store->writer, record, ret_segment, ret_offset);
+}
+
+/* Keeps what is live. What cannot be read any more goes on as a mark of its key. */
+static void copy_live(struct store *store, const struct log_record *record, bool damaged,
+                      struct entry *entry)
+{
+    struct log_record copy = *record;
+    uint64_t segment, offset;
+
+    if (damaged && !(entry->flags & ENTRY_ERASED)) {
+        store_state_unreadable(store, entry);
+        copy.kind = LOG_UNREADABLE;
+        copy.record.object = bytes_of(NULL, 0);
+    } else if (copy.kind == LOG_PUT) {
+        store_state_readable(store, entry, copy.record.object);
+    }
+    append(store, &copy, &segment, &offset);
+    store_state_move(store, entry, segment, offset, (uint32_t)log_record_size(&copy.record));
+}
+
+/* Whoever has the key's entry now counts the record, until its segment is gone. */
+static void take_dead(struct store_compaction *compaction, const struct log_record *record,
+                      bool damaged, const struct entry *entry)
+{
+    if (!entry || damaged || record->kind == LOG_ERASE)
+        return;
+    if (compaction->dead_count == compaction->dead_capacity) {
+        compaction->dead_capacity = MAX(1024U, 2 * compaction->dead_capacity);
+        compaction->dead =
+            mem_resize(compaction->dead, compaction->dead_capacity, sizeof(*compaction->dead));
+    }
+    compaction->dead[compaction->dead_count++] =
+        (struct compaction_dead){.position = entry->position,
+                                 .fingerprint = entry->fingerprint,
+                                 .kept = (entry->flags & ENTRY_KEPT) != 0};
+}
+
+static bool lies_at(const struct entry *entry, uint64_t segment, uint64_t offset)
+{
+    return entry && entry->segment == segment && entry->offset == offset;
+}
+
+static void copy_item(struct store *store, const struct compaction_item *item)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct bytes held = buffer_bytes(&compaction->held);
+    struct bytes bytes = bytes_of(held.data + item->at, held.size - item->at);
+    struct log_place place = {
+        .store_id = store->options.store_id, .segment = item->segment, .offset = item->offset};
+    struct log_record record;
+    struct entry *entry;
+    bool damaged = item->damaged;
+    int r = log_measure_record(bytes, &record);
+
+    assert(r == 0);
+    r = log_decode_header(place, bytes, &record);
+    assert(r == 0);
+    if (!damaged) {
+        r = log_decode_object(bytes, &record);
+        assert(r == 0);
+    }
+    entry = store_state_find(store, &record.record.key);
+    if (!lies_at(entry, item->segment, item->offset))
+        take_dead(compaction, &record, damaged, entry);
+    else if (store_state_droppable(store, entry))
+        store_state_drop(store, entry);
+    else
+        copy_live(store, &record, damaged, entry);
+}
+
+static int compare_items(const void *a, const void *b)
+{
+    const struct compaction_item *left = *(struct compaction_item *const *)a;
+    const struct compaction_item *right = *(struct compaction_item *const *)b;
+
+    return (left->position > right->position) - (left->position < right->position);
+}
+
+static void copy_bucket(struct store *store, uint32_t first)
+{
+    struct store_compaction *compaction = &store->compaction;
+    unsigned count = 0;
+
+    for (uint32_t at = first; at != 0; at = compaction->items[at - 1].next) {
+        if (count == compaction->sorted_capacity) {
+            compaction->sorted_capacity = MAX(64U, 2 * count);
+            compaction->sorted = mem_resize(compaction->sorted, compaction->sorted_capacity,
+                                            sizeof(struct compaction_item *));
+        }
+        compaction->sorted[count++] = &compaction->items[at - 1];
+    }
+    if (count > 1)
+        qsort(compaction->sorted, count, sizeof(struct compaction_item *), compare_items);
+    for (unsigned i = 0; i < count; i++)
+        copy_item(store, compaction->sorted[i]);
+}
+
+static void forget_items(struct store_compaction *compaction)
+{
+    buffer_fini(&compaction->held);
+    mem_free(compaction->items);
+    compaction->items = NULL;
+    compaction->item_count = compaction->item_capacity = 0;
+}
+
+static void end(struct store_compaction *compaction)
+{
+    mem_free(compaction->dead);
+    compaction->dead = NULL;
+    compaction->dead_count = compaction->dead_capacity = 0;
+    compaction->state = COMPACTION_IDLE;
+    compaction->look = true;
+}
+
+/* Entries that still point into the victims have no record there. */
+static void mark_lost(struct store *store)
+{
+    const struct store_victims *victims = &store->compaction.victims;
+    bool any = false;
+
+    for (unsigned i = 0; i < victims->count; i++) {
+        struct segment *segment = store_segments_find(&store->segments, victims->at[i]);
+
+        if (segment->live == 0 && !segment_has_damage(segment))
+            continue;
+        store_mend_flaw(store, segment);
+        any = segment->stuck = true;
+    }
+    if (any)
+        store_mend_mark_lost(store);
+}
+
+/* Everything that the index shows in the segments was seen and copied, or they stay. */
+static void end_copies(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    unsigned kept = 0;
+
+    mark_lost(store);
+    for (unsigned i = 0; i < compaction->victims.count; i++) {
+        struct segment *segment = store_segments_find(&store->segments, compaction->victims.at[i]);
+
+        if (segment->live == 0) {
+            compaction->victims.at[kept++] = segment->id;
+            continue;
+        }
+        /* What was copied out of it, or is dead, is still there and will not be counted: now no
+         * removal is known to be the last. */
+        store->erasures_frozen = true;
+    }
+    compaction->victims.count = kept;
+    forget_items(compaction);
+    /* R-sync: what made the other records dead must be synced as well, not the copies alone. */
+    compaction->write = store->writer.last_number;
+    compaction->state = COMPACTION_COPIED;
+    if (kept == 0)
+        end(compaction);
+    else
+        store_writer_hurry(compaction->write, effects);
+}
+
+static void copy_on(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    while (compaction->bucket < ARRAY_SIZE(compaction->buckets)) {
+        const uint64_t before = store_writer_unsynced(&store->writer);
+
+        if (compaction->budget == 0)
+            return;
+        copy_bucket(store, compaction->buckets[compaction->bucket]);
+        compaction->buckets[compaction->bucket++] = 0;
+        spend(compaction, store_writer_unsynced(&store->writer) - before);
+    }
+    end_copies(store, effects);
+}
+
+/* --- Reading --- */
+
+/* What is live waits for the others, to be copied in order. */
+static void hold(struct store_compaction *compaction, const struct scan_item *item)
+{
+    uint64_t position = item->record.record.key.position;
+    uint32_t *bucket = &compaction->buckets[position >> (64 - COMPACTION_BUCKET_BITS)];
+    struct bytes bytes = store_scan_bytes(&compaction->scan, item);
+
+    if (compaction->item_count == compaction->item_capacity) {
+        compaction->item_capacity = MAX(64U, 2 * compaction->item_capacity);
+        compaction->items =
+            mem_resize(compaction->items, compaction->item_capacity, sizeof(*compaction->items));
+    }
+    compaction->items[compaction->item_count++] = (struct compaction_item){
+        .position = position,
+        .segment = compaction->victims.at[compaction->victim],
+        .offset = (uint32_t)item->offset,
+        .at = (uint32_t)compaction->held.size,
+        .next = *bucket,
+        .damaged = item->object_damaged,
+    };
+    *bucket = compaction->item_count;
+    buffer_append(&compaction->held, bytes.data,
+                  item->object_damaged ? item->record.header_size : bytes.size);
+}
+
+static void take_record(struct store *store, const struct scan_item *item)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct entry *entry = store_state_find(store, &item->record.record.key);
+
+    if (item->object_damaged)
+        compaction->damaged_at = MIN(compaction->damaged_at, item->offset);
+    if (lies_at(entry, compaction->victims.at[compaction->victim], item->offset))
+        hold(compaction, item);
+    else if (compaction->uncounted || item->whole_to < item->offset)
+        store->inexact = true; /* R-erase: a count may be too high, never too low */
+    else
+        take_dead(compaction, &item->record, item->object_damaged, entry);
+}
+
+/* A segment that the newest list still names is void only as long as the log says so. */
+static void take_void(struct store *store, const struct scan_item *item)
+{
+    struct log_record copy = item->record;
+    struct reader reader = {.rest = copy.record.object};
+    uint64_t segment, offset;
+    bool needed = false;
+
+    while (reader.rest.size >= 8)
+        needed |= store_writer_voided(&store->writer, reader_u64(&reader));
+    if (!item->object_damaged && needed)
+        append(store, &copy, &segment, &offset);
+}
+
+static void begin_victim(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    const struct segment *segment =
+        store_segments_find(&store->segments, compaction->victims.at[compaction->victim]);
+
+    compaction->damaged_at = UINT64_MAX;
+    compaction->uncounted = segment_has_damage(segment);
+    store_scan_start(&compaction->scan, store->options.store_id, segment->id, segment->size,
+                     SCAN_TURN_SIZE);
+}
+
+/* The next item that is no record of a key; takes those before it, several at a time: their entries
+ * in the index are in no cache (store_index.h). */
+static struct scan_item take_records(struct store *store)
+{
+    struct scan_item items[COUNT_AHEAD];
+    unsigned count = 0;
+
+    for (;;) {
+        struct scan_item *item = &items[count];
+        bool is_key;
+
+        store_scan_salvage(&store->compaction.scan, item);
+        is_key = item->kind == SCAN_RECORD && item->record.kind < LOG_SEGMENTS;
+        if (is_key)
+            store_index_expect(&store->index, item->record.record.key.position);
+        if (is_key && ++count < COUNT_AHEAD)
+            continue;
+        for (unsigned i = 0; i < count; i++)
+            take_record(store, &items[i]);
+        if (!is_key)
+            return *item;
+        count = 0;
+    }
+}
+
+static struct segment *current(const struct store *store)
+{
+    return store_segments_find(&store->segments, store->compaction.scan.segment);
+}
+
+/* Takes what was read; at the end of a segment goes on to the next. */
+static void scan_on(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    for (;;) {
+        struct scan_item item = take_records(store);
+
+        if (item.kind == SCAN_RECORD && item.record.kind == LOG_VOID) {
+            take_void(store, &item);
+        } else if (item.kind == SCAN_MORE) {
+            compaction->state = COMPACTION_READ;
+            return;
+        } else if (item.kind == SCAN_END) {
+            const uint64_t whole_to = MIN(item.whole_to, compaction->damaged_at);
+
+            if (whole_to < current(store)->end)
+                store_mend_found(store, current(store), whole_to, effects);
+            if (++compaction->victim == compaction->victims.count)
+                break;
+            begin_victim(store);
+        }
+    }
+    compaction->bucket = 0;
+    compaction->state = COMPACTION_COPY;
+}
+
+static void begin(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct store_victims *victims = &compaction->victims;
+
+    if (!compaction->look || store_checkpoint_wanted(store))
+        return;
+    compaction->look = false;
+    store_victims_choose(store, debt_of(store), victims);
+    compaction->paid += victims->more ? MIN(victims->room, debt_of(store)) : debt_of(store);
+    if (compaction->first_passes > 0)
+        compaction->first_passes = debt_of(store) > 0 ? compaction->first_passes - 1 : 0;
+    if (victims->count == 0)
+        return;
+    /* At once: to grow by steps, and page by page, took a third of the time. */
+    buffer_reserve(&compaction->held, victims->live);
+    compaction->budget = SCAN_TURN_SIZE; /* the choice took the rest of this turn */
+    compaction->victim = 0;
+    compaction->write = 0;
+    begin_victim(store);
+    scan_on(store, effects);
+}
+
+static void read_on(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct effect read = {.kind = EFFECT_DISK_READ, .file = compaction->scan.segment};
+
+    compaction->token = STORE_TOKEN_OWN | ++store->next_token;
+    read.to = compaction->token;
+    compaction->scan.read_size =
+        MIN(MAX(compaction->budget, (uint64_t)SCAN_TURN_SIZE), (uint64_t)SCAN_READ_SIZE);
+    store_scan_want(&compaction->scan, &read.offset, &read.size);
+    spend(compaction, MAX(read.size, (uint64_t)SCAN_TURN_SIZE));
+    effects_add(effects, &read, bytes_of(NULL, 0));
+    compaction->state = COMPACTION_WAIT;
+}
+
+static void work_on(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    if (compaction->budget == 0 || !has_room(store) || store_stalled(store))
+        return;
+    if (compaction->state == COMPACTION_COPY)
+        copy_on(store, effects);
+    else if (compaction->state == COMPACTION_READ)
+        read_on(store, effects);
+}
+
+/* --- The end --- */
+
+/* Nothing was copied yet. */
+static void abandon(struct store_compaction *compaction)
+{
+    forget_items(compaction);
+    memset(compaction->buckets, 0, sizeof(compaction->buckets));
+    end(compaction);
+}
+
+static void give_up(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct log_record record = {.kind = LOG_VOID};
+    uint64_t segment, offset;
+
+    buffer_clear(&compaction->ids);
+    for (unsigned i = 0; i < compaction->victims.count; i++)
+        buffer_append_u64(&compaction->ids, compaction->victims.at[i]);
+    record.record.object = buffer_bytes(&compaction->ids);
+    append(store, &record, &segment, &offset);
+    for (unsigned i = 0; i < compaction->victims.count; i++) {
+        effects_add(effects,
+                    &(struct effect){.kind = EFFECT_DISK_UNLINK,
+                                     .file = compaction->victims.at[i],
+                                     .after = {.write = compaction->write, .synced = true}},
+                    bytes_of(NULL, 0));
+    }
+    compaction->state = COMPACTION_VOID;
+}
+
+static void forget_segments(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    for (unsigned i = 0; i < compaction->victims.count; i++) {
+        store_segments_remove(&store->segments, compaction->victims.at[i]);
+        store_writer_note_void(&store->writer, compaction->victims.at[i]);
+        store->compactions++;
+    }
+    compaction->state = COMPACTION_COUNT;
+}
+
+/* R-erase: what a removal hid went with the segments. */
+static void count_on(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    unsigned stop = compaction->dead_count -
+                    MIN(compaction->dead_count, (unsigned)(compaction->budget / COUNT_COST));
+
+    while (compaction->dead_count > stop) {
+        const struct compaction_dead *dead = &compaction->dead[--compaction->dead_count];
+        struct entry *entry;
+
+        if (compaction->dead_count >= COUNT_AHEAD)
+            store_index_expect(&store->index, (dead - COUNT_AHEAD)->position);
+        entry = store_index_find(&store->index, dead->position, dead->kept, dead->fingerprint);
+        if (entry)
+            store_state_one_older_less(store, entry);
+    }
+    if (compaction->dead_count == 0)
+        end(compaction);
+}
+
+bool store_compaction_has_work(const struct store *store)
+{
+    enum compaction_state state = store->compaction.state;
+
+    if (state == COMPACTION_IDLE)
+        return store->compaction.look && !store_checkpoint_wanted(store);
+    if (state == COMPACTION_COPIED)
+        return store->compaction.write <= store->writer.synced;
+    return state == COMPACTION_COUNT ||
+           ((state == COMPACTION_READ || state == COMPACTION_COPY) && has_room(store));
+}
+
+void store_compaction_turn(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    bool synced = compaction->write <= store->writer.synced;
+
+    compaction->budget =
+        MIN(MAX(PACE * compaction->put_bytes, (uint64_t)SCAN_TURN_SIZE), (uint64_t)BUDGET_MAX);
+    compaction->put_bytes = 0;
+    if (compaction->state == COMPACTION_READ && store->stopping)
+        abandon(compaction);
+    if (compaction->state == COMPACTION_COPIED && synced)
+        give_up(store, effects);
+    else if (compaction->state == COMPACTION_VOID && synced)
+        forget_segments(store);
+    if (compaction->state == COMPACTION_COUNT)
+        count_on(store);
+    if (compaction->state == COMPACTION_IDLE)
+        begin(store, effects);
+    work_on(store, effects);
+}
+
+/* What could not be read may be whole, and must not be taken for damage. */
+static void let_rest(struct store *store)
+{
+    current(store)->rests_until_ms = store->now_ms + REST_MS;
+    abandon(&store->compaction);
+}
+
+void store_compaction_read(struct store *store, const struct event *event, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    if (compaction->state != COMPACTION_WAIT || event->from != compaction->token || store->failed)
+        return;
+    /* A segment that was missing when the store opened reads as an empty one. */
+    if (event->error != 0 && !(event->error == ENOENT && current(store)->damaged)) {
+        let_rest(store);
+        return;
+    }
+    store_scan_feed(&compaction->scan, event->bytes, 0);
+    scan_on(store, effects);
+    work_on(store, effects);
+}

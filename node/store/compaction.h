@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compaction: copies what is live out of the sealed segments that waste most, in ring order, then
+ * gives the segments up. The live records of one pass are held in memory. The work of a turn grows
+ * with what was put in it, so that compaction keeps up with any rate of writes.
+ *
+ * R-sync: the copies are synced before the log says that the segments are void, and that is synced
+ * before the files go. R-erase: a removal is left out only when no older record of its key is on
+ * disk any more; dead records are noted, and count as gone when their segment is.
+ *
+ * A segment that the disk refuses to read stays as it is, and so do the others: nothing was copied
+ * yet. It is tried again after a while. Private to node/store*.c. */
+#pragma once
+
+#include "node/store/scan.h"
+#include "node/store/victims.h"
+
+enum {
+    COMPACTION_FIRST_PASSES = 8, /* at most so many delay a checkpoint */
+    COMPACTION_BUCKET_BITS = 10,
+};
+
+enum compaction_state {
+    COMPACTION_IDLE,
+    COMPACTION_READ,   /* wants to read on */
+    COMPACTION_WAIT,   /* a read is under way */
+    COMPACTION_COPY,   /* all is read; what is live is being copied */
+    COMPACTION_COPIED, /* until `write` is synced: copies, and what made the rest dead */
+    COMPACTION_VOID,   /* until `write` is synced: the segments are void */
+    COMPACTION_COUNT,  /* they are gone: so are their dead records */
+};
+
+/* A record that was live when it was read. */
+struct compaction_item {
+    uint64_t position, segment;
+    uint32_t offset;
+    uint32_t at;   /* its bytes in `held` */
+    uint32_t next; /* item + 1 in its bucket */
+    bool damaged;  /* its object: only the header is held */
+};
+
+/* A record that some newer one of its key had replaced. */
+struct compaction_dead {
+    uint64_t position;
+    uint32_t fingerprint;
+    bool kept;
+};
+
+struct store_compaction {
+    enum compaction_state state;
+    struct store_victims victims;
+    unsigned victim; /* the one being read */
+    uint64_t paid;   /* of all bytes appended to the log, those that compaction has made up for */
+    unsigned first_passes; /* that still go before the next checkpoint; 0: it has caught up */
+    uint64_t put_bytes;    /* since the last turn */
+    uint64_t budget;       /* bytes that this turn may still read or copy */
+    uint64_t write;
+    uint64_t token;
+    uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */
+    bool uncounted;      /* `older` may not count the dead records of the victim being read */
+    bool look;           /* something changed since no segment was found worth it */
+    struct store_scan scan;
+    struct buffer ids; /* the object of a LOG_VOID record */
+    struct buffer held, read;
+    struct compaction_item *items;
+    unsigned item_count, item_capacity;
+    unsigned bucket;                               /* the next to copy */
+    uint32_t buckets[1 << COMPACTION_BUCKET_BITS]; /* item + 1, by the position's first bits */
+    struct compaction_item **sorted;               /* the items of one bucket */
+    unsigned sorted_capacity;
+    struct compaction_dead *dead;
+    unsigned dead_count, dead_capacity;
+};
+
+struct store;
+
+void store_compaction_fini(struct store_compaction *compaction);
+/* At the end of every turn, before the batch is emitted. */
+void store_compaction_turn(struct store *store, struct effects *effects);
+bool store_compaction_has_work(const struct store *store); /* it waits for the next turn only */
+/* An answer to a read of the store's own. */
+void store_compaction_read(struct store *store, const struct event *event, struct effects *effects);

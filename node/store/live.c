@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/live.h"
+
+uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key)
+{
+    return key->fingerprint || key->nameless
+               ? key->fingerprint
+               : store_index_fingerprint(store->options.store_id, key->bucket, key->key);
+}
+
+struct entry *store_state_find(const struct store *store, const struct store_key *key)
+{
+    return store_index_find(&store->index, key->position, key->space == STORE_KEPT,
+                            store_state_fingerprint(store, key));
+}
+
+bool store_state_hides_nothing(const struct entry *entry)
+{
+    return (entry->flags & ENTRY_ERASED) && entry->older == 0;
+}
+
+static void count(struct store *store, const struct entry *entry, bool added)
+{
+    uint64_t one = added ? 1 : -UINT64_C(1);
+
+    if (!(entry->flags & (ENTRY_ERASED | ENTRY_KEPT)))
+        store->own += one;
+    store_tree_count(&store->tree, entry, added);
+    if (entry->flags & ENTRY_UNREADABLE)
+        store->unreadable += one;
+    if (store_state_hides_nothing(entry))
+        return;
+    if (added)
+        store_segments_live(&store->segments, entry->segment, entry->size);
+    else
+        store_segments_dead(&store->segments, entry->segment, entry->size);
+}
+
+bool store_state_recount(struct store *store)
+{
+    struct index_cursor cursor = {0};
+    const struct entry *entry;
+
+    store->own = store->unreadable = 0;
+    store_tree_reset(&store->tree, store->options.partitions);
+    while ((entry = store_index_next(&store->index, &cursor)) != NULL) {
+        if (!store_segments_find(&store->segments, entry->segment))
+            return false;
+        count(store, entry, true);
+    }
+    return true;
+}
+
+static uint8_t flags_of(const struct log_record *record)
+{
+    unsigned kept = record->record.key.space == STORE_KEPT ? ENTRY_KEPT : 0;
+    unsigned erased = record->kind == LOG_ERASE ? ENTRY_ERASED : 0;
+    unsigned unreadable = record->kind == LOG_UNREADABLE ? ENTRY_UNREADABLE : 0;
+
+    return (uint8_t)(kept | erased | unreadable);
+}
+
+void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
+                     uint64_t offset)
+{
+    const struct store_key *key = &record->record.key;
+    uint32_t fingerprint = store_state_fingerprint(store, key);
+    struct entry *entry =
+        store_index_find(&store->index, key->position, key->space == STORE_KEPT, fingerprint);
+    struct entry set = {
+        .position = key->position,
+        .hash = tree_hash(key->position, record->record.object),
+        .sequence = record->sequence & INDEX_SEQUENCE_MAX,
+        .flags = flags_of(record),
+        .fingerprint = fingerprint,
+        .segment = (uint32_t)segment,
+        .offset = (uint32_t)offset,
+        .size = record->size ? record->size : (uint32_t)log_record_size(&record->record),
+    };
+
+    assert(record->sequence <= INDEX_SEQUENCE_MAX);
+    assert(segment <= UINT32_MAX);
+    assert(offset <= UINT32_MAX);
+    if (entry) {
+        assert(entry->sequence <= record->sequence);
+        count(store, entry, false);
+        set.older = entry->older + (entry->flags & ENTRY_ERASED ? 0 : 1);
+        *entry = set;
+    } else {
+        store_index_add(&store->index, &set);
+    }
+    count(store, &set, true);
+    if (key->space == STORE_KEPT && record->kind == LOG_ERASE)
+        store_kept_remove(&store->kept, key);
+    else if (key->space == STORE_KEPT)
+        store_kept_set(&store->kept, &record->record, record->sequence, set.size);
+}
+
+void store_state_drop(struct store *store, struct entry *entry)
+{
+    count(store, entry, false);
+    if (entry->flags & ENTRY_KEPT)
+        store_kept_remove_sequence(&store->kept, entry->position, entry->sequence);
+    store_index_remove(&store->index, entry);
+}
+
+void store_state_unreadable(struct store *store, struct entry *entry)
+{
+    assert(!(entry->flags & ENTRY_ERASED));
+    if (entry->flags & ENTRY_UNREADABLE)
+        return;
+    store_tree_count(&store->tree, entry, false);
+    entry->flags |= ENTRY_UNREADABLE;
+    store_tree_count(&store->tree, entry, true);
+    store->unreadable++;
+}
+
+void store_state_readable(struct store *store, struct entry *entry, struct bytes object)
+{
+    if (!(entry->flags & ENTRY_UNREADABLE))
+        return;
+    store_tree_count(&store->tree, entry, false);
+    entry->flags &= (uint8_t)~ENTRY_UNREADABLE;
+    entry->hash = tree_hash(entry->position, object);
+    store_tree_count(&store->tree, entry, true);
+    store->unreadable--;
+    store_segments_find(&store->segments, entry->segment)->stuck = false;
+}
+
+void store_state_rehash(struct store *store, struct entry *entry, struct bytes object)
+{
+    store_state_readable(store, entry, object);
+    entry->hash = tree_hash(entry->position, object);
+    store_tree_recount(store, entry->position);
+}
+
+void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,
+                      uint32_t size)
+{
+    count(store, entry, false);
+    entry->segment = (uint32_t)segment;
+    entry->offset = (uint32_t)offset;
+    entry->size = size;
+    count(store, entry, true);
+}
+
+bool store_state_droppable(const struct store *store, const struct entry *entry)
+{
+    return store_state_hides_nothing(entry) && !store->erasures_frozen;
+}
+
+void store_state_one_older_more(struct store *store, struct entry *entry, enum log_kind kind)
+{
+    if (kind == LOG_ERASE)
+        return;
+    count(store, entry, false);
+    entry->older++;
+    count(store, entry, true);
+}
+
+void store_state_one_older_less(struct store *store, struct entry *entry)
+{
+    if (entry->older == 0)
+        return;
+    count(store, entry, false);
+    entry->older--;
+    count(store, entry, true);
+    if (store_state_droppable(store, entry))
+        store_state_drop(store, entry);
+}
+
+/* What was written first may still be on disk: one more older record. */
+void store_state_follow(struct store *store, const struct log_record *record, struct log_place from,
+                        struct log_place to)
+{
+    struct entry *entry = store_state_find(store, &record->record.key);
+
+    if (!entry || record->kind >= LOG_SEGMENTS)
+        return;
+    store_state_one_older_more(store, entry, record->kind);
+    if (entry->segment == from.segment && entry->offset == from.offset)
+        store_state_move(store, entry, to.segment, to.offset, entry->size);
+}

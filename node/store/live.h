@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the parts of the store share. Private to node/store*.c. */
+#pragma once
+
+#include "node/base/map.h"
+#include "node/store/checkpoint.h"
+#include "node/store/compaction.h"
+#include "node/store/hints.h"
+#include "node/store/index.h"
+#include "node/store/mend.h"
+#include "node/store/scan.h"
+#include "node/store/scrub.h"
+#include "node/store/segments.h"
+#include "node/store/tree.h"
+#include "node/store/writer.h"
+
+#define STORE_TOKEN_OWN (UINT64_C(1) << 63) /* reads that the store asked for itself */
+
+struct store_recovery;
+
+/* A read that waits for the disk. */
+struct pending {
+    struct pending *next; /* in the list of free ones */
+    uint64_t token;
+    struct store_key key; /* bucket and key lie in `name` */
+    struct buffer name;
+    uint64_t segment, offset, size;
+    uint64_t refused_ms; /* when the disk first refused to read it; 0: it did not */
+    bool waits;          /* to be asked for again */
+};
+
+struct store {
+    struct store_options options;
+    struct store_index index;
+    struct store_tree tree;
+    struct store_segments segments;
+    struct store_writer writer;
+    struct store_kept kept;
+    struct store_recovery *recovery; /* NULL: the store is open */
+    struct store_compaction compaction;
+    struct store_checkpoint checkpoint;
+    struct store_scrub scrub;
+    struct map pending; /* by token */
+    struct pending *free_pending;
+    struct buffer read_buffer; /* what store_read showed last */
+    uint64_t next_token;
+    uint64_t now_ms;          /* of the last event or tick */
+    bool reads_wait;          /* of some pending read the disk refused */
+    uint64_t turn_bytes;      /* of large records that this turn has read */
+    uint64_t own, unreadable; /* live keys of STORE_OWN; damaged ones of both spaces */
+    uint64_t corrupt_bytes, torn_bytes;
+    uint64_t compactions, checkpoints;
+    uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
+    uint64_t allocated_bytes;         /* store_set_allocated */
+    uint64_t stalled_write;           /* found no space; 0: none */
+    uint64_t retry_ms;                /* when it is emitted again */
+    struct store_damage *damage;      /* what recovery found; kept for a check only */
+    unsigned damage_count, damage_capacity;
+    bool lost_keys;
+    bool mending;         /* damage was found, and has not ended yet */
+    bool forgiven;        /* peers have made up for the lost keys */
+    bool refused;         /* read_only: some could not be read */
+    bool erasures_frozen; /* some older record may be there and not be counted: drop no removal */
+    bool inexact;         /* some older records are counted that are gone */
+    bool from_checkpoint; /* opened so */
+    bool stopping;
+    bool failed_once, failed;
+};
+
+uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key);
+struct entry *store_state_find(const struct store *store, const struct store_key *key);
+
+/* The record, which lies at this place, is the newest of its key. Counts what it replaces. Its
+ * `size` is 0 if it was not decoded but made. */
+void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
+                     uint64_t offset);
+
+/* Counts all that the index holds, which was filled without; false: some of it lies in segments
+ * that there are not. */
+bool store_state_recount(struct store *store);
+
+/* Forgets an entry, and with it that its record is live. */
+void store_state_drop(struct store *store, struct entry *entry);
+
+/* The entry's record turned out to be damaged. */
+void store_state_unreadable(struct store *store, struct entry *entry);
+
+/* It can be read after all. */
+void store_state_readable(struct store *store, struct entry *entry, struct bytes object);
+
+/* The same, and the entry's hash is computed again even if it was never unreadable. */
+void store_state_rehash(struct store *store, struct entry *entry, struct bytes object);
+
+/* The entry's record was copied to another place. */
+void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,
+                      uint32_t size);
+
+/* A record that was not synced is written again elsewhere. */
+void store_state_follow(struct store *store, const struct log_record *record, struct log_place from,
+                        struct log_place to);
+
+/* R-erase. `older` of an entry counts the records that a removal hides: removals themselves are
+ * not counted. A removal that hides nothing any more is not live, and may be dropped if every
+ * record on disk was counted. */
+bool store_state_hides_nothing(const struct entry *entry);
+bool store_state_droppable(const struct store *store, const struct entry *entry);
+void store_state_one_older_more(struct store *store, struct entry *entry, enum log_kind kind);
+void store_state_one_older_less(struct store *store, struct entry *entry);

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The bytes of the log (STORE.md): batches and their records, encoded and decoded.
+ *
+ * Every header's checksum is seeded with the place where it lies, so that bytes of another store,
+ * segment or offset are damage wherever they turn up. An object has a checksum of its own: damage
+ * to a value leaves the key, and with it what is lost, known. */
+#pragma once
+
+#include "node/store/store.h"
+
+enum {
+    LOG_ALIGN = 8,        /* batches and records begin at multiples of it */
+    LOG_BATCH_SIZE = 48,  /* a batch's header */
+    LOG_RECORD_SIZE = 48, /* the fixed part of a record's header */
+    LOG_OBJECT_SIZE_MAX = 64 << 20,
+    LOG_LISTED_SIZE = 16, /* one segment in a LOG_SEGMENTS record */
+};
+
+/* Append only: the numbers are on disk. */
+enum log_kind {
+    LOG_PUT = 1,
+    LOG_ERASE,      /* R-erase */
+    LOG_UNREADABLE, /* there was a record of this key that could not be read */
+    LOG_SEGMENTS,   /* opens a segment: (id u64, valid bytes u64) of each older one in use */
+    LOG_VOID,       /* id u64: this segment holds nothing that counts any more */
+    /* Of checkpoints, never in the log. */
+    LOG_ROOT,  /* the first: the others are there */
+    LOG_SLICE, /* entries of the index */
+    LOG_CLOSE, /* the last: all else that the store knew */
+};
+
+enum log_outcome { LOG_E_DAMAGED = 1 };
+
+struct log_place {
+    uint64_t store_id;
+    uint64_t segment;
+    uint64_t offset;
+};
+
+struct log_batch {
+    uint64_t number;
+    uint64_t synced_segment, synced_offset; /* all before this was synced when this was written */
+    uint32_t payload_size;
+    uint32_t record_count;
+};
+
+struct log_record {
+    enum log_kind kind;
+    uint64_t sequence;          /* orders the records of one key; compaction preserves it */
+    struct store_record record; /* LOG_SEGMENTS, LOG_VOID: only the object */
+    uint32_t object_crc;        /* decoded, not yet verified */
+    uint32_t header_size;       /* decoded: the object begins there */
+    uint32_t object_size;       /* decoded */
+    uint32_t size;              /* decoded: with padding */
+};
+
+size_t log_record_size(const struct store_record *record);
+
+/* Both lie at `place`. The record's object checksum is computed here. */
+void log_encode_batch(uint8_t ret_bytes[static LOG_BATCH_SIZE], struct log_place place,
+                      const struct log_batch *batch);
+void log_append_record(struct buffer *buffer, struct log_place place,
+                       const struct log_record *record);
+
+/* Makes a record that lay elsewhere valid at `place`: `bytes` begins with its whole header. */
+void log_move_record(uint8_t *bytes, struct log_place place);
+
+MUST_CHECK int log_decode_batch(struct log_place place, struct bytes bytes,
+                                struct log_batch *ret_batch);
+
+/* Whether this is a batch of an earlier segment, whose file was used again. */
+bool log_batch_is_stale(struct log_place place, struct bytes bytes);
+
+/* What a record's fixed header says, unverified: fills header_size, object_size and size, within
+ * limits. `bytes` holds LOG_RECORD_SIZE bytes or more. */
+MUST_CHECK int log_measure_record(struct bytes bytes, struct log_record *ret_record);
+
+/* Decodes and verifies the header of a measured record; `bytes` holds header_size bytes or more.
+ * The object's view is empty. */
+MUST_CHECK int log_decode_header(struct log_place place, struct bytes bytes,
+                                 struct log_record *record);
+
+/* Sets and verifies the object of a decoded record; `bytes` holds its `size` bytes. */
+MUST_CHECK int log_decode_object(struct bytes bytes, struct log_record *record);
+
+/* All of the above: `bytes` must be one whole record. */
+MUST_CHECK int log_decode_record(struct log_place place, struct bytes bytes,
+                                 struct log_record *ret_record);

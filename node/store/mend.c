@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/mend.h"
+
+#include "node/store/live.h"
+
+#include <inttypes.h>
+
+void store_mend_flaw(struct store *store, struct segment *segment)
+{
+    segment->flawed = store->mending = store->compaction.look = true;
+}
+
+/* Holes of a machine crash are no news, but they could hide damage: their segment is copied too. */
+void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
+                      struct effects *effects)
+{
+    if (!segment_has_damage(segment) && offset + segment->loose < segment->end) {
+        effects_log(effects, LOG_ERROR,
+                    "store-damaged segment=%" PRIu64 " offset=%" PRIu64
+                    " hint=\"the log has damaged bytes; peers' copies repair them\"",
+                    segment->id, offset);
+    }
+    store_mend_flaw(store, segment);
+}
+
+void store_forgive(struct store *store)
+{
+    assert(!store->recovery && !store->options.read_only);
+    store->forgiven = store->compaction.look = true;
+    for (unsigned i = 0; i < store->segments.count; i++)
+        store->segments.at[i].stuck = false; /* read once more before any entry is dropped */
+}
+
+static struct entry *next_stuck(const struct store *store, struct index_cursor *cursor)
+{
+    struct entry *entry;
+
+    while ((entry = store_index_next(&store->index, cursor)) != NULL) {
+        const struct segment *segment = store_segments_find(&store->segments, entry->segment);
+
+        if (segment && segment->stuck)
+            break;
+    }
+    return entry;
+}
+
+void store_mend_mark_lost(struct store *store)
+{
+    struct index_cursor cursor = {0};
+
+    for (struct entry *entry; (entry = next_stuck(store, &cursor));) {
+        if (!(entry->flags & ENTRY_ERASED)) {
+            store_state_unreadable(store, entry);
+        } else if (store_state_hides_nothing(entry)) {
+            store_state_drop(store, entry);
+            store_index_step_back(&cursor);
+        }
+    }
+}
+
+/* An unreadable entry costs only its key's vote, so it waits for a peer's copy until the next
+ * forgiveness. No peer replaces a lost removal. */
+void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
+                     void *context)
+{
+    struct index_cursor cursor = {0};
+    bool any = false;
+
+    if (!store->mending || (!store->forgiven && store->unreadable > 0))
+        return;
+    for (unsigned i = 0; i < store->segments.count; i++) {
+        struct segment *segment = &store->segments.at[i];
+
+        if (segment->stuck && segment->live > 0)
+            any = segment->damaged = true;
+    }
+    if (!any)
+        return;
+    store->lost_keys = true;
+    store->forgiven = false;
+    for (struct entry *entry; (entry = next_stuck(store, &cursor));) {
+        lost(context, entry->position);
+        store_state_drop(store, entry);
+        store_index_step_back(&cursor);
+    }
+}
+
+static bool has_damage(const struct store *store)
+{
+    for (unsigned i = 0; i < store->segments.count; i++) {
+        if (segment_has_damage(&store->segments.at[i]) || store->segments.at[i].doubtful)
+            return true;
+    }
+    return false;
+}
+
+void store_mend_tick(struct store *store, struct effects *effects)
+{
+    const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+
+    if (!store->mending) {
+        store->forgiven = false;
+        return;
+    }
+    /* Compaction takes sealed segments only. A run's first list leaves out the missing ones. */
+    if (open ? open->flawed : store->forgiven) {
+        if (store_floor(store) != STORE_FLOOR_RESERVE)
+            store_writer_seal(&store->writer);
+        return;
+    }
+    if ((store->lost_keys && !store->forgiven) || has_damage(store) ||
+        store->checkpoint.state != CHECKPOINT_IDLE)
+        return;
+    store->mending = store->forgiven = store->lost_keys = false;
+    store->erasures_frozen = false;
+    store->corrupt_bytes = 0;
+    store->checkpoint.outdated = store->checkpoint.former != 0;
+    effects_log(effects, LOG_INFO, "store-mended reason=\"no segment with damage is left\"");
+}

@@ -1,0 +1,437 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/recovery.h"
+
+#include "proto/memory.h"
+
+#include <stdlib.h>
+
+enum {
+    AGAIN_MS = 500,     /* between two attempts to read what the disk refuses */
+    TELL_MS = 60 * 1000 /* between two lines about it */
+};
+
+void store_recovery_free(struct store_recovery *recovery)
+{
+    if (!recovery)
+        return;
+    for (unsigned i = 0; i < recovery->suspect_count; i++)
+        mem_free(recovery->suspects[i].name);
+    mem_free(recovery->suspects);
+    mem_free(recovery->files);
+    mem_free(recovery->checkpoints);
+    store_load_fini(&recovery->load);
+    store_scan_fini(&recovery->scan);
+    buffer_fini(&recovery->listed);
+    buffer_fini(&recovery->voided);
+    mem_free(recovery);
+}
+
+static struct suspect *suspect(struct store_recovery *recovery, uint64_t offset, uint64_t size)
+{
+    struct file *file = &recovery->files[recovery->file];
+    struct suspect *added;
+
+    if (recovery->suspect_count == recovery->suspect_capacity) {
+        recovery->suspect_capacity = MAX(16U, recovery->suspect_capacity * 2);
+        recovery->suspects =
+            mem_resize(recovery->suspects, recovery->suspect_capacity, sizeof(*recovery->suspects));
+    }
+    file->damaged_to = MAX(file->damaged_to, offset + size);
+    added = &recovery->suspects[recovery->suspect_count++];
+    *added = (struct suspect){.file = recovery->file, .offset = offset, .size = size};
+    return added;
+}
+
+static void suspect_record(struct store_recovery *recovery, const struct scan_item *item)
+{
+    struct suspect *added = suspect(recovery, item->offset, item->size);
+    struct store_key *key = &added->header.record.key;
+
+    added->record = true;
+    added->header = item->record;
+    added->header.record.object = bytes_of(NULL, 0);
+    added->name = mem_alloc(key->bucket.size + key->key.size);
+    if (key->bucket.size)
+        memcpy(added->name, key->bucket.data, key->bucket.size);
+    if (key->key.size)
+        memcpy(added->name + key->bucket.size, key->key.data, key->key.size);
+    key->bucket.data = added->name;
+    key->key.data = added->name + key->bucket.size;
+}
+
+static void believe_synced(struct store_recovery *recovery, uint64_t segment, uint64_t offset)
+{
+    if (segment < recovery->synced_segment ||
+        (segment == recovery->synced_segment && offset <= recovery->synced_offset))
+        return;
+    recovery->synced_segment = segment;
+    recovery->synced_offset = offset;
+}
+
+static void believe_batch(struct store_recovery *recovery, const struct log_batch *batch,
+                          uint64_t offset)
+{
+    struct file *file = &recovery->files[recovery->file];
+
+    file->has_batch = true;
+    file->last_batch = offset;
+    recovery->batch_max = MAX(recovery->batch_max, batch->number);
+    /* Before its first sync a run knows of older segments only, which have the holes that its list
+     * names: without that list the batch says nothing of them. */
+    if (batch->synced_offset > 0 || offset == 0)
+        believe_synced(recovery, batch->synced_segment, batch->synced_offset);
+}
+
+/* What an opening batch says of older segments holds together with its list only: the header alone
+ * may be all that was written of it. */
+static void take_batch(struct store_recovery *recovery, const struct scan_item *item)
+{
+    recovery->ours = true;
+    recovery->opening = item->batch;
+    if (item->offset > 0)
+        believe_batch(recovery, &item->batch, item->offset);
+}
+
+static void take_list(struct store_recovery *recovery, const struct log_record *record)
+{
+    believe_batch(recovery, &recovery->opening, 0);
+    if (recovery->scan.segment <= recovery->lister)
+        return; /* the checkpoint knows better */
+    recovery->lister = recovery->scan.segment;
+    buffer_clear(&recovery->listed);
+    buffer_append(&recovery->listed, record->record.object.data, record->record.object.size);
+}
+
+/* Newest wins; of two copies of one record, the later one in the log. */
+static void take_key(struct store *store, const struct scan_item *item)
+{
+    const struct log_record *record = &item->record;
+    struct entry *entry = store_state_find(store, &record->record.key);
+
+    store->recovery->files[store->recovery->file].last_record = item->offset;
+    if (store_load_covers(&store->recovery->load, record->record.key.position,
+                          store->recovery->scan.segment, item->offset))
+        return;
+    if (entry && entry->sequence > record->sequence)
+        store_state_one_older_more(store, entry, record->kind);
+    else
+        store_state_set(store, record, store->recovery->scan.segment, item->offset);
+}
+
+/* A note of the log about itself. */
+static void take_note(struct store_recovery *recovery, const struct log_record *record)
+{
+    if (record->kind == LOG_SEGMENTS)
+        take_list(recovery, record);
+    else
+        buffer_append(&recovery->voided, record->record.object.data, record->record.object.size);
+}
+
+static void take_record(struct store *store, const struct scan_item *item)
+{
+    struct store_recovery *recovery = store->recovery;
+    const struct log_record *record = &item->record;
+    bool keyed = record->kind < LOG_SEGMENTS;
+    bool sane = record->sequence != 0 && record->sequence < INDEX_SEQUENCE_MAX &&
+                record->record.key.partition < store->options.partitions;
+
+    if (record->kind != LOG_SEGMENTS) {
+        recovery->last_segment = recovery->scan.segment;
+        recovery->last_offset = item->offset;
+    }
+    if (keyed ? !sane : item->object_damaged || record->kind > LOG_VOID) {
+        (void)suspect(recovery, item->offset, item->size);
+        return;
+    }
+    if (!keyed) {
+        take_note(recovery, record);
+        return;
+    }
+    recovery->sequence_max = MAX(recovery->sequence_max, record->sequence);
+    if (item->object_damaged)
+        suspect_record(recovery, item);
+    else
+        take_key(store, item);
+}
+
+/* Takes what is there of the current file; false: it needs a read. */
+static bool scan_file(struct store *store)
+{
+    struct store_recovery *recovery = store->recovery;
+    struct file *file = &recovery->files[recovery->file];
+    struct scan_item item;
+
+    do {
+        store_scan_next(&recovery->scan, &item);
+        if (item.kind == SCAN_BATCH)
+            take_batch(recovery, &item);
+        else if (item.kind == SCAN_RECORD)
+            take_record(store, &item);
+        else if (item.kind == SCAN_DAMAGE)
+            (void)suspect(recovery, item.offset, item.size);
+        else if (item.kind == SCAN_END)
+            file->end = item.offset;
+    } while (item.kind != SCAN_MORE && item.kind != SCAN_END);
+    return item.kind == SCAN_END;
+}
+
+/* Goes on to the next file that has to be read, if there is one. */
+static void begin_file(struct store *store)
+{
+    struct store_recovery *recovery = store->recovery;
+    const struct file *file = &recovery->files[recovery->file];
+
+    while (recovery->file < recovery->file_count && (file->absent || file->from == UINT64_MAX))
+        file = &recovery->files[++recovery->file];
+    if (recovery->file == recovery->file_count)
+        return;
+    store_scan_start(&recovery->scan, store->options.store_id, file->id, file->size,
+                     SCAN_READ_SIZE);
+    store_scan_skip(&recovery->scan, file->from);
+}
+
+static void ask(struct store *store, struct effect *read, struct effects *effects)
+{
+    store->recovery->token = STORE_TOKEN_OWN | ++store->next_token;
+    read->kind = EFFECT_DISK_READ;
+    read->to = store->recovery->token;
+    effects_add(effects, read, bytes_of(NULL, 0));
+}
+
+static void read_on(struct store *store, struct effects *effects)
+{
+    const struct store_scan *scan = &store->recovery->scan;
+    struct effect read = {.file = scan->segment};
+
+    store_scan_want(scan, &read.offset, &read.size);
+    ask(store, &read, effects);
+}
+
+static void scan_on(struct store *store, struct effects *effects)
+{
+    struct store_recovery *recovery = store->recovery;
+
+    while (recovery->file < recovery->file_count) {
+        if (!scan_file(store))
+            break;
+        recovery->file++;
+        begin_file(store);
+    }
+    if (recovery->file == recovery->file_count) {
+        store_recovery_judge(store, effects);
+        return;
+    }
+    read_on(store, effects);
+}
+
+/* What the disk refuses to read may be whole. An index without it would be written down, and what
+ * it does not name be given up: better no store than that. */
+static void wait_for_disk(struct store *store, const struct event *event, struct effects *effects)
+{
+    struct store_recovery *recovery = store->recovery;
+
+    recovery->again_ms = store->now_ms + AGAIN_MS;
+    if (recovery->told_ms != 0 && store->now_ms < recovery->told_ms + TELL_MS)
+        return;
+    recovery->told_ms = MAX(store->now_ms, UINT64_C(1));
+    effects_log(
+        effects, LOG_ERROR,
+        "store-refused segment=%llu offset=%llu error=\"%s\" hint=\"the disk refuses to read "
+        "this part of the log: the store stays closed until it does\"",
+        (unsigned long long)recovery->scan.segment, (unsigned long long)recovery->scan.fed,
+        strerror(event->error));
+}
+
+void store_recovery_tick(struct store *store, struct effects *effects)
+{
+    struct store_recovery *recovery = store->recovery;
+
+    if (recovery->again_ms == 0 || store->now_ms < recovery->again_ms)
+        return;
+    recovery->again_ms = 0;
+    read_on(store, effects);
+}
+
+/* --- The beginning --- */
+
+static void add_segment(struct store *store, const struct file *file,
+                        const struct load_segment *known)
+{
+    struct segment *segment = store_segments_add(&store->segments, file->id, file->size);
+
+    segment->end = known && file->absent ? known->end : segment->end;
+    segment->damaged = known && (known->flags & CHECKPOINT_DAMAGED);
+    segment->doubtful = known && (known->flags & CHECKPOINT_DOUBTFUL);
+    segment->stuck = known && (known->flags & CHECKPOINT_STUCK);
+    if (known && (known->flags & (CHECKPOINT_FLAWED | CHECKPOINT_STUCK)))
+        store_mend_flaw(store, segment);
+}
+
+/* The files that there are and those that the checkpoint knows, in one order. */
+static void merge_files(struct store *store)
+{
+    struct store_recovery *recovery = store->recovery;
+    const struct store_load *load = &recovery->load;
+    unsigned count = recovery->file_count + load->segment_count, f = 0, k = 0, n = 0;
+    struct file *merged = mem_alloc(count * sizeof(*merged));
+
+    while (f < recovery->file_count || k < load->segment_count) {
+        const struct load_segment *known = k < load->segment_count ? &load->segments[k] : NULL;
+        const struct file *file = f < recovery->file_count ? &recovery->files[f] : NULL;
+        struct file *next = &merged[n++];
+
+        if (known && (!file || known->id < file->id)) {
+            *next = (struct file){.id = known->id, .size = known->size, .absent = true};
+            k++;
+        } else {
+            assert(file != NULL);
+            *next = *file;
+            f++;
+            known = known && known->id == next->id ? known : NULL;
+            k += known != NULL;
+        }
+        if (next->id < load->replay_segment) {
+            next->from = UINT64_MAX;
+            next->end = known ? MIN(known->size, next->size) : 0;
+        } else if (next->id == load->replay_segment) {
+            next->from = load->replay_offset;
+        }
+        add_segment(store, next, known);
+    }
+    mem_free(recovery->files);
+    recovery->files = merged;
+    recovery->file_count = n;
+}
+
+/* What the log would say if all of it were read up to where the checkpoint was closed. */
+static void take_load(struct store *store)
+{
+    struct store_recovery *recovery = store->recovery;
+    const struct store_load *load = &recovery->load;
+
+    recovery->ours = true;
+    believe_synced(recovery, load->cover_segment, load->cover_offset);
+    recovery->sequence_max = load->next_sequence - 1;
+    recovery->batch_max = load->next_batch - 1;
+    recovery->segment_max = MAX(recovery->segment_max, load->next_segment - 1);
+    if (load->segment_count > 0)
+        recovery->lister = load->segments[load->segment_count - 1].id;
+    for (unsigned i = 0; i < load->segment_count; i++) {
+        if (load->segments[i].id == recovery->lister)
+            continue;
+        buffer_append_u64(&recovery->listed, load->segments[i].id);
+        buffer_append_u32(&recovery->listed, load->segments[i].end);
+        buffer_append_u32(&recovery->listed, load->segments[i].loose);
+    }
+}
+
+/* It does not fit what the log is: all of the log has to be read. */
+static void forget_load(struct store *store)
+{
+    struct store_recovery *recovery = store->recovery;
+    unsigned count = recovery->file_count;
+
+    store_load_reject(store, &recovery->load);
+    store_segments_fini(&store->segments);
+    store->own = store->unreadable = 0;
+    recovery->file_count = 0;
+    for (unsigned i = 0; i < count; i++) {
+        struct file *file = &recovery->files[i];
+
+        if (!file->absent)
+            recovery->files[recovery->file_count++] =
+                (struct file){.id = file->id, .size = file->size};
+    }
+    merge_files(store);
+}
+
+/* The checkpoint is loaded, or there is none. */
+static void begin_log(struct store *store, struct effects *effects)
+{
+    struct store_recovery *recovery = store->recovery;
+
+    recovery->loaded = true;
+    merge_files(store);
+    if (recovery->load.found && !store_state_recount(store))
+        forget_load(store);
+    if (recovery->load.found)
+        take_load(store);
+    begin_file(store);
+    scan_on(store, effects);
+}
+
+static void load_on(struct store *store, struct effects *effects)
+{
+    struct effect read = {0};
+
+    if (store_load_next(store, &store->recovery->load, &read))
+        ask(store, &read, effects);
+    else
+        begin_log(store, effects);
+}
+
+static int compare_segments(const void *a, const void *b)
+{
+    uint64_t left = ((const struct store_segment *)a)->id;
+    uint64_t right = ((const struct store_segment *)b)->id;
+
+    return left < right ? -1 : left > right;
+}
+
+/* `files` are in the order of their ids. */
+static void take_files(struct store_recovery *recovery, const struct store_segment *files,
+                       unsigned count)
+{
+    recovery->files = mem_alloc(count * sizeof(*recovery->files));
+    recovery->checkpoints = mem_alloc(count * sizeof(*recovery->checkpoints));
+    for (unsigned i = 0; i < count; i++) {
+        assert(files[i].id != 0);
+        if (files[i].id >= STORE_CHECKPOINT) {
+            recovery->checkpoints[recovery->checkpoint_count++] = files[i].id;
+            continue;
+        }
+        recovery->files[recovery->file_count++] =
+            (struct file){.id = files[i].id, .size = MIN(files[i].size, (uint64_t)UINT32_MAX)};
+        recovery->segment_max = files[i].id;
+    }
+}
+
+void store_recovery_start(struct store *store, const struct store_segment *segments,
+                          unsigned segment_count, struct effects *effects)
+{
+    struct store_recovery *recovery = mem_alloc(sizeof(*recovery));
+    CLEANUP(mem_freep)
+    struct store_segment *files = mem_copy(segments, segment_count * sizeof(*segments));
+
+    if (segment_count)
+        qsort(files, segment_count, sizeof(*files), compare_segments);
+    store->recovery = recovery;
+    take_files(recovery, files, segment_count);
+    believe_synced(recovery, store->options.log_end.segment, store->options.log_end.offset);
+    recovery->segment_max = MAX(recovery->segment_max, recovery->synced_segment);
+    if (!store->options.read_only)
+        store_load_start(&recovery->load, files, segment_count);
+    load_on(store, effects);
+}
+
+void store_recovery_step(struct store *store, const struct event *event, struct effects *effects)
+{
+    struct store_recovery *recovery = store->recovery;
+
+    if (event->from != recovery->token)
+        return;
+    if (!recovery->loaded) {
+        store_load_feed(&recovery->load, event->bytes, event->error);
+        load_on(store, effects);
+        return;
+    }
+    if (event->error != 0 && recovery->scan.read_size <= SCAN_RETRY_SIZE) {
+        if (!store->options.read_only) {
+            wait_for_disk(store, event, effects);
+            return;
+        }
+        store->refused = true;
+    }
+    store_scan_feed(&recovery->scan, event->bytes, event->error);
+    scan_on(store, effects);
+}

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/space.h"
+
+#include "node/store/live.h"
+
+#include <errno.h>
+
+enum { RETRY_MS = 500 };
+
+void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes)
+{
+    store->free_bytes = free_bytes;
+    store->total_bytes = total_bytes;
+    store->compaction.look = true; /* less may be worth it now */
+}
+
+void store_set_allocated(struct store *store, uint64_t bytes)
+{
+    store->allocated_bytes = bytes;
+}
+
+uint64_t store_space_share(const struct store *store)
+{
+    if (store->total_bytes == 0)
+        return UINT64_MAX;
+    return store->free_bytes / store->options.loops + store->allocated_bytes;
+}
+
+/* Two segments for deletes; for each loop a segment of copies, and a checkpoint like this loop's.
+ */
+static uint64_t reserve_of(const struct store *store)
+{
+    const uint64_t segment = store->writer.segment_bytes, loops = store->options.loops;
+
+    return (2 + loops) * segment + MAX(segment, loops * store_checkpoint_bytes(store));
+}
+
+enum store_floor store_floor(const struct store *store)
+{
+    if (store_stalled(store))
+        return STORE_FLOOR_RESERVE;
+    if (store->total_bytes == 0)
+        return STORE_FLOOR_NONE;
+    if (store->free_bytes < reserve_of(store))
+        return STORE_FLOOR_RESERVE;
+    if (store->free_bytes < store->total_bytes / 20)
+        return STORE_FLOOR_REPLICA;
+    return store->free_bytes < store->total_bytes / 10 ? STORE_FLOOR_CLIENT : STORE_FLOOR_NONE;
+}
+
+bool store_stalled(const struct store *store)
+{
+    return store->stalled_write != 0 && !store->failed;
+}
+
+/* A checkpoint may also pass a limit of file sizes that segments stay below. */
+static bool lacks_space(const struct store *store, int error)
+{
+    return error == ENOSPC || error == EDQUOT ||
+           (error == EFBIG && store->checkpoint.state != CHECKPOINT_IDLE);
+}
+
+bool store_space_stall(struct store *store, const struct event *event, struct effects *effects)
+{
+    /* R-sync: a repetition holds writes that were acknowledged, and cannot wait. */
+    if (event->kind != EVENT_WRITE_FAILED || store->failed_once ||
+        !lacks_space(store, event->error))
+        return false;
+    store->retry_ms = store->now_ms + (store_stalled(store) ? RETRY_MS : 0);
+    store->stalled_write = event->write;
+    store_writer_take_back(&store->writer, event->write);
+    store_checkpoint_discard(store, effects);
+    return true;
+}
+
+void store_space_written(struct store *store, uint64_t write, struct effects *effects)
+{
+    if (!store_stalled(store) || write < store->stalled_write)
+        return;
+    store->stalled_write = 0;
+    effects_log(effects, LOG_INFO, "writes-resumed reason=\"the disk has space again\"");
+}
+
+/* Compaction takes sealed segments only. On a small disk the open ones may hold all that was
+ * deleted. */
+static void seal_if_dead(struct store *store)
+{
+    const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+
+    if (open && store_floor(store) != STORE_FLOOR_NONE && open->live < open->size / 3 &&
+        open->size > store->writer.segment_bytes / 8 &&
+        store->free_bytes >= store->options.loops * store->writer.segment_bytes)
+        store_writer_seal(&store->writer);
+}
+
+void store_space_tick(struct store *store, struct effects *effects)
+{
+    if (!store_stalled(store))
+        seal_if_dead(store);
+    else if (store->now_ms >= store->retry_ms)
+        store_writer_emit(&store->writer, effects);
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A store on a disk that is short of space, which all loops of a node share. Private to
+ * node/store*.c. */
+#pragma once
+
+#include "node/store/store.h"
+
+/* What this store can still write to its log if all other loops write as much. */
+uint64_t store_space_share(const struct store *store);
+
+/* Takes a write that failed for lack of space. False: it is another failure. */
+MUST_CHECK bool store_space_stall(struct store *store, const struct event *event,
+                                  struct effects *effects);
+void store_space_written(struct store *store, uint64_t write, struct effects *effects);
+void store_space_tick(struct store *store, struct effects *effects);

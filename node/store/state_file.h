@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What store/state holds. */
+#pragma once
+
+#include "node/base/small_file.h"
+#include "node/node.h"
+
+enum { STORE_BOOT_SIZE = 64 };
+#define STORE_STATE_MAGIC UINT64_C(0x3165746174737331) /* "1sstate1" */
+
+struct store_file {
+    uint64_t store_id, incarnation;
+    struct store_log_end log_end;
+    unsigned loops; /* parts of the store; 0: an older version did not say */
+    bool clean, lost_history;
+    bool recovered; /* it was compared with all other owners: the layout need not name its id */
+    struct bytes layout; /* encoded: under which the node served from this store; empty: none */
+    char boot_id[STORE_BOOT_SIZE];
+};
+
+/* What a store needs besides its version stands in a line "features ..." of store/FORMAT. None is
+ * known yet: whoever finds one leaves the store alone. True, and a sentence that names them. */
+bool store_file_features(const char *format, char ret_error[static NODE_ERROR_SIZE]);
+
+/* Appends everything but the digest at the end (small_file_end). */
+void store_file_encode(const struct store_file *file, struct buffer *buffer);
+enum store_file_outcome { STORE_FILE_E_DAMAGED = 1, STORE_FILE_E_CUT };
+MUST_CHECK int store_file_decode(struct bytes bytes, struct store_file *ret_file);

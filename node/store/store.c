@@ -1,0 +1,580 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/store.h"
+
+#include "node/store/compaction.h"
+#include "node/store/recovery.h"
+#include "node/store/space.h"
+#include "proto/memory.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+enum {
+    SEGMENT_SIZE_MIN = 4096,
+    REFUSED_MS = 1000,          /* for so long a record is asked for again */
+    TURN_LARGE_BYTES = 2 << 20, /* of large records, a turn; what is done with them takes longer */
+};
+
+static uint64_t or_default(uint64_t value, uint64_t otherwise)
+{
+    return value ? value : otherwise;
+}
+
+struct store *store_new(const struct store_options *options, const struct store_segment *segments,
+                        unsigned segment_count, struct effects *effects)
+{
+    struct store *store = mem_alloc(sizeof(*store));
+
+    store->options = *options;
+    store->options.loops = MAX(options->loops, 1U);
+    store->options.segment_bytes = or_default(options->segment_bytes, SEGMENT_SIZE_DEFAULT);
+    store->options.unsynced_bytes_max =
+        or_default(options->unsynced_bytes_max, UINT64_C(256) << 20);
+    store->options.kept_bytes_max = or_default(options->kept_bytes_max, UINT64_C(1) << 30);
+    assert(store->options.segment_bytes >= SEGMENT_SIZE_MIN);
+    assert(store->options.segment_bytes <= UINT32_MAX / 2);
+    assert(options->partitions > 0);
+    assert(options->partitions <= UINT16_MAX);
+    store->writer = (struct store_writer){
+        .store_id = options->store_id,
+        .segment_bytes_min = store->options.segment_bytes,
+        .segment_bytes = store->options.segment_bytes,
+        .segments = &store->segments,
+        .moved = store_state_follow,
+        .owner = store,
+        .announced = true,
+    };
+    store_tree_reset(&store->tree, options->partitions);
+    store_recovery_start(store, segments, segment_count, effects);
+    return store;
+}
+
+static void free_pending(struct pending *pending)
+{
+    buffer_fini(&pending->name);
+    mem_free(pending);
+}
+
+void store_free(struct store *store)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    if (!store)
+        return;
+    while (map_next(&store->pending, &cursor, &entry))
+        free_pending(entry.value);
+    map_fini(&store->pending);
+    while (store->free_pending) {
+        struct pending *next = store->free_pending->next;
+
+        free_pending(store->free_pending);
+        store->free_pending = next;
+    }
+    store_recovery_free(store->recovery);
+    store_compaction_fini(&store->compaction);
+    store_checkpoint_fini(&store->checkpoint);
+    store_scan_fini(&store->scrub.scan);
+    store_writer_fini(&store->writer);
+    store_kept_fini(&store->kept);
+    store_index_fini(&store->index);
+    mem_free(store->tree.leaves);
+    store_segments_fini(&store->segments);
+    buffer_fini(&store->read_buffer);
+    mem_free(store->damage);
+    mem_free(store);
+}
+
+/* --- Reading --- */
+
+static bool same_key(const struct store_key *a, const struct store_key *b)
+{
+    return a->space == b->space && a->position == b->position &&
+           (b->nameless || (bytes_equal(a->bucket, b->bucket) && bytes_equal(a->key, b->key)));
+}
+
+/* Decodes what lies at an entry's place; the full key decides whose record it is. */
+static int show(const struct store *store, const struct store_key *key, struct log_place place,
+                struct bytes bytes, struct store_record *ret_record)
+{
+    struct log_record record;
+
+    place.store_id = store->options.store_id;
+    if (log_decode_record(place, bytes, &record) != 0)
+        return STORE_E_UNREADABLE;
+    if (!same_key(&record.record.key, key))
+        return STORE_E_ABSENT;
+    if (record.kind == LOG_UNREADABLE)
+        return STORE_E_UNREADABLE;
+    *ret_record = record.record;
+    return 0;
+}
+
+/* Of what is not on disk yet: its outcome; STORE_E_PENDING: it is on disk. */
+static int read_memory(struct store *store, const struct store_key *key, const struct entry *entry,
+                       struct store_record *ret_record)
+{
+    struct bytes bytes =
+        store_writer_find(&store->writer, entry->segment, entry->offset, entry->size);
+    struct log_place place = {.segment = entry->segment, .offset = entry->offset};
+    int r;
+
+    if (bytes.size == 0)
+        return STORE_E_PENDING;
+    if (store_stalled(store) &&
+        store_writer_number(&store->writer, entry->segment, entry->offset) >= store->stalled_write)
+        return STORE_E_REFUSED;
+    /* A copy: the batch may move when the caller puts what it was shown. */
+    buffer_clear(&store->read_buffer);
+    buffer_append(&store->read_buffer, bytes.data, bytes.size);
+    r = show(store, key, place, buffer_bytes(&store->read_buffer), ret_record);
+    assert(r != STORE_E_UNREADABLE || (entry->flags & ENTRY_UNREADABLE));
+    return r;
+}
+
+static void ask(struct pending *pending, struct effects *effects)
+{
+    pending->waits = false;
+    effects_add(effects,
+                &(struct effect){.kind = EFFECT_DISK_READ,
+                                 .to = pending->token,
+                                 .file = pending->segment,
+                                 .offset = pending->offset,
+                                 .size = pending->size},
+                bytes_of(NULL, 0));
+}
+
+static void ask_for(struct pending *pending, const struct entry *entry, struct effects *effects)
+{
+    pending->segment = entry->segment;
+    pending->offset = entry->offset;
+    pending->size = entry->size;
+    pending->refused_ms = 0;
+    ask(pending, effects);
+}
+
+static struct pending *pending_new(struct store *store, const struct store_key *key, uint64_t token)
+{
+    struct pending *pending = store->free_pending;
+
+    if (pending)
+        store->free_pending = pending->next;
+    else
+        pending = mem_alloc(sizeof(*pending));
+    buffer_clear(&pending->name);
+    buffer_reserve(&pending->name, key->bucket.size + key->key.size + 1); /* never NULL */
+    buffer_append(&pending->name, key->bucket.data, key->bucket.size);
+    buffer_append(&pending->name, key->key.data, key->key.size);
+    pending->key = *key;
+    pending->key.bucket.data = pending->name.data;
+    pending->key.key.data = pending->name.data + key->bucket.size;
+    pending->token = token;
+    map_set(&store->pending, token, pending);
+    return pending;
+}
+
+static int lookup(const struct store *store, const struct store_key *key, struct entry **ret_entry)
+{
+    *ret_entry = store_state_find(store, key);
+    return !*ret_entry || ((*ret_entry)->flags & ENTRY_ERASED) ? STORE_E_ABSENT : 0;
+}
+
+void store_expect(const struct store *store, struct store_key *key)
+{
+    store_index_expect(&store->index, key->position);
+    key->fingerprint = store_state_fingerprint(store, key);
+}
+
+int store_read(struct store *store, const struct store_key *key, uint64_t token,
+               struct effects *effects, struct store_record *ret_record)
+{
+    struct entry *entry;
+    int r;
+
+    assert(!store->recovery);
+    assert(token != 0 && !(token & STORE_TOKEN_OWN));
+    r = lookup(store, key, &entry);
+    if (r != 0)
+        return r;
+    if (entry->size > STORE_LARGE_SIZE) {
+        if (store->turn_bytes >= TURN_LARGE_BYTES)
+            return STORE_E_LATER;
+        store->turn_bytes += entry->size;
+    }
+    r = read_memory(store, key, entry, ret_record);
+    if (r == STORE_E_PENDING) {
+        ask_for(pending_new(store, key, token), entry, effects);
+        ret_record->object.size = entry->size;
+    }
+    return r;
+}
+
+/* The disk refused to read the record, which may be whole: it is asked again for a while, and the
+ * next reader asks anew. */
+static int wait_for_disk(struct store *store, struct pending *pending, struct effects *effects)
+{
+    if (pending->refused_ms == 0)
+        pending->refused_ms = MAX(store->now_ms, UINT64_C(1));
+    if (store->now_ms >= pending->refused_ms + REFUSED_MS) {
+        effects_log(effects, LOG_ERROR,
+                    "read-refused segment=%" PRIu64 " offset=%" PRIu64
+                    " hint=\"the disk refuses to read a record, which stays as it is: the key's "
+                    "other owners serve it\"",
+                    pending->segment, pending->offset);
+        return STORE_E_REFUSED;
+    }
+    pending->waits = store->reads_wait = true;
+    return STORE_E_PENDING;
+}
+
+/* What the disk gave is not the record. Compaction may have moved it and removed the file; else it
+ * is damaged, unless the disk gave nothing. STORE_E_PENDING: asked again. */
+static int read_again(struct store *store, struct pending *pending, bool refused,
+                      struct effects *effects, struct store_record *ret_record)
+{
+    struct entry *entry;
+    int r = lookup(store, &pending->key, &entry);
+
+    if (r != 0)
+        return r;
+    if (entry->segment == pending->segment && entry->offset == pending->offset) {
+        if (refused)
+            return wait_for_disk(store, pending, effects);
+        if (!(entry->flags & ENTRY_UNREADABLE)) {
+            effects_log(effects, LOG_ERROR,
+                        "store-damaged segment=%" PRIu64 " offset=%" PRIu64
+                        " hint=\"a record cannot be read; it will be repaired from peers\"",
+                        pending->segment, pending->offset);
+            store_state_unreadable(store, entry);
+            store_mend_flaw(store, store_segments_find(&store->segments, entry->segment));
+        }
+        return STORE_E_UNREADABLE;
+    }
+    r = read_memory(store, &pending->key, entry, ret_record);
+    if (r == STORE_E_PENDING)
+        ask_for(pending, entry, effects);
+    return r;
+}
+
+/* What was thought to be damaged can be read after all. */
+static void heal(struct store *store, const struct pending *pending, struct bytes object)
+{
+    struct entry *entry = store_state_find(store, &pending->key);
+
+    if (entry && entry->segment == pending->segment && entry->offset == pending->offset)
+        store_state_readable(store, entry, object);
+}
+
+/* A segment that was missing when the store opened is lost: peers may replace its records. */
+static bool is_lost(const struct store *store, const struct pending *pending, int error)
+{
+    const struct segment *segment = store_segments_find(&store->segments, pending->segment);
+
+    return error == ENOENT && segment && segment->damaged;
+}
+
+static bool read_done(struct store *store, const struct event *event, struct effects *effects,
+                      struct store_result *ret_result)
+{
+    struct pending *pending = map_get(&store->pending, event->from);
+    struct log_place place;
+    struct store_result result = {.token = event->from};
+    bool refused;
+
+    if (!pending)
+        return false;
+    place = (struct log_place){.segment = pending->segment, .offset = pending->offset};
+    result.outcome = STORE_E_UNREADABLE;
+    if (event->error == 0 && event->bytes.size == pending->size)
+        result.outcome = show(store, &pending->key, place, event->bytes, &result.record);
+    refused = event->error != 0 && !is_lost(store, pending, event->error);
+    if (result.outcome == STORE_E_UNREADABLE)
+        result.outcome = read_again(store, pending, refused, effects, &result.record);
+    else if (result.outcome == 0 && store->unreadable > 0)
+        heal(store, pending, result.record.object);
+    if (result.outcome == STORE_E_PENDING)
+        return false;
+    (void)map_remove(&store->pending, event->from);
+    pending->next = store->free_pending;
+    store->free_pending = pending;
+    *ret_result = result;
+    return true;
+}
+
+/* --- The disk --- */
+
+static void disk_failed(struct store *store, const struct event *event, struct effects *effects)
+{
+    if (store->failed || store_space_stall(store, event, effects))
+        return;
+    if (store->failed_once) {
+        store->failed = true;
+        effects_log(effects, LOG_ERROR, "store-failed error=\"%s\" write=%llu",
+                    strerror(event->error), (unsigned long long)event->write);
+        effects_add(effects, &(struct effect){.kind = EFFECT_DISK_FAILED}, bytes_of(NULL, 0));
+        return;
+    }
+    store->failed_once = true;
+    effects_log(effects, LOG_ERROR, "write-repeated error=\"%s\" write=%llu",
+                strerror(event->error), (unsigned long long)event->write);
+    /* After a failed sync no byte since the last good one can be trusted; a failed write says
+     * nothing about those before it. */
+    store_checkpoint_abandon(store, effects);
+    store_writer_repeat(&store->writer, event->kind == EVENT_WRITE_FAILED ? event->write : 0,
+                        effects);
+}
+
+static void disk_written(struct store *store, const struct event *event, struct effects *effects)
+{
+    store_writer_written(&store->writer, event->write);
+    store_space_written(store, event->write, effects);
+}
+
+static void disk_synced(struct store *store, const struct event *event)
+{
+    if (store->failed)
+        return;
+    if (event->write > store->writer.synced)
+        store->failed_once = false;
+    store_writer_synced(&store->writer, event->write);
+    store->compaction.look = true;
+}
+
+bool store_step(struct store *store, const struct event *event, struct effects *effects,
+                struct store_result *ret_result)
+{
+    store->now_ms = MAX(store->now_ms, event->now_ms);
+    if (event->kind == EVENT_DISK_READ && store->recovery)
+        store_recovery_step(store, event, effects);
+    else if (event->kind == EVENT_DISK_READ && event->from == store->scrub.token)
+        store_scrub_read(store, event, effects);
+    else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TOKEN_OWN))
+        store_compaction_read(store, event, effects);
+    else if (event->kind == EVENT_DISK_READ)
+        return read_done(store, event, effects, ret_result);
+    else if (event->kind == EVENT_WRITTEN)
+        disk_written(store, event, effects);
+    else if (event->kind == EVENT_SYNCED)
+        disk_synced(store, event);
+    else if (event->kind == EVENT_WRITE_FAILED || event->kind == EVENT_SYNC_FAILED)
+        disk_failed(store, event, effects);
+    return false;
+}
+
+uint64_t store_size(const struct store *store, const struct store_key *key)
+{
+    struct entry *entry;
+
+    return lookup(store, key, &entry) == 0 ? entry->size : 0;
+}
+
+void store_turn_begin(struct store *store)
+{
+    store->turn_bytes = 0;
+}
+
+static bool can_write(const struct store *store)
+{
+    return !store->recovery && !store->failed && !store->options.read_only && !store_stalled(store);
+}
+
+void store_turn_end(struct store *store, bool again, struct effects *effects)
+{
+    if (!can_write(store))
+        return;
+    if (!again)
+        store_compaction_turn(store, effects);
+    store_writer_emit(&store->writer, effects);
+    store_checkpoint_turn(store, effects);
+}
+
+void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    store->now_ms = MAX(store->now_ms, now_ms);
+    if (store->recovery)
+        store_recovery_tick(store, effects);
+    else if (!store->failed)
+        store_space_tick(store, effects);
+    if (can_write(store) && !store->stopping)
+        store_mend_tick(store, effects);
+    if (!store->reads_wait)
+        return;
+    store->reads_wait = false;
+    while (map_next(&store->pending, &cursor, &entry)) {
+        struct pending *pending = entry.value;
+
+        if (pending->waits)
+            ask(pending, effects);
+    }
+}
+
+bool store_has_work(const struct store *store)
+{
+    return can_write(store) && store_compaction_has_work(store);
+}
+
+bool store_stop(struct store *store)
+{
+    if (!can_write(store))
+        return true;
+    store->stopping = true;
+    return store->compaction.state == COMPACTION_IDLE && !store_checkpoint_due(store) &&
+           store->checkpoint.state == CHECKPOINT_IDLE;
+}
+
+/* --- Writing --- */
+
+static int room_for(struct store *store, const struct store_record *record)
+{
+    const struct store_options *options = &store->options;
+    uint64_t size = log_record_size(record), unsynced = store_writer_unsynced(&store->writer);
+    const struct kept *kept;
+    uint64_t former = 0;
+
+    if (store->failed || options->read_only)
+        return STORE_E_FAILED;
+    if (store_stalled(store))
+        return STORE_E_FULL;
+    /* Alone a record may be larger: later there would not be more room. */
+    if (unsynced > 0 && unsynced + size > options->unsynced_bytes_max)
+        return STORE_E_FULL;
+    if (!record->essential && store_floor(store) == STORE_FLOOR_RESERVE)
+        return STORE_E_FULL;
+    if (record->key.space == STORE_OWN)
+        return 0;
+    kept = store_kept_find(&store->kept, &record->key);
+    if (kept)
+        former = store_kept_cost(record, kept->size);
+    if (store->kept.bytes - former + store_kept_cost(record, size) <= options->kept_bytes_max)
+        return 0;
+    /* A damaged hint cannot be delivered until it is replaced. */
+    if (kept && store_state_find(store, &record->key)->flags & ENTRY_UNREADABLE)
+        return 0;
+    return kept && size <= kept->size ? 0 : STORE_E_FULL;
+}
+
+int store_put(struct store *store, const struct store_record *record, uint64_t *ret_write)
+{
+    struct log_record put = {.kind = LOG_PUT, .record = *record};
+    uint64_t segment, offset;
+    int r;
+
+    assert(!store->recovery);
+    assert(record->key.partition < store->options.partitions);
+    r = room_for(store, record);
+    if (r != 0)
+        return r;
+    *ret_write = store_writer_append(&store->writer, &put, &segment, &offset);
+    store_state_set(store, &put, segment, offset);
+    store->compaction.put_bytes += log_record_size(record);
+    return 0;
+}
+
+int store_put_unreadable(struct store *store, const struct store_record *record,
+                         uint64_t *ret_write)
+{
+    struct log_record mark = {.kind = LOG_UNREADABLE, .record = *record};
+    uint64_t segment, offset;
+    int r;
+
+    mark.record.object = bytes_of(NULL, 0);
+    r = room_for(store, &mark.record);
+    if (r != 0)
+        return r;
+    *ret_write = store_writer_append(&store->writer, &mark, &segment, &offset);
+    store_state_set(store, &mark, segment, offset);
+    return 0;
+}
+
+int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_write)
+{
+    struct log_record erase = {.kind = LOG_ERASE, .record = {.key = *key}};
+    struct entry *entry;
+    uint64_t segment, offset;
+
+    assert(!store->recovery);
+    if (store->failed || store->options.read_only)
+        return STORE_E_FAILED;
+    if (store_stalled(store))
+        return STORE_E_FULL;
+    entry = store_state_find(store, key);
+    if (!entry || (entry->flags & ENTRY_ERASED)) {
+        /* A removal that is still under way is worth waiting for. */
+        *ret_write = entry ? store_writer_number(&store->writer, entry->segment, entry->offset) : 0;
+        return 0;
+    }
+    *ret_write = store_writer_append(&store->writer, &erase, &segment, &offset);
+    store_state_set(store, &erase, segment, offset);
+    return 0;
+}
+
+/* --- Queries --- */
+
+bool store_kept_next(struct store *store, const struct store_target *target, uint64_t *cursor,
+                     struct store_record *ret_record)
+{
+    return store_kept_walk(&store->kept, target, cursor, ret_record);
+}
+
+uint64_t store_kept_count(const struct store *store, uint64_t target)
+{
+    return store_kept_for(&store->kept, target);
+}
+
+bool store_kept_targets(const struct store *store, struct store_record *record)
+{
+    const struct kept *kept = store_kept_find(&store->kept, &record->key);
+
+    if (!kept || record->key.space != STORE_KEPT)
+        return false;
+    record->target_count = kept->target_count;
+    memcpy(record->targets, kept->targets, sizeof(record->targets));
+    return true;
+}
+
+uint64_t store_memory(const struct store *store)
+{
+    return sizeof(*store) + store->index.slots * sizeof(struct entry) +
+           store_kept_memory(&store->kept) + store_writer_unsynced(&store->writer) +
+           store->compaction.held.capacity +
+           store->compaction.dead_capacity * sizeof(struct compaction_dead);
+}
+
+void store_status(const struct store *store, struct store_status *ret_status)
+{
+    *ret_status = (struct store_status){
+        .keys = store->own,
+        .kept = store->kept.count,
+        .kept_bytes = store->kept.bytes,
+        .live_bytes = store->segments.live,
+        .log_bytes = store->segments.size,
+        .segments = store->segments.count,
+        .unreadable = store->unreadable,
+        .lost_keys = store->lost_keys,
+        .corrupt_bytes = store->corrupt_bytes,
+        .torn_bytes = store->torn_bytes,
+        .written = store->writer.written,
+        .synced = store->writer.synced,
+        .log_end = store->options.log_end,
+        .opened = !store->recovery,
+        .failed = store->failed,
+        .failed_once = store->failed_once,
+        .compactions = store->compactions,
+        .checkpoints = store->checkpoints,
+        .scrubs = store->scrub.passes,
+        .scrub_pending_bytes = store->scrub.pending_bytes,
+        .from_checkpoint = store->from_checkpoint,
+        .refused = store->refused,
+    };
+    if (store->writer.synced_offset > 0)
+        ret_status->log_end = (struct store_log_end){.segment = store->writer.synced_segment,
+                                                     .offset = store->writer.synced_offset};
+}
+
+const struct store_damage *store_damage(const struct store *store, unsigned index)
+{
+    return index < store->damage_count ? &store->damage[index] : NULL;
+}

@@ -1,0 +1,234 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The store: a log-structured engine over disk effects (effect.h). An append-only log of records
+ * in segments, an index in memory, group commit, recovery by scan, compaction.
+ *
+ * Pure: appends collect in memory until the turn ends (store_turn_end emits one DISK_WRITE);
+ * reads see them at once. Everything that was appended and is not known to be synced stays in
+ * memory, bounded by `unsynced_bytes_max`, so that a failed write or sync is repeated elsewhere.
+ * PROTOCOL.md has no part in this; node/STORE.md gives the format byte by byte. */
+#pragma once
+
+#include "node/base/effect.h"
+#include "proto/clock.h"
+#include "proto/object.h"
+#include "repair/tree.h"
+
+enum {
+    STORE_TARGETS_MAX = 8,       /* owners one kept copy may be for */
+    STORE_FORMAT_VERSION = 2,    /* 1: before files of segments were used again */
+    STORE_LARGE_SIZE = 64 << 10, /* records above it wait for their turn and their link */
+};
+
+/* Two records of one key may exist: what this node owns, and the copy it keeps for owners that
+ * were down (R-hint). */
+enum store_space { STORE_OWN = 0, STORE_KEPT = 1 };
+
+enum store_outcome {
+    STORE_E_ABSENT = 1, /* nothing there */
+    STORE_E_PENDING,    /* the disk is asked; the result comes as a struct store_result */
+    STORE_E_UNREADABLE, /* there was something and it is damaged: a fault, never "absent" */
+    STORE_E_REFUSED,    /* the disk refuses to read what is there, which may be whole: the same, and
+                           nothing may take its place */
+    STORE_E_FULL,       /* refused: no room (disk floor, memory, unsynced bytes) */
+    STORE_E_FAILED,     /* the disk failed twice; nothing is written any more */
+    STORE_E_LATER,      /* the record is large, and this turn has read enough of those */
+};
+
+struct store_key {
+    enum store_space space;
+    unsigned partition;
+    uint64_t position; /* ring_position of (bucket, key) */
+    struct bytes bucket, key;
+    uint32_t fingerprint; /* by store_expect, valid while the store lives; 0: not known */
+    bool nameless;        /* a read of a struct tree_item: position and fingerprint alone find it */
+};
+
+/* One record. Views are borrowed: from the caller when put, from the store when read (until its
+ * next call). */
+struct store_record {
+    struct store_key key;
+    struct actor mint;     /* R-actor: the actor this run may mint under; e 0: none. Meaningless
+                              unless mint.run is the current run */
+    unsigned target_count; /* STORE_KEPT: for whom, node ids */
+    uint64_t targets[STORE_TARGETS_MAX];
+    struct bytes object; /* encoded */
+    bool essential;      /* put: makes room in the end (a tombstone): goes into the reserve */
+};
+
+/* The end of a read that was STORE_E_PENDING. */
+struct store_result {
+    uint64_t token;
+    int outcome;                /* 0, STORE_E_ABSENT, STORE_E_UNREADABLE, STORE_E_REFUSED */
+    struct store_record record; /* outcome 0: borrowed until the next call */
+};
+
+/* Files with ids from here on are checkpoints of the index; those below are segments of the log. */
+#define STORE_CHECKPOINT (UINT64_C(1) << 32)
+
+/* A file that exists when the store opens. The driver has synced it, and the directory, before it
+ * lists it: what recovery reads must not be lost by a power loss later on. */
+struct store_segment {
+    uint64_t id;
+    uint64_t size;
+};
+
+/* Up to where the log is known to be synced, as a batch says it too; segment 0: it is not known. */
+struct store_log_end {
+    uint64_t segment, offset;
+};
+
+struct store_options {
+    uint64_t segment_bytes;      /* 0: SEGMENT_SIZE_DEFAULT */
+    uint64_t unsynced_bytes_max; /* 0: 256 MiB */
+    uint64_t kept_bytes_max;     /* 0: 1 GiB: past it a fallback refuses to stand in (R-hint) */
+    uint64_t checkpoint_bytes;   /* of log that a checkpoint may be behind; 0: as STORE.md says */
+    unsigned partitions;
+    unsigned loops;       /* stores that share the disk; 0 is 1 */
+    uint64_t store_id;    /* seeds checksums: records of another store are damage */
+    bool machine_crashed; /* since the store was open last: of what was not synced any part may be
+                             gone. Until the first write is synced, also at the next start */
+    struct store_log_end log_end; /* that store_status said once: a log with less has lost some */
+    bool read_only; /* a check: emits nothing but reads, lists what is damaged; reads it all */
+};
+
+enum store_fault {
+    STORE_FAULT_TORN = 1,   /* an unfinished write at the end of the log: nothing is lost */
+    STORE_FAULT_RECORD,     /* one record, whose key is known */
+    STORE_FAULT_RANGE,      /* records whose keys are not known */
+    STORE_FAULT_MISSING,    /* a whole segment */
+    STORE_FAULT_SUPERSEDED, /* damage to what was written again elsewhere: nothing is lost */
+    STORE_FAULT_HOLE,       /* a machine crash took writes that were not synced, and left others */
+};
+
+struct store_damage {
+    enum store_fault fault;
+    uint64_t segment, offset, size;
+};
+
+struct store_status {
+    uint64_t keys, kept; /* own records, kept records */
+    uint64_t kept_bytes;
+    uint64_t live_bytes, log_bytes, segments;
+    uint64_t unreadable; /* records damaged with a known key */
+    bool lost_keys;      /* damage whose keys are unknown: the whole store is catching up */
+    uint64_t corrupt_bytes, torn_bytes; /* found by recovery; torn: unfinished writes and holes */
+    uint64_t written, synced;           /* write numbers */
+    struct store_log_end log_end; /* to be kept beside the log, and be told to the next start */
+    bool opened, failed, failed_once;
+    uint64_t compactions, checkpoints;
+    uint64_t scrubs,
+        scrub_pending_bytes; /* finished passes; what the current one has yet to read */
+    bool from_checkpoint;    /* opened without reading the whole log */
+    bool refused; /* read_only: the disk refused to read some of it. What is damaged or missing here
+                     may be whole: nothing that is kept may derive from it */
+};
+
+struct store;
+
+/* Starts recovery: emits reads. Feed EVENT_DISK_READ until store_status says opened. While the disk
+ * refuses to read some of the log, the store stays closed and asks again (store_tick), unless it is
+ * read_only. The first write number used will be 1. */
+struct store *store_new(const struct store_options *options, const struct store_segment *segments,
+                        unsigned segment_count, struct effects *effects);
+void store_free(struct store *store);
+
+/* Feeds EVENT_DISK_READ (tokens with the top bit set are the store's own; reads asked for by
+ * store_read come back under the caller's token), EVENT_WRITTEN, EVENT_SYNCED, EVENT_WRITE_FAILED,
+ * EVENT_SYNC_FAILED. True: `ret_result` holds the end of a pending read. */
+MUST_CHECK bool store_step(struct store *store, const struct event *event, struct effects *effects,
+                           struct store_result *ret_result);
+
+/* From here on another share of large records may be read. */
+void store_turn_begin(struct store *store);
+/* Emits what was appended since the last turn as one DISK_WRITE. Compaction takes a step, unless
+ * this happens `again` in one turn of the driver's. */
+void store_turn_end(struct store *store, bool again, struct effects *effects);
+/* The time, now and then: what the disk refused to read is asked for again. */
+void store_tick(struct store *store, uint64_t now_ms, struct effects *effects);
+/* Compaction could go on: the next turn should not wait for anything. */
+bool store_has_work(const struct store *store);
+
+/* Nothing more will be put: a last checkpoint is written, so that the next start is a fast one.
+ * True once that is done, or cannot be; call it again after each event. */
+MUST_CHECK bool store_stop(struct store *store);
+
+/* The key will be read soon: its place in the index is fetched meanwhile. */
+void store_expect(const struct store *store, struct store_key *key);
+
+/* 0: *ret_record is filled; else STORE_E_ABSENT, STORE_E_PENDING (under `token`, top bit clear,
+ * unique among pending reads; only the object's size is filled, about), STORE_E_UNREADABLE,
+ * STORE_E_LATER. */
+MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint64_t token,
+                          struct effects *effects, struct store_record *ret_record);
+
+/* The own records as a hash tree, which follows every change; for as long as the store lives. */
+struct tree_source store_tree_source(const struct store *store);
+
+/* Lets the scrub read up to `bytes_max` more of the log, unless it rests or waits for the disk.
+ * Returns how many bytes it asked for. */
+uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects);
+
+/* Every partition was compared with its other owners since keys were last lost, and the result is
+ * synced. The store gives up its damaged segments in the background, then clears `lost_keys`. */
+void store_forgive(struct store *store);
+/* Drops the entries whose records are destroyed and that no peer has replaced, and sets
+ * `lost_keys`. Their keys then read as absent, so `lost` must take the vote from each position. An
+ * open store loses keys nowhere else. Call it now and then. */
+void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
+                     void *context);
+
+/* What the record takes on disk; 0: there is none. */
+uint64_t store_size(const struct store *store, const struct store_key *key);
+
+/* Appends a record that replaces the key's former one (also an unreadable one). *ret_write is the
+ * number to wait for. STORE_E_FULL, STORE_E_FAILED: nothing was done. */
+MUST_CHECK int store_put(struct store *store, const struct store_record *record,
+                         uint64_t *ret_write);
+
+/* Appends that the key had a record which cannot be read: it is a fault here, too, until it is put
+ * again. For a copy of a damaged store. The record's object does not count. */
+MUST_CHECK int store_put_unreadable(struct store *store, const struct store_record *record,
+                                    uint64_t *ret_write);
+
+/* Appends a logged removal (R-erase). Erasing what is not there does nothing: *ret_write = 0. */
+MUST_CHECK int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_write);
+
+/* Whom copies are kept for: one of an owner's loops. */
+struct store_target {
+    uint64_t id;
+    unsigned loop, loops;
+};
+
+/* Kept copies for one of them, in no particular order but each visited, as a rule once: start with
+ * *cursor = 0. False: at the end, where it is 0 again, or after looking at many that are for
+ * others; go on later. Of the record's object only the size is filled, about: use store_read. */
+bool store_kept_next(struct store *store, const struct store_target *target, uint64_t *cursor,
+                     struct store_record *ret_record);
+uint64_t store_kept_count(const struct store *store, uint64_t target); /* target 0: all */
+/* Fills in for whom the copy of record->key is kept, be it unreadable. False: there is none. */
+bool store_kept_targets(const struct store *store, struct store_record *record);
+
+/* Free space of the disk: each floor includes those before it. The store itself refuses
+ * (STORE_E_FULL) only in RESERVE, and there neither erasures nor what is essential. */
+enum store_floor {
+    STORE_FLOOR_NONE,
+    STORE_FLOOR_CLIENT,  /* below 10 %: no puts of clients */
+    STORE_FLOOR_REPLICA, /* below 5 %: no hints, no transfers */
+    STORE_FLOOR_RESERVE, /* below the reserve (STORE.md): only what makes room */
+};
+void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes);
+/* Unused bytes in files that the driver has allocated for this log: nobody else can take them. */
+void store_set_allocated(struct store *store, uint64_t bytes);
+enum store_floor store_floor(const struct store *store);
+/* A write found no space, and is tried again and again (store_tick). Until it succeeds nothing more
+ * is appended (STORE_E_FULL), and records that are not written are not shown (STORE_E_REFUSED). */
+bool store_stalled(const struct store *store);
+
+void store_status(const struct store *store, struct store_status *ret_status);
+/* What it takes in memory, about: the index, the keys of kept copies, what is not synced, what is
+ * being compacted. */
+uint64_t store_memory(const struct store *store);
+
+/* read_only, once opened: what recovery found; NULL past the last. */
+const struct store_damage *store_damage(const struct store *store, unsigned index);

@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The small parts of a node: timers, map, recent request ids. */
+#include "node/base/latency.h"
+#include "node/base/map.h"
+#include "node/base/timers.h"
+#include "node/replica/recent.h"
+#include "proto/prng.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static void test_timers_fire_in_order_whatever_was_moved_or_cancelled(void **state)
+{
+    struct timers timers = {0};
+    struct timer timer[500] = {0};
+    uint64_t at_ms[500];
+    struct prng prng = {.state = 7};
+    uint64_t last = 0;
+    unsigned fired = 0, cancelled = 0;
+    struct timer *due;
+
+    (void)state;
+    for (unsigned round = 0; round < 3; round++) {
+        for (unsigned i = 0; i < 500; i++) {
+            at_ms[i] = prng_below(&prng, 1000);
+            timers_set(&timers, &timer[i], at_ms[i]);
+        }
+    }
+    for (unsigned i = 0; i < 500; i += 7, cancelled++)
+        timers_cancel(&timers, &timer[i]);
+    assert_int_equal(timers.count, 500 - cancelled);
+    while ((due = timers_pop(&timers, UINT64_MAX - 1))) {
+        assert_true(at_ms[due - timer] >= last);
+        assert_int_not_equal((due - timer) % 7, 0);
+        last = at_ms[due - timer];
+        fired++;
+    }
+    assert_int_equal(fired + cancelled, 500);
+    assert_int_equal(timers_next_ms(&timers), UINT64_MAX);
+    timers_fini(&timers);
+}
+
+static void test_map_agrees_with_an_array(void **state)
+{
+    static char present[4096];
+    struct map map = {0};
+    struct prng prng = {.state = 3};
+    struct map_entry entry;
+    unsigned cursor = 0, count = 0, visited = 0;
+
+    (void)state;
+    for (unsigned step = 0; step < 100000; step++) {
+        uint64_t key = 1 + prng_below(&prng, 4095);
+
+        if (prng_below(&prng, 2)) {
+            map_set(&map, key, &present[key]);
+            count += !present[key];
+            present[key] = 1;
+        } else {
+            assert_ptr_equal(map_remove(&map, key), present[key] ? &present[key] : NULL);
+            count -= (unsigned)present[key];
+            present[key] = 0;
+        }
+        assert_int_equal(map.count, count);
+    }
+    for (uint64_t key = 1; key < 4096; key++)
+        assert_ptr_equal(map_get(&map, key), present[key] ? &present[key] : NULL);
+    while (map_next(&map, &cursor, &entry))
+        visited++;
+    assert_int_equal(visited, count);
+    map_fini(&map);
+}
+
+static struct request_id numbered(uint32_t number)
+{
+    struct request_id id = {{0}};
+
+    memcpy(id.bytes, &number, sizeof(number));
+    id.bytes[15] = 9;
+    return id;
+}
+
+static void add_recent(struct recent *recent, uint32_t from, uint32_t to, uint64_t now_ms)
+{
+    for (uint32_t i = from; i < to; i++) {
+        struct recent_put put = {.id = numbered(i)};
+
+        recent_add(recent, i, &put, now_ms);
+    }
+}
+
+static void test_recent_ids_reach_back_for_a_minute_at_70000_a_second(void **state)
+{
+    struct recent *recent = recent_new((uint8_t[HASH_KEY_SIZE]){1});
+    struct request_id first = numbered(0);
+    uint32_t added = 0;
+    uint64_t memory;
+
+    (void)state;
+    for (uint64_t ms = 0; ms < 60000; ms += 100, added += 7000)
+        add_recent(recent, added, added + 7000, ms);
+    assert_true(recent_has(recent, 0, &first));
+    assert_false(recent_has(recent, 1, &first)); /* of another key */
+    memory = recent_memory(recent);
+    assert_true(memory >= (uint64_t)added * sizeof(uint64_t));
+    add_recent(recent, added, added + 2 * RECENT_TABLE_IDS, 60000 + RECENT_MS);
+    assert_false(recent_has(recent, 0, &first)); /* and its memory was given back */
+    assert_true(recent_memory(recent) < memory / 8);
+    first = numbered(added - 1);
+    assert_true(recent_has(recent, added - 1, &first));
+    recent_free(recent);
+}
+
+static void test_p95_settles_where_one_sample_in_twenty_is_above(void **state)
+{
+    struct latency latency = {0};
+    struct prng prng = {.state = 1};
+    unsigned above = 0;
+
+    (void)state;
+    for (unsigned i = 0; i < 20000; i++)
+        latency_add(&latency, prng_below(&prng, 1000));
+    for (unsigned i = 0; i < 20000; i++) {
+        uint64_t sample = prng_below(&prng, 1000);
+
+        above += sample > latency.p95_us;
+        latency_add(&latency, sample);
+    }
+    assert_in_range(above, 600, 1600);
+    assert_in_range(latency.mean_us, 200, 800);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_timers_fire_in_order_whatever_was_moved_or_cancelled),
+        cmocka_unit_test(test_map_agrees_with_an_array),
+        cmocka_unit_test(test_recent_ids_reach_back_for_a_minute_at_70000_a_second),
+        cmocka_unit_test(test_p95_settles_where_one_sample_in_twenty_is_above),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/cluster/member_record.h"
+#include "tests/unit/proto/vector_file.h"
+
+enum {
+    TOKENS_SIZE = 8,
+    VERSION_SIZE = 1 + 4 + TOKENS_SIZE,
+    LOOPS_SIZE = 3 + VERSION_SIZE,              /* loops, port step */
+    TAIL_SIZE = 4 + 4 + 1 + 2 * 4 + LOOPS_SIZE, /* partitions, n_max, two keys */
+};
+
+static const struct member_meta known = {.name = "node1",
+                                         .zone = "a",
+                                         .client = "127.0.0.1:7401",
+                                         .weight = 100,
+                                         .flags = MEMBER_SERVING,
+                                         .store_id = 5,
+                                         .expect_digest = 6,
+                                         .layout_digest = 7,
+                                         .bucket_digest = 8,
+                                         .partitions = 1024,
+                                         .n_max = 3,
+                                         .key_count = 2,
+                                         .key_ids = {0x1a2b3c4d, 0xfffefdfc},
+                                         .loops = 4,
+                                         .port_step = 10,
+                                         .version = "1.20",
+                                         .tokens_digest = 9};
+
+static void test_the_vector_comes_back_byte_by_byte(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer expected = {0};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta decoded;
+
+    (void)state;
+    read_vector("member-two-keys.hex", &expected);
+    assert_true(member_meta_decode(buffer_bytes(&expected), &decoded));
+    assert_memory_equal(&decoded, &known, sizeof(known));
+    member_meta_encode(&known, &buffer);
+    assert_true(bytes_equal(buffer_bytes(&buffer), buffer_bytes(&expected)));
+}
+
+static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta decoded, older = known;
+
+    (void)state;
+    member_meta_encode(&known, &buffer);
+    for (size_t size = 0; size < buffer.size; size++) {
+        bool fits = member_meta_decode(bytes_of(buffer.data, size), &decoded);
+
+        assert_int_equal(
+            fits, size == buffer.size - TAIL_SIZE || size == buffer.size - LOOPS_SIZE ||
+                      size == buffer.size - VERSION_SIZE || size == buffer.size - TOKENS_SIZE);
+    }
+    /* A version that says nothing of partitions, n_max and keys. */
+    assert_true(member_meta_decode(bytes_of(buffer.data, buffer.size - TAIL_SIZE), &decoded));
+    older.partitions = older.n_max = older.key_count = 0;
+    memset(older.key_ids, 0, sizeof(older.key_ids));
+    older.loops = 1;
+    older.tokens_digest = 0;
+    older.port_step = 0;
+    memset(older.version, 0, sizeof(older.version));
+    assert_memory_equal(&decoded, &older, sizeof(older));
+    assert_int_equal(member_differs(&known, &older), 0);
+
+    buffer_append_u64(&buffer, 99); /* of a later version */
+    assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+    assert_memory_equal(&decoded, &known, sizeof(known));
+}
+
+static void test_more_keys_than_there_can_be_are_refused(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta decoded;
+
+    (void)state;
+    member_meta_encode(&known, &buffer);
+    for (unsigned i = 0; i < 100; i++)
+        buffer_append_u64(&buffer, UINT64_C(0x0101010101010101));
+    buffer.data[buffer.size - 800 - 9 - LOOPS_SIZE] = CLUSTER_KEYS_MAX;
+    assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+    assert_int_equal(decoded.key_count, CLUSTER_KEYS_MAX);
+    buffer.data[buffer.size - 800 - 9 - LOOPS_SIZE] = CLUSTER_KEYS_MAX + 1;
+    assert_false(member_meta_decode(buffer_bytes(&buffer), &decoded));
+}
+
+static void test_the_longest_fits_a_gossip_record(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta longest = known;
+
+    (void)state;
+    memset(longest.name, 'n', NODE_NAME_SIZE_MAX);
+    memset(longest.zone, 'z', ZONE_SIZE_MAX);
+    memset(longest.client, 'c', MEMBER_CLIENT_SIZE_MAX);
+    memset(longest.version, 'v', MEMBER_VERSION_SIZE_MAX);
+    longest.key_count = CLUSTER_KEYS_MAX;
+    member_meta_encode(&longest, &buffer);
+    assert_true(buffer.size <= GOSSIP_PAYLOAD_SIZE_MAX);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_the_vector_comes_back_byte_by_byte),
+        cmocka_unit_test(test_what_is_cut_is_refused_and_what_is_added_is_skipped),
+        cmocka_unit_test(test_more_keys_than_there_can_be_are_refused),
+        cmocka_unit_test(test_the_longest_fits_a_gossip_record),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/disk/mapped_segment.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+enum { PAGE = 4096, SIZE = 200 * PAGE };
+
+struct fixture {
+    int fd;
+    struct window window;
+};
+
+static int setup(void **state)
+{
+    static struct fixture fixture;
+    char path[] = "/tmp/shoal-test-window-XXXXXX";
+
+    fixture.fd = mkstemp(path);
+    assert_true(fixture.fd >= 0);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(ftruncate(fixture.fd, SIZE), 0);
+    window_open(&fixture.window, fixture.fd, SIZE);
+    *state = &fixture;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *fixture = *state;
+
+    window_close(&fixture->window);
+    return close(fixture->fd);
+}
+
+static void write_text(struct fixture *fixture, uint64_t offset, const char *text)
+{
+    assert_int_equal(pwrite(fixture->fd, text, strlen(text), (off_t)offset), strlen(text));
+}
+
+static bool reads(struct fixture *fixture, uint64_t offset, const char *text)
+{
+    uint8_t bytes[64];
+
+    if (!window_read(&fixture->window, offset, strlen(text), bytes))
+        return false;
+    assert_memory_equal(bytes, text, strlen(text));
+    return true;
+}
+
+static void test_reads_only_what_is_known(void **state)
+{
+    struct fixture *fixture = *state;
+
+    write_text(fixture, 2 * PAGE - 2, "four");
+    assert_false(reads(fixture, 2 * PAGE - 2, "four"));
+    window_note(&fixture->window, PAGE, 1);
+    assert_true(reads(fixture, 2 * PAGE - 2, "fo"));
+    assert_false(reads(fixture, 2 * PAGE - 2, "four")); /* its end is in the next page */
+    window_note(&fixture->window, 2 * PAGE - 2, 4);
+    assert_true(reads(fixture, 2 * PAGE - 2, "four"));
+    write_text(fixture, 2 * PAGE - 2, "FOUR");
+    assert_true(reads(fixture, 2 * PAGE - 2, "FOUR"));
+    assert_false(reads(fixture, 3 * PAGE, "x"));
+    window_forget(&fixture->window);
+    assert_false(reads(fixture, 2 * PAGE - 2, "FOUR"));
+}
+
+static void test_nothing_is_known_beyond_its_end(void **state)
+{
+    struct fixture *fixture = *state;
+    uint8_t byte;
+
+    assert_int_equal(ftruncate(fixture->fd, SIZE + PAGE), 0);
+    window_note(&fixture->window, SIZE - PAGE, 2 * PAGE);
+    window_note(&fixture->window, UINT64_MAX - 1, 4);
+    assert_true(window_read(&fixture->window, SIZE - 1, 1, &byte));
+    assert_false(window_read(&fixture->window, SIZE, 1, &byte));
+    assert_false(window_read(&fixture->window, SIZE - 1, 2, &byte));
+    assert_false(window_read(&fixture->window, UINT64_MAX, 2, &byte));
+}
+
+static void test_a_file_that_was_cut_off_ends_nothing(void **state)
+{
+    struct fixture *fixture = *state;
+
+    window_start(); /* cmocka sets handlers of its own before each test */
+    write_text(fixture, 9 * PAGE, "here");
+    write_text(fixture, 5, "there");
+    window_note(&fixture->window, 0, SIZE);
+    assert_true(reads(fixture, 9 * PAGE, "here"));
+    assert_int_equal(ftruncate(fixture->fd, PAGE), 0);
+    assert_false(reads(fixture, 9 * PAGE, "here"));
+    assert_false(reads(fixture, 9 * PAGE, "here"));
+    assert_true(reads(fixture, 5, "there"));
+}
+
+static void test_what_cannot_be_mapped_is_not_known(void **state)
+{
+    struct window window;
+    uint8_t byte;
+
+    (void)state;
+    window_open(&window, -1, SIZE);
+    window_note(&window, 0, SIZE);
+    assert_false(window_read(&window, 0, 1, &byte));
+    window_forget(&window);
+    window_close(&window);
+}
+
+int main(void)
+{
+#define TEST(function) cmocka_unit_test_setup_teardown(function, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_reads_only_what_is_known),
+        TEST(test_nothing_is_known_beyond_its_end),
+        TEST(test_a_file_that_was_cut_off_ends_nothing),
+        TEST(test_what_cannot_be_mapped_is_not_known),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

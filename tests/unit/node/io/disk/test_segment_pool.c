@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/unit/node/io/disk/disk_rig.h"
+
+static unsigned spare_files(const struct fixture *fixture)
+{
+    unsigned count = 0;
+
+    for (unsigned slot = 0; slot < 20; slot++) {
+        char name[SEGMENT_NAME_SIZE];
+
+        (void)snprintf(name, sizeof(name), "spare-%u", slot);
+        count += faccessat(fixture->directory, name, F_OK, 0) == 0;
+    }
+    return count;
+}
+
+/* Waits for the helper thread. */
+static void expect_spares(struct fixture *fixture, unsigned count)
+{
+    for (unsigned i = 0; spare_files(fixture) != count || spares_busy(fixture); i++) {
+        assert_true(i < TURNS_MAX);
+        (void)ev_run(fixture->loop, EVRUN_ONCE);
+    }
+}
+
+static void unlink_file(struct fixture *fixture, uint64_t file)
+{
+    struct effect effect = {.kind = EFFECT_DISK_UNLINK, .file = file};
+
+    disk_unlink(&fixture->disk, &effect);
+}
+
+/* The reserve: where nothing can be allocated any more, what was allocated before is there. */
+static void test_a_full_disk_takes_as_many_segments_as_were_made_in_advance(void **state)
+{
+    struct fixture *fixture = *state;
+
+    write_at(fixture, 1, 1, "a");
+    expect(fixture, EVENT_WRITTEN, 1);
+    expect_spares(fixture, SPARES_READY);
+    atomic_store(&allocation_error, ENOSPC);
+    for (uint64_t write = 2; write < 2 + SPARES_READY; write++) {
+        write_at(fixture, write, write, "b");
+        expect(fixture, EVENT_WRITTEN, write);
+    }
+    write_at(fixture, 2 + SPARES_READY, 9, "c");
+    expect(fixture, EVENT_WRITE_FAILED, 2 + SPARES_READY);
+    assert_int_equal(fixture->events[fixture->seen - 1].error, ENOSPC);
+    /* What compaction gives up is all that it takes to go on. */
+    unlink_file(fixture, 2);
+    expect_spares(fixture, 1);
+    write_at(fixture, 2 + SPARES_READY, 10, "d");
+    expect(fixture, EVENT_WRITTEN, 2 + SPARES_READY);
+    expect_spares(fixture, 0); /* one that is tried in vain is there for a moment */
+    assert_false(spares_drop(fixture->directory));
+    unlink_file(fixture, 3);
+    expect_spares(fixture, 1);
+    assert_true(spares_drop(fixture->directory));
+    assert_int_equal(spare_files(fixture), 0);
+}
+
+static void test_what_others_took_of_the_reserve_is_passed_over_and_made_again(void **state)
+{
+    struct fixture *fixture = *state;
+
+    write_at(fixture, 1, 1, "a");
+    expect(fixture, EVENT_WRITTEN, 1);
+    expect_spares(fixture, SPARES_READY);
+    atomic_store(&allocation_error, ENOSPC);
+    assert_true(spares_drop(fixture->directory));
+    write_at(fixture, 2, 2, "b");
+    expect(fixture, EVENT_WRITTEN, 2);
+    expect_spares(fixture, SPARES_READY - 2);
+    atomic_store(&allocation_error, 0);
+    assert_true(spares_drop(fixture->directory));
+    ev_invoke(fixture->loop, &fixture->disk.space, EV_TIMER);
+    expect_spares(fixture, SPARES_READY);
+}
+
+static void test_the_files_of_given_up_segments_are_used_again(void **state)
+{
+    struct fixture *fixture = *state;
+
+    for (uint64_t write = 1; write <= 12; write++) {
+        write_at(fixture, write, write, "old content");
+        expect(fixture, EVENT_WRITTEN, write);
+    }
+    expect_spares(fixture, SPARES_READY);
+    atomic_store(&allocation_error, ENOSPC); /* no more new ones */
+    for (uint64_t file = 1; file <= 12; file++)
+        unlink_file(fixture, file);
+    expect_spares(fixture, SPARES_MAX);
+    for (uint64_t write = 13; write <= 18; write++) {
+        write_at(fixture, write, write, "new");
+        expect(fixture, EVENT_WRITTEN, write);
+    }
+    /* The last of them was one of those: behind what was written lies what was there. */
+    read_at(fixture, 18, 0, 11);
+    expect_read(fixture, "new content");
+}
+
+static void test_a_file_that_could_not_be_synced_is_not_used_again(void **state)
+{
+    struct fixture *fixture = *state;
+
+    write_at(fixture, 1, 3, "one");
+    expect_spares(fixture, SPARES_READY);
+    atomic_store(&sync_error, EIO);
+    disk_turn_end(&fixture->disk, true);
+    expect(fixture, EVENT_WRITTEN, 1);
+    expect(fixture, EVENT_SYNC_FAILED, 1);
+    unlink_file(fixture, 3);
+    expect_gone(fixture, 3);
+    assert_int_equal(spare_files(fixture), SPARES_READY);
+}
+
+static void test_a_number_that_comes_again_finds_nothing_of_its_first_use(void **state)
+{
+    struct fixture *fixture = *state;
+    char name[SEGMENT_NAME_SIZE];
+
+    write_at(fixture, 1, 3, "acknowledged by nobody");
+    expect(fixture, EVENT_WRITTEN, 1);
+    expect_spares(fixture, SPARES_READY);
+    assert_true(disk_fini(&fixture->disk));
+    segment_name(3, name); /* a power loss that undid the spare's renaming */
+    assert_int_equal(renameat(fixture->directory, name, fixture->directory, "spare-0"), 0);
+    start(fixture);
+    assert_int_equal(spare_files(fixture), SPARES_READY); /* the reserve of a full disk stays */
+    atomic_store(&allocation_error, ENOSPC);
+    write_at(fixture, 1, 3, "new");
+    expect(fixture, EVENT_WRITTEN, 1);
+    read_at(fixture, 3, 0, 5);
+    assert_memory_equal(next(fixture)->bytes.data, "new\0\0", 5);
+}
+
+static void test_a_file_of_another_size_is_not_kept(void **state)
+{
+    struct fixture *fixture = *state;
+    static const char large[SEGMENT_SIZE + 1] = {'x'};
+    struct effect effect = {.kind = EFFECT_DISK_WRITE, .write = 1, .file = 1};
+
+    atomic_store(&allocation_error, EOPNOTSUPP);
+    disk_write(&fixture->disk, &effect, bytes_of(large, sizeof(large)));
+    expect(fixture, EVENT_WRITTEN, 1);
+    unlink_file(fixture, 1);
+    expect_gone(fixture, 1);
+    assert_int_equal(spare_files(fixture), 0);
+    assert_true(fixture->disk.spares_refused);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+        TEST(test_a_full_disk_takes_as_many_segments_as_were_made_in_advance),
+        TEST(test_what_others_took_of_the_reserve_is_passed_over_and_made_again),
+        TEST(test_the_files_of_given_up_segments_are_used_again),
+        TEST(test_a_file_that_could_not_be_synced_is_not_used_again),
+        TEST(test_a_number_that_comes_again_finds_nothing_of_its_first_use),
+        TEST(test_a_file_of_another_size_is_not_kept),
+#undef TEST
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/crc32c.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static void test_known_answers(void **state)
+{
+    uint8_t bytes[32];
+
+    (void)state;
+    /* RFC 3720, B.4. */
+    assert_int_equal(crc32c(0, bytes_of_string("123456789")), 0xe3069283);
+    memset(bytes, 0, sizeof(bytes));
+    assert_int_equal(crc32c(0, bytes_of(bytes, sizeof(bytes))), 0x8a9136aa);
+    memset(bytes, 0xff, sizeof(bytes));
+    assert_int_equal(crc32c(0, bytes_of(bytes, sizeof(bytes))), 0x62a8ab43);
+}
+
+static void test_table_and_instruction_agree_at_every_length_and_split(void **state)
+{
+    uint8_t bytes[67];
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)(i * 37 + 11);
+    for (size_t size = 0; size <= sizeof(bytes); size++) {
+        uint32_t whole = crc32c(0, bytes_of(bytes, size));
+
+        assert_int_equal(whole, crc32c_table(0, bytes_of(bytes, size)));
+        for (size_t at = 0; at <= size; at++) {
+            uint32_t first = crc32c(0, bytes_of(bytes, at));
+
+            assert_int_equal(whole, crc32c(first, bytes_of(bytes + at, size - at)));
+        }
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_known_answers),
+        cmocka_unit_test(test_table_and_instruction_agree_at_every_length_and_split),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,546 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A store that opens from a checkpoint shows what reading its whole log would show, and a
+ * checkpoint that cannot be believed is none. Ends at every moment of a round: test_store_crash. */
+#include "node/store/checkpoint.h"
+#include "tests/sim/store_rig.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEGMENT = 4096, KEYS = 12 };
+
+static void assert_fine(const char *complaint, uint64_t at)
+{
+    if (complaint)
+        fail_msg("at %llu: %s", (unsigned long long)at, complaint);
+}
+
+static struct store_status status_of(const struct rig *rig)
+{
+    struct store_status status;
+
+    store_status(rig->store, &status);
+    return status;
+}
+
+/* The newest. */
+static struct disk_file *checkpoint_file(struct rig *rig)
+{
+    struct disk_file *found = NULL;
+
+    for (unsigned i = 0; i < rig->disk.file_count; i++) {
+        struct disk_file *file = &rig->disk.files[i];
+
+        if (file->id >= STORE_CHECKPOINT && (!found || found->id < file->id))
+            found = file;
+    }
+    assert_non_null(found);
+    return found;
+}
+
+static bool exists(const struct rig *rig, uint64_t file)
+{
+    struct bytes bytes;
+
+    return disk_read(&rig->disk, file, 0, 1, &bytes);
+}
+
+/* Puts, removals and kept copies in several segments, and a clean stop. */
+static void init(struct rig *rig)
+{
+    rig_init(rig, SEGMENT);
+    rig->key_count = KEYS;
+    rig_open(rig);
+    for (unsigned i = 0; i < 50; i++) {
+        assert_int_equal(rig_put(rig, i % 4 == 3 ? STORE_KEPT : STORE_OWN, i % KEYS, 200), 0);
+        if (i % 5 == 4)
+            assert_int_equal(rig_erase(rig, STORE_OWN, (i - 1) % KEYS), 0);
+        rig_turn(rig);
+    }
+    rig_settle(rig, 30);
+    rig_stop(rig);
+}
+
+static void reopen(struct rig *rig)
+{
+    rig_end(rig, RIG_KILL);
+    rig_open(rig);
+}
+
+static uint64_t log_bytes(const struct rig *rig)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < rig->disk.file_count; i++)
+        bytes += rig->disk.files[i].id < STORE_CHECKPOINT ? rig->disk.files[i].seen.size : 0;
+    return bytes;
+}
+
+static void test_a_clean_start_reads_no_log(void **state)
+{
+    struct rig rig;
+    struct store_status before;
+
+    (void)state;
+    init(&rig);
+    before = status_of(&rig);
+    assert_true(before.checkpoints > 0);
+    rig_end(&rig, RIG_KILL);
+    rig.log_bytes_read = 0;
+    rig_open(&rig);
+    assert_true(status_of(&rig).from_checkpoint);
+    assert_true(rig.log_bytes_read < log_bytes(&rig) / 20);
+    assert_int_equal(status_of(&rig).keys, before.keys);
+    assert_int_equal(status_of(&rig).kept, before.kept);
+    assert_int_equal(status_of(&rig).live_bytes, before.live_bytes);
+    assert_int_equal(store_kept_count(rig.store, 102), 1);
+    assert_fine(rig_check_opened(&rig), 0);
+    rig_fini(&rig);
+}
+
+static void test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint(void **state)
+{
+    struct rig rig;
+
+    (void)state;
+    init(&rig);
+    reopen(&rig);
+    for (unsigned i = 0; i < 8; i++) {
+        assert_int_equal(rig_put(&rig, STORE_OWN, i % KEYS, 200), 0);
+        assert_int_equal(rig_erase(&rig, STORE_KEPT, 3 + 4 * (i % 2)), 0);
+        rig_turn(&rig);
+    }
+    rig_end(&rig, RIG_KILL);
+    rig.log_bytes_read = 0;
+    rig_open(&rig);
+    assert_true(status_of(&rig).from_checkpoint);
+    assert_true(rig.log_bytes_read > 0 && rig.log_bytes_read < log_bytes(&rig) / 2);
+    assert_fine(rig_check_opened(&rig), 0);
+    rig_fini(&rig);
+}
+
+/* What one start found out by reading everything, the next one must not forget. */
+static void test_what_is_lost_or_unreadable_stays_so(void **state)
+{
+    struct rig rig;
+    uint32_t version;
+
+    (void)state;
+    rig_init(&rig, SEGMENT);
+    rig.key_count = KEYS;
+    rig.options.checkpoint_bytes = UINT64_MAX;
+    rig_open(&rig);
+    for (unsigned key = 0; key < 4; key++) {
+        assert_int_equal(rig_put(&rig, STORE_OWN, key, 300), 0);
+        rig_turn(&rig);
+    }
+    rig_settle(&rig, 10);
+    rig_flip(&rig, 1, UINT64_C(8) * 250); /* an object */
+    rig_flip(&rig, 1, UINT64_C(8) * 970); /* a header */
+    reopen(&rig);
+    assert_true(status_of(&rig).lost_keys);
+    assert_int_equal(status_of(&rig).unreadable, 1);
+    rig.options.checkpoint_bytes = SEGMENT;
+    reopen(&rig);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 9, 300), 0);
+    rig_stop(&rig);
+    for (unsigned i = 0; i < 3; i++) {
+        reopen(&rig);
+        assert_true(status_of(&rig).from_checkpoint);
+        assert_true(status_of(&rig).lost_keys);
+        assert_true(status_of(&rig).corrupt_bytes > 0);
+        assert_int_equal(status_of(&rig).unreadable, 1);
+        assert_int_equal(rig_get(&rig, STORE_OWN, 0, &version), STORE_E_UNREADABLE);
+        assert_int_equal(rig_put(&rig, STORE_OWN, 8, 600), 0);
+        rig_stop(&rig);
+    }
+    rig_fini(&rig);
+}
+
+/* Where no removal may be dropped, they pile up, until the log is read and counted again. */
+static void test_removals_that_pile_up_have_the_log_read(void **state)
+{
+    struct rig rig;
+
+    (void)state;
+    rig_init(&rig, SEGMENT);
+    rig.key_count = KEYS;
+    rig.options.checkpoint_bytes = UINT64_MAX;
+    rig_open(&rig);
+    for (unsigned key = 0; key < KEYS; key++)
+        assert_int_equal(rig_put(&rig, STORE_OWN, key, 100), 0);
+    rig_settle(&rig, 10);
+    rig_flip(&rig, 1, UINT64_C(8) * 250); /* an object: some older record may be unseen */
+    reopen(&rig);
+    rig.options.checkpoint_bytes = SEGMENT / 4;
+    reopen(&rig);
+    for (unsigned key = 2; key < KEYS / 2; key++)
+        assert_int_equal(rig_erase(&rig, STORE_OWN, key), 0);
+    rig_settle(&rig, 10);
+    rig_stop(&rig);
+    assert_true(status_of(&rig).checkpoints > 0);
+    reopen(&rig);
+    assert_true(status_of(&rig).from_checkpoint);
+    for (unsigned key = KEYS / 2; key < KEYS; key++)
+        assert_int_equal(rig_erase(&rig, STORE_OWN, key), 0);
+    rig_settle(&rig, 10);
+    rig_stop(&rig);
+    reopen(&rig);
+    assert_false(status_of(&rig).from_checkpoint);
+    assert_false(status_of(&rig).lost_keys);
+    assert_int_equal(status_of(&rig).keys, 2);
+    assert_fine(rig_check(&rig), 0);
+    rig_fini(&rig);
+}
+
+/* What the disk holds of the checkpoint, to be put back: one that is not believed is removed. */
+struct saved {
+    uint64_t id;
+    struct buffer bytes;
+};
+
+static void save(struct rig *rig, struct saved *saved)
+{
+    const struct disk_file *file = checkpoint_file(rig);
+
+    saved->id = file->id;
+    buffer_clear(&saved->bytes);
+    buffer_append(&saved->bytes, file->seen.data, file->seen.size);
+}
+
+static void restore(struct rig *rig, const struct saved *saved, size_t size)
+{
+    disk_unlink(&rig->disk, saved->id);
+    disk_write(&rig->disk, saved->id, 0, bytes_of(saved->bytes.data, size));
+}
+
+/* True: it opened from the checkpoint. */
+static bool opens_whole(struct rig *rig, uint64_t at)
+{
+    bool from_checkpoint;
+
+    rig_open(rig);
+    from_checkpoint = status_of(rig).from_checkpoint;
+    assert_fine(rig_check(rig), at);
+    rig_end(rig, RIG_KILL);
+    return from_checkpoint;
+}
+
+/* The next bit worth a try: what lies between the root and the first slice is not read, and entries
+ * are alike. */
+static uint64_t next_bit(uint64_t bit, uint64_t bits)
+{
+    if (++bit == UINT64_C(8) * 104)
+        return UINT64_C(8) * CHECKPOINT_ROOT_SIZE;
+    if (bit > UINT64_C(8) * (CHECKPOINT_ROOT_SIZE + 400) && bit < bits - UINT64_C(8) * 500)
+        return bit + 612;
+    return bit;
+}
+
+static void test_every_flipped_bit_of_a_checkpoint_costs_no_key(void **state)
+{
+    struct rig rig;
+    struct saved saved = {0};
+    uint64_t bits;
+    unsigned scans = 0, loads = 0;
+
+    (void)state;
+    init(&rig);
+    rig_end(&rig, RIG_KILL);
+    save(&rig, &saved);
+    bits = saved.bytes.size * 8;
+    for (uint64_t bit = 0; bit < bits; bit = next_bit(bit, bits)) {
+        saved.bytes.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        restore(&rig, &saved, saved.bytes.size);
+        saved.bytes.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        if (opens_whole(&rig, bit))
+            loads++;
+        else
+            scans++;
+    }
+    assert_true(scans > 3000);
+    assert_true(loads < 200); /* padding */
+    restore(&rig, &saved, saved.bytes.size);
+    assert_true(opens_whole(&rig, 0));
+    buffer_fini(&saved.bytes);
+    rig_fini(&rig);
+}
+
+static void test_a_checkpoint_that_is_cut_or_unreadable_costs_no_key(void **state)
+{
+    struct rig rig;
+    struct saved saved = {0};
+
+    (void)state;
+    init(&rig);
+    rig_end(&rig, RIG_KILL);
+    save(&rig, &saved);
+    for (size_t size = 0; size < saved.bytes.size; size += size < 200 ? 8 : 1000) {
+        restore(&rig, &saved, size);
+        assert_false(opens_whole(&rig, size));
+    }
+    for (unsigned k = 1; k <= 3; k++) {
+        restore(&rig, &saved, saved.bytes.size);
+        rig.reads = 0;
+        rig.fail_read = k;
+        rig.fail_count = 2;
+        rig_open(&rig);
+        rig.fail_read = 0;
+        assert_false(status_of(&rig).lost_keys);
+        assert_fine(rig_check(&rig), k);
+        rig_end(&rig, RIG_KILL);
+    }
+    buffer_fini(&saved.bytes);
+    rig_fini(&rig);
+}
+
+/* Of a round that did not end, or one that is over, nothing stays. */
+static void test_only_the_newest_whole_checkpoint_counts(void **state)
+{
+    struct rig rig;
+    struct saved former = {0};
+
+    (void)state;
+    init(&rig);
+    save(&rig, &former);
+    reopen(&rig);
+    for (unsigned i = 0; i < 40; i++) {
+        assert_int_equal(rig_put(&rig, STORE_OWN, i % KEYS, 200), 0);
+        rig_turn(&rig);
+    }
+    rig_settle(&rig, 30);
+    rig_stop(&rig);
+    rig_end(&rig, RIG_KILL);
+    assert_true(checkpoint_file(&rig)->id > former.id);
+    assert_false(exists(&rig, former.id));
+    /* Older, and of another round than the root's that would follow. */
+    disk_write(&rig.disk, former.id, 0, buffer_bytes(&former.bytes));
+    disk_write(&rig.disk, former.id + 100, 0, buffer_bytes(&former.bytes));
+    rig_open(&rig);
+    assert_true(status_of(&rig).from_checkpoint);
+    assert_fine(rig_check(&rig), 0);
+    for (unsigned i = 0; i < 40; i++)
+        assert_int_equal(rig_put(&rig, STORE_OWN, i % KEYS, 200), 0);
+    rig_stop(&rig);
+    assert_true(checkpoint_file(&rig)->id > former.id + 100);
+    assert_false(exists(&rig, former.id));
+    assert_false(exists(&rig, former.id + 100));
+    reopen(&rig);
+    assert_true(status_of(&rig).from_checkpoint);
+    buffer_fini(&former.bytes);
+    rig_fini(&rig);
+}
+
+/* A round that was under way counts for nothing, and the next one for all. */
+static void test_a_failed_sync_spoils_no_checkpoint(void **state)
+{
+    unsigned syncs;
+
+    (void)state;
+    for (unsigned k = 1;; k++) {
+        struct rig rig;
+
+        rig_init(&rig, SEGMENT);
+        rig.key_count = KEYS;
+        rig_open(&rig);
+        rig.fail_sync = k;
+        for (unsigned i = 0; i < 30; i++) {
+            assert_int_equal(rig_put(&rig, STORE_OWN, i % KEYS, 200), 0);
+            rig_turn(&rig);
+        }
+        rig_settle(&rig, 30);
+        rig_stop(&rig);
+        syncs = rig.syncs;
+        rig_stop(&rig);
+        /* All is synced; but what a failed sync covered is lost unless it was written again. */
+        rig_end(&rig, RIG_POWER_LOSS);
+        rig_open(&rig);
+        assert_true(status_of(&rig).from_checkpoint);
+        assert_fine(rig_check_opened(&rig), k);
+        rig_fini(&rig);
+        if (k > syncs)
+            break;
+    }
+    assert_true(syncs > 4);
+}
+
+static bool rooted(const struct disk_file *file)
+{
+    static const uint8_t blank[8];
+
+    return memcmp(file->seen.data, blank, sizeof(blank)) != 0;
+}
+
+static void test_a_round_ends_with_a_failed_sync(void **state)
+{
+    struct rig rig;
+    uint64_t former, broken;
+
+    (void)state;
+    init(&rig);
+    reopen(&rig);
+    former = checkpoint_file(&rig)->id;
+    while (checkpoint_file(&rig)->id == former) {
+        rig_sync(&rig);
+        assert_int_equal(rig_put(&rig, STORE_OWN, 1, 200), 0);
+        rig_turn(&rig);
+    }
+    broken = checkpoint_file(&rig)->id;
+    rig.fail_sync = rig.syncs + 1;
+    for (unsigned i = 0; i < 4; i++) {
+        rig_sync(&rig);
+        rig_turn(&rig);
+    }
+    assert_false(exists(&rig, broken));
+    rig_settle(&rig, 100);
+    rig_end(&rig, RIG_POWER_LOSS);
+    rig_open(&rig);
+    assert_true(status_of(&rig).from_checkpoint);
+    assert_fine(rig_check_opened(&rig), 0);
+    rig_fini(&rig);
+}
+
+/* R-sync: slices speak of records that a power loss could take until they are synced, and the
+ * former checkpoint is needed until the root is. */
+static void test_a_checkpoint_counts_once_it_and_its_log_are_synced(void **state)
+{
+    struct rig rig;
+    uint64_t former;
+
+    (void)state;
+    init(&rig);
+    reopen(&rig);
+    former = checkpoint_file(&rig)->id;
+    while (checkpoint_file(&rig)->id == former) {
+        rig_sync(&rig);
+        assert_int_equal(rig_put(&rig, STORE_OWN, 1, 200), 0);
+        rig_turn(&rig);
+    }
+    for (unsigned i = 0; i < 100; i++)
+        rig_turn(&rig);
+    assert_false(rooted(checkpoint_file(&rig)));
+    rig_sync(&rig);
+    rig_turn(&rig);
+    assert_true(rooted(checkpoint_file(&rig)));
+    rig_turn(&rig);
+    assert_true(exists(&rig, former));
+    assert_int_equal(status_of(&rig).checkpoints, 0);
+    rig_sync(&rig);
+    rig_turn(&rig);
+    assert_false(exists(&rig, former));
+    assert_int_equal(status_of(&rig).checkpoints, 1);
+    rig_fini(&rig);
+}
+
+/* R-erase: a slice cut between a copy and the end of what was copied would not know that the key is
+ * on disk twice, and its removal would go while one of the two is left. */
+static void test_no_round_begins_while_a_compaction_is_under_way(void **state)
+{
+    struct rig rig;
+
+    (void)state;
+    rig_init(&rig, SEGMENT);
+    rig.key_count = KEYS;
+    rig.options.checkpoint_bytes = 2 * SEGMENT;
+    rig_open(&rig);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 1, 100), 0);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 2, 2500), 0);
+    rig_turn(&rig);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 3, 2500), 0); /* keeps the second segment */
+    rig_turn(&rig);
+    rig_sync(&rig);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 2, 100), 0);
+    rig_turn(&rig);
+    rig_turn(&rig);                                         /* the first key is copied */
+    assert_int_equal(rig_put(&rig, STORE_OWN, 4, 3500), 0); /* a checkpoint is due */
+    rig_turn(&rig);
+    for (unsigned i = 0; i < 3; i++) {
+        rig_sync(&rig);
+        rig_turn_again(&rig);
+    }
+    assert_int_equal(status_of(&rig).compactions, 0);
+    rig.options.checkpoint_bytes = UINT64_MAX;
+    reopen(&rig);
+    assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);
+    for (unsigned i = 0; i < 12; i++) {
+        assert_int_equal(rig_put(&rig, STORE_OWN, 5 + i % 2, 1500), 0);
+        rig_settle(&rig, 20);
+    }
+    assert_true(!exists(&rig, 1) && exists(&rig, 2));
+    rig.options.read_only = true; /* reads the whole log */
+    reopen(&rig);
+    assert_fine(rig_check_opened(&rig), 0);
+    rig_fini(&rig);
+}
+
+/* The log it speaks of may be gone: a checkpoint hides no missing segment. */
+static void test_a_segment_that_a_checkpoint_knows_is_missed(void **state)
+{
+    struct rig rig;
+
+    (void)state;
+    init(&rig);
+    rig_end(&rig, RIG_KILL);
+    rig.lies = true;
+    disk_unlink(&rig.disk, rig.disk.files[0].id);
+    for (unsigned i = 0; i < 3; i++) {
+        rig_open(&rig);
+        assert_true(status_of(&rig).from_checkpoint);
+        assert_true(status_of(&rig).lost_keys);
+        assert_fine(rig_check(&rig), i);
+        assert_int_equal(rig_put(&rig, STORE_OWN, 8, 900), 0);
+        rig_stop(&rig);
+        rig_end(&rig, RIG_KILL);
+    }
+    rig_fini(&rig);
+}
+
+static void test_no_checkpoint_begins_without_room_for_it(void **state)
+{
+    struct rig rig;
+    uint64_t before;
+
+    (void)state;
+    init(&rig);
+    before = status_of(&rig).checkpoints;
+    reopen(&rig);
+    store_set_space(rig.store, SEGMENT - 1, 1000000);
+    for (unsigned i = 0; i < 100; i++) {
+        assert_int_equal(rig_erase(&rig, STORE_OWN, i % KEYS), 0);
+        store_set_space(rig.store, 4 * SEGMENT, 1000000);
+        assert_int_equal(rig_put(&rig, STORE_OWN, i % KEYS, 200), 0);
+        store_set_space(rig.store, SEGMENT - 1, 1000000);
+        rig_turn(&rig);
+        rig_sync(&rig);
+    }
+    assert_int_equal(status_of(&rig).checkpoints, 0);
+    assert_true(before > 0);
+    store_set_space(rig.store, 500000, 1000000);
+    rig_stop(&rig);
+    assert_int_equal(status_of(&rig).checkpoints, 1);
+    rig_fini(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_clean_start_reads_no_log),
+        cmocka_unit_test(test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint),
+        cmocka_unit_test(test_what_is_lost_or_unreadable_stays_so),
+        cmocka_unit_test(test_removals_that_pile_up_have_the_log_read),
+        cmocka_unit_test(test_every_flipped_bit_of_a_checkpoint_costs_no_key),
+        cmocka_unit_test(test_a_checkpoint_that_is_cut_or_unreadable_costs_no_key),
+        cmocka_unit_test(test_only_the_newest_whole_checkpoint_counts),
+        cmocka_unit_test(test_a_failed_sync_spoils_no_checkpoint),
+        cmocka_unit_test(test_a_round_ends_with_a_failed_sync),
+        cmocka_unit_test(test_a_checkpoint_counts_once_it_and_its_log_are_synced),
+        cmocka_unit_test(test_no_round_begins_while_a_compaction_is_under_way),
+        cmocka_unit_test(test_a_segment_that_a_checkpoint_knows_is_missed),
+        cmocka_unit_test(test_no_checkpoint_begins_without_room_for_it),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The store under amounts of data: what it writes, and how large its log grows. */
+#include "node/store/live.h"
+#include "tests/sim/store_rig.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { KIB = 1 << 10, MIB = 1 << 20 };
+
+static struct rig rig;
+
+static void start(uint64_t segment_bytes)
+{
+    rig_init(&rig, segment_bytes);
+    rig.options.checkpoint_bytes = 0; /* as in a node */
+    rig_open(&rig);
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    rig_fini(&rig);
+    return 0;
+}
+
+static struct store_status status(void)
+{
+    struct store_status now;
+
+    store_status(rig.store, &now);
+    return now;
+}
+
+static void restart(void)
+{
+    rig_end(&rig, RIG_KILL);
+    rig_open(&rig);
+    assert_false(status().lost_keys);
+}
+
+/* Of more keys than the rig's model knows. */
+static int put(unsigned key, size_t size)
+{
+    static const uint8_t object[64 * KIB];
+    char name[16];
+    const struct store_record record = {.key = rig_key(&rig, STORE_OWN, key, name),
+                                        .object = bytes_of(object, size)};
+    uint64_t write;
+
+    return store_put(rig.store, &record, &write);
+}
+
+/* Their keys alone are larger than a record may be. */
+static void stop_with_many_long_hints(unsigned crowd_bits)
+{
+    enum { HINTS = 50000 };
+    static char name[KEY_SIZE_MAX];
+    struct store_record record = {.key = {.space = STORE_KEPT,
+                                          .bucket = bytes_of(name, BUCKET_SIZE_MAX),
+                                          .key = bytes_of(name, KEY_SIZE_MAX),
+                                          .fingerprint = 1},
+                                  .target_count = 4};
+    struct prng prng = {.state = 1};
+    uint64_t write;
+
+    start(SEGMENT_SIZE_DEFAULT);
+    for (unsigned i = 0; i < HINTS; i++) {
+        record.key.position = prng_below(&prng, UINT64_MAX) >> crowd_bits;
+        assert_int_equal(store_put(rig.store, &record, &write), 0);
+    }
+    assert_in_range(store_checkpoint_bytes(rig.store), 60 * MIB, 70 * MIB);
+    rig_stop(&rig);
+}
+
+static void test_a_checkpoint_holds_many_hints_for_long_keys(void **state)
+{
+    (void)state;
+    stop_with_many_long_hints(0);
+    assert_int_equal(status().checkpoints, 1);
+}
+
+static void test_a_shard_that_fits_no_record_costs_the_checkpoint_only(void **state)
+{
+    (void)state;
+    stop_with_many_long_hints(INDEX_SHARD_BITS);
+    assert_int_equal(status().checkpoints, 0);
+    assert_false(status().failed);
+}
+
+static void test_a_put_writes_no_more_as_segments_become_many(void **state)
+{
+    enum { KEYS = 2000 };
+
+    (void)state;
+    start(4 * KIB);
+    for (unsigned key = 0; key < KEYS; key++) {
+        assert_int_equal(put(key, KIB), 0);
+        rig_turn(&rig);
+        rig_sync(&rig);
+        assert_in_range(rig.store->writer.appended, 0, (key + 1) * KIB * 3 / 2);
+    }
+    restart();
+    assert_int_equal(status().keys, KEYS);
+}
+
+/* Returns the largest size of the log, in percent of what is live. */
+static uint64_t overwrite(unsigned keys, size_t size, unsigned per_turn, unsigned per_sync)
+{
+    struct prng prng = {.state = 1};
+    uint64_t largest = 0;
+
+    for (unsigned i = 1; i <= 6 * keys; i++) {
+        assert_int_equal(put(i <= keys ? i - 1 : (unsigned)prng_below(&prng, keys), size), 0);
+        if (i % per_turn == 0)
+            rig_turn(&rig);
+        if (i % per_sync == 0)
+            rig_sync(&rig);
+        largest = MAX(largest, status().log_bytes);
+    }
+    return largest * 100 / status().live_bytes;
+}
+
+static void test_compaction_and_checkpoints_keep_up_though_syncs_are_rare(void **state)
+{
+    (void)state;
+    start(64 * KIB);
+    assert_in_range(overwrite(1000, 4 * KIB, 10, 80), 100, 300);
+    assert_true(status().checkpoints >= 8);
+    restart();
+    assert_int_equal(status().keys, 1000);
+}
+
+static void test_compaction_keeps_up_though_turns_are_large(void **state)
+{
+    (void)state;
+    start(MIB);
+    assert_in_range(overwrite(200, 64 * KIB, 8, 8), 100, 300);
+}
+
+static void test_compaction_keeps_up_though_much_is_unsynced(void **state)
+{
+    (void)state;
+    start(64 * KIB);
+    rig.options.unsynced_bytes_max = 256 * KIB;
+    restart();
+    assert_in_range(overwrite(1000, 4 * KIB, 40, 40), 100, 400);
+}
+
+static void test_compaction_comes_to_rest_on_a_nearly_full_disk(void **state)
+{
+    (void)state;
+    start(64 * KIB);
+    for (unsigned key = 0; key < 35; key++)
+        assert_int_equal(put(key, 8 * KIB), 0); /* seven fit: an eighth stays unused */
+    assert_int_equal(put(0, 8), 0);
+    store_set_space(rig.store, 80 * MIB, 1000 * MIB);
+    rig_settle(&rig, 200);
+    assert_int_equal(status().compactions, 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_teardown(name, teardown)
+        TEST(test_a_checkpoint_holds_many_hints_for_long_keys),
+        TEST(test_a_shard_that_fits_no_record_costs_the_checkpoint_only),
+        TEST(test_a_put_writes_no_more_as_segments_become_many),
+        TEST(test_compaction_and_checkpoints_keep_up_though_syncs_are_rare),
+        TEST(test_compaction_keeps_up_though_turns_are_large),
+        TEST(test_compaction_keeps_up_though_much_is_unsynced),
+        TEST(test_compaction_comes_to_rest_on_a_nearly_full_disk),
+#undef TEST
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Under which layouts a node comes to serve, and under which it does not. */
+#include "gossip/datagram.h"
+#include "node/control/machine.h"
+#include "node/machine.h"
+#include "tests/sim/node_fixture.h"
+
+enum { FORM_MS = 3000 };
+
+static void assert_waits(const struct fixture *f, unsigned machine, const char *words)
+{
+    char why[NODE_ERROR_SIZE];
+
+    assert_false(node_serving(f->rig.machines[machine].node));
+    assert_false(node_ready(f->rig.machines[machine].node, why));
+    if (!strstr(why, words))
+        fail_msg("\"%s\" does not say \"%s\"", why, words);
+}
+
+static void start_empty(struct fixture *f, unsigned machine, bool alone)
+{
+    node_rig_kill(&f->rig, machine);
+    disk_fini(&f->rig.machines[machine].disk);
+    disk_init(&f->rig.machines[machine].disk, 1);
+    f->rig.machines[machine].alone = alone;
+    node_rig_start(&f->rig, machine);
+    node_rig_run(&f->rig, FORM_MS);
+}
+
+/* Else it would send what it takes to a single owner, and call that a quorum. */
+static void test_nobody_serves_under_a_layout_that_leaves_it_out(void **state)
+{
+    struct fixture *f = *state;
+
+    node_rig_init(&f->rig, 3, 3);
+    f->rig.machines[0].alone = true;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, FORM_MS);
+    assert_true(node_serving(f->rig.machines[0].node));
+    node_rig_start(&f->rig, 1);
+    node_rig_start(&f->rig, 2);
+    node_rig_run(&f->rig, FORM_MS);
+    assert_true(f->rig.frames[MESSAGE_LAYOUT] >= 2);
+    assert_waits(f, 1, "alpha serves under layout");
+    assert_waits(f, 2, "leaves this node out");
+    assert_int_equal(f->rig.machines[1].conflicts, 1);
+
+    start_empty(f, 0, false);
+    for (unsigned i = 0; i < 3; i++)
+        assert_true(node_serving(f->rig.machines[i].node));
+}
+
+/* The one that is asked first serves in another cluster. */
+static void test_a_node_that_lost_all_learns_its_layout(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    start_empty(f, 0, true);
+    assert_true(node_serving(f->rig.machines[0].node));
+    f->rig.cut[1][2] = true;
+    start_empty(f, 1, false);
+    assert_waits(f, 1, "alpha serves under layout");
+    f->rig.cut[1][2] = false;
+    node_rig_run(&f->rig, FORM_MS);
+    assert_true(node_serving(f->rig.machines[1].node));
+    assert_int_equal(f->rig.machines[1].node->layout->member_count, 3);
+}
+
+/* Before it has asked for the layout it cannot know whether that leaves it out. */
+static void test_what_passes_at_once_is_not_called_a_conflict(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    start_empty(f, 1, false);
+    assert_true(node_serving(f->rig.machines[1].node));
+    assert_int_equal(f->rig.machines[1].conflicts, 0);
+}
+
+/* Even if what it is told now would make another layout. */
+static void test_a_store_is_served_under_the_layout_that_filled_it(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    for (unsigned i = 0; i < 3; i++) {
+        node_rig_kill(&f->rig, i);
+        buffer_fini(&f->rig.machines[i].disk.small[NODE_FILE_CLUSTER]);
+    }
+    f->rig.machines[0].alone = true;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, FORM_MS);
+    assert_true(node_serving(f->rig.machines[0].node));
+    assert_int_equal(f->rig.machines[0].node->layout->member_count, 3);
+}
+
+/* A peer of a later version may have said it. */
+static void test_a_member_is_what_it_last_said_in_words_that_are_known(void **state)
+{
+    static const uint8_t unknown[] = {0};
+    const struct datagram gossip = {.kind = DATAGRAM_GOSSIP, .from = node_rig_id(2)};
+    struct event event = {.kind = EVENT_DATAGRAM};
+    CLEANUP(buffer_fini) struct buffer datagram = {0};
+    struct fixture *f = *state;
+    struct gossip_member member;
+    struct record record;
+
+    form(f, 3, 3);
+    assert_true(gossip_find(f->rig.machines[0].whole.control->gossip, gossip.from, &member));
+    event.address = member.address;
+    assert_true(gossip_find(f->rig.machines[0].whole.control->gossip, node_rig_id(1), &member));
+    record = (struct record){.id = member.id,
+                             .incarnation = member.incarnation,
+                             .payload_version = member.payload_version + 1,
+                             .address = member.address,
+                             .has_payload = true,
+                             .payload = bytes_of(unknown, sizeof(unknown))};
+    datagram_begin(&datagram, digest64(text("rig")), &gossip);
+    assert_true(datagram_add(&datagram, &record));
+    event.bytes = buffer_bytes(&datagram);
+    node_rig_feed(&f->rig, 0, &event);
+    set_quorum(f, RPC_OPTION_W, RPC_QUORUM_ALL);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), &f->options)), "");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_nobody_serves_under_a_layout_that_leaves_it_out),
+        TEST(test_a_node_that_lost_all_learns_its_layout),
+        TEST(test_what_passes_at_once_is_not_called_a_conflict),
+        TEST(test_a_store_is_served_under_the_layout_that_filled_it),
+        TEST(test_a_member_is_what_it_last_said_in_words_that_are_known),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the client machine does so that a late attempt of a write does no harm. */
+#include "tests/unit/proto/client/client_rig.h"
+
+static const struct shoal_request overwrite = {
+    .method = SHOAL_PUT,
+    .bucket = {"b", 1},
+    .key = {"k", 1},
+    .tag = 7,
+    .options = {.set = SHOAL_OPTION_OVERWRITE | SHOAL_OPTION_R, .overwrite = true, .r = 3}};
+
+static void submit_request(struct fixture *f, const struct shoal_request *request)
+{
+    uint64_t id;
+
+    assert_int_equal(client_submit(&f->client, request, f->now_us, &f->effects, &id), 0);
+}
+
+static void answer_read(struct fixture *f, const char *context)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    assert_int_equal(hear(f)->method, RPC_GET);
+    assert_true(f->heard.request.options.head);
+    rpc_answer_begin(&buffer, f->heard.request.id);
+    pack_map(&buffer, 2);
+    pack_str(&buffer, "sizes");
+    pack_array(&buffer, 0);
+    pack_str(&buffer, "context");
+    pack_str_or_nil(&buffer, context);
+    answer_bytes(f, f->heard.link, &buffer);
+}
+
+static void answer_number(struct fixture *f, uint32_t id, const char *key, uint64_t value)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    rpc_answer_begin(&buffer, id);
+    pack_map(&buffer, 1);
+    pack_str(&buffer, key);
+    pack_uint(&buffer, value);
+    answer_bytes(f, f->heard.link, &buffer);
+}
+
+static void test_all_attempts_replace_what_was_read_first(void **state)
+{
+    struct shoal_request requests[] = {overwrite, overwrite};
+    struct shoal_reply reply;
+    uint64_t links[NODES];
+    struct fixture f;
+
+    (void)state;
+    requests[1].method = SHOAL_DELETE;
+    requests[1].options.set = SHOAL_OPTION_R;
+    for (unsigned i = 0; i < ARRAY_SIZE(requests); i++) {
+        start_with_all(&f, links);
+        submit_request(&f, &requests[i]);
+        answer_read(&f, "seen");
+        assert_int_equal(f.heard.request.options.r, 3);
+        assert_true(bytes_equal(hear(&f)->options.context, bytes_of_string("seen")));
+        step(&f, CLIENT_CLOSED, f.heard.link, bytes_of(NULL, 0));
+        assert_true(bytes_equal(hear(&f)->options.context, bytes_of_string("seen")));
+        answer(&f, f.heard.link, f.heard.request.id);
+        assert_true(client_take(&f.client, 0, &reply));
+        assert_true(!reply.failed && reply.method == requests[i].method && reply.tag == 7);
+        assert_int_equal(reply.attempts, 2);
+        shoal_reply_fini(&reply);
+        finish(&f);
+    }
+}
+
+static void test_an_overwrite_goes_on_with_what_can_be_read(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    (void)start_with_one(&f);
+    submit_request(&f, &overwrite);
+    refuse_next(&f, RPC_UNAVAILABLE, -1);
+    answer_read(&f, "seen");
+    assert_int_equal(f.heard.request.options.r, 1);
+    assert_int_equal(hear(&f)->options.context.size, 4);
+
+    submit_request(&f, &overwrite);
+    refuse_next(&f, RPC_TIMEOUT, -1);
+    refuse_next(&f, RPC_UNAVAILABLE, -1);
+    assert_int_equal(hear(&f)->method, RPC_PUT);
+    assert_false(f.heard.request.options.overwrite);
+    finish(&f);
+}
+
+static void test_a_delete_that_read_nothing_is_not_sent(void **state)
+{
+    struct shoal_reply reply;
+    struct fixture f;
+
+    (void)state;
+    (void)start_with_one(&f);
+    (void)submit(&f, SHOAL_DELETE, "k");
+    answer_read(&f, NULL);
+    assert_true(client_take(&f.client, 0, &reply));
+    assert_true(!reply.failed && reply.method == SHOAL_DELETE && reply.siblings == 0);
+    shoal_reply_fini(&reply);
+
+    (void)submit(&f, SHOAL_DELETE, "k");
+    refuse_next(&f, RPC_UNAVAILABLE, -1);
+    assert_true(client_take(&f.client, 0, &reply));
+    assert_string_equal(reply.code, "incomplete");
+    assert_true(reply.method == SHOAL_DELETE && reply.may_apply == 0);
+    shoal_reply_fini(&reply);
+    assert_null(hear(&f));
+    finish(&f);
+}
+
+static void test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete(void **state)
+{
+    const struct shoal_request request = {.method = SHOAL_DELETE,
+                                          .bucket = {"b", 1},
+                                          .key = {"k", 1},
+                                          .options = {.set = SHOAL_OPTION_W, .w = 9}};
+    uint64_t links[NODES];
+    struct fixture f;
+
+    (void)state;
+    start_with_all(&f, links);
+    submit_request(&f, &request);
+    answer_read(&f, NULL);
+    refuse_next(&f, RPC_BAD_REQUEST, 0);
+    expect_reply(&f, 0, "bad_request");
+    finish(&f);
+}
+
+static void test_some_overwrites_are_left_to_the_node(void **state)
+{
+    struct shoal_request requests[] = {overwrite, overwrite, overwrite, overwrite};
+    struct fixture f;
+
+    (void)state;
+    requests[0].once = true;
+    requests[1].options.set |= SHOAL_OPTION_NODE_READS;
+    requests[2].options.set |= SHOAL_OPTION_LWW;
+    requests[2].options.lww = true;
+    requests[3].bucket = shoal_text("latest"); /* answer_hello makes lww its default */
+    (void)start_with_one(&f);
+    for (unsigned i = 0; i < ARRAY_SIZE(requests); i++) {
+        submit_request(&f, &requests[i]);
+        assert_true(hear(&f)->options.overwrite);
+    }
+    finish(&f);
+}
+
+/* The node's clock shows 9000 at the hello, whose answer is read `delay_us` later. */
+static void start_with_clock(struct fixture *f, uint64_t delay_us)
+{
+    start(f, 1, false);
+    (void)submit(f, SHOAL_PING, "");
+    step(f, CLIENT_CONNECTED, effect_of(f, CLIENT_DIAL), bytes_of(NULL, 0));
+    assert_non_null(hear(f));
+    f->now_us += delay_us;
+    answer_number(f, f->heard.request.id, "clock_ms", 9000);
+    while (hear(f))
+        answer(f, f->heard.link, f->heard.request.id);
+}
+
+static void test_a_write_has_a_deadline_if_the_node_told_its_clock(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    start_with_clock(&f, 10000);
+    (void)submit(&f, SHOAL_PUT, "k");
+    assert_int_equal(hear(&f)->options.deadline_ms, 9000 + SHOAL_TIMEOUT_MS_DEFAULT);
+    assert_in_range(f.heard.request.options.sent_ms, 9010, 9012);
+    finish(&f);
+
+    (void)start_with_one(&f);
+    f.client.timestamp_us = 1;
+    (void)submit(&f, SHOAL_PUT, "k");
+    assert_int_equal(hear(&f)->options.set, RPC_OPTION_TIMEOUT_MS | RPC_OPTION_REQUEST_ID);
+    finish(&f);
+}
+
+static void test_asks_for_the_clock_again_after_the_caller_has_slept(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    start_with_clock(&f, 60 * SECOND);
+    (void)submit(&f, SHOAL_PUT, "k");
+    assert_true(hear(&f)->options.clock);
+    assert_null(hear(&f));
+    answer_number(&f, f.heard.request.id, "clock_ms", 69000);
+    assert_int_equal(hear(&f)->options.deadline_ms, 69000 + SHOAL_TIMEOUT_MS_DEFAULT);
+    finish(&f);
+}
+
+static void test_passes_the_highest_timestamp_on(void **state)
+{
+    struct fixture f;
+    uint32_t slow;
+
+    (void)state;
+    start_with_clock(&f, 0);
+    (void)submit(&f, SHOAL_PUT, "k");
+    slow = hear(&f)->id;
+    (void)submit(&f, SHOAL_PUT, "k");
+    answer_number(&f, hear(&f)->id, "timestamp_us", 200);
+    answer_number(&f, slow, "timestamp_us", 100);
+    (void)submit(&f, SHOAL_PUT, "k");
+    assert_int_equal(hear(&f)->options.after_us, 200);
+    answer_number(&f, f.heard.request.id, "timestamp_us", 150); /* the node ignored it */
+    (void)submit(&f, SHOAL_PUT, "k");
+    assert_int_equal(hear(&f)->options.after_us, 150);
+    finish(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_all_attempts_replace_what_was_read_first),
+        cmocka_unit_test(test_an_overwrite_goes_on_with_what_can_be_read),
+        cmocka_unit_test(test_a_delete_that_read_nothing_is_not_sent),
+        cmocka_unit_test(test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete),
+        cmocka_unit_test(test_some_overwrites_are_left_to_the_node),
+        cmocka_unit_test(test_a_write_has_a_deadline_if_the_node_told_its_clock),
+        cmocka_unit_test(test_asks_for_the_clock_again_after_the_caller_has_slept),
+        cmocka_unit_test(test_passes_the_highest_timestamp_on),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

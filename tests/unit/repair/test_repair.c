@@ -1,0 +1,434 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Three repair machines over arrays in place of stores. A value is a number; the greater one wins.
+ */
+#include "proto/memory.h"
+#include "proto/prng.h"
+#include "repair/repair.h"
+#include "tests/unit/proto/object_steps.h"
+
+enum { OWNERS = 3, PARTITIONS = 64, KEYS = 1 << 15, RECORD_SIZE = 2000 };
+
+struct owner {
+    struct repair *repair;
+    struct budget budget;
+    uint32_t values[KEYS]; /* 0: absent */
+    uint64_t hashes[KEYS];
+    bool full; /* it stores nothing */
+    unsigned questions, fetched, largest_batch;
+    uint64_t tree_bytes;
+};
+
+struct fixture {
+    struct layout *layout;
+    struct owner owners[OWNERS];
+    uint64_t now_ms;
+    bool votes_need_all_keys;
+    struct prng *noise; /* if set, it damages messages */
+};
+
+static uint64_t position_of(uint64_t key)
+{
+    return key << 49 | key;
+}
+
+static void set(struct owner *owner, uint32_t key, uint32_t value)
+{
+    owner->values[key] = value;
+    owner->hashes[key] = tree_hash(position_of(key), bytes_of(&value, sizeof(value)));
+}
+
+static struct tree_sum visit(const struct owner *owner, struct tree_range range,
+                             struct tree_item *items, uint64_t max)
+{
+    const uint64_t last = tree_last(range);
+    struct tree_sum sum = {0};
+
+    for (uint64_t key = range.first >> 49; key <= last >> 49 && sum.count < max; key++) {
+        const uint64_t position = position_of(key);
+
+        if (!owner->values[key] || position < range.first || position > last)
+            continue;
+        if (items)
+            items[sum.count] = (struct tree_item){position, owner->hashes[key], RECORD_SIZE, 0};
+        sum.hash += owner->hashes[key];
+        sum.count++;
+    }
+    sum.bytes = sum.count * RECORD_SIZE;
+    return sum;
+}
+
+static struct tree_sum sum_of(const void *owner, struct tree_range range)
+{
+    return visit(owner, range, NULL, KEYS);
+}
+
+static unsigned items_of(const void *owner, struct tree_range range, struct tree_item *items,
+                         unsigned max)
+{
+    return (unsigned)visit(owner, range, items, max).count;
+}
+
+static int setup(void **state)
+{
+    static const struct layout_member members[OWNERS] = {{.id = 1, .weight = 1, .name = "a"},
+                                                         {.id = 2, .weight = 1, .name = "b"},
+                                                         {.id = 3, .weight = 1, .name = "c"}};
+    const struct layout_parameters parameters = {.n_max = OWNERS, .partitions = PARTITIONS};
+    struct fixture *f = *state = mem_alloc(sizeof(*f));
+
+    f->now_ms = 1000;
+    assert_int_equal(layout_new(&parameters, 1, NULL, 0, members, OWNERS, &f->layout), 0);
+    for (unsigned i = 0; i < OWNERS; i++) {
+        struct owner *owner = &f->owners[i];
+        const struct repair_config config = {
+            f->layout, {i, 0, 1}, {owner, sum_of, items_of}, &owner->budget, i};
+
+        owner->repair = repair_new(&config, f->now_ms);
+        for (uint32_t key = 0; key < KEYS; key++)
+            set(owner, key, 1);
+    }
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    for (unsigned i = 0; i < OWNERS; i++)
+        repair_free(f->owners[i].repair);
+    layout_free(f->layout);
+    mem_free(f);
+    return 0;
+}
+
+/* `about`: a partner or a partition. */
+static void note(struct fixture *f, unsigned owner, enum repair_event_kind kind, unsigned about)
+{
+    const struct repair_event event = {
+        .kind = kind, .now_ms = f->now_ms, .partner = {about, 0, 1}, .partition = about};
+    struct repair_effects effects;
+
+    repair_step(f->owners[owner].repair, &event, &effects);
+    assert_int_equal(effects.question.size + effects.records.size, 0);
+}
+
+static void garble(struct fixture *f, struct buffer *message)
+{
+    if (!f->noise || message->size == 0 || prng_below(f->noise, 4) > 0)
+        return;
+    message->data[prng_below(f->noise, MIN(message->size, (size_t)24))] =
+        (uint8_t)prng_next(f->noise);
+    message->size -= prng_below(f->noise, 2);
+}
+
+static bool answer(struct fixture *f, const struct repair_effects *effects,
+                   struct exchange_answer *made)
+{
+    CLEANUP(buffer_fini) struct buffer question = {0};
+    const struct owner *asked = &f->owners[effects->partner.member];
+
+    buffer_append(&question, effects->question.data, effects->question.size);
+    garble(f, &question);
+    if (repair_answer(asked->repair, buffer_bytes(&question), made) != 0)
+        return false;
+    for (size_t i = 0; i < made->reads.size / sizeof(struct tree_item); i++) {
+        const uint32_t key = (uint32_t)((struct tree_item *)made->reads.data)[i].position;
+
+        exchange_record_append(&made->bytes,
+                               &(struct exchange_record){0, bytes_of_string("b"), bytes_of(&key, 4),
+                                                         bytes_of(&asked->values[key], 4)});
+    }
+    garble(f, &made->bytes);
+    return true;
+}
+
+static unsigned merge(struct fixture *f, unsigned index, struct bytes records)
+{
+    struct owner *owner = &f->owners[index];
+    struct reader reader = {.rest = records};
+    struct exchange_record record;
+    unsigned changed = 0, count = 0;
+
+    for (; exchange_record_next(&reader, &record) && !f->noise; count++) {
+        uint32_t key, value;
+
+        memcpy(&key, record.key.data, sizeof(key));
+        memcpy(&value, record.object.data, sizeof(value));
+        if (owner->full) {
+            note(f, index, REPAIR_NOT_MERGED, layout_partition(f->layout, position_of(key)));
+        } else if (value > owner->values[key]) {
+            set(owner, key, value);
+            changed++;
+        }
+    }
+    owner->fetched += count;
+    owner->largest_batch = MAX(owner->largest_batch, count);
+    return changed;
+}
+
+/* Lets one owner work for so long. A round trip takes 1 ms. */
+static void run(struct fixture *f, unsigned index, uint64_t ms)
+{
+    struct owner *owner = &f->owners[index];
+    const uint64_t end_ms = f->now_ms + ms;
+    struct repair_effects effects = {0};
+
+    while (effects.question.size > 0 || repair_wake_ms(owner->repair) < end_ms) {
+        struct repair_event event = {.kind = REPAIR_TICK};
+        struct exchange_answer made = {0};
+
+        if (effects.question.size > 0) {
+            event.kind = answer(f, &effects, &made) ? REPAIR_ANSWER : REPAIR_NO_ANSWER;
+            event.bytes = buffer_bytes(&made.bytes);
+            owner->questions++;
+            owner->tree_bytes += effects.question.size + made.bytes.size;
+        } else {
+            f->now_ms = MAX(f->now_ms, repair_wake_ms(owner->repair));
+        }
+        event.now_ms = ++f->now_ms;
+        repair_step(owner->repair, &event, &effects);
+        if (f->votes_need_all_keys && repair_all_vote(owner->repair))
+            assert_int_equal(sum_of(owner, (struct tree_range){0}).count, KEYS);
+        owner->tree_bytes -= effects.records.size;
+        if (effects.records.size > 0) {
+            event.kind = REPAIR_MERGED;
+            event.changed = merge(f, index, effects.records);
+            repair_step(owner->repair, &event, &effects);
+        }
+        buffer_fini(&made.bytes);
+        buffer_fini(&made.reads);
+    }
+    f->now_ms = MAX(f->now_ms, end_ms);
+}
+
+static struct repair_status status_of(const struct fixture *f)
+{
+    struct repair_status status;
+
+    repair_status(f->owners[0].repair, &status);
+    return status;
+}
+
+static void meet(struct fixture *f, unsigned index, unsigned partner)
+{
+    note(f, index, REPAIR_UP, partner);
+    run(f, index, 1000);
+}
+
+static void assert_same(const struct fixture *f, unsigned a, unsigned b)
+{
+    assert_true(memcmp(f->owners[a].values, f->owners[b].values, sizeof(f->owners[a].values)) == 0);
+}
+
+static void test_every_bit_of_an_item_changes_about_half_of_its_hash(void **state)
+{
+    uint8_t object[53] = {0};
+    const uint64_t hash = tree_hash(0, bytes_of(object, sizeof(object)));
+
+    (void)state;
+    assert_int_equal(tree_hash(7, bytes_of_string("stored in checkpoints")),
+                     UINT64_C(0xeacde7ae270d14));
+    for (unsigned bit = 0; bit < 8 * sizeof(object); bit++) {
+        assert_in_range(__builtin_popcountll(hash ^ tree_hash(UINT64_C(1) << bit % 64,
+                                                              bytes_of(object, sizeof(object)))),
+                        16, 48);
+        assert_int_not_equal(hash, tree_hash(0, bytes_of(object, bit / 8)));
+        object[bit / 8] ^= (uint8_t)(1U << bit % 8);
+        assert_in_range(__builtin_popcountll(hash ^ tree_hash(0, bytes_of(object, sizeof(object)))),
+                        16, 48);
+        object[bit / 8] = 0;
+    }
+}
+
+static void test_equal_owners_exchange_one_small_message_an_interval(void **state)
+{
+    struct fixture *f = *state;
+
+    note(f, 0, REPAIR_UP, 1);
+    run(f, 0, 10 * (uint64_t)REPAIR_INTERVAL_MS);
+    assert_int_equal(f->owners[0].questions, 10);
+    assert_int_equal(f->owners[0].tree_bytes, 10 * 13);
+}
+
+static void test_one_difference_costs_one_record_and_a_kilobyte(void **state)
+{
+    struct fixture *f = *state;
+
+    set(&f->owners[1], KEYS - 1, 2);
+    meet(f, 0, 1);
+    assert_same(f, 0, 1);
+    assert_int_equal(f->owners[0].fetched, 1);
+    assert_in_range(f->owners[0].tree_bytes, 1, 1000);
+}
+
+static void test_differences_of_any_density_are_found_in_both_directions(void **state)
+{
+    struct fixture *f = *state;
+    struct prng prng = {.state = 1};
+
+    for (uint32_t count = 4; count <= KEYS; count *= 16) {
+        for (unsigned i = 0; i < count; i++)
+            set(&f->owners[i % 2], (uint32_t)prng_below(&prng, KEYS), i % 3 ? count : 0);
+        meet(f, 0, 1);
+        meet(f, 1, 0);
+        assert_same(f, 0, 1);
+    }
+}
+
+static void test_a_wiped_owner_votes_after_it_compared_with_all_and_fetches_once(void **state)
+{
+    struct fixture *f = *state;
+
+    meet(f, 0, 2); /* before the loss: it does not count */
+    note(f, 0, REPAIR_DOWN, 2);
+    memset(f->owners[0].values, 0, sizeof(f->owners[0].values));
+    set(&f->owners[2], 5, 2);
+    note(f, 0, REPAIR_LOST_ALL, 0);
+    meet(f, 0, 1);
+    assert_same(f, 0, 1);
+    assert_int_equal(status_of(f).recovering, PARTITIONS);
+    meet(f, 0, 2);
+    assert_same(f, 0, 2);
+    assert_true(repair_all_vote(f->owners[0].repair));
+    assert_int_equal(f->owners[0].fetched, KEYS + 1);
+    assert_in_range(f->owners[0].largest_batch, 2,
+                    budget_bytes(&f->owners[1].budget) / RECORD_SIZE);
+}
+
+static void test_no_key_is_missing_at_the_moment_when_all_partitions_vote(void **state)
+{
+    struct fixture *f = *state;
+
+    for (unsigned i = 0; i < 2; i++)
+        memset(f->owners[i].values, 0, sizeof(f->owners[i].values));
+    note(f, 0, REPAIR_LOST_ALL, 0);
+    f->votes_need_all_keys = true;
+    meet(f, 0, 1);
+    meet(f, 0, 2);
+    assert_true(repair_all_vote(f->owners[0].repair));
+}
+
+static void test_a_recovering_owner_does_not_rely_on_short_digests(void **state)
+{
+    struct fixture *f = *state;
+
+    set(&f->owners[1], 0, 2);
+    note(f, 0, REPAIR_LOST, 0);
+    meet(f, 0, 1);
+    assert_true(f->owners[0].tree_bytes > sizeof(uint64_t) * TREE_FANOUT * TREE_FANOUT);
+}
+
+static void test_a_record_that_was_not_stored_keeps_only_its_partition_from_voting(void **state)
+{
+    struct fixture *f = *state;
+
+    f->owners[0].values[0] = 0;
+    f->owners[0].full = true;
+    note(f, 0, REPAIR_LOST_ALL, 0);
+    meet(f, 0, 1);
+    meet(f, 0, 2);
+    assert_false(repair_votes(f->owners[0].repair, 0));
+    assert_int_equal(status_of(f).recovering, 1);
+    f->owners[0].full = false;
+    run(f, 0, REPAIR_INTERVAL_MS);
+    assert_int_equal(status_of(f).recovering, 0);
+}
+
+static void test_a_full_owner_does_not_fetch_the_same_again_and_again(void **state)
+{
+    struct fixture *f = *state;
+
+    memset(f->owners[0].values, 0, sizeof(f->owners[0].values));
+    f->owners[0].full = true;
+    meet(f, 0, 1);
+    note(f, 0, REPAIR_AWAY, 0);
+    run(f, 0, 20000);
+    assert_int_equal(f->owners[0].fetched, KEYS);
+    f->owners[0].full = false;
+    note(f, 0, REPAIR_DEMAND, 0);
+    run(f, 0, 1000);
+    assert_same(f, 0, 1);
+}
+
+static void test_an_owner_that_was_away_votes_and_catches_up_before_others_pull(void **state)
+{
+    struct fixture *f = *state;
+
+    set(&f->owners[1], 9, 2);
+    note(f, 0, REPAIR_AWAY, 0);
+    assert_true(repair_votes(f->owners[0].repair, 0) && repair_behind(f->owners[0].repair, 0));
+    assert_int_equal(status_of(f).behind_since_ms, f->now_ms);
+    meet(f, 1, 0);
+    assert_int_equal(f->owners[1].fetched, 0);
+    meet(f, 0, 1);
+    assert_int_equal(status_of(f).behind + status_of(f).behind_since_ms, 0);
+    note(f, 0, REPAIR_DOWN, 1); /* its last partner */
+    assert_int_equal(status_of(f).behind, PARTITIONS);
+}
+
+static void test_a_demand_is_met_when_all_owners_were_compared_since(void **state)
+{
+    struct fixture *f = *state;
+
+    meet(f, 0, 1);
+    meet(f, 0, 2);
+    note(f, 0, REPAIR_DOWN, 2);
+    note(f, 0, REPAIR_DEMAND, 0);
+    run(f, 0, 100);
+    assert_int_equal(status_of(f).demanded, PARTITIONS);
+    meet(f, 0, 2);
+    assert_int_equal(status_of(f).demanded, 0);
+}
+
+static void test_a_busy_owner_fetches_in_small_batches_with_pauses(void **state)
+{
+    struct fixture *f = *state;
+
+    f->owners[0].budget.load = 10000;
+    memset(f->owners[0].values, 0, sizeof(f->owners[0].values));
+    note(f, 0, REPAIR_LOST_ALL, 0);
+    meet(f, 0, 1);
+    assert_in_range(f->owners[0].fetched, BUDGET_RATE_MIN / 2, 2 * BUDGET_RATE_MIN);
+    assert_int_equal(f->owners[0].largest_batch, budget_records(&f->owners[0].budget));
+    assert_true(status_of(f).behind_bytes > 0);
+}
+
+static void test_garbled_messages_do_no_lasting_harm(void **state)
+{
+    struct fixture *f = *state;
+    struct prng prng = {.state = 2};
+
+    for (uint32_t key = 0; key < KEYS; key += 700)
+        set(&f->owners[1], key, 2);
+    f->noise = &prng;
+    while (f->owners[0].questions < 2000)
+        meet(f, 0, 1);
+    f->noise = NULL;
+    meet(f, 0, 1);
+    assert_same(f, 0, 1);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_every_bit_of_an_item_changes_about_half_of_its_hash),
+        TEST(test_equal_owners_exchange_one_small_message_an_interval),
+        TEST(test_one_difference_costs_one_record_and_a_kilobyte),
+        TEST(test_differences_of_any_density_are_found_in_both_directions),
+        TEST(test_a_wiped_owner_votes_after_it_compared_with_all_and_fetches_once),
+        TEST(test_no_key_is_missing_at_the_moment_when_all_partitions_vote),
+        TEST(test_a_recovering_owner_does_not_rely_on_short_digests),
+        TEST(test_a_record_that_was_not_stored_keeps_only_its_partition_from_voting),
+        TEST(test_a_full_owner_does_not_fetch_the_same_again_and_again),
+        TEST(test_an_owner_that_was_away_votes_and_catches_up_before_others_pull),
+        TEST(test_a_demand_is_met_when_all_owners_were_compared_since),
+        TEST(test_a_busy_owner_fetches_in_small_batches_with_pauses),
+        TEST(test_garbled_messages_do_no_lasting_harm),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
