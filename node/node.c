@@ -179,7 +179,7 @@ static void start(struct node *node)
 }
 
 /* The incarnation is known: the store is opened under it. */
-static void begin(struct node *node, const struct note *note)
+static void open_store(struct node *node, const struct note *note)
 {
     struct store_options options = node->config.store;
 
@@ -288,7 +288,7 @@ static void tick(struct node *node)
     check_ended(node);
 }
 
-static void end(struct node *node)
+static void close_store(struct node *node)
 {
     node->ending = true;
     node->stopping_until_ms = node->now_ms + END_MS;
@@ -304,7 +304,7 @@ static void told(struct node *node, const struct event *event)
     switch (note.kind) {
     case NOTE_BEGIN:
         if (!node->store && node->phase == NODE_OPENING)
-            begin(node, &note);
+            open_store(node, &note);
         break;
     case NOTE_FORGET:
         membership_forget(node, note.id);
@@ -325,7 +325,7 @@ static void told(struct node *node, const struct event *event)
         drain(node);
         break;
     case NOTE_END:
-        end(node);
+        close_store(node);
         break;
     case NOTE_FRAME:
         siblings_frame(node, (unsigned)event->from - MACHINE_LOOP, bytes);
@@ -506,9 +506,9 @@ bool node_serving(const struct node *node)
     return node->phase == NODE_SERVING;
 }
 
-uint64_t node_kept_count(const struct node *node)
+uint64_t node_hint_count(const struct node *node)
 {
-    return node->store ? store_kept_count(node->store, 0) : 0;
+    return node->store ? store_hints_count(node->store, 0) : 0;
 }
 
 uint64_t node_id(const struct node *node)

@@ -113,5 +113,5 @@ void node_status(struct node *node, struct buffer *packed);
 /* For the simulator's checkers and the tests: what this node holds, without asking the network. */
 const struct layout *node_layout(const struct node *node); /* NULL: none yet */
 bool node_serving(const struct node *node);
-uint64_t node_kept_count(const struct node *node);
+uint64_t node_hint_count(const struct node *node);
 uint64_t node_id(const struct node *node);

@@ -162,7 +162,7 @@ static void send_batch(struct node *node, struct peer *peer)
 
     while (more && handoff_may_send(&handoff->sender, &node->budget, node->layout->member_count,
                                     node->now_ms)) {
-        more = store_kept_next(node->store, &target, &handoff->cursor, &record);
+        more = store_hints_next(node->store, &target, &handoff->cursor, &record);
         if (more && !map_get(&handoff->items, item_key(&record.key)))
             send_item(node, peer, &record);
     }
@@ -183,13 +183,13 @@ void handoff_wake(struct node *node)
 
     node->hints.wake_ms = 0;
     if (node->phase != NODE_SERVING || node->disk_failed || node->disk_stalled ||
-        store_kept_count(node->store, 0) == 0)
+        store_hints_count(node->store, 0) == 0)
         return;
     while (map_next(&node->peers, &cursor, &entry)) {
         struct peer *peer = entry.value;
 
         if (!peer_usable(peer) || !peer->bulk->greeted ||
-            store_kept_count(node->store, peer->id) == 0)
+            store_hints_count(node->store, peer->id) == 0)
             continue;
         if (!peer->handoff)
             peer->handoff = mem_alloc(sizeof(*peer->handoff));
@@ -213,7 +213,7 @@ static void check_time(struct node *node, struct peer *peer)
 static void note_ages(struct node *node)
 {
     for (unsigned i = 0; node->layout && i < node->layout->member_count; i++) {
-        if (store_kept_count(node->store, node->layout->members[i].id) == 0)
+        if (store_hints_count(node->store, node->layout->members[i].id) == 0)
             node->hints.since_ms[i] = 0;
         else if (node->hints.since_ms[i] == 0)
             node->hints.since_ms[i] = node->now_ms;
@@ -230,7 +230,7 @@ void handoff_tick(struct node *node)
 
         if (peer->handoff && peer->handoff->items.count > 0)
             check_time(node, peer);
-        else if (peer->handoff && store_kept_count(node->store, peer->id) == 0)
+        else if (peer->handoff && store_hints_count(node->store, peer->id) == 0)
             handoff_fini(peer);
     }
     note_ages(node);

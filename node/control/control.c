@@ -276,7 +276,7 @@ static void tell_ignored(struct control *control)
                 what + 2);
 }
 
-static void begin(struct control *control)
+static void start_loops(struct control *control)
 {
     struct note note = {.kind = NOTE_BEGIN, .kept_incarnation = control->kept_incarnation};
     uint64_t last = control->kept_incarnation;
@@ -312,7 +312,7 @@ static void say_hello(struct control *control, struct loop_facts *loop, const st
     for (unsigned i = 0; i < control->config.loops; i++)
         if (!control->loops[i].said_hello)
             return;
-    begin(control);
+    start_loops(control);
 }
 
 /* --- the end --------------------------------------------------------------------------------- */
@@ -327,7 +327,7 @@ static void stop(struct control *control)
     control_publish(control);
 }
 
-static void end(struct control *control)
+static void end_loops(struct control *control)
 {
     control->phase = ENDING;
     control->stopping_until_ms = control->now_ms + END_MS;
@@ -340,7 +340,7 @@ static void check_stop(struct control *control)
     bool late = control->now_ms >= control->stopping_until_ms;
 
     if (control->phase == STOPPING && (all_say(control, NOTE_DRAINED) || late)) {
-        end(control);
+        end_loops(control);
     } else if (control->phase == ENDING && (all_say(control, NOTE_ENDED) || late)) {
         control->phase = STOPPED;
         effects_log(control->effects, LOG_INFO, "stopped clean=%s",

@@ -44,7 +44,7 @@ struct control {
     unsigned seed_count;
     struct address seeds[GOSSIP_SEEDS_MAX];
 
-    /* control_identity.c; the first two are kept in the cluster file */
+    /* identity.c; the first two are kept in the cluster file */
     struct address served_at;     /* where this node last settled; port 0: unknown */
     struct gate_addresses banned; /* seeds that belong to another copy of this cluster */
     bool has_twin;  /* another process has this identity and was there first: be still */
@@ -64,7 +64,7 @@ bool control_is_stray(const struct control *control, uint64_t id); /* the layout
  * started; else NULL. Gossip begins with nobody, and who is down says nothing. */
 const struct layout_member *control_unseen(const struct control *control, unsigned index);
 
-/* control_members.c */
+/* members.c */
 void control_start_gossip(struct control *control);
 void control_gossip(struct control *control, const struct gossip_event *event);
 void control_leave(struct control *control);
@@ -77,7 +77,7 @@ void control_refused(struct control *control, const struct address *address, str
 /* The name that a member announces, or else the one in the layout; NULL: neither is known. */
 const char *control_name_of(const struct control *control, uint64_t id);
 
-/* control_identity.c */
+/* identity.c */
 bool control_has_moved(const struct control *control); /* and has not settled yet */
 void control_settle(struct control *control);          /* notes a new address, when that is due */
 /* Why this process must not serve yet, as it could be a copy; NULL: it may serve. */
@@ -85,5 +85,5 @@ const char *control_identity_doubt(const struct control *control);
 void control_meet_twin(struct control *control, const struct address *twin, bool may_give_way);
 void control_gate_refused(void *context, const struct gate_refusal *refusal);
 
-/* control_keys.c */
+/* keys.c */
 void control_keys(struct control *control, struct bytes secrets);

@@ -18,7 +18,7 @@ enum { LEAVE_S = 15 }; /* more than a loop's helper gets to finish (disk_fini) *
 
 /* --- carrying out --- */
 
-static void end(struct control_loop *loop, int exit_code)
+static void exit_loop(struct control_loop *loop, int exit_code)
 {
     if (exit_code != 0)
         loop->exit_code = exit_code;
@@ -35,7 +35,7 @@ static void replace_file(struct control_loop *loop, const struct effect *effect,
     log_write(LOG_ERROR,
               "file-replace-failed file=%s error=\"%s\" hint=\"is data_dir there, and writable?\"",
               data_dir_file_name((enum node_file)effect->file), strerror(-r));
-    end(loop, EXIT_FAILURE);
+    exit_loop(loop, EXIT_FAILURE);
 }
 
 static void carry_out(struct control_loop *loop, const struct effect *effect, struct bytes bytes)
@@ -130,7 +130,7 @@ static void take_mail(struct mailbox *mailbox, const struct mail *mail)
         reload(loop, mail);
     } else if (mail->code != 0) {
         assert(mail->kind == MAIL_ENDED);
-        end(loop, mail->code); /* it cannot go on: nor can the node without it */
+        exit_loop(loop, mail->code); /* it cannot go on: nor can the node without it */
     }
 }
 
@@ -198,7 +198,7 @@ static void on_stop_timeout(struct ev_loop *ev, ev_timer *watcher, int events)
     if (loop->stopped)
         return;
     log_write(LOG_WARNING, "stop-timeout ms=%u", loop->stop_timeout_ms);
-    end(loop, EXIT_FAILURE);
+    exit_loop(loop, EXIT_FAILURE);
 }
 
 static void on_signal(struct control_loop *loop, int number)
@@ -282,7 +282,7 @@ int control_loop_run(struct control_loop *loop, struct control *control)
     r = resolver_start(&loop->resolver, loop->seeds, loop->ev, &loop->feed);
     if (r < 0) {
         log_write(LOG_ERROR, "resolver-failed error=\"%s\"", strerror(-r));
-        end(loop, EXIT_FAILURE);
+        exit_loop(loop, EXIT_FAILURE);
     }
     datagram_start(&loop->datagram);
     ev_prepare_start(loop->ev, &loop->prepare);

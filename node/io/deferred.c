@@ -7,10 +7,10 @@
 
 enum { BYTES_KEPT_MAX = 4 << 20 }; /* an empty list that grew larger is given back */
 
-static void push(struct held_list *list, const struct effect *effect, struct bytes bytes,
+static void push(struct deferred_list *list, const struct effect *effect, struct bytes bytes,
                  uint64_t order)
 {
-    struct held_entry *entry;
+    struct deferred_entry *entry;
 
     if (list->count == list->capacity) {
         list->capacity = MAX(16U, list->capacity * 2);
@@ -26,7 +26,7 @@ static void push(struct held_list *list, const struct effect *effect, struct byt
     buffer_append(&list->bytes, bytes.data, bytes.size);
 }
 
-static struct bytes bytes_at(const struct held_list *list, unsigned index)
+static struct bytes bytes_at(const struct deferred_list *list, unsigned index)
 {
     const struct effect *effect;
 
@@ -37,27 +37,27 @@ static struct bytes bytes_at(const struct held_list *list, unsigned index)
     return bytes_of(list->bytes.data + effect->bytes_at, effect->bytes_size);
 }
 
-static void copy(struct held_list *list, const struct held_list *from, unsigned index)
+static void copy(struct deferred_list *list, const struct deferred_list *from, unsigned index)
 {
     push(list, &from->at[index].effect, bytes_at(from, index), from->at[index].order);
 }
 
-static void swap(struct held_list *a, struct held_list *b)
+static void swap(struct deferred_list *a, struct deferred_list *b)
 {
-    struct held_list kept = *a;
+    struct deferred_list kept = *a;
 
     *a = *b;
     *b = kept;
 }
 
-static void list_fini(struct held_list *list)
+static void list_fini(struct deferred_list *list)
 {
     mem_free(list->at);
     buffer_fini(&list->bytes);
-    *list = (struct held_list){0};
+    *list = (struct deferred_list){0};
 }
 
-static void clear(struct held_list *list)
+static void clear(struct deferred_list *list)
 {
     list->count = 0;
     buffer_clear(&list->bytes);
@@ -65,13 +65,14 @@ static void clear(struct held_list *list)
         list_fini(list);
 }
 
-void held_add(struct held *held, const struct effect *effect, struct bytes bytes)
+void deferred_add(struct deferred *deferred, const struct effect *effect, struct bytes bytes)
 {
     assert(effect->after.write > 0);
-    push(effect->after.synced ? &held->synced : &held->written, effect, bytes, held->order++);
+    push(effect->after.synced ? &deferred->synced : &deferred->written, effect, bytes,
+         deferred->order++);
 }
 
-static unsigned count_ready(const struct held_list *list, uint64_t reached)
+static unsigned count_ready(const struct deferred_list *list, uint64_t reached)
 {
     unsigned count = 0;
 
@@ -83,65 +84,66 @@ static unsigned count_ready(const struct held_list *list, uint64_t reached)
 }
 
 /* Moves what is ready to the end of held->ready; the others move up. */
-static void take_ready(struct held *held, struct held_list *list, uint64_t reached)
+static void take_ready(struct deferred *deferred, struct deferred_list *list, uint64_t reached)
 {
     const unsigned count = count_ready(list, reached);
 
     if (count == 0)
         return;
-    if (count == list->count && held->ready.count == 0) {
-        swap(list, &held->ready);
+    if (count == list->count && deferred->ready.count == 0) {
+        swap(list, &deferred->ready);
         return;
     }
     for (unsigned i = 0; i < list->count; i++) {
         const bool ready = list->at[i].effect.after.write <= reached;
 
-        copy(ready ? &held->ready : &held->spare, list, i);
+        copy(ready ? &deferred->ready : &deferred->spare, list, i);
     }
-    swap(list, &held->spare);
-    clear(&held->spare);
+    swap(list, &deferred->spare);
+    clear(&deferred->spare);
 }
 
 static int compare_order(const void *a, const void *b)
 {
-    const struct held_entry *left = a, *right = b;
+    const struct deferred_entry *left = a, *right = b;
 
     return (left->order > right->order) - (left->order < right->order);
 }
 
-static void refill(struct held *held, uint64_t written, uint64_t synced)
+static void refill(struct deferred *deferred, uint64_t written, uint64_t synced)
 {
     unsigned count;
 
-    held->ready_next = 0;
-    clear(&held->ready);
-    take_ready(held, &held->written, written);
-    count = held->ready.count;
-    take_ready(held, &held->synced, synced);
-    if (count > 0 && count < held->ready.count)
-        qsort(held->ready.at, held->ready.count, sizeof(*held->ready.at), compare_order);
+    deferred->ready_next = 0;
+    clear(&deferred->ready);
+    take_ready(deferred, &deferred->written, written);
+    count = deferred->ready.count;
+    take_ready(deferred, &deferred->synced, synced);
+    if (count > 0 && count < deferred->ready.count)
+        qsort(deferred->ready.at, deferred->ready.count, sizeof(*deferred->ready.at),
+              compare_order);
 }
 
-bool held_next(struct held *held, uint64_t written, uint64_t synced,
-               const struct effect **ret_effect, struct bytes *ret_bytes)
+bool deferred_next(struct deferred *deferred, uint64_t written, uint64_t synced,
+                   const struct effect **ret_effect, struct bytes *ret_bytes)
 {
     assert(synced <= written);
-    if (held->ready_next == held->ready.count)
-        refill(held, written, synced);
-    if (held->ready_next == held->ready.count)
+    if (deferred->ready_next == deferred->ready.count)
+        refill(deferred, written, synced);
+    if (deferred->ready_next == deferred->ready.count)
         return false;
-    *ret_effect = &held->ready.at[held->ready_next].effect;
-    *ret_bytes = bytes_at(&held->ready, held->ready_next);
-    held->ready_next++;
+    *ret_effect = &deferred->ready.at[deferred->ready_next].effect;
+    *ret_bytes = bytes_at(&deferred->ready, deferred->ready_next);
+    deferred->ready_next++;
     return true;
 }
 
-bool held_wants_sync(const struct held *held, uint64_t written)
+bool deferred_wants_sync(const struct deferred *deferred, uint64_t written)
 {
-    return held->synced.count > 0 && held->synced.first_write <= written;
+    return deferred->synced.count > 0 && deferred->synced.first_write <= written;
 }
 
-static bool last_of(const struct held_list *list, enum effect_kind kind, uint64_t to,
+static bool last_of(const struct deferred_list *list, enum effect_kind kind, uint64_t to,
                     struct after *after)
 {
     bool found = false;
@@ -158,51 +160,52 @@ static bool last_of(const struct held_list *list, enum effect_kind kind, uint64_
     return found;
 }
 
-bool held_last(const struct held *held, enum effect_kind kind, uint64_t to, struct after *ret_after)
+bool deferred_last(const struct deferred *deferred, enum effect_kind kind, uint64_t to,
+                   struct after *ret_after)
 {
     struct after after = {0};
-    bool written = last_of(&held->written, kind, to, &after);
-    bool synced = last_of(&held->synced, kind, to, &after);
+    bool written = last_of(&deferred->written, kind, to, &after);
+    bool synced = last_of(&deferred->synced, kind, to, &after);
 
     if (written || synced)
         *ret_after = after;
     return written || synced;
 }
 
-const struct effect *held_at(const struct held *held, unsigned index)
+const struct effect *held_at(const struct deferred *deferred, unsigned index)
 {
-    if (index < held->written.count)
-        return &held->written.at[index].effect;
-    index -= held->written.count;
-    return index < held->synced.count ? &held->synced.at[index].effect : NULL;
+    if (index < deferred->written.count)
+        return &deferred->written.at[index].effect;
+    index -= deferred->written.count;
+    return index < deferred->synced.count ? &deferred->synced.at[index].effect : NULL;
 }
 
-static void drop(struct held *held, struct held_list *list)
+static void drop(struct deferred *deferred, struct deferred_list *list)
 {
     for (unsigned i = 0; i < list->count; i++) {
         if (list->at[i].effect.kind == EFFECT_CLIENT_CLOSE)
-            copy(&held->ready, list, i);
+            copy(&deferred->ready, list, i);
     }
     clear(list);
 }
 
-void held_drop(struct held *held)
+void deferred_drop(struct deferred *deferred)
 {
-    drop(held, &held->written);
-    drop(held, &held->synced);
+    drop(deferred, &deferred->written);
+    drop(deferred, &deferred->synced);
 }
 
-uint64_t held_count(const struct held *held)
+uint64_t deferred_count(const struct deferred *deferred)
 {
-    return (uint64_t)held->written.count + held->synced.count + held->ready.count -
-           held->ready_next;
+    return (uint64_t)deferred->written.count + deferred->synced.count + deferred->ready.count -
+           deferred->ready_next;
 }
 
-void held_fini(struct held *held)
+void deferred_fini(struct deferred *deferred)
 {
-    list_fini(&held->written);
-    list_fini(&held->synced);
-    list_fini(&held->ready);
-    list_fini(&held->spare);
-    *held = (struct held){0};
+    list_fini(&deferred->written);
+    list_fini(&deferred->synced);
+    list_fini(&deferred->ready);
+    list_fini(&deferred->spare);
+    *deferred = (struct deferred){0};
 }

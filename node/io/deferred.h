@@ -12,9 +12,9 @@
 #include "node/base/effect.h"
 
 /* Private. In the order in which they came. */
-struct held_list {
+struct deferred_list {
     unsigned count, capacity;
-    struct held_entry {
+    struct deferred_entry {
         struct effect effect; /* bytes_at is in `bytes` below */
         uint64_t order;
     } * at;
@@ -23,32 +23,32 @@ struct held_list {
 };
 
 /* All zeroes is empty. */
-struct held {
-    struct held_list written, synced, ready;
-    struct held_list spare; /* empty; its memory is used again */
+struct deferred {
+    struct deferred_list written, synced, ready;
+    struct deferred_list spare; /* empty; its memory is used again */
     unsigned ready_next;
     uint64_t order;
 };
 
 /* Copies the bytes. `effect->after.write` is not 0. */
-void held_add(struct held *held, const struct effect *effect, struct bytes bytes);
+void deferred_add(struct deferred *deferred, const struct effect *effect, struct bytes bytes);
 
-/* The next effect whose write has come to pass: borrowed until the next call of held_next. */
-MUST_CHECK bool held_next(struct held *held, uint64_t written, uint64_t synced,
-                          const struct effect **ret_effect, struct bytes *ret_bytes);
+/* The next effect whose write has come to pass: borrowed until the next call of deferred_next. */
+MUST_CHECK bool deferred_next(struct deferred *deferred, uint64_t written, uint64_t synced,
+                              const struct effect **ret_effect, struct bytes *ret_bytes);
 
 /* True when something waits for a sync of `written` or of a write before it. */
-bool held_wants_sync(const struct held *held, uint64_t written);
+bool deferred_wants_sync(const struct deferred *deferred, uint64_t written);
 
 /* What the last of the held effects of this kind to this receiver waits for; false: none is. */
-MUST_CHECK bool held_last(const struct held *held, enum effect_kind kind, uint64_t to,
-                          struct after *ret_after);
+MUST_CHECK bool deferred_last(const struct deferred *deferred, enum effect_kind kind, uint64_t to,
+                              struct after *ret_after);
 
 /* One of the effects that wait, in no order; NULL past the last. */
-const struct effect *held_at(const struct held *held, unsigned index);
+const struct effect *held_at(const struct deferred *deferred, unsigned index);
 
 /* Forgets all that waits, but for orders to close a client: they become ready. */
-void held_drop(struct held *held);
+void deferred_drop(struct deferred *deferred);
 
-uint64_t held_count(const struct held *held);
-void held_fini(struct held *held);
+uint64_t deferred_count(const struct deferred *deferred);
+void deferred_fini(struct deferred *deferred);

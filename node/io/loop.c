@@ -53,8 +53,8 @@ static void close_client(struct loop *loop, const struct effect *effect)
 {
     struct effect later = *effect;
 
-    if (held_last(&loop->held, EFFECT_CLIENT_SEND, effect->to, &later.after))
-        held_add(&loop->held, &later, bytes_of(NULL, 0));
+    if (deferred_last(&loop->deferred, EFFECT_CLIENT_SEND, effect->to, &later.after))
+        deferred_add(&loop->deferred, &later, bytes_of(NULL, 0));
     else
         clients_close(&loop->clients, effect->to);
 }
@@ -102,7 +102,7 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
         return;
     case EFFECT_DISK_FAILED:
         loop->disk_failed = true;
-        held_drop(&loop->held);
+        deferred_drop(&loop->deferred);
         return;
     case EFFECT_LOG:
         log_line((enum log_level)effect->to, bytes);
@@ -127,7 +127,7 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
 
 static void hold(struct loop *loop, const struct effect *effect, struct bytes bytes)
 {
-    held_add(&loop->held, effect, bytes);
+    deferred_add(&loop->deferred, effect, bytes);
     if (effect->kind == EFFECT_CLIENT_SEND)
         clients_promise(&loop->clients, effect->to, bytes.size);
 }
@@ -142,13 +142,13 @@ static void carry_out(struct loop *loop, const struct effect *effect, struct byt
         hold(loop, effect, bytes);
 }
 
-static void carry_out_held(struct loop *loop)
+static void carry_out_deferred(struct loop *loop)
 {
     const struct effect *ready;
     struct bytes bytes;
 
     while (!loop->ended &&
-           held_next(&loop->held, loop->disk.written, loop->disk.synced, &ready, &bytes)) {
+           deferred_next(&loop->deferred, loop->disk.written, loop->disk.synced, &ready, &bytes)) {
         if (ready->kind == EFFECT_CLIENT_SEND)
             clients_promised(&loop->clients, ready->to, bytes.size);
         carry_out_now(loop, ready, bytes);
@@ -183,7 +183,7 @@ static void step(struct loop *loop, struct event *event)
         effects_fini(effects);
     else
         effects_clear(effects);
-    carry_out_held(loop);
+    carry_out_deferred(loop);
 }
 
 /* Steps on with what came of the last one, and with what was read: all of it, or as far as it is
@@ -310,7 +310,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *watcher, int events)
     loop->clients.connections.curbed = node_refuses(loop->node);
     settled = !connections_next_turn(&loop->clients.connections) && settled;
     settled = !connections_next_turn(&loop->links.connections) && settled;
-    disk_turn_end(&loop->disk, held_wants_sync(&loop->held, loop->disk.written));
+    disk_turn_end(&loop->disk, deferred_wants_sync(&loop->deferred, loop->disk.written));
     set_wake(loop);
     note_turn(loop);
     loop->waited_from_us = clock_us();
@@ -360,7 +360,7 @@ static void close_stalled_clients(struct loop *loop)
 {
     const struct effect *effect;
 
-    for (unsigned i = 0; loop->disk.write_failed && (effect = held_at(&loop->held, i)); i++) {
+    for (unsigned i = 0; loop->disk.write_failed && (effect = held_at(&loop->deferred, i)); i++) {
         if (effect->kind == EFFECT_CLIENT_SEND)
             clients_close(&loop->clients, effect->to);
     }
@@ -553,7 +553,7 @@ bool loop_fini(struct loop *loop)
     stopped = disk_fini(&loop->disk);
     clients_fini(&loop->clients);
     links_fini(&loop->links);
-    held_fini(&loop->held);
+    deferred_fini(&loop->deferred);
     event_queue_fini(&loop->queue);
     effects_fini(&loop->effects);
     mailbox_fini(&loop->mailbox);

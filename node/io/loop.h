@@ -59,7 +59,7 @@ struct loop {
     bool leaving;     /* clients were told that this is the end */
     bool ended;       /* nothing is carried out any more */
     int exit_code;
-    struct held held;
+    struct deferred deferred;
     struct clients clients;
     struct links links;
     struct disk disk;

@@ -25,11 +25,11 @@ unit_tests += {'node/io/config/config': io_dep, 'node/io/net/connection': io_dep
   'node/io/config/memory_limit': io_dep, 'node/io/net/net': io_dep, 'node/io/net/sealing': io_dep, 'node/io/disk/segment_pool': io_dep, 'node/io/net/stream': io_dep, 'node/io/disk/mapped_segment': io_dep,
   'node/io/event_queue': io_dep, 'node/io/net/long_turns': io_dep, 'node/io/admin/admin_host': io_dep}
 # In which any of these calls may fail.
-redeal_test_args = []
+reshard_test_args = []
 foreach name : ['fdatasync', 'fsync', 'mkdirat', 'openat64', 'pread64', 'pwrite64', 'renameat', 'unlinkat', 'write']
-  redeal_test_args += '-Wl,--wrap=' + name
+  reshard_test_args += '-Wl,--wrap=' + name
 endforeach
-unit_tests += {'node/io/disk/reshard': declare_dependency(dependencies: store_tools_dep, link_args: redeal_test_args)}
+unit_tests += {'node/io/disk/reshard': declare_dependency(dependencies: store_tools_dep, link_args: reshard_test_args)}
 # Their cores are the tests' own; of node they take only how effects are added.
 unit_tests += {'node/io/loop': declare_dependency(dependencies: [io_dep, node_dep]),
   'node/io/control_loop': declare_dependency(dependencies: [io_dep, node_dep]), 'node/io/mailbox': io_dep}

@@ -243,14 +243,14 @@ static int check_loops(struct setup *setup, char *ret_error)
 
     if (r != 0 || loops == 0 || loops == setup->node.loops)
         return r;
-    return redeal(&setup->data,
-                  &(struct redeal_options){.from = loops,
-                                           .to = setup->node.loops,
-                                           .segment_bytes = setup->config->segment_bytes,
-                                           .partitions = setup->config->partitions,
-                                           .kept_incarnation =
-                                               control_kept_incarnation(setup->node.cluster_file)},
-                  ret_error);
+    return reshard(&setup->data,
+                   &(struct reshard_options){
+                       .from = loops,
+                       .to = setup->node.loops,
+                       .segment_bytes = setup->config->segment_bytes,
+                       .partitions = setup->config->partitions,
+                       .kept_incarnation = control_kept_incarnation(setup->node.cluster_file)},
+                   ret_error);
 }
 
 static int check_file_size_limit(const struct config *config, char *ret_error)
@@ -399,8 +399,8 @@ static void warn_local_clients(const struct setup *setup)
 static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error)
 {
     const char *listen = setup->config->listen_admin;
-    int r =
-        admin_init(setup->admin, &setup->admin_address, setup->config, loop, &setup->shown.source);
+    int r = admin_init(setup->admin, &setup->admin_address, setup->config, loop,
+                       &setup->snapshots.source);
 
     if (r == -EADDRINUSE && config_is_default(setup->config, "listen_admin")) {
         log_write(LOG_WARNING,
@@ -431,14 +431,14 @@ static int prepare(void *context, struct threads *threads, char *ret_error)
 
     log_start_line(setup);
     warn_local_clients(setup);
-    shown_init(&setup->shown, threads);
+    snapshots_init(&setup->snapshots, threads);
     if (setup->admin_address.port == 0)
         return 0;
     setup->admin = mem_alloc(sizeof(*setup->admin));
     return open_admin(setup, threads->control_loop.ev, ret_error);
 }
 
-static void end(void *context)
+static void end_process(void *context)
 {
     struct setup *setup = context;
 
@@ -446,12 +446,12 @@ static void end(void *context)
         admin_fini(setup->admin);
     mem_free(setup->admin);
     setup->admin = NULL;
-    shown_fini(&setup->shown);
+    snapshots_fini(&setup->snapshots);
 }
 
 int setup_run(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
 {
-    const struct threads_hooks hooks = {prepare, end, setup};
+    const struct threads_hooks hooks = {prepare, end_process, setup};
     int r = threads_run(&setup->options, &hooks, ret_error);
 
     if (r >= 0)

@@ -31,7 +31,7 @@ struct setup {
     struct node_config nodes[LOOPS_MAX];
     struct threads_options options;
     struct admin *admin; /* NULL: none */
-    struct shown shown;
+    struct snapshots snapshots;
 };
 
 /* Reads the configuration file at `path`. */

@@ -33,7 +33,8 @@ struct worker {
 };
 
 /* Starts a thread that leaves signals to the main thread. Only its own faults stay unblocked: the
- * kernel ends a process whose thread blocks them, and calls no handler (window.h). 0 or -errno. */
+ * kernel ends a process whose thread blocks them, and calls no handler (mapped_segment.h). 0 or
+ * -errno. */
 MUST_CHECK int thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument);
 
 MUST_CHECK int worker_start(struct worker *worker, struct ev_loop *loop);

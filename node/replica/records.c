@@ -14,7 +14,7 @@ enum {
 
 static uint64_t lock_of(const struct store_key *key)
 {
-    uint64_t lock = (key->position << 1) | (key->space == STORE_KEPT);
+    uint64_t lock = (key->position << 1) | (key->space == STORE_HINT);
 
     return lock ? lock : 1;
 }
@@ -262,7 +262,7 @@ static void apply_run(struct node *node, struct replica_op *op, int outcome,
     /* What is kept for others has no vote: any whole object may replace what is lost of it. What
      * the disk refuses to read (STORE_E_REFUSED) is not lost. */
     bool replace = outcome == STORE_E_UNREADABLE &&
-                   ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_KEPT);
+                   ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT);
     struct replica_merge merge = {
         .key = &op->key, .object = apply->object, .target = apply->target};
     int r = outcome;
@@ -440,7 +440,7 @@ void replica_on_message(struct node *node, struct link *link, const struct messa
     key.partition = layout_partition(node->layout, key.position);
     layout_preflist(node->layout, key.partition, &list);
     mine = owns(node, &list);
-    key.space = mine ? STORE_OWN : STORE_KEPT;
+    key.space = mine ? STORE_OWN : STORE_HINT;
     if (!sibling_for(node, key.partition)) /* else it is for another loop */
         reply.outcome = refusal(node, message, &list, mine);
     if (reply.outcome != MESSAGE_DONE) {

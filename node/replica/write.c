@@ -9,7 +9,7 @@ enum {
 
 int replica_write(struct node *node, const struct store_record *record)
 {
-    const bool delivered = record->key.space == STORE_KEPT && record->target_count == 0;
+    const bool delivered = record->key.space == STORE_HINT && record->target_count == 0;
     uint64_t write = 0;
     int r = delivered ? store_erase(node->store, &record->key, &write)
                       : store_put(node->store, record, &write);
@@ -117,7 +117,7 @@ int replica_merge(struct node *node, struct replica_merge *merge, const struct s
         record = *found;
         record.key = *merge->key;
     } else {
-        changed = store_kept_targets(node->store, &record); /* it is damaged */
+        changed = store_hints_targets(node->store, &record); /* it is damaged */
     }
     replica_check_evidence(node, found, local, &incoming->clock);
     replica_find_news(node, merge->key, local, incoming);

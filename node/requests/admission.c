@@ -286,8 +286,8 @@ static void refuse_late(struct node *node, struct request *request)
 
 /* R-deadline: the time that a write has `waited_ms` unread counts toward its timeout. A late get
  * does no harm. */
-static void begin(struct node *node, struct request *request, uint32_t timeout_ms,
-                  uint64_t waited_ms)
+static void start_request(struct node *node, struct request *request, uint32_t timeout_ms,
+                          uint64_t waited_ms)
 {
     const struct rpc_options *options = &request->options;
 
@@ -401,7 +401,7 @@ void requests_client_bytes(struct node *node, const struct event *event)
     client->requests++;
     client->bytes += charge + request->expected;
     client_check_limits(node, client);
-    begin(node, request, request->options.timeout_ms, event->waited_ms);
+    start_request(node, request, request->options.timeout_ms, event->waited_ms);
 }
 
 /* A get on nobody's behalf, for the repair that follows it. */
@@ -422,7 +422,7 @@ void requests_repair(struct node *node, const struct store_key *key, uint64_t ke
     rpc_options_default(&get.options);
     request = request_new(node, &get, buffer_bytes(&raw), REQUEST_OVERHEAD_BYTES + raw.size);
     request->kept_for = kept_for;
-    begin(node, request, TIMEOUT_MS_DEFAULT, 0);
+    start_request(node, request, TIMEOUT_MS_DEFAULT, 0);
 }
 
 /* A sibling's client has sent it there: it is answered as if the client were here. */
@@ -454,7 +454,8 @@ static void take_hop(struct node *node, struct link *link, const struct message 
     request = request_new(node, &decoded, message->payload, charge);
     request->link = link->id;
     request->link_call = message->id;
-    begin(node, request, message->timeout_ms, node->now_ms - MIN(node->now_ms, message->clock_ms));
+    start_request(node, request, message->timeout_ms,
+                  node->now_ms - MIN(node->now_ms, message->clock_ms));
 }
 
 /* The size of a value is the business of the node that the client is connected to. */
@@ -500,5 +501,5 @@ void requests_forward(struct node *node, struct link *link, const struct message
     request->link = link->id;
     request->link_call = message->id;
     request->forwarded_here = true;
-    begin(node, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)), 0);
+    start_request(node, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)), 0);
 }

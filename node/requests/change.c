@@ -87,7 +87,7 @@ static void mint(struct node *node, struct request *request, struct object *obje
 
     recent_expect(node->recent, request->position, &request->name);
     /* Once a kept copy went home, only its object still says that the request was done. */
-    if (request->options.retry || request->write_op.key.space == STORE_KEPT)
+    if (request->options.retry || request->write_op.key.space == STORE_HINT)
         version->flags |= VERSION_RETRY;
     if (request->method == RPC_PUT) {
         version->value = request->value;

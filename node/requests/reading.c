@@ -51,7 +51,7 @@ static void read_here(struct node *node, struct request *request, unsigned targe
 
     assert(!read->op.run); /* what it answered needs no second look */
     read->target = target;
-    read->op.key = (struct store_key){.space = owner ? STORE_OWN : STORE_KEPT,
+    read->op.key = (struct store_key){.space = owner ? STORE_OWN : STORE_HINT,
                                       .partition = request->partition,
                                       .position = request->position,
                                       .bucket = request->bucket,
@@ -230,7 +230,7 @@ static void fail_get(struct node *node, struct request *request)
 
 /* What this node keeps for an owner is damaged. What the owners have takes its place, be it
  * nothing, once as many answered as know every write that a majority took. */
-static void renew_kept(struct node *node, const struct request *request)
+static void renew_hint(struct node *node, const struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,
                               .layout = node->layout->digest,
@@ -266,7 +266,7 @@ static void repair(struct node *node, struct request *request)
         node->inflight_bytes - request->held > node->config.inflight_bytes_max / 2)
         return;
     if (request->kept_for)
-        renew_kept(node, request);
+        renew_hint(node, request);
     if (!request->get.has_merged)
         return;
     message.object = get_coordinator_bytes(&request->get, &encoded);

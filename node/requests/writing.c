@@ -235,9 +235,9 @@ static bool store_object(struct node *node, struct request *request,
     }
     if (minted.e)
         record.mint = minted;
-    for (unsigned i = 0; record.key.space == STORE_KEPT && i < request->list.owner_count; i++)
+    for (unsigned i = 0; record.key.space == STORE_HINT && i < request->list.owner_count; i++)
         record.targets[i] = node->layout->members[request->list.member[i]].id;
-    if (record.key.space == STORE_KEPT)
+    if (record.key.space == STORE_HINT)
         record.target_count = request->list.owner_count;
     buffer_clear(&request->object);
     object_encode(object, &request->object);
@@ -252,7 +252,7 @@ static bool store_object(struct node *node, struct request *request,
         return true;
     }
     r = replica_write(node, &record);
-    if (record.key.space == STORE_KEPT)
+    if (record.key.space == STORE_HINT)
         handoff_count_hint(node, replica_outcome(node, r));
     if (r != 0)
         fail_store(node, request, r);
@@ -335,7 +335,7 @@ static void write_run(struct node *node, struct replica_op *op, int outcome,
     else if (node->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
         fail_local(node, request, RPC_TIMEOUT, "the timeout passed before this node could write");
     else if (outcome == 0 || outcome == STORE_E_ABSENT ||
-             (outcome == STORE_E_UNREADABLE && op->key.space == STORE_KEPT))
+             (outcome == STORE_E_UNREADABLE && op->key.space == STORE_HINT))
         write_local(node, request, record);
     else
         request_forward_on(node, request, MESSAGE_UNREADABLE);
@@ -351,7 +351,7 @@ static void begin_write(struct node *node, struct request *request)
     assert(request->self >= 0);
     request->stage = REQUEST_WRITING;
     request->write_us = node->now_us;
-    request->write_op.key = (struct store_key){.space = owner ? STORE_OWN : STORE_KEPT,
+    request->write_op.key = (struct store_key){.space = owner ? STORE_OWN : STORE_HINT,
                                                .partition = request->partition,
                                                .position = request->position,
                                                .bucket = request->bucket,

@@ -65,7 +65,7 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
         if (member->removed || member->id == node->config.node_id || is_shown(metrics, shown->name))
             continue;
         shown->routed_around = !peer_usable(peer);
-        shown->hints = node->store ? store_kept_count(node->store, member->id) : 0;
+        shown->hints = node->store ? store_hints_count(node->store, member->id) : 0;
         if (shown->hints > 0 && node->hints.since_ms[i] > 0)
             shown->hints_age_us = (node->now_ms - node->hints.since_ms[i]) * 1000;
         if (peer) {

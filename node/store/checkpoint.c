@@ -20,7 +20,7 @@ void store_checkpoint_fini(struct store_checkpoint *checkpoint)
 uint64_t store_checkpoint_bytes(const struct store *store)
 {
     return store->index.count * CHECKPOINT_ENTRY_SIZE +
-           (uint64_t)store->kept.count * CHECKPOINT_KEPT_SIZE + store->kept.name_bytes;
+           (uint64_t)store->kept.count * CHECKPOINT_HINT_SIZE + store->kept.name_bytes;
 }
 
 /* How much log a start may have to read: four segments, or what takes as long as the checkpoint. */
@@ -103,7 +103,7 @@ static void encode_entry(uint8_t *at, const struct entry *entry)
     (void)put64(at, entry->hash);
 }
 
-static void encode_kept(struct buffer *object, const struct kept *kept)
+static void encode_hint(struct buffer *object, const struct hint *kept)
 {
     buffer_append_u16(object, kept->partition);
     buffer_append_u8(object, kept->target_count);
@@ -132,13 +132,13 @@ static void encode_shard(const struct store *store, unsigned number, struct buff
     }
     for (uint32_t slot = 0; slot < shard->slots; slot++) {
         const struct entry *entry = &shard->at[slot];
-        const struct kept *kept;
+        const struct hint *kept;
 
-        if (entry->size == 0 || (entry->flags & (ENTRY_KEPT | ENTRY_ERASED)) != ENTRY_KEPT)
+        if (entry->size == 0 || (entry->flags & (ENTRY_HINT | ENTRY_ERASED)) != ENTRY_HINT)
             continue;
-        kept = store_kept_find_sequence(&store->kept, entry->position, entry->sequence);
+        kept = store_hints_find_sequence(&store->kept, entry->position, entry->sequence);
         assert(kept != NULL);
-        encode_kept(object, kept);
+        encode_hint(object, kept);
     }
 }
 
@@ -162,7 +162,7 @@ static void append(struct store *store, enum log_kind kind)
     store->checkpoint.offset += size;
 }
 
-static void begin(struct store *store)
+static void begin_round(struct store *store)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
 
@@ -272,7 +272,7 @@ static void unlink_file(uint64_t file, uint64_t write, struct effects *effects)
                 bytes_of(NULL, 0));
 }
 
-static void end(struct store *store, struct effects *effects)
+static void end_round(struct store *store, struct effects *effects)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
 
@@ -301,7 +301,7 @@ static void go_on(struct store *store, struct effects *effects)
     else if (checkpoint->state == CHECKPOINT_COVER && synced)
         close_round(store);
     else if (checkpoint->state == CHECKPOINT_CLOSED && synced)
-        end(store, effects);
+        end_round(store, effects);
 }
 
 void store_checkpoint_turn(struct store *store, struct effects *effects)
@@ -312,7 +312,7 @@ void store_checkpoint_turn(struct store *store, struct effects *effects)
     if (checkpoint->state == CHECKPOINT_IDLE) {
         if (store->compaction.state != COMPACTION_IDLE || !store_checkpoint_due(store))
             return;
-        begin(store);
+        begin_round(store);
     }
     go_on(store, effects);
     if (checkpoint->write == before)

@@ -16,7 +16,7 @@
 enum {
     CHECKPOINT_ROOT_SIZE = 4096, /* of the file: slices begin behind it */
     CHECKPOINT_ENTRY_SIZE = 44,
-    CHECKPOINT_KEPT_SIZE = 30, /* beside bucket and key, with three targets */
+    CHECKPOINT_HINT_SIZE = 30, /* beside bucket and key, with three targets */
     CHECKPOINT_SEGMENT_SIZE = 25,
 };
 

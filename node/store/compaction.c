@@ -86,7 +86,7 @@ static void take_dead(struct store_compaction *compaction, const struct log_reco
     compaction->dead[compaction->dead_count++] =
         (struct compaction_dead){.position = entry->position,
                                  .fingerprint = entry->fingerprint,
-                                 .kept = (entry->flags & ENTRY_KEPT) != 0};
+                                 .kept = (entry->flags & ENTRY_HINT) != 0};
 }
 
 static bool lies_at(const struct entry *entry, uint64_t segment, uint64_t offset)
@@ -157,7 +157,7 @@ static void forget_items(struct store_compaction *compaction)
     compaction->item_count = compaction->item_capacity = 0;
 }
 
-static void end(struct store_compaction *compaction)
+static void end_compaction(struct store_compaction *compaction)
 {
     mem_free(compaction->dead);
     compaction->dead = NULL;
@@ -208,7 +208,7 @@ static void end_copies(struct store *store, struct effects *effects)
     compaction->write = store->writer.last_number;
     compaction->state = COMPACTION_COPIED;
     if (kept == 0)
-        end(compaction);
+        end_compaction(compaction);
     else
         store_writer_hurry(compaction->write, effects);
 }
@@ -298,7 +298,7 @@ static void begin_victim(struct store *store)
 }
 
 /* The next item that is no record of a key; takes those before it, several at a time: their entries
- * in the index are in no cache (store_index.h). */
+ * in the index are in no cache (index.h). */
 static struct scan_item take_records(struct store *store)
 {
     struct scan_item items[COUNT_AHEAD];
@@ -354,7 +354,7 @@ static void scan_on(struct store *store, struct effects *effects)
     compaction->state = COMPACTION_COPY;
 }
 
-static void begin(struct store *store, struct effects *effects)
+static void begin_compaction(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
     struct store_victims *victims = &compaction->victims;
@@ -411,7 +411,7 @@ static void abandon(struct store_compaction *compaction)
 {
     forget_items(compaction);
     memset(compaction->buckets, 0, sizeof(compaction->buckets));
-    end(compaction);
+    end_compaction(compaction);
 }
 
 static void give_up(struct store *store, struct effects *effects)
@@ -465,7 +465,7 @@ static void count_on(struct store *store)
             store_state_one_older_less(store, entry);
     }
     if (compaction->dead_count == 0)
-        end(compaction);
+        end_compaction(compaction);
 }
 
 bool store_compaction_has_work(const struct store *store)
@@ -497,7 +497,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     if (compaction->state == COMPACTION_COUNT)
         count_on(store);
     if (compaction->state == COMPACTION_IDLE)
-        begin(store, effects);
+        begin_compaction(store, effects);
     work_on(store, effects);
 }
 

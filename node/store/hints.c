@@ -10,30 +10,30 @@ enum {
     WALK_MAX = 1 << 16, /* slots that one call looks at: a third of a millisecond */
 };
 
-void store_kept_fini(struct store_kept *kept)
+void store_hints_fini(struct store_hints *kept)
 {
     for (uint32_t i = 0; i < kept->count; i++)
         mem_free(kept->slots[i].name);
     mem_free(kept->slots);
     mem_free(kept->heads);
     mem_free(kept->targets);
-    *kept = (struct store_kept){0};
+    *kept = (struct store_hints){0};
 }
 
-static uint32_t *head_of(const struct store_kept *kept, uint64_t position)
+static uint32_t *head_of(const struct store_hints *kept, uint64_t position)
 {
     /* Mixed, as keys may crowd in one part of the ring. */
     return &kept->heads[position * UINT64_C(0x9e3779b97f4a7c15) >> (64 - kept->head_bits)];
 }
 
-static bool same_key(const struct kept *slot, const struct store_key *key)
+static bool same_key(const struct hint *slot, const struct store_key *key)
 {
     return slot->position == key->position &&
            bytes_equal(bytes_of(slot->name, slot->bucket_size), key->bucket) &&
            bytes_equal(bytes_of(slot->name + slot->bucket_size, slot->key_size), key->key);
 }
 
-struct kept *store_kept_find(const struct store_kept *kept, const struct store_key *key)
+struct hint *store_hints_find(const struct store_hints *kept, const struct store_key *key)
 {
     if (kept->count == 0)
         return NULL;
@@ -44,8 +44,8 @@ struct kept *store_kept_find(const struct store_kept *kept, const struct store_k
     return NULL;
 }
 
-struct kept *store_kept_find_sequence(const struct store_kept *kept, uint64_t position,
-                                      uint64_t sequence)
+struct hint *store_hints_find_sequence(const struct store_hints *kept, uint64_t position,
+                                       uint64_t sequence)
 {
     uint32_t at = kept->count ? *head_of(kept, position) : 0;
 
@@ -57,15 +57,15 @@ struct kept *store_kept_find_sequence(const struct store_kept *kept, uint64_t po
 
 static uint64_t cost(size_t bucket_size, size_t key_size, uint64_t size)
 {
-    return size + sizeof(struct kept) + bucket_size + key_size;
+    return size + sizeof(struct hint) + bucket_size + key_size;
 }
 
-uint64_t store_kept_cost(const struct store_record *record, uint64_t size)
+uint64_t store_hints_cost(const struct store_record *record, uint64_t size)
 {
     return cost(record->key.bucket.size, record->key.key.size, size);
 }
 
-static struct kept_target *find_target(const struct store_kept *kept, uint64_t target)
+static struct hint_target *find_target(const struct store_hints *kept, uint64_t target)
 {
     for (unsigned t = 0; t < kept->target_count; t++) {
         if (kept->targets[t].target == target)
@@ -74,20 +74,20 @@ static struct kept_target *find_target(const struct store_kept *kept, uint64_t t
     return NULL;
 }
 
-static struct kept_target *add_target(struct store_kept *kept, uint64_t target)
+static struct hint_target *add_target(struct store_hints *kept, uint64_t target)
 {
     if (kept->target_count == kept->target_capacity) {
         kept->target_capacity = MAX(8U, kept->target_capacity * 2);
         kept->targets = mem_resize(kept->targets, kept->target_capacity, sizeof(*kept->targets));
     }
-    kept->targets[kept->target_count] = (struct kept_target){.target = target};
+    kept->targets[kept->target_count] = (struct hint_target){.target = target};
     return &kept->targets[kept->target_count++];
 }
 
-static void count_targets(struct store_kept *kept, const struct kept *slot)
+static void count_targets(struct store_hints *kept, const struct hint *slot)
 {
     for (unsigned i = 0; i < slot->target_count; i++) {
-        struct kept_target *target = find_target(kept, slot->targets[i]);
+        struct hint_target *target = find_target(kept, slot->targets[i]);
 
         if (!target)
             target = add_target(kept, slot->targets[i]);
@@ -95,10 +95,10 @@ static void count_targets(struct store_kept *kept, const struct kept *slot)
     }
 }
 
-static void uncount_targets(struct store_kept *kept, const struct kept *slot)
+static void uncount_targets(struct store_hints *kept, const struct hint *slot)
 {
     for (unsigned i = 0; i < slot->target_count; i++) {
-        struct kept_target *target = find_target(kept, slot->targets[i]);
+        struct hint_target *target = find_target(kept, slot->targets[i]);
 
         assert(target != NULL);
         if (--target->count == 0)
@@ -106,28 +106,28 @@ static void uncount_targets(struct store_kept *kept, const struct kept *slot)
     }
 }
 
-static void rehash(struct store_kept *kept)
+static void rehash(struct store_hints *kept)
 {
     kept->head_bits = kept->head_bits ? kept->head_bits + 1 : HEAD_BITS_MIN;
     mem_free(kept->heads);
     kept->heads = mem_alloc(sizeof(*kept->heads) << kept->head_bits);
     for (uint32_t i = 0; i < kept->count; i++) {
-        struct kept *slot = &kept->slots[i];
+        struct hint *slot = &kept->slots[i];
 
         slot->next = *head_of(kept, slot->position);
         *head_of(kept, slot->position) = i + 1;
     }
 }
 
-static void resize(struct store_kept *kept, uint32_t capacity)
+static void resize(struct store_hints *kept, uint32_t capacity)
 {
     kept->slots = mem_resize(kept->slots, capacity, sizeof(*kept->slots));
     kept->capacity = capacity;
 }
 
-static struct kept *add(struct store_kept *kept, const struct store_key *key)
+static struct hint *add(struct store_hints *kept, const struct store_key *key)
 {
-    struct kept *slot;
+    struct hint *slot;
 
     assert(kept->count < UINT32_MAX);
     if (kept->head_bits == 0 || kept->count >> kept->head_bits != 0)
@@ -135,7 +135,7 @@ static struct kept *add(struct store_kept *kept, const struct store_key *key)
     if (kept->count == kept->capacity)
         resize(kept, MAX((uint32_t)CAPACITY_MIN, kept->capacity + kept->capacity / 2));
     slot = &kept->slots[kept->count++];
-    *slot = (struct kept){
+    *slot = (struct hint){
         .position = key->position,
         .partition = (uint16_t)key->partition,
         .bucket_size = (uint8_t)key->bucket.size,
@@ -153,10 +153,10 @@ static struct kept *add(struct store_kept *kept, const struct store_key *key)
     return slot;
 }
 
-void store_kept_set(struct store_kept *kept, const struct store_record *record, uint64_t sequence,
-                    uint64_t size)
+void store_hints_set(struct store_hints *kept, const struct store_record *record, uint64_t sequence,
+                     uint64_t size)
 {
-    struct kept *slot = store_kept_find(kept, &record->key);
+    struct hint *slot = store_hints_find(kept, &record->key);
 
     assert(sequence != 0);
     if (!slot)
@@ -172,7 +172,7 @@ void store_kept_set(struct store_kept *kept, const struct store_record *record, 
 }
 
 /* What leads to the slot of this number. */
-static uint32_t *link_to(const struct store_kept *kept, uint32_t number)
+static uint32_t *link_to(const struct store_hints *kept, uint32_t number)
 {
     uint32_t *link = head_of(kept, kept->slots[number - 1].position);
 
@@ -183,7 +183,7 @@ static uint32_t *link_to(const struct store_kept *kept, uint32_t number)
 
 /* The last one takes its place, so that after an outage neither memory nor walks are for copies
  * that are gone. */
-static void drop(struct store_kept *kept, struct kept *slot)
+static void drop(struct store_hints *kept, struct hint *slot)
 {
     uint32_t number = (uint32_t)(slot - kept->slots) + 1;
 
@@ -201,38 +201,38 @@ static void drop(struct store_kept *kept, struct kept *slot)
         resize(kept, kept->capacity / 2);
 }
 
-void store_kept_remove(struct store_kept *kept, const struct store_key *key)
+void store_hints_remove(struct store_hints *kept, const struct store_key *key)
 {
-    struct kept *slot = store_kept_find(kept, key);
+    struct hint *slot = store_hints_find(kept, key);
 
     if (slot)
         drop(kept, slot);
 }
 
-void store_kept_remove_sequence(struct store_kept *kept, uint64_t position, uint64_t sequence)
+void store_hints_remove_sequence(struct store_hints *kept, uint64_t position, uint64_t sequence)
 {
-    struct kept *slot = store_kept_find_sequence(kept, position, sequence);
+    struct hint *slot = store_hints_find_sequence(kept, position, sequence);
 
     if (slot)
         drop(kept, slot);
 }
 
-uint64_t store_kept_memory(const struct store_kept *kept)
+uint64_t store_hints_memory(const struct store_hints *kept)
 {
-    return kept->capacity * sizeof(struct kept) + (sizeof(*kept->heads) << kept->head_bits) +
+    return kept->capacity * sizeof(struct hint) + (sizeof(*kept->heads) << kept->head_bits) +
            kept->name_bytes + (uint64_t)kept->count * NAME_OVERHEAD;
 }
 
-uint64_t store_kept_for(const struct store_kept *kept, uint64_t target)
+uint64_t store_hints_for(const struct store_hints *kept, uint64_t target)
 {
-    const struct kept_target *found = find_target(kept, target);
+    const struct hint_target *found = find_target(kept, target);
 
     if (target == 0)
         return kept->count;
     return found ? found->count : 0;
 }
 
-static bool is_for(const struct kept *slot, const struct store_target *target)
+static bool is_for(const struct hint *slot, const struct store_target *target)
 {
     for (unsigned i = 0; i < slot->target_count; i++) {
         if (slot->targets[i] == target->id)
@@ -241,13 +241,13 @@ static bool is_for(const struct kept *slot, const struct store_target *target)
     return false;
 }
 
-bool store_kept_walk(const struct store_kept *kept, const struct store_target *target,
-                     uint64_t *cursor, struct store_record *ret_record)
+bool store_hints_walk(const struct store_hints *kept, const struct store_target *target,
+                      uint64_t *cursor, struct store_record *ret_record)
 {
     /* From the last to the first: so whatever takes the place of one that is gone was looked at. */
     uint64_t left = *cursor ? MIN(*cursor - 1, (uint64_t)kept->count) : kept->count;
     const uint64_t stop = left - MIN(left, (uint64_t)WALK_MAX);
-    const struct kept *slot = NULL;
+    const struct hint *slot = NULL;
 
     while (!slot && left > stop)
         slot = is_for(&kept->slots[--left], target) ? &kept->slots[left] : NULL;
@@ -255,7 +255,7 @@ bool store_kept_walk(const struct store_kept *kept, const struct store_target *t
     if (!slot)
         return false;
     *ret_record = (struct store_record){
-        .key = {.space = STORE_KEPT,
+        .key = {.space = STORE_HINT,
                 .partition = slot->partition,
                 .position = slot->position,
                 .bucket = bytes_of(slot->name, slot->bucket_size),

@@ -6,7 +6,7 @@
 
 #include "node/store/store.h"
 
-struct kept {
+struct hint {
     uint64_t sequence;
     uint64_t position;
     uint32_t size; /* of the record in the log */
@@ -17,41 +17,41 @@ struct kept {
     uint8_t *name; /* the bucket, then the key */
 };
 
-struct kept_target {
+struct hint_target {
     uint64_t target, count;
 };
 
-struct store_kept {     /* all zeroes: none */
-    struct kept *slots; /* without gaps */
+struct store_hints {    /* all zeroes: none */
+    struct hint *slots; /* without gaps */
     uint32_t count, capacity;
     uint32_t *heads; /* slot + 1 by a hash of the position */
     unsigned head_bits;
     uint64_t bytes;      /* of the records, and of the keys in memory */
     uint64_t name_bytes; /* of buckets and keys */
     unsigned target_count, target_capacity;
-    struct kept_target *targets; /* whom copies are for */
+    struct hint_target *targets; /* whom copies are for */
 };
 
-void store_kept_fini(struct store_kept *kept);
+void store_hints_fini(struct store_hints *kept);
 
 /* NULL: none of this key. */
-struct kept *store_kept_find(const struct store_kept *kept, const struct store_key *key);
+struct hint *store_hints_find(const struct store_hints *kept, const struct store_key *key);
 
 /* The copy with this sequence. */
-struct kept *store_kept_find_sequence(const struct store_kept *kept, uint64_t position,
-                                      uint64_t sequence);
+struct hint *store_hints_find_sequence(const struct store_hints *kept, uint64_t position,
+                                       uint64_t sequence);
 
 /* What one copy counts for in `bytes`. */
-uint64_t store_kept_cost(const struct store_record *record, uint64_t size);
+uint64_t store_hints_cost(const struct store_record *record, uint64_t size);
 
 /* Adds the copy or replaces the one of the same key. `size`: of the record in the log. */
-void store_kept_set(struct store_kept *kept, const struct store_record *record, uint64_t sequence,
-                    uint64_t size);
-void store_kept_remove(struct store_kept *kept, const struct store_key *key);
-void store_kept_remove_sequence(struct store_kept *kept, uint64_t position, uint64_t sequence);
+void store_hints_set(struct store_hints *kept, const struct store_record *record, uint64_t sequence,
+                     uint64_t size);
+void store_hints_remove(struct store_hints *kept, const struct store_key *key);
+void store_hints_remove_sequence(struct store_hints *kept, uint64_t position, uint64_t sequence);
 
-uint64_t store_kept_memory(const struct store_kept *kept);               /* about */
-uint64_t store_kept_for(const struct store_kept *kept, uint64_t target); /* 0: all */
-/* As store_kept_next (store.h). */
-bool store_kept_walk(const struct store_kept *kept, const struct store_target *target,
-                     uint64_t *cursor, struct store_record *ret_record);
+uint64_t store_hints_memory(const struct store_hints *kept);               /* about */
+uint64_t store_hints_for(const struct store_hints *kept, uint64_t target); /* 0: all */
+/* As store_hints_next (store.h). */
+bool store_hints_walk(const struct store_hints *kept, const struct store_target *target,
+                      uint64_t *cursor, struct store_record *ret_record);

@@ -116,7 +116,7 @@ struct entry *store_index_find(const struct store_index *index, uint64_t positio
     for (uint32_t slot = seek(shard, position); holds(shard, slot, position); slot++) {
         struct entry *entry = &shard->at[slot];
 
-        if (entry->fingerprint == fingerprint && ((entry->flags & ENTRY_KEPT) != 0) == kept)
+        if (entry->fingerprint == fingerprint && ((entry->flags & ENTRY_HINT) != 0) == kept)
             return entry;
     }
     return NULL;

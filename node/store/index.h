@@ -27,7 +27,7 @@ enum {
 #define INDEX_SEQUENCE_MAX ((UINT64_C(1) << 56) - 1) /* a million a second for 2,000 years */
 
 enum entry_flag {
-    ENTRY_KEPT = 1 << 0,       /* STORE_KEPT */
+    ENTRY_HINT = 1 << 0,       /* STORE_HINT */
     ENTRY_ERASED = 1 << 1,     /* the newest record is a removal, or marks one */
     ENTRY_UNREADABLE = 1 << 2, /* the newest record is known to be damaged */
 };

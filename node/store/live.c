@@ -10,7 +10,7 @@ uint32_t store_state_fingerprint(const struct store *store, const struct store_k
 
 struct entry *store_state_find(const struct store *store, const struct store_key *key)
 {
-    return store_index_find(&store->index, key->position, key->space == STORE_KEPT,
+    return store_index_find(&store->index, key->position, key->space == STORE_HINT,
                             store_state_fingerprint(store, key));
 }
 
@@ -23,7 +23,7 @@ static void count(struct store *store, const struct entry *entry, bool added)
 {
     uint64_t one = added ? 1 : -UINT64_C(1);
 
-    if (!(entry->flags & (ENTRY_ERASED | ENTRY_KEPT)))
+    if (!(entry->flags & (ENTRY_ERASED | ENTRY_HINT)))
         store->own += one;
     store_tree_count(&store->tree, entry, added);
     if (entry->flags & ENTRY_UNREADABLE)
@@ -53,7 +53,7 @@ bool store_state_recount(struct store *store)
 
 static uint8_t flags_of(const struct log_record *record)
 {
-    unsigned kept = record->record.key.space == STORE_KEPT ? ENTRY_KEPT : 0;
+    unsigned kept = record->record.key.space == STORE_HINT ? ENTRY_HINT : 0;
     unsigned erased = record->kind == LOG_ERASE ? ENTRY_ERASED : 0;
     unsigned unreadable = record->kind == LOG_UNREADABLE ? ENTRY_UNREADABLE : 0;
 
@@ -66,7 +66,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     const struct store_key *key = &record->record.key;
     uint32_t fingerprint = store_state_fingerprint(store, key);
     struct entry *entry =
-        store_index_find(&store->index, key->position, key->space == STORE_KEPT, fingerprint);
+        store_index_find(&store->index, key->position, key->space == STORE_HINT, fingerprint);
     struct entry set = {
         .position = key->position,
         .hash = tree_hash(key->position, record->record.object),
@@ -90,17 +90,17 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
         store_index_add(&store->index, &set);
     }
     count(store, &set, true);
-    if (key->space == STORE_KEPT && record->kind == LOG_ERASE)
-        store_kept_remove(&store->kept, key);
-    else if (key->space == STORE_KEPT)
-        store_kept_set(&store->kept, &record->record, record->sequence, set.size);
+    if (key->space == STORE_HINT && record->kind == LOG_ERASE)
+        store_hints_remove(&store->kept, key);
+    else if (key->space == STORE_HINT)
+        store_hints_set(&store->kept, &record->record, record->sequence, set.size);
 }
 
 void store_state_drop(struct store *store, struct entry *entry)
 {
     count(store, entry, false);
-    if (entry->flags & ENTRY_KEPT)
-        store_kept_remove_sequence(&store->kept, entry->position, entry->sequence);
+    if (entry->flags & ENTRY_HINT)
+        store_hints_remove_sequence(&store->kept, entry->position, entry->sequence);
     store_index_remove(&store->index, entry);
 }
 

@@ -36,7 +36,7 @@ struct store {
     struct store_tree tree;
     struct store_segments segments;
     struct store_writer writer;
-    struct store_kept kept;
+    struct store_hints kept;
     struct store_recovery *recovery; /* NULL: the store is open */
     struct store_compaction compaction;
     struct store_checkpoint checkpoint;

@@ -29,7 +29,7 @@ void store_load_reject(struct store *store, struct store_load *load)
 {
     store_index_fini(&store->index);
     store_tree_reset(&store->tree, store->options.partitions);
-    store_kept_fini(&store->kept);
+    store_hints_fini(&store->kept);
     mem_free(load->segments);
     load->segments = NULL;
     load->segment_count = 0;
@@ -85,9 +85,9 @@ static struct entry decode_entry(const uint8_t *at)
     };
 }
 
-static void take_kept(struct store *store, const struct entry *entry, struct reader *reader)
+static void take_hint(struct store *store, const struct entry *entry, struct reader *reader)
 {
-    struct store_record record = {.key = {.space = STORE_KEPT, .position = entry->position}};
+    struct store_record record = {.key = {.space = STORE_HINT, .position = entry->position}};
     size_t bucket_size, key_size;
 
     record.key.partition = reader_u16(reader);
@@ -103,12 +103,12 @@ static void take_kept(struct store *store, const struct entry *entry, struct rea
     record.key.bucket = reader_bytes(reader, bucket_size);
     record.key.key = reader_bytes(reader, key_size);
     if (!reader->failed && key_size <= KEY_SIZE_MAX)
-        store_kept_set(&store->kept, &record, entry->sequence, entry->size);
+        store_hints_set(&store->kept, &record, entry->sequence, entry->size);
 }
 
-static bool is_kept(const struct entry *entry)
+static bool is_hint(const struct entry *entry)
 {
-    return (entry->flags & (ENTRY_KEPT | ENTRY_ERASED)) == ENTRY_KEPT;
+    return (entry->flags & (ENTRY_HINT | ENTRY_ERASED)) == ENTRY_HINT;
 }
 
 static bool sane(const struct entry *entry, unsigned shard, uint64_t former)
@@ -140,13 +140,13 @@ static void take_shard(struct store *store, struct store_load *load, struct read
         former = entry.position;
         (void)store_index_add(&store->index, &entry);
         load->erased += (entry.flags & ENTRY_ERASED) != 0;
-        kept |= is_kept(&entry);
+        kept |= is_hint(&entry);
     }
     for (uint32_t i = 0; kept && i < count && !reader->failed; i++) {
         struct entry entry = decode_entry(entries.data + (size_t)i * CHECKPOINT_ENTRY_SIZE);
 
-        if (is_kept(&entry))
-            take_kept(store, &entry, reader);
+        if (is_hint(&entry))
+            take_hint(store, &entry, reader);
     }
     load->entries += count;
 }

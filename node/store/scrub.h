@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The scrub reads the synced log again, oldest segment first, to find damage that no request meets.
- * It hands segments with damage to store_mend.h, and corrects wrong hashes in the index.
+ * It hands segments with damage to mend.h, and corrects wrong hashes in the index.
  * Private to node/store*.c. */
 #pragma once
 

@@ -76,7 +76,7 @@ void store_free(struct store *store)
     store_checkpoint_fini(&store->checkpoint);
     store_scan_fini(&store->scrub.scan);
     store_writer_fini(&store->writer);
-    store_kept_fini(&store->kept);
+    store_hints_fini(&store->kept);
     store_index_fini(&store->index);
     mem_free(store->tree.leaves);
     store_segments_fini(&store->segments);
@@ -431,7 +431,7 @@ static int room_for(struct store *store, const struct store_record *record)
 {
     const struct store_options *options = &store->options;
     uint64_t size = log_record_size(record), unsynced = store_writer_unsynced(&store->writer);
-    const struct kept *kept;
+    const struct hint *kept;
     uint64_t former = 0;
 
     if (store->failed || options->read_only)
@@ -445,10 +445,10 @@ static int room_for(struct store *store, const struct store_record *record)
         return STORE_E_FULL;
     if (record->key.space == STORE_OWN)
         return 0;
-    kept = store_kept_find(&store->kept, &record->key);
+    kept = store_hints_find(&store->kept, &record->key);
     if (kept)
-        former = store_kept_cost(record, kept->size);
-    if (store->kept.bytes - former + store_kept_cost(record, size) <= options->kept_bytes_max)
+        former = store_hints_cost(record, kept->size);
+    if (store->kept.bytes - former + store_hints_cost(record, size) <= options->kept_bytes_max)
         return 0;
     /* A damaged hint cannot be delivered until it is replaced. */
     if (kept && store_state_find(store, &record->key)->flags & ENTRY_UNREADABLE)
@@ -513,22 +513,22 @@ int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_
 
 /* --- Queries --- */
 
-bool store_kept_next(struct store *store, const struct store_target *target, uint64_t *cursor,
-                     struct store_record *ret_record)
+bool store_hints_next(struct store *store, const struct store_target *target, uint64_t *cursor,
+                      struct store_record *ret_record)
 {
-    return store_kept_walk(&store->kept, target, cursor, ret_record);
+    return store_hints_walk(&store->kept, target, cursor, ret_record);
 }
 
-uint64_t store_kept_count(const struct store *store, uint64_t target)
+uint64_t store_hints_count(const struct store *store, uint64_t target)
 {
-    return store_kept_for(&store->kept, target);
+    return store_hints_for(&store->kept, target);
 }
 
-bool store_kept_targets(const struct store *store, struct store_record *record)
+bool store_hints_targets(const struct store *store, struct store_record *record)
 {
-    const struct kept *kept = store_kept_find(&store->kept, &record->key);
+    const struct hint *kept = store_hints_find(&store->kept, &record->key);
 
-    if (!kept || record->key.space != STORE_KEPT)
+    if (!kept || record->key.space != STORE_HINT)
         return false;
     record->target_count = kept->target_count;
     memcpy(record->targets, kept->targets, sizeof(record->targets));
@@ -538,7 +538,7 @@ bool store_kept_targets(const struct store *store, struct store_record *record)
 uint64_t store_memory(const struct store *store)
 {
     return sizeof(*store) + store->index.slots * sizeof(struct entry) +
-           store_kept_memory(&store->kept) + store_writer_unsynced(&store->writer) +
+           store_hints_memory(&store->kept) + store_writer_unsynced(&store->writer) +
            store->compaction.held.capacity +
            store->compaction.dead_capacity * sizeof(struct compaction_dead);
 }

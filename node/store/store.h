@@ -22,7 +22,7 @@ enum {
 
 /* Two records of one key may exist: what this node owns, and the copy it keeps for owners that
  * were down (R-hint). */
-enum store_space { STORE_OWN = 0, STORE_KEPT = 1 };
+enum store_space { STORE_OWN = 0, STORE_HINT = 1 };
 
 enum store_outcome {
     STORE_E_ABSENT = 1, /* nothing there */
@@ -50,7 +50,7 @@ struct store_record {
     struct store_key key;
     struct actor mint;     /* R-actor: the actor this run may mint under; e 0: none. Meaningless
                               unless mint.run is the current run */
-    unsigned target_count; /* STORE_KEPT: for whom, node ids */
+    unsigned target_count; /* STORE_HINT: for whom, node ids */
     uint64_t targets[STORE_TARGETS_MAX];
     struct bytes object; /* encoded */
     bool essential;      /* put: makes room in the end (a tombstone): goes into the reserve */
@@ -203,11 +203,11 @@ struct store_target {
 /* Kept copies for one of them, in no particular order but each visited, as a rule once: start with
  * *cursor = 0. False: at the end, where it is 0 again, or after looking at many that are for
  * others; go on later. Of the record's object only the size is filled, about: use store_read. */
-bool store_kept_next(struct store *store, const struct store_target *target, uint64_t *cursor,
-                     struct store_record *ret_record);
-uint64_t store_kept_count(const struct store *store, uint64_t target); /* target 0: all */
+bool store_hints_next(struct store *store, const struct store_target *target, uint64_t *cursor,
+                      struct store_record *ret_record);
+uint64_t store_hints_count(const struct store *store, uint64_t target); /* target 0: all */
 /* Fills in for whom the copy of record->key is kept, be it unreadable. False: there is none. */
-bool store_kept_targets(const struct store *store, struct store_record *record);
+bool store_hints_targets(const struct store *store, struct store_record *record);
 
 /* Free space of the disk: each floor includes those before it. The store itself refuses
  * (STORE_E_FULL) only in RESERVE, and there neither erasures nor what is essential. */

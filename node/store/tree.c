@@ -11,7 +11,7 @@ void store_tree_reset(struct store_tree *tree, unsigned partitions)
 
 static bool is_item(const struct entry *entry)
 {
-    return entry->size != 0 && !(entry->flags & (ENTRY_ERASED | ENTRY_KEPT));
+    return entry->size != 0 && !(entry->flags & (ENTRY_ERASED | ENTRY_HINT));
 }
 
 /* A damaged record differs from every whole one, so the next comparison fetches a copy. */

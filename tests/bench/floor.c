@@ -70,7 +70,7 @@ struct request {
 };
 
 /* An ack that waits until the log is synced as far as `until`. */
-struct held {
+struct deferred {
     uint64_t until;
     struct socket *peer; /* NULL: the coordinator's own */
     uint32_t place;
@@ -80,8 +80,8 @@ static struct {
     int epoll, listener;
     struct floor_log log;
     struct floor_sync sync;
-    struct held *held; /* oldest first */
-    unsigned held_count, held_capacity;
+    struct deferred *held; /* oldest first */
+    unsigned deferred_count, held_capacity;
     unsigned self, turn;
     struct socket *peers[NODES];
     struct socket *dirty[EVENTS_MAX * 4 + NODES];
@@ -215,12 +215,12 @@ static void ack(struct request *request)
 /* Of what was put last. */
 static void hold_ack(struct socket *peer, uint32_t place)
 {
-    if (here.held_count == here.held_capacity) {
+    if (here.deferred_count == here.held_capacity) {
         here.held_capacity = MAX(here.held_capacity * 2, 1024U);
         here.held = mem_resize(here.held, here.held_capacity, sizeof(*here.held));
     }
-    here.held[here.held_count++] =
-        (struct held){.until = here.log.size + here.log.batch.size, .peer = peer, .place = place};
+    here.held[here.deferred_count++] = (struct deferred){
+        .until = here.log.size + here.log.batch.size, .peer = peer, .place = place};
 }
 
 static void begin_put(struct request *request, struct bytes key, struct bytes value, bool synced)
@@ -300,8 +300,8 @@ static void send_held(void)
     const uint64_t synced = floor_sync_end(&here.sync);
     unsigned sent = 0;
 
-    for (; sent < here.held_count && here.held[sent].until <= synced; sent++) {
-        const struct held *held = &here.held[sent];
+    for (; sent < here.deferred_count && here.held[sent].until <= synced; sent++) {
+        const struct deferred *held = &here.held[sent];
 
         if (held->peer) {
             tell(held->peer, &(struct message){.kind = KIND_ACK, .place = held->place},
@@ -310,8 +310,8 @@ static void send_held(void)
             ack(&here.requests[held->place]);
         }
     }
-    here.held_count -= sent;
-    memmove(here.held, here.held + sent, here.held_count * sizeof(*here.held));
+    here.deferred_count -= sent;
+    memmove(here.held, here.held + sent, here.deferred_count * sizeof(*here.held));
 }
 
 /* --- what arrives --- */
@@ -505,7 +505,7 @@ static void meet_peers(unsigned port)
 static void end_turn(void)
 {
     floor_log_write(&here.log);
-    if (here.held_count > 0)
+    if (here.deferred_count > 0)
         floor_sync_begin(&here.sync, &here.log);
     for (unsigned i = 0; i < here.dirty_count; i++) {
         if (here.dirty[i]->peer >= 0)

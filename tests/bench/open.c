@@ -36,7 +36,7 @@ struct bench {
     struct store *store;
     struct effects effects;
     struct event_queue queue;
-    struct held held;
+    struct deferred held;
     int directory;
     bool busy;
     uint64_t keys;
@@ -59,7 +59,7 @@ static void carry_out(struct bench *bench, const struct effect *effect, struct b
     uint64_t reached = effect->after.synced ? bench->disk.synced : bench->disk.written;
 
     if (effect->after.write > reached)
-        held_add(&bench->held, effect, bytes);
+        deferred_add(&bench->held, effect, bytes);
     else if (effect->kind == EFFECT_DISK_WRITE)
         disk_write(&bench->disk, effect, bytes);
     else if (effect->kind == EFFECT_DISK_READ)
@@ -79,7 +79,7 @@ static void carry_out_all(struct bench *bench)
         carry_out(bench, &bench->effects.at[i],
                   effect_bytes(&bench->effects, &bench->effects.at[i]));
     effects_clear(&bench->effects);
-    while (held_next(&bench->held, bench->disk.written, bench->disk.synced, &ready, &bytes))
+    while (deferred_next(&bench->held, bench->disk.written, bench->disk.synced, &ready, &bytes))
         carry_out(bench, ready, bytes);
 }
 
@@ -110,7 +110,7 @@ static void turn(struct bench *bench)
 {
     store_turn_end(bench->store, false, &bench->effects);
     work_off(bench);
-    disk_turn_end(&bench->disk, held_wants_sync(&bench->held, bench->disk.written));
+    disk_turn_end(&bench->disk, deferred_wants_sync(&bench->held, bench->disk.written));
     (void)ev_run(bench->loop, EVRUN_NOWAIT);
 }
 

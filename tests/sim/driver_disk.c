@@ -19,17 +19,17 @@ void driver_hold(struct driver_part *part, const struct effect *effect, struct b
 {
     if (part->disk_failed)
         return;
-    if (part->held_count == part->held_capacity) {
+    if (part->deferred_count == part->held_capacity) {
         part->held_capacity = MAX(16U, part->held_capacity * 2);
         part->held = mem_resize(part->held, part->held_capacity, sizeof(*part->held));
     }
-    part->held[part->held_count++] = (struct driver_held){
+    part->held[part->deferred_count++] = (struct driver_held){
         .effect = *effect, .bytes = bytes_of(mem_copy(bytes.data, bytes.size), bytes.size)};
 }
 
 bool driver_hold_close(struct driver_part *part, const struct effect *effect)
 {
-    for (unsigned i = part->held_count; i > 0; i--) {
+    for (unsigned i = part->deferred_count; i > 0; i--) {
         struct effect close = *effect;
 
         if (part->held[i - 1].effect.kind != EFFECT_CLIENT_SEND ||
@@ -47,7 +47,7 @@ static void release(struct driver *driver, struct driver_part *part)
 {
     unsigned kept = 0;
 
-    for (unsigned i = 0; i < part->held_count; i++) {
+    for (unsigned i = 0; i < part->deferred_count; i++) {
         struct driver_held held = part->held[i];
         uint64_t reached = held.effect.after.synced ? part->synced : part->written;
 
@@ -58,14 +58,14 @@ static void release(struct driver *driver, struct driver_part *part)
         driver_carry_out(driver, part, &held.effect, held.bytes);
         mem_free((void *)held.bytes.data);
     }
-    part->held_count = kept;
+    part->deferred_count = kept;
 }
 
 static void drop_held(struct driver_part *part)
 {
-    for (unsigned i = 0; i < part->held_count; i++)
+    for (unsigned i = 0; i < part->deferred_count; i++)
         mem_free((void *)part->held[i].bytes.data);
-    part->held_count = 0;
+    part->deferred_count = 0;
 }
 
 static void drop_writes(struct driver_part *part)
@@ -105,7 +105,7 @@ static void add_write(struct driver *driver, struct driver_part *part, const str
 /* Clients whose answers are dropped are closed: they need not wait for their timeouts. */
 static void close_unanswered(struct driver *driver, struct driver_part *part)
 {
-    for (unsigned i = 0; i < part->held_count; i++) {
+    for (unsigned i = 0; i < part->deferred_count; i++) {
         struct effect close = part->held[i].effect;
 
         if (close.kind != EFFECT_CLIENT_SEND)
@@ -158,7 +158,7 @@ void driver_want_sync(struct driver *driver, struct driver_part *part)
 
     if (part->syncing || part->synced == part->written || part->disk_failed)
         return;
-    for (unsigned i = 0; i < part->held_count && !wanted; i++)
+    for (unsigned i = 0; i < part->deferred_count && !wanted; i++)
         wanted =
             part->held[i].effect.after.synced && part->held[i].effect.after.write <= part->written;
     if (!wanted)

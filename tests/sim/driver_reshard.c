@@ -19,7 +19,7 @@ struct target { /* a store that is being written */
     unsigned records; /* put since the last turn */
 };
 
-struct redealing {
+struct resharding {
     struct driver *driver;
     struct machine *machine;
     unsigned to; /* loops */
@@ -62,24 +62,24 @@ static bool end_turn(struct target *target)
     return more;
 }
 
-static void put(struct redealing *redealing, const struct store_record *record, bool readable)
+static void put(struct resharding *resharding, const struct store_record *record, bool readable)
 {
-    struct target *target = &redealing->targets[record->key.partition % redealing->to];
+    struct target *target = &resharding->targets[record->key.partition % resharding->to];
     uint64_t write;
     int r = readable ? store_put(target->store, record, &write)
                      : store_put_unreadable(target->store, record, &write);
 
     assert(r == 0);
-    redealing->records++;
-    redealing->unreadable += !readable;
+    resharding->records++;
+    resharding->unreadable += !readable;
     if (++target->records == TURN_RECORDS)
         (void)end_turn(target);
 }
 
-static void broken(const struct redealing *redealing, const char *what)
+static void broken(const struct resharding *resharding, const char *what)
 {
-    redealing->driver->hooks.broken(redealing->driver->hooks.context, "a store of node %u %s",
-                                    redealing->machine->index, what);
+    resharding->driver->hooks.broken(resharding->driver->hooks.context, "a store of node %u %s",
+                                     resharding->machine->index, what);
 }
 
 /* --- reading --------------------------------------------------------------------------------- */
@@ -96,7 +96,7 @@ static void read_on(struct store_copy *copy, const struct disk *disk)
         store_copy_feed(copy, bytes_of(NULL, 0), ENOENT);
 }
 
-static void copy_segment(struct redealing *redealing, struct inspection *inspection,
+static void copy_segment(struct resharding *resharding, struct inspection *inspection,
                          const struct store_segment *segment, struct store_copy *copy)
 {
     int next = STORE_COPY_E_READ;
@@ -108,45 +108,45 @@ static void copy_segment(struct redealing *redealing, struct inspection *inspect
 
         next = store_copy_next(copy, &record, &readable);
         if (next == 0)
-            put(redealing, &record, readable);
+            put(resharding, &record, readable);
         else if (next == STORE_COPY_E_READ)
             read_on(copy, inspection->disk);
     }
 }
 
-static void copy_store(struct redealing *redealing, const struct store_options *options,
+static void copy_store(struct resharding *resharding, const struct store_options *options,
                        const struct disk *disk)
 {
     CLEANUP(store_copy_fini) struct store_copy copy = {0};
     struct store_segment segments[DISK_FILES_MAX];
     unsigned count = disk_segments(disk, segments);
-    uint64_t records = redealing->records, unreadable = redealing->unreadable;
+    uint64_t records = resharding->records, unreadable = resharding->unreadable;
     struct inspection inspection;
     struct store_status status;
 
     if (!inspection_open(&inspection, disk, options)) {
-        broken(redealing, "does not open");
+        broken(resharding, "does not open");
         return;
     }
     store_status(inspection.store, &status);
-    redealing->state.lost_history |= status.lost_keys;
+    resharding->state.lost_history |= status.lost_keys;
     for (unsigned i = 0; i < count; i++)
         if (segments[i].id < STORE_CHECKPOINT)
-            copy_segment(redealing, &inspection, &segments[i], &copy);
-    if (redealing->records - records != status.keys + status.kept ||
-        redealing->unreadable - unreadable != status.unreadable)
-        broken(redealing, "is not copied wholly");
+            copy_segment(resharding, &inspection, &segments[i], &copy);
+    if (resharding->records - records != status.keys + status.kept ||
+        resharding->unreadable - unreadable != status.unreadable)
+        broken(resharding, "is not copied wholly");
     inspection_close(&inspection);
 }
 
 /* --- small files ----------------------------------------------------------------------------- */
 
 /* False: that store lacks its state. */
-static bool merge_state(struct redealing *redealing, unsigned loop)
+static bool merge_state(struct resharding *resharding, unsigned loop)
 {
     struct bytes bytes =
-        disk_small(&redealing->machine->parts[MACHINE_LOOP + loop].disk, NODE_FILE_STATE);
-    struct store_file *sum = &redealing->state, file;
+        disk_small(&resharding->machine->parts[MACHINE_LOOP + loop].disk, NODE_FILE_STATE);
+    struct store_file *sum = &resharding->state, file;
 
     if (!bytes.data || store_file_decode(bytes, &file) != 0)
         return false;
@@ -163,17 +163,17 @@ static bool merge_state(struct redealing *redealing, unsigned loop)
     return true;
 }
 
-static void write_files(struct redealing *redealing, struct target *target)
+static void write_files(struct resharding *resharding, struct target *target)
 {
     CLEANUP(buffer_fini) struct buffer state = {0};
-    struct store_file file = redealing->state;
+    struct store_file file = resharding->state;
     struct disk *disk = &target->disk;
     struct store_status status;
 
     store_status(target->store, &status);
     file.log_end = status.log_end;
     disk_replace(disk, NODE_FILE_FORMAT,
-                 disk_small(&redealing->machine->parts[MACHINE_LOOP].disk, NODE_FILE_FORMAT));
+                 disk_small(&resharding->machine->parts[MACHINE_LOOP].disk, NODE_FILE_FORMAT));
     store_file_encode(&file, &state);
     small_file_end(&state);
     disk_replace(disk, NODE_FILE_STATE, buffer_bytes(&state));
@@ -181,23 +181,23 @@ static void write_files(struct redealing *redealing, struct target *target)
 
 /* --- all of it ------------------------------------------------------------------------------- */
 
-static void copy_all(struct redealing *redealing)
+static void copy_all(struct resharding *resharding)
 {
-    struct store_options options = {.segment_bytes = redealing->driver->config.segment_bytes,
+    struct store_options options = {.segment_bytes = resharding->driver->config.segment_bytes,
                                     .kept_bytes_max = UINT64_MAX,
                                     .checkpoint_bytes = UINT64_MAX / 2,
-                                    .partitions = redealing->driver->config.partitions,
-                                    .store_id = redealing->state.store_id};
+                                    .partitions = resharding->driver->config.partitions,
+                                    .store_id = resharding->state.store_id};
 
-    for (unsigned i = 0; i < redealing->to; i++) {
-        struct target *target = &redealing->targets[i];
+    for (unsigned i = 0; i < resharding->to; i++) {
+        struct target *target = &resharding->targets[i];
 
-        disk_init(&target->disk, prng_next(&redealing->driver->prng));
+        disk_init(&target->disk, prng_next(&resharding->driver->prng));
         target->store = store_new(&options, NULL, 0, &target->effects);
     }
     options.read_only = true;
-    for (unsigned i = 0; i < redealing->machine->loops; i++) {
-        const struct disk *disk = &redealing->machine->parts[MACHINE_LOOP + i].disk;
+    for (unsigned i = 0; i < resharding->machine->loops; i++) {
+        const struct disk *disk = &resharding->machine->parts[MACHINE_LOOP + i].disk;
         struct store_file file = {0};
         int r = store_file_decode(disk_small(disk, NODE_FILE_STATE), &file);
 
@@ -205,55 +205,55 @@ static void copy_all(struct redealing *redealing)
         options.store_id = file.store_id;
         options.log_end = file.log_end;
         options.machine_crashed =
-            !file.clean && strcmp(file.boot_id, redealing->machine->boot_id) != 0;
-        copy_store(redealing, &options, disk);
+            !file.clean && strcmp(file.boot_id, resharding->machine->boot_id) != 0;
+        copy_store(resharding, &options, disk);
     }
 }
 
-static void finish(struct redealing *redealing, struct target *target)
+static void finish(struct resharding *resharding, struct target *target)
 {
     for (unsigned i = 0; i < SETTLE_ROUNDS_MAX && end_turn(target); i++) {
     }
-    write_files(redealing, target);
+    write_files(resharding, target);
     store_free(target->store);
     effects_fini(&target->effects);
 }
 
 /* The copies take the place of what they were made from; all of it is synced. */
-static void switch_over(struct redealing *redealing)
+static void switch_over(struct resharding *resharding)
 {
-    struct driver *driver = redealing->driver;
-    struct machine *machine = redealing->machine;
+    struct driver *driver = resharding->driver;
+    struct machine *machine = resharding->machine;
 
-    for (unsigned i = 0; i < MAX(machine->loops, redealing->to); i++) {
+    for (unsigned i = 0; i < MAX(machine->loops, resharding->to); i++) {
         struct driver_part *part = &machine->parts[MACHINE_LOOP + i];
 
         disk_fini(&part->disk);
         disk_init(&part->disk, prng_next(&driver->prng));
-        if (i < redealing->to)
-            part->disk = redealing->targets[i].disk;
+        if (i < resharding->to)
+            part->disk = resharding->targets[i].disk;
         part->unsynced_since_us = 0;
         driver->hooks.synced(driver->hooks.context, machine->index, i, UINT64_MAX);
     }
-    machine->loops = redealing->to;
+    machine->loops = resharding->to;
 }
 
-bool driver_redeal(struct driver *driver, unsigned index, unsigned loops)
+bool driver_reshard(struct driver *driver, unsigned index, unsigned loops)
 {
-    struct redealing redealing = {
+    struct resharding resharding = {
         .driver = driver, .machine = &driver->machines[index], .to = loops};
     unsigned states = 0;
 
-    assert(!redealing.machine->running && loops >= 1 && loops <= DRIVER_LOOPS_MAX);
-    for (unsigned i = 0; i < redealing.machine->loops; i++)
-        states += merge_state(&redealing, i);
+    assert(!resharding.machine->running && loops >= 1 && loops <= DRIVER_LOOPS_MAX);
+    for (unsigned i = 0; i < resharding.machine->loops; i++)
+        states += merge_state(&resharding, i);
     if (states == 0) /* there is no store */
-        redealing.machine->loops = loops;
-    if (states < redealing.machine->loops || loops == redealing.machine->loops)
-        return loops == redealing.machine->loops;
-    copy_all(&redealing);
+        resharding.machine->loops = loops;
+    if (states < resharding.machine->loops || loops == resharding.machine->loops)
+        return loops == resharding.machine->loops;
+    copy_all(&resharding);
     for (unsigned i = 0; i < loops; i++)
-        finish(&redealing, &redealing.targets[i]);
-    switch_over(&redealing);
+        finish(&resharding, &resharding.targets[i]);
+    switch_over(&resharding);
     return true;
 }

@@ -412,7 +412,7 @@ int rig_put(struct rig *rig, enum store_space space, unsigned key, size_t size)
         object[i] = object_byte(key, version, i);
     record.object = bytes_of(object, size);
     record.mint = (struct actor){.run = version, .e = key + 1};
-    if (space == STORE_KEPT) {
+    if (space == STORE_HINT) {
         record.target_count = 1 + key % 3;
         for (unsigned i = 0; i < record.target_count; i++)
             record.targets[i] = 100 + i;
@@ -442,7 +442,7 @@ int rig_erase(struct rig *rig, enum store_space space, unsigned key)
 static uint32_t recognise(const struct rig *rig, unsigned key)
 {
     uint32_t version = 0;
-    bool kept = rig->record.key.space == STORE_KEPT;
+    bool kept = rig->record.key.space == STORE_HINT;
 
     if (rig->read.size < 4)
         return UINT32_MAX;

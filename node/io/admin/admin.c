@@ -17,7 +17,7 @@ static const double exchange_s = 5., patience_s = ADMIN_WAIT_MS / 1e3;
 
 static const char plain[] = "text/plain; charset=utf-8";
 
-static void end(struct admin_connection *connection)
+static void close_connection(struct admin_connection *connection)
 {
     struct ev_loop *loop = connection->admin->loop;
 
@@ -100,7 +100,7 @@ static void finish(struct admin_connection *connection)
     ev_io_stop(connection->admin->loop, &connection->writer);
     connection->finished = true;
     if (shutdown(connection->fd, SHUT_WR) < 0 || !ev_is_active(&connection->reader))
-        end(connection);
+        close_connection(connection);
 }
 
 static void flush(struct admin_connection *connection)
@@ -110,7 +110,7 @@ static void flush(struct admin_connection *connection)
                         output->size - connection->sent, MSG_NOSIGNAL | MSG_DONTWAIT);
 
     if (sent < 0 && errno != EAGAIN && errno != EINTR) {
-        end(connection);
+        close_connection(connection);
         return;
     }
     connection->sent += (size_t)MAX(sent, 0);
@@ -207,7 +207,7 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
     if (got < 0 && (errno == EAGAIN || errno == EINTR))
         return;
     if (got < 0 || (got == 0 && (connection->finished || !connection->asked)))
-        end(connection);
+        close_connection(connection);
     else if (got == 0)
         ev_io_stop(loop, &connection->reader); /* it may still take its answer */
     else if (!connection->asked)
@@ -218,7 +218,7 @@ static void on_deadline(struct ev_loop *loop, ev_timer *watcher, int events)
 {
     (void)loop;
     (void)events;
-    end(CONTAINER_OF(watcher, struct admin_connection, deadline));
+    close_connection(CONTAINER_OF(watcher, struct admin_connection, deadline));
 }
 
 /* --- connections --- */
@@ -242,7 +242,7 @@ static struct admin_connection *place(struct admin *admin)
         if (each->number < oldest->number)
             oldest = each;
     }
-    end(oldest);
+    close_connection(oldest);
     return oldest;
 }
 
@@ -284,5 +284,5 @@ void admin_fini(struct admin *admin)
 {
     listener_stop(&admin->listener);
     for (unsigned i = 0; i < ADMIN_CONNECTIONS_MAX; i++)
-        end(&admin->connections[i]);
+        close_connection(&admin->connections[i]);
 }

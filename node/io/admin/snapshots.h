@@ -15,9 +15,9 @@
 enum { SHOWN_STILL_MS = 3000 };
 
 /* What one loop has given; the mutex is for what follows it. */
-struct shown_part {
+struct snapshot {
     struct loop_observer observer;
-    struct shown *shown;
+    struct snapshots *snapshots;
     uint64_t given; /* the last question that it has answered; atomic */
     pthread_mutex_t mutex;
     struct metrics metrics;
@@ -27,14 +27,15 @@ struct shown_part {
     struct buffer status; /* packed */
 };
 
-struct shown {
+struct snapshots {
     struct admin_source source;
     const struct threads *threads;
     uint64_t asked; /* questions so far; atomic */
     ev_async told;
     unsigned count;
-    struct shown_part *parts[LOOPS_MAX];
+    struct snapshot *parts[LOOPS_MAX];
 };
 
-void shown_init(struct shown *shown, struct threads *threads); /* none of which runs yet */
-void shown_fini(struct shown *shown);                          /* all of which have ended */
+void snapshots_init(struct snapshots *snapshots,
+                    struct threads *threads);     /* none of which runs yet */
+void snapshots_fini(struct snapshots *snapshots); /* all of which have ended */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files that make up the configuration share: config.c, config_sources.c and
- * config_bucket.c. */
+ * What the files that make up the configuration share: config.c, sources.c and
+ * bucket.c. */
 #pragma once
 
 #include "node/io/config/config.h"

@@ -255,14 +255,14 @@ uint64_t data_dir_spare_bytes(const struct data_dir *data)
 {
     CLEANUP(store_place_close) int store = open_whole_store(data);
 
-    return spares_node_bytes(store, data->store);
+    return segment_pool_node_bytes(store, data->store);
 }
 
 bool data_dir_make_room(const struct data_dir *data, int directory)
 {
     CLEANUP(store_place_close) int store = open_whole_store(data);
 
-    return spares_node_drop(store, directory);
+    return segment_pool_node_drop(store, directory);
 }
 
 int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes bytes)

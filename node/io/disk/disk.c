@@ -60,7 +60,7 @@ int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loo
     int r;
 
     *disk = (struct disk){.loop = loop, .feed = feed, .store = store, .loops = 1};
-    window_start();
+    mapped_segment_start();
     segments_init(&disk->segments, store, segment_size);
     ev_timer_init(&disk->background, on_background, background_sync_s, 0.);
     ev_timer_init(&disk->space, on_space, space_s, space_s);
@@ -86,7 +86,7 @@ static int write_segment(struct disk *disk, const struct effect *effect, struct 
     segment->unsynced = true;
     r = segment_write(segment, effect->offset, bytes);
     if (r == 0 && disk->reads_nowait)
-        window_note(&segment->window, effect->offset, bytes.size);
+        mapped_segment_note(&segment->window, effect->offset, bytes.size);
     if (r == 0 && effect->file < STORE_CHECKPOINT) {
         disk->log_file = effect->file;
         disk->log_end = effect->offset + bytes.size;
@@ -180,8 +180,8 @@ static void run_unlink(struct job *job)
     char name[SEGMENT_NAME_SIZE];
 
     segment_name(unlinking->id, name);
-    unlinking->kept = unlinking->slot >= 0 &&
-                      spares_keep(&unlinking->disk->segments.spares, unlinking->slot, name) == 0;
+    unlinking->kept = unlinking->slot >= 0 && segment_pool_keep(&unlinking->disk->segments.spares,
+                                                                unlinking->slot, name) == 0;
     if (unlinking->kept)
         return;
     if (unlinkat(unlinking->disk->store, name, 0) < 0 && errno != ENOENT)
@@ -193,7 +193,7 @@ static void done_unlink(struct job *job)
     struct unlink_job *unlinking = CONTAINER_OF(job, struct unlink_job, job);
 
     if (unlinking->slot >= 0)
-        spares_done(&unlinking->disk->segments.spares, unlinking->slot, unlinking->kept);
+        segment_pool_done(&unlinking->disk->segments.spares, unlinking->slot, unlinking->kept);
     if (unlinking->error)
         log_write(LOG_ERROR, "unlink-failed segment=%" PRIx64 " error=\"%s\"", unlinking->id,
                   strerror(unlinking->error));
@@ -206,10 +206,11 @@ void disk_unlink(struct disk *disk, const struct effect *effect)
     bool again = segments_forget(&disk->segments, effect->file) &&
                  effect->file < STORE_CHECKPOINT && disk_wants_spare(disk);
 
-    *unlinking = (struct unlink_job){.job = {.run = run_unlink, .done = done_unlink},
-                                     .disk = disk,
-                                     .id = effect->file,
-                                     .slot = again ? spares_reserve(&disk->segments.spares) : -1};
+    *unlinking =
+        (struct unlink_job){.job = {.run = run_unlink, .done = done_unlink},
+                            .disk = disk,
+                            .id = effect->file,
+                            .slot = again ? segment_pool_reserve(&disk->segments.spares) : -1};
     worker_add(&disk->syncer, &unlinking->job);
     /* R-erase: compaction drops records because this file is gone. The next sync runs behind this
      * job, and syncs the directory first. */
@@ -308,7 +309,7 @@ static void forget_windows(struct disk *disk)
         return;
     disk->waits = usage.ru_majflt;
     for (unsigned i = 0; i < disk->segments.count; i++)
-        window_forget(&disk->segments.at[i]->window);
+        mapped_segment_forget(&disk->segments.at[i]->window);
 }
 
 void disk_turn_end(struct disk *disk, bool sync_wanted)

@@ -4,9 +4,9 @@
  * rules are in node/base/effect.h.
  *
  * Writes go to the page cache at once, on the loop. Syncs, unlinks and the making of spare files
- * (spares.h) run one after the other on a helper thread. Reads are tried without waiting - through
- * a window where the bytes are known to be in memory - and go to a second helper thread when they
- * are not, or when a turn has read its share. */
+ * (segment_pool.h) run one after the other on a helper thread. Reads are tried without waiting -
+ * through a window where the bytes are known to be in memory - and go to a second helper thread
+ * when they are not, or when a turn has read its share. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"
@@ -58,7 +58,7 @@ struct disk {
     bool reads_nowait; /* it does: what was read or written may be read through windows */
     long waits;        /* pages that this thread had to wait for, when that was looked up */
     double waits_checked;
-    bool spares_refused;   /* the file system cannot allocate */
+    bool segment_pool_refused; /* the file system cannot allocate */
     uint64_t free_bytes;   /* of the file system, when last looked at, less what spares will take */
     uint64_t usable_bytes; /* what the core is told: spares may count as free */
     uint64_t told_at_bytes;     /* counters.write_bytes when it was told */
@@ -86,7 +86,7 @@ void disk_read(struct disk *disk, const struct effect *effect);
 MUST_CHECK bool disk_next_read(struct disk *disk, bool all, struct event *ret_event);
 void disk_unlink(struct disk *disk, const struct effect *effect);
 
-/* Only for disk.c (disk_space.c). */
+/* Only for disk.c (space.c). */
 void disk_prepare_file(struct disk *disk); /* before its first write */
 void disk_tell_space(struct disk *disk);   /* and makes spares */
 bool disk_wants_spare(struct disk *disk);  /* of a segment that is given up */

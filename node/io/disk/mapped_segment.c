@@ -25,7 +25,7 @@ static void on_bus_error(int number)
     (void)signal(number, SIG_DFL); /* not ours: it comes again */
 }
 
-void window_start(void)
+void mapped_segment_start(void)
 {
     struct sigaction action = {.sa_handler = on_bus_error, .sa_flags = SA_NODEFER};
     int r = sigemptyset(&action.sa_mask);
@@ -39,76 +39,77 @@ static uint64_t word_count(uint64_t size)
     return (size >> PAGE_BITS) / WORD_BITS + 1;
 }
 
-void window_open(struct window *window, int fd, uint64_t size)
+void mapped_segment_open(struct mapped_segment *mapped, int fd, uint64_t size)
 {
     void *data = size ? mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0) : MAP_FAILED;
 
-    *window = (struct window){0};
+    *mapped = (struct mapped_segment){0};
     if (data == MAP_FAILED)
         return;
-    *window = (struct window){
+    *mapped = (struct mapped_segment){
         .data = data, .size = size, .known = mem_alloc(word_count(size) * sizeof(uint64_t))};
 }
 
-static bool within(const struct window *window, uint64_t offset, uint64_t size)
+static bool within(const struct mapped_segment *mapped, uint64_t offset, uint64_t size)
 {
-    return size > 0 && size <= WINDOW_READ_MAX && offset <= window->size &&
-           size <= window->size - offset;
+    return size > 0 && size <= MAPPED_READ_MAX && offset <= mapped->size &&
+           size <= mapped->size - offset;
 }
 
-void window_note(struct window *window, uint64_t offset, uint64_t size)
+void mapped_segment_note(struct mapped_segment *mapped, uint64_t offset, uint64_t size)
 {
-    if (offset > window->size)
+    if (offset > mapped->size)
         return;
-    size = MIN(size, window->size - offset);
+    size = MIN(size, mapped->size - offset);
     if (size == 0)
         return;
     for (uint64_t page = offset >> PAGE_BITS; page <= (offset + size - 1) >> PAGE_BITS; page++)
-        window->known[page / WORD_BITS] |= UINT64_C(1) << page % WORD_BITS;
+        mapped->known[page / WORD_BITS] |= UINT64_C(1) << page % WORD_BITS;
 }
 
-static bool is_known(const struct window *window, uint64_t offset, uint64_t size)
+static bool is_known(const struct mapped_segment *mapped, uint64_t offset, uint64_t size)
 {
     for (uint64_t page = offset >> PAGE_BITS; page <= (offset + size - 1) >> PAGE_BITS; page++) {
-        if (!(window->known[page / WORD_BITS] >> page % WORD_BITS & 1))
+        if (!(mapped->known[page / WORD_BITS] >> page % WORD_BITS & 1))
             return false;
     }
     return true;
 }
 
-void window_expect(const struct window *window, uint64_t offset, uint64_t size)
+void mapped_segment_expect(const struct mapped_segment *mapped, uint64_t offset, uint64_t size)
 {
-    if (!within(window, offset, size))
+    if (!within(mapped, offset, size))
         return;
     size = MIN(size, (uint64_t)FETCH_MAX);
     for (uint64_t at = offset & ~(uint64_t)(LINE_SIZE - 1); at < offset + size; at += LINE_SIZE)
-        __builtin_prefetch(window->data + at);
+        __builtin_prefetch(mapped->data + at);
 }
 
-bool window_read(const struct window *window, uint64_t offset, uint64_t size, uint8_t *into)
+bool mapped_segment_read(const struct mapped_segment *mapped, uint64_t offset, uint64_t size,
+                         uint8_t *into)
 {
-    if (!within(window, offset, size) || !is_known(window, offset, size))
+    if (!within(mapped, offset, size) || !is_known(mapped, offset, size))
         return false;
     if (sigsetjmp(unreadable, 0) != 0) {
         reading = 0;
         return false;
     }
     reading = 1;
-    memcpy(into, window->data + offset, size);
+    memcpy(into, mapped->data + offset, size);
     reading = 0;
     return true;
 }
 
-void window_forget(struct window *window)
+void mapped_segment_forget(struct mapped_segment *mapped)
 {
-    if (window->known)
-        memset(window->known, 0, word_count(window->size) * sizeof(uint64_t));
+    if (mapped->known)
+        memset(mapped->known, 0, word_count(mapped->size) * sizeof(uint64_t));
 }
 
-void window_close(struct window *window)
+void mapped_segment_close(struct mapped_segment *mapped)
 {
-    if (window->data)
-        (void)munmap((void *)window->data, window->size);
-    mem_free(window->known);
-    *window = (struct window){0};
+    if (mapped->data)
+        (void)munmap((void *)mapped->data, mapped->size);
+    mem_free(mapped->known);
+    *mapped = (struct mapped_segment){0};
 }

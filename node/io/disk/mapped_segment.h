@@ -11,27 +11,27 @@
 
 #include "proto/bytes.h"
 
-enum { WINDOW_READ_MAX = 64 << 10 }; /* larger reads are copied by the system as cheaply */
+enum { MAPPED_READ_MAX = 64 << 10 }; /* larger reads are copied by the system as cheaply */
 
 /* All zeroes is one through which nothing is known. Fields are private. */
-struct window {
+struct mapped_segment {
     const uint8_t *data;
     uint64_t size;
     uint64_t *known; /* a bit for each page */
 };
 
-/* Once per process, before the first window_read: what to do when a page cannot be had. */
-void window_start(void);
+/* Once per process, before the first mapped_segment_read: what to do when a page cannot be had. */
+void mapped_segment_start(void);
 
 /* The first `size` bytes of a file, which may be shorter. Where it cannot be mapped, nothing will
  * be known. */
-void window_open(struct window *window, int fd, uint64_t size);
+void mapped_segment_open(struct mapped_segment *mapped, int fd, uint64_t size);
 /* These bytes are in memory now. */
-void window_note(struct window *window, uint64_t offset, uint64_t size);
+void mapped_segment_note(struct mapped_segment *mapped, uint64_t offset, uint64_t size);
 /* These bytes are read soon: fetches them from memory meanwhile. */
-void window_expect(const struct window *window, uint64_t offset, uint64_t size);
+void mapped_segment_expect(const struct mapped_segment *mapped, uint64_t offset, uint64_t size);
 /* Copies bytes out; false: some are not known to be in memory, or cannot be had. */
-MUST_CHECK bool window_read(const struct window *window, uint64_t offset, uint64_t size,
-                            uint8_t *into);
-void window_forget(struct window *window); /* what was noted */
-void window_close(struct window *window);
+MUST_CHECK bool mapped_segment_read(const struct mapped_segment *mapped, uint64_t offset,
+                                    uint64_t size, uint8_t *into);
+void mapped_segment_forget(struct mapped_segment *mapped); /* what was noted */
+void mapped_segment_close(struct mapped_segment *mapped);

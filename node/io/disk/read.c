@@ -120,7 +120,7 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     disk->turn_read_bytes += read->size;
     buffer_clear(&disk->scratch);
     buffer_reserve(&disk->scratch, read->size);
-    if (window_read(&segment->window, read->offset, read->size, disk->scratch.data))
+    if (mapped_segment_read(&segment->window, read->offset, read->size, disk->scratch.data))
         return true;
     into = (struct iovec){.iov_base = disk->scratch.data, .iov_len = read->size};
     got = preadv2(segment->fd, &into, 1, (off_t)read->offset, disk->reads_wait ? 0 : RWF_NOWAIT);
@@ -134,7 +134,7 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
         return false;
     if (!disk->reads_wait) {
         disk->reads_nowait = true;
-        window_note(&segment->window, read->offset, read->size);
+        mapped_segment_note(&segment->window, read->offset, read->size);
     }
     return true;
 }
@@ -180,7 +180,7 @@ static void fetch(struct coming_reads *coming)
         const struct coming_read *read = &coming->at[coming->fetched];
 
         if (read->segment)
-            window_expect(&read->segment->window, read->offset, read->size);
+            mapped_segment_expect(&read->segment->window, read->offset, read->size);
     }
 }
 

@@ -28,8 +28,8 @@ struct target {
     uint64_t turn_bytes; /* put since the last turn */
 };
 
-struct redealing {
-    const struct redeal_options *options;
+struct resharding {
+    const struct reshard_options *options;
     struct data_dir *data;
     struct data_dir fresh; /* whose `store` is the copy */
     struct target targets[LOOPS_MAX];
@@ -100,23 +100,23 @@ static int settle(struct target *target)
     return r == 0 && more ? -EIO : r;
 }
 
-static int put(struct redealing *redealing, const struct store_record *record, bool readable)
+static int put(struct resharding *resharding, const struct store_record *record, bool readable)
 {
-    struct target *target = &redealing->targets[record->key.partition % redealing->options->to];
+    struct target *target = &resharding->targets[record->key.partition % resharding->options->to];
     uint64_t write;
     bool more;
     int r;
 
     /* The store had more parts than were found: older versions did not write their number down. */
-    redealing->misplaced = record->key.partition % redealing->options->from != redealing->part;
-    if (redealing->misplaced)
+    resharding->misplaced = record->key.partition % resharding->options->from != resharding->part;
+    if (resharding->misplaced)
         return -ENOENT;
     r = readable ? store_put(target->store, record, &write)
                  : store_put_unreadable(target->store, record, &write);
     if (r != 0)
         return -EIO;
-    redealing->copied.records++;
-    redealing->copied.unreadable += !readable;
+    resharding->copied.records++;
+    resharding->copied.unreadable += !readable;
     target->turn_bytes += record->object.size + record->key.key.size;
     return target->turn_bytes >= TURN_BYTES ? end_turn(target, &more) : 0;
 }
@@ -136,7 +136,7 @@ static void read_on(struct store_copy *copy, struct store_reader *reader)
     mem_free(data);
 }
 
-static int copy_segment(struct redealing *redealing, struct store_reader *reader,
+static int copy_segment(struct resharding *resharding, struct store_reader *reader,
                         const struct store_segment *segment, struct store_copy *copy)
 {
     int r = 0, next = STORE_COPY_E_READ;
@@ -148,7 +148,7 @@ static int copy_segment(struct redealing *redealing, struct store_reader *reader
 
         next = store_copy_next(copy, &record, &readable);
         if (next == 0)
-            r = put(redealing, &record, readable);
+            r = put(resharding, &record, readable);
         else if (next == STORE_COPY_E_READ)
             read_on(copy, reader);
     }
@@ -164,14 +164,14 @@ static bool is_whole(const struct copied *copied, const struct copied *before,
            copied->unreadable - before->unreadable == status->unreadable;
 }
 
-static int copy_store(struct redealing *redealing, int directory, unsigned index)
+static int copy_store(struct resharding *resharding, int directory, unsigned index)
 {
-    const struct store_options options = {.segment_bytes = redealing->options->segment_bytes,
-                                          .partitions = redealing->options->partitions,
-                                          .store_id = redealing->store_ids[index],
-                                          .machine_crashed = redealing->crashed[index],
-                                          .log_end = redealing->log_ends[index]};
-    const struct copied before = redealing->copied;
+    const struct store_options options = {.segment_bytes = resharding->options->segment_bytes,
+                                          .partitions = resharding->options->partitions,
+                                          .store_id = resharding->store_ids[index],
+                                          .machine_crashed = resharding->crashed[index],
+                                          .log_end = resharding->log_ends[index]};
+    const struct copied before = resharding->copied;
     CLEANUP(store_reader_fini) struct store_reader reader = {0};
     CLEANUP(store_copy_fini) struct store_copy copy = {0};
     struct store_status status;
@@ -180,44 +180,44 @@ static int copy_store(struct redealing *redealing, int directory, unsigned index
     if (r < 0)
         return r;
     store_status(reader.store, &status);
-    redealing->state.lost_history |= status.lost_keys;
+    resharding->state.lost_history |= status.lost_keys;
     for (unsigned i = 0; i < reader.count && r == 0; i++)
         if (reader.listed[i].id < STORE_CHECKPOINT)
-            r = copy_segment(redealing, &reader, &reader.listed[i], &copy);
+            r = copy_segment(resharding, &reader, &reader.listed[i], &copy);
     if (r == 0 && reader.error) /* what recovery could not read it took for lost */
         return -reader.error;
-    return r == 0 && !is_whole(&redealing->copied, &before, &status) ? -EIO : r;
+    return r == 0 && !is_whole(&resharding->copied, &before, &status) ? -EIO : r;
 }
 
 /* --- small files ----------------------------------------------------------------------------- */
 
-static int merge_state(struct redealing *redealing, struct data_dir *part, unsigned index,
+static int merge_state(struct resharding *resharding, struct data_dir *part, unsigned index,
                        char *ret_error)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
-    struct store_file *sum = &redealing->state, file;
+    struct store_file *sum = &resharding->state, file;
     char boot_id[BOOT_ID_SIZE];
     bool exists = false;
 
-    buffer_clear(&redealing->format);
+    buffer_clear(&resharding->format);
     if (data_dir_read(part, NODE_FILE_STATE, &bytes, &exists, ret_error) != 0 ||
-        data_dir_read(part, NODE_FILE_FORMAT, &redealing->format, &exists, ret_error) != 0)
-        return REDEAL_E_FAILED;
+        data_dir_read(part, NODE_FILE_FORMAT, &resharding->format, &exists, ret_error) != 0)
+        return RESHARD_E_FAILED;
     if (!exists || store_file_decode(buffer_bytes(&bytes), &file) != 0) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "part %u of the store in %s lacks FORMAT or state, or they are damaged: set "
                        "loops back to %u, and the next start says what helps",
-                       index, part->path, redealing->options->from);
-        return REDEAL_E_FAILED;
+                       index, part->path, resharding->options->from);
+        return RESHARD_E_FAILED;
     }
     boot_id_read(boot_id);
-    redealing->store_ids[index] = file.store_id;
-    redealing->log_ends[index] = file.log_end;
-    redealing->crashed[index] = !file.clean && strcmp(file.boot_id, boot_id) != 0;
-    if (file.incarnation < redealing->options->kept_incarnation)
+    resharding->store_ids[index] = file.store_id;
+    resharding->log_ends[index] = file.log_end;
+    resharding->crashed[index] = !file.clean && strcmp(file.boot_id, boot_id) != 0;
+    if (file.incarnation < resharding->options->kept_incarnation)
         file.lost_history = true; /* an older copy of this part was put back */
-    if (redealing->layout.size == 0)
-        buffer_append(&redealing->layout, file.layout.data, file.layout.size);
+    if (resharding->layout.size == 0)
+        buffer_append(&resharding->layout, file.layout.data, file.layout.size);
     if (index == 0) {
         *sum = file;
         return 0;
@@ -233,17 +233,17 @@ static int merge_state(struct redealing *redealing, struct data_dir *part, unsig
     return 0;
 }
 
-static int write_files(const struct redealing *redealing, struct target *target)
+static int write_files(const struct resharding *resharding, struct target *target)
 {
     CLEANUP(buffer_fini) struct buffer state = {0};
-    struct store_file file = redealing->state;
+    struct store_file file = resharding->state;
     struct store_status status;
-    int r = data_dir_replace(&target->data, NODE_FILE_FORMAT, buffer_bytes(&redealing->format));
+    int r = data_dir_replace(&target->data, NODE_FILE_FORMAT, buffer_bytes(&resharding->format));
 
     store_status(target->store, &status);
     file.log_end = status.log_end;
-    file.loops = redealing->options->to;
-    file.layout = buffer_bytes(&redealing->layout);
+    file.loops = resharding->options->to;
+    file.layout = buffer_bytes(&resharding->layout);
     store_file_encode(&file, &state);
     small_file_end(&state);
     if (r == 0)
@@ -254,96 +254,96 @@ static int write_files(const struct redealing *redealing, struct target *target)
 /* --- all of it ------------------------------------------------------------------------------- */
 
 /* The copy lies on the file system of `store`: a part that is elsewhere would change disks. */
-static int check_places(const struct redealing *redealing, char *ret_error)
+static int check_places(const struct resharding *resharding, char *ret_error)
 {
     for (unsigned i = 0; i < LOOPS_MAX; i++) {
-        if (!store_place_elsewhere(redealing->data->store, i))
+        if (!store_place_elsewhere(resharding->data->store, i))
             continue;
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "loops cannot change while %s/store/loop%u is a mount point or a symbolic "
                        "link: make it a plain directory, or set loops back to %u",
-                       redealing->data->path, i, redealing->options->from);
-        return REDEAL_E_FAILED;
+                       resharding->data->path, i, resharding->options->from);
+        return RESHARD_E_FAILED;
     }
     return 0;
 }
 
-static int open_targets(struct redealing *redealing, char *ret_error)
+static int open_targets(struct resharding *resharding, char *ret_error)
 {
-    const struct store_options options = {.segment_bytes = redealing->options->segment_bytes,
+    const struct store_options options = {.segment_bytes = resharding->options->segment_bytes,
                                           .kept_bytes_max = UINT64_MAX,
                                           .checkpoint_bytes = UINT64_MAX / 2,
-                                          .partitions = redealing->options->partitions,
-                                          .store_id = redealing->state.store_id};
+                                          .partitions = resharding->options->partitions,
+                                          .store_id = resharding->state.store_id};
 
-    for (unsigned i = 0; i < redealing->options->to; i++) {
-        struct target *target = &redealing->targets[i];
+    for (unsigned i = 0; i < resharding->options->to; i++) {
+        struct target *target = &resharding->targets[i];
 
-        if (data_dir_open_loop(&redealing->fresh, i, redealing->options->to, &target->data,
+        if (data_dir_open_loop(&resharding->fresh, i, resharding->options->to, &target->data,
                                ret_error) != 0)
-            return REDEAL_E_FAILED;
-        segments_init(&target->segments, target->data.store, redealing->options->segment_bytes);
+            return RESHARD_E_FAILED;
+        segments_init(&target->segments, target->data.store, resharding->options->segment_bytes);
         target->store = store_new(&options, NULL, 0, &target->effects);
     }
     return 0;
 }
 
-static int copy_all(struct redealing *redealing)
+static int copy_all(struct resharding *resharding)
 {
     int r = 0;
 
-    for (unsigned i = 0; i < redealing->options->from && r == 0; i++) {
+    for (unsigned i = 0; i < resharding->options->from && r == 0; i++) {
         CLEANUP(data_dir_close) struct data_dir part = {.directory = -1, .store = -1, .lock = -1};
         char error[NODE_ERROR_SIZE];
 
-        if (data_dir_open_loop(redealing->data, i, redealing->options->from, &part, error) != 0)
+        if (data_dir_open_loop(resharding->data, i, resharding->options->from, &part, error) != 0)
             return -EIO;
-        redealing->part = i;
-        r = copy_store(redealing, part.store, i);
+        resharding->part = i;
+        r = copy_store(resharding, part.store, i);
     }
-    for (unsigned i = 0; i < redealing->options->to && r == 0; i++) {
-        r = settle(&redealing->targets[i]);
+    for (unsigned i = 0; i < resharding->options->to && r == 0; i++) {
+        r = settle(&resharding->targets[i]);
         if (r == 0)
-            r = write_files(redealing, &redealing->targets[i]);
+            r = write_files(resharding, &resharding->targets[i]);
     }
     return r;
 }
 
-static int read_states(struct redealing *redealing, char *ret_error)
+static int read_states(struct resharding *resharding, char *ret_error)
 {
     int r = 0;
 
-    for (unsigned i = 0; i < redealing->options->from && r == 0; i++) {
+    for (unsigned i = 0; i < resharding->options->from && r == 0; i++) {
         CLEANUP(data_dir_close) struct data_dir part = {.directory = -1, .store = -1, .lock = -1};
 
-        r = data_dir_open_loop(redealing->data, i, redealing->options->from, &part, ret_error);
+        r = data_dir_open_loop(resharding->data, i, resharding->options->from, &part, ret_error);
         if (r == 0)
-            r = merge_state(redealing, &part, i, ret_error);
+            r = merge_state(resharding, &part, i, ret_error);
     }
     return r;
 }
 
-static int check_partitions(struct redealing *redealing, char *ret_error)
+static int check_partitions(struct resharding *resharding, char *ret_error)
 {
     char line[32];
 
-    buffer_append_u8(&redealing->format, 0);
-    redealing->format.size--;
-    if (store_file_features((const char *)redealing->format.data, ret_error))
-        return REDEAL_E_FAILED;
-    (void)snprintf(line, sizeof(line), "\npartitions %u\n", redealing->options->partitions);
-    if (strstr((const char *)redealing->format.data, line))
+    buffer_append_u8(&resharding->format, 0);
+    resharding->format.size--;
+    if (store_file_features((const char *)resharding->format.data, ret_error))
+        return RESHARD_E_FAILED;
+    (void)snprintf(line, sizeof(line), "\npartitions %u\n", resharding->options->partitions);
+    if (strstr((const char *)resharding->format.data, line))
         return 0;
     (void)snprintf(ret_error, NODE_ERROR_SIZE,
                    "store/FORMAT in %s says another number of partitions than the configuration",
-                   redealing->data->path);
-    return REDEAL_E_FAILED;
+                   resharding->data->path);
+    return RESHARD_E_FAILED;
 }
 
-static void release(struct redealing *redealing)
+static void release(struct resharding *resharding)
 {
     for (unsigned i = 0; i < LOOPS_MAX; i++) {
-        struct target *target = &redealing->targets[i];
+        struct target *target = &resharding->targets[i];
 
         if (!target->store)
             continue;
@@ -352,9 +352,9 @@ static void release(struct redealing *redealing)
         effects_fini(&target->effects);
         data_dir_close(&target->data);
     }
-    buffer_fini(&redealing->format);
-    buffer_fini(&redealing->layout);
-    data_dir_close(&redealing->fresh);
+    buffer_fini(&resharding->format);
+    buffer_fini(&resharding->layout);
+    data_dir_close(&resharding->fresh);
 }
 
 static const char *remedy(int error)
@@ -371,28 +371,28 @@ static const char *remedy(int error)
     }
 }
 
-static int make_copy(struct data_dir *data, const struct redeal_options *options,
+static int make_copy(struct data_dir *data, const struct reshard_options *options,
                      uint64_t *ret_records, char *ret_error)
 {
     CLEANUP(release)
-    struct redealing redealing = {
+    struct resharding resharding = {
         .options = options, .data = data, .fresh = {.directory = -1, .store = -1, .lock = -1}};
-    int r = read_states(&redealing, ret_error);
+    int r = read_states(&resharding, ret_error);
 
     if (r == 0)
-        r = check_partitions(&redealing, ret_error);
+        r = check_partitions(&resharding, ret_error);
     if (r == 0)
-        r = check_places(&redealing, ret_error);
+        r = check_places(&resharding, ret_error);
     if (r == 0)
-        r = data_dir_open_fresh(data, STORE_SWITCH_PARTIAL, &redealing.fresh, ret_error);
+        r = data_dir_open_fresh(data, STORE_SWITCH_PARTIAL, &resharding.fresh, ret_error);
     if (r == 0)
-        r = open_targets(&redealing, ret_error);
+        r = open_targets(&resharding, ret_error);
     if (r != 0)
         return r;
     log_write(LOG_INFO, "loops-change from=%u to=%u hint=\"the store is copied\"", options->from,
               options->to);
-    r = copy_all(&redealing);
-    if (redealing.misplaced)
+    r = copy_all(&resharding);
+    if (resharding.misplaced)
         return store_parts_missing(data, options->from, ret_error);
     if (r == 0)
         r = store_switch_commit(data->store);
@@ -401,27 +401,27 @@ static int make_copy(struct data_dir *data, const struct redeal_options *options
                        "the store in %s cannot be copied for loops = %u: %s; it is as it was: %s, "
                        "or set loops back to %u",
                        data->path, options->to, strerror(-r), remedy(-r), options->from);
-        return REDEAL_E_FAILED;
+        return RESHARD_E_FAILED;
     }
-    *ret_records = redealing.copied.records;
+    *ret_records = resharding.copied.records;
     return 0;
 }
 
-int redeal(struct data_dir *data, const struct redeal_options *options,
-           char ret_error[static NODE_ERROR_SIZE])
+int reshard(struct data_dir *data, const struct reshard_options *options,
+            char ret_error[static NODE_ERROR_SIZE])
 {
     uint64_t records = 0;
     const bool committed = make_copy(data, options, &records, ret_error) == 0;
     int r = store_switch_recover(data->store); /* a failed copy must not fill the disk */
 
     if (!committed)
-        return REDEAL_E_FAILED;
+        return RESHARD_E_FAILED;
     if (r < 0) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "the store in %s was copied for loops = %u, but the copy cannot replace it "
                        "yet: %s: %s",
                        data->path, options->to, strerror(-r), remedy(-r));
-        return REDEAL_E_FAILED;
+        return RESHARD_E_FAILED;
     }
     log_write(LOG_INFO, "loops-changed records=%" PRIu64, records);
     return 0;

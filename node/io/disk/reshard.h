@@ -9,15 +9,15 @@
 #include "node/io/disk/data_dir.h"
 #include "node/store/store.h"
 
-struct redeal_options {
+struct reshard_options {
     unsigned from, to; /* loops */
     uint64_t segment_bytes;
     unsigned partitions;
     uint64_t kept_incarnation; /* of the file `cluster`: a part with a lower one is an older copy */
 };
 
-enum redeal_outcome { REDEAL_E_FAILED = 1 };
+enum reshard_outcome { RESHARD_E_FAILED = 1 };
 
-/* REDEAL_E_FAILED with a sentence. */
-MUST_CHECK int redeal(struct data_dir *data, const struct redeal_options *options,
-                      char ret_error[static NODE_ERROR_SIZE]);
+/* RESHARD_E_FAILED with a sentence. */
+MUST_CHECK int reshard(struct data_dir *data, const struct reshard_options *options,
+                       char ret_error[static NODE_ERROR_SIZE]);

@@ -14,29 +14,29 @@ static void spare_name(int slot, char ret_name[static SPARE_NAME_SIZE])
     (void)snprintf(ret_name, SPARE_NAME_SIZE, "spare-%d", slot);
 }
 
-static bool fits(const struct spares *spares, const char *name)
+static bool fits(const struct segment_pool *pool, const char *name)
 {
     struct stat status;
 
-    return fstatat(spares->directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
-           S_ISREG(status.st_mode) && (uint64_t)status.st_size == spares->size;
+    return fstatat(pool->directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
+           S_ISREG(status.st_mode) && (uint64_t)status.st_size == pool->size;
 }
 
-void spares_init(struct spares *spares, int directory, uint64_t size)
+void segment_pool_init(struct segment_pool *pool, int directory, uint64_t size)
 {
-    *spares = (struct spares){.directory = directory, .size = size};
+    *pool = (struct segment_pool){.directory = directory, .size = size};
     for (int slot = 0; size > 0 && slot < SPARES_MAX; slot++) {
         char name[SPARE_NAME_SIZE];
 
         spare_name(slot, name);
-        if (fits(spares, name) && spares_make(spares, slot) == 0)
-            spares->at[slot] = SPARE_READY;
+        if (fits(pool, name) && segment_pool_make(pool, slot) == 0)
+            pool->at[slot] = SPARE_READY;
         else
             (void)unlinkat(directory, name, 0);
     }
 }
 
-unsigned spares_count(struct spares *spares)
+unsigned segment_pool_count(struct segment_pool *pool)
 {
     unsigned count = 0;
 
@@ -44,82 +44,81 @@ unsigned spares_count(struct spares *spares)
         char name[SPARE_NAME_SIZE];
 
         spare_name(slot, name);
-        if (spares->at[slot] == SPARE_READY && !fits(spares, name))
-            spares->at[slot] = SPARE_NONE;
-        count += spares->at[slot] != SPARE_NONE;
+        if (pool->at[slot] == SPARE_READY && !fits(pool, name))
+            pool->at[slot] = SPARE_NONE;
+        count += pool->at[slot] != SPARE_NONE;
     }
     return count;
 }
 
-static int find(const struct spares *spares, enum spare_state state)
+static int find(const struct segment_pool *pool, enum spare_state state)
 {
-    for (int slot = 0; spares->size > 0 && slot < SPARES_MAX; slot++) {
-        if (spares->at[slot] == state)
+    for (int slot = 0; pool->size > 0 && slot < SPARES_MAX; slot++) {
+        if (pool->at[slot] == state)
             return slot;
     }
     return -1;
 }
 
-int spares_reserve(struct spares *spares)
+int segment_pool_reserve(struct segment_pool *pool)
 {
-    int slot = find(spares, SPARE_NONE);
+    int slot = find(pool, SPARE_NONE);
 
     if (slot >= 0)
-        spares->at[slot] = SPARE_RESERVED;
+        pool->at[slot] = SPARE_RESERVED;
     return slot;
 }
 
-void spares_done(struct spares *spares, int slot, bool ready)
+void segment_pool_done(struct segment_pool *pool, int slot, bool ready)
 {
-    assert(spares->at[slot] == SPARE_RESERVED);
-    spares->at[slot] = ready ? SPARE_READY : SPARE_NONE;
+    assert(pool->at[slot] == SPARE_RESERVED);
+    pool->at[slot] = ready ? SPARE_READY : SPARE_NONE;
 }
 
-int spares_keep(const struct spares *spares, int slot, const char *name)
+int segment_pool_keep(const struct segment_pool *pool, int slot, const char *name)
 {
     char spare[SPARE_NAME_SIZE];
 
-    if (!fits(spares, name))
+    if (!fits(pool, name))
         return SPARES_E_UNFIT;
     spare_name(slot, spare);
-    if (renameat(spares->directory, name, spares->directory, spare) < 0 ||
-        fsync(spares->directory) < 0)
+    if (renameat(pool->directory, name, pool->directory, spare) < 0 || fsync(pool->directory) < 0)
         return -errno;
     return 0;
 }
 
-int spares_make(const struct spares *spares, int slot)
+int segment_pool_make(const struct segment_pool *pool, int slot)
 {
     char name[SPARE_NAME_SIZE];
     int fd, r = 0;
 
     spare_name(slot, name);
-    fd = openat(spares->directory, name, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    fd = openat(pool->directory, name, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    if (fallocate(fd, 0, 0, (off_t)spares->size) < 0)
+    if (fallocate(fd, 0, 0, (off_t)pool->size) < 0)
         r = -errno;
     (void)close(fd);
     if (r < 0)
-        (void)unlinkat(spares->directory, name, 0);
+        (void)unlinkat(pool->directory, name, 0);
     return r;
 }
 
-int spares_take(struct spares *spares, const char *name)
+int segment_pool_take(struct segment_pool *pool, const char *name)
 {
     int slot, r = -ENOENT;
 
-    while (r == -ENOENT && (slot = find(spares, SPARE_READY)) >= 0) {
+    while (r == -ENOENT && (slot = find(pool, SPARE_READY)) >= 0) {
         char spare[SPARE_NAME_SIZE];
 
-        spares->at[slot] = SPARE_NONE;
+        pool->at[slot] = SPARE_NONE;
         spare_name(slot, spare);
-        r = renameat(spares->directory, spare, spares->directory, name) < 0 ? -errno : 0;
+        r = renameat(pool->directory, spare, pool->directory, name) < 0 ? -errno : 0;
     }
     return r;
 }
 
-bool spares_drop(int directory)
+bool segment_pool_drop(int directory)
 {
     for (int slot = 0; slot < SPARES_MAX; slot++) {
         char name[SPARE_NAME_SIZE];
@@ -153,7 +152,7 @@ static uint64_t bytes_in(int directory)
     return bytes;
 }
 
-uint64_t spares_node_bytes(int store, int directory)
+uint64_t segment_pool_node_bytes(int store, int directory)
 {
     uint64_t bytes = 0;
 
@@ -165,12 +164,12 @@ uint64_t spares_node_bytes(int store, int directory)
     return bytes;
 }
 
-bool spares_node_drop(int store, int directory)
+bool segment_pool_node_drop(int store, int directory)
 {
     for (unsigned place = STORE_PLACES; place-- > 0;) {
         CLEANUP(store_place_close) int part = store_place_open(store, place);
 
-        if (same_file_system(part, directory) && spares_drop(part))
+        if (same_file_system(part, directory) && segment_pool_drop(part))
             return true;
     }
     return false;

@@ -6,8 +6,8 @@
  * with them it still takes deletes, and what compaction copies. STORE.md says why what they hold is
  * no danger.
  *
- * spares_keep and spares_make block and are called on a helper thread, between a slot's reservation
- * and its spares_done, both on the loop. */
+ * segment_pool_keep and segment_pool_make block and are called on a helper thread, between a slot's
+ * reservation and its segment_pool_done, both on the loop. */
 #pragma once
 
 #include "proto/base.h"
@@ -18,35 +18,37 @@ enum {
     SPARE_NAME_SIZE = 16,
 };
 
-struct spares {    /* private */
-    int directory; /* descriptor of the store directory, the caller's */
-    uint64_t size; /* of a segment; 0: there are no spares */
+struct segment_pool { /* private */
+    int directory;    /* descriptor of the store directory, the caller's */
+    uint64_t size;    /* of a segment; 0: there are no spares */
     enum spare_state { SPARE_NONE, SPARE_RESERVED, SPARE_READY } at[SPARES_MAX];
 };
 
 /* Takes over those that there are, and empties them: a power loss may have undone the renaming of
  * one whose content lived on, and the number it was written under comes again. One of another size
  * is removed. */
-void spares_init(struct spares *spares, int directory, uint64_t size);
-unsigned spares_count(struct spares *spares); /* ready or about to be; forgets those dropped */
+void segment_pool_init(struct segment_pool *pool, int directory, uint64_t size);
+unsigned
+segment_pool_count(struct segment_pool *pool); /* ready or about to be; forgets those dropped */
 
 /* A slot for one more, or -1. */
-int spares_reserve(struct spares *spares);
-void spares_done(struct spares *spares, int slot, bool ready);
+int segment_pool_reserve(struct segment_pool *pool);
+void segment_pool_done(struct segment_pool *pool, int slot, bool ready);
 
 /* Renames a file to the slot's and syncs the directory. 0; -errno; SPARES_E_UNFIT: it is not of the
  * usual size. */
-enum spares_outcome { SPARES_E_UNFIT = 1 };
-MUST_CHECK int spares_keep(const struct spares *spares, int slot, const char *name);
+enum segment_pool_outcome { SPARES_E_UNFIT = 1 };
+MUST_CHECK int segment_pool_keep(const struct segment_pool *pool, int slot, const char *name);
 /* Allocates a new file for the slot: 0 or -errno. */
-MUST_CHECK int spares_make(const struct spares *spares, int slot);
+MUST_CHECK int segment_pool_make(const struct segment_pool *pool, int slot);
 
 /* Renames one that is ready to this name: 0; -ENOENT: there is none; -errno. */
-MUST_CHECK int spares_take(struct spares *spares, const char *name);
+MUST_CHECK int segment_pool_take(struct segment_pool *pool, const char *name);
 /* Of all loops of a node, but only on the file system of `directory`. `store` is a descriptor of
  * the directory `store`. Any thread may call these, at any time. */
-uint64_t spares_node_bytes(int store, int directory);
-MUST_CHECK bool spares_node_drop(int store, int directory); /* removes one; false: there is none */
+uint64_t segment_pool_node_bytes(int store, int directory);
+MUST_CHECK bool segment_pool_node_drop(int store,
+                                       int directory); /* removes one; false: there is none */
 /* Removes one of a store's to make room on the disk; false: there is none. Any thread may, at any
  * time. */
-MUST_CHECK bool spares_drop(int directory);
+MUST_CHECK bool segment_pool_drop(int directory);

@@ -112,7 +112,7 @@ int segments_sync(int directory, const struct store_segment *segments, unsigned 
 void segments_init(struct segments *segments, int directory, uint64_t size)
 {
     *segments = (struct segments){.directory = directory, .size = size};
-    spares_init(&segments->spares, directory, size);
+    segment_pool_init(&segments->spares, directory, size);
 }
 
 /* Where the segment is, or belongs. */
@@ -138,7 +138,7 @@ static struct segment *add(struct segments *segments, uint64_t id, int fd)
 
     *segment = (struct segment){.id = id, .fd = fd};
     if (id < STORE_CHECKPOINT)
-        window_open(&segment->window, fd, segments->size);
+        mapped_segment_open(&segment->window, fd, segments->size);
     if (segments->count == segments->capacity) {
         segments->capacity = MAX(16U, segments->capacity * 2);
         segments->at = mem_resize(segments->at, segments->capacity, sizeof(struct segment *));
@@ -157,7 +157,7 @@ static int create_file(struct segments *segments, uint64_t id, const char *name)
     int fd, r;
 
     if (id < STORE_CHECKPOINT && segments->space != SEGMENTS_SHORT &&
-        spares_take(&segments->spares, name) == 0) {
+        segment_pool_take(&segments->spares, name) == 0) {
         fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
         return fd < 0 ? -errno : fd;
     }
@@ -236,7 +236,7 @@ int segment_write(const struct segment *segment, uint64_t offset, struct bytes b
 
 static void close_segment(struct segment *segment)
 {
-    window_close(&segment->window);
+    mapped_segment_close(&segment->window);
     (void)close(segment->fd);
     mem_free(segment);
 }

@@ -21,7 +21,7 @@ struct segment {
     bool sync_failed; /* R-sync: never written or synced again */
     bool unlinked;
     uint64_t read_to; /* end of its last large read */
-    struct window window;
+    struct mapped_segment window;
 };
 
 /* How much space the disk has decides how the file of a new segment is made. */
@@ -39,7 +39,7 @@ struct segments {
     enum segments_space space; /* the caller sets it */
     unsigned count, capacity;
     struct segment **at; /* by id */
-    struct spares spares;
+    struct segment_pool spares;
 };
 
 void segments_init(struct segments *segments, int directory, uint64_t size);

@@ -40,15 +40,15 @@ static void run_spare(struct job *job)
         status.f_bavail * status.f_frsize < spare->free_bytes_min)
         spare->error = ENOSPC;
     else
-        spare->error = -spares_make(&spare->disk->segments.spares, spare->slot);
+        spare->error = -segment_pool_make(&spare->disk->segments.spares, spare->slot);
 }
 
 static void done_spare(struct job *job)
 {
     struct spare_job *spare = CONTAINER_OF(job, struct spare_job, job);
 
-    spares_done(&spare->disk->segments.spares, spare->slot, spare->error == 0);
-    spare->disk->spares_refused = spare->error == EOPNOTSUPP;
+    segment_pool_done(&spare->disk->segments.spares, spare->slot, spare->error == 0);
+    spare->disk->segment_pool_refused = spare->error == EOPNOTSUPP;
     mem_free(spare);
 }
 
@@ -56,9 +56,9 @@ static void make_spares(struct disk *disk)
 {
     struct segments *segments = &disk->segments;
 
-    while (!disk->spares_refused && spares_count(&segments->spares) < SPARES_READY &&
+    while (!disk->segment_pool_refused && segment_pool_count(&segments->spares) < SPARES_READY &&
            disk->free_bytes >= ample_bytes(disk)) {
-        int slot = spares_reserve(&segments->spares);
+        int slot = segment_pool_reserve(&segments->spares);
         struct spare_job *spare;
 
         if (slot < 0)
@@ -118,7 +118,7 @@ static uint64_t allocated_bytes(struct disk *disk)
     if (fstatat(disk->store, name, &status, 0) == 0 && (uint64_t)status.st_size > disk->log_end)
         bytes = (uint64_t)status.st_size - disk->log_end;
     if (disk->segments.space == SEGMENTS_EXHAUSTED)
-        bytes += spares_count(&disk->segments.spares) * disk->segments.size;
+        bytes += segment_pool_count(&disk->segments.spares) * disk->segments.size;
     return bytes;
 }
 
@@ -138,7 +138,7 @@ void disk_tell_space(struct disk *disk)
 bool disk_wants_spare(struct disk *disk)
 {
     if (disk->segments.space == SEGMENTS_EXHAUSTED)
-        return spares_count(&disk->segments.spares) == 0;
+        return segment_pool_count(&disk->segments.spares) == 0;
     return disk->segments.space == SEGMENTS_AMPLE;
 }
 

@@ -123,7 +123,7 @@ static void refuse(struct link *link, const char *why)
     connection_close(&link->connection);
 }
 
-static void begin(struct link *link)
+static void start_handshake(struct link *link)
 {
     const struct sealing *sealing = links_of(&link->connection)->sealing;
     uint8_t ephemeral[NOISE_KEY_SIZE];
@@ -151,7 +151,7 @@ static void shake(struct link *link)
 static void on_dialled(struct connection *connection)
 {
     shake(link_of(connection));
-    begin(link_of(connection));
+    start_handshake(link_of(connection));
 }
 
 static bool has_key(struct link *link)
@@ -190,7 +190,7 @@ static void on_bytes(struct connection *connection, struct bytes arrived)
     int r;
 
     if (!link->begun)
-        begin(link);
+        start_handshake(link);
     buffer_clear(&links->content);
     r = channel_receive(&link->channel, arrived, &links->content, connection_wire(connection));
     if (link->phase == LINK_SHAKING && channel_is_open(&link->channel))

@@ -38,7 +38,7 @@ static bool watch(void *context, unsigned from, unsigned to, const struct messag
 
 static uint64_t kept(const struct fixture *f)
 {
-    return node_kept_count(f->rig.machines[KEEPER].node);
+    return node_hint_count(f->rig.machines[KEEPER].node);
 }
 
 /* Large values are written while their owner is away; it is back, and the first is on its way. */

@@ -345,13 +345,13 @@ static void test_copies_whose_delivery_got_lost_are_delivered_again(void **state
         node_rig_key(&f->rig, owners, 3, i, key);
         assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");
     }
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 40);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 40);
     f->rig.filter = lose_handoffs;
     f->rig.filter_context = &lost;
     node_rig_start(&f->rig, 2);
     node_rig_run(&f->rig, 30000);
     assert_int_equal(lost, 0);
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 0);
 }
 
 /* Packets are lost for a while, but nobody is declared dead: TCP would wait long to repeat. */

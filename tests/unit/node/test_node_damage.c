@@ -46,9 +46,9 @@ static void test_a_damaged_record_is_fetched_when_it_keeps_writes_out(void **sta
     damage(f, 2, "precious");
     request = node_rig_put(&f->rig, 0, key, text("more"), NULL);
     assert_string_equal(code(f, request), "");
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 1); /* for the owner */
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 1); /* for the owner */
     node_rig_run(&f->rig, 3000);
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 0);
     set_quorum(f, RPC_OPTION_R, RPC_QUORUM_ALL);
     request = node_rig_get(&f->rig, 1, key, &f->options);
     assert_string_equal(code(f, request), "");
@@ -96,7 +96,7 @@ static void damage_kept(struct fixture *f, char ret_key[static NODE_RIG_KEY_SIZE
     assert_string_equal(code(f, request), "");
     node_rig_run(&f->rig, 500);
     damage(f, 3, "precious");
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 1);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 1);
 }
 
 static void test_a_damaged_copy_is_renewed_and_delivered(void **state)
@@ -108,7 +108,7 @@ static void test_a_damaged_copy_is_renewed_and_delivered(void **state)
     damage_kept(f, key);
     node_rig_start(&f->rig, 2);
     node_rig_run(&f->rig, 5000);
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 0);
     request = node_rig_status(&f->rig, 3);
     assert_int_equal(node_rig_number(&f->rig, request, "unreadable_keys", NULL), 0);
     node_rig_kill(&f->rig, 0);
@@ -135,7 +135,7 @@ static void test_a_damaged_copy_keeps_no_later_write_out(void **state)
     }
     node_rig_start(&f->rig, 2);
     node_rig_run(&f->rig, 5000);
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 0);
 }
 
 static void test_a_damaged_copy_that_nobody_else_has_ends(void **state)
@@ -163,7 +163,7 @@ static void test_a_damaged_copy_that_nobody_else_has_ends(void **state)
     for (unsigned i = 0; i < 3; i++)
         node_rig_start(&f->rig, i);
     node_rig_run(&f->rig, 10000);
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 0);
     request = node_rig_get(&f->rig, 3, key, NULL);
     assert_string_equal(code(f, request), "");
     assert_int_equal(node_rig_values(&f->rig, request), 0);
@@ -183,7 +183,7 @@ static void keep_one(struct fixture *f, char ret_key[static NODE_RIG_KEY_SIZE])
     request = node_rig_put(&f->rig, 0, ret_key, text("precious"), NULL);
     assert_string_equal(code(f, request), "");
     node_rig_run(&f->rig, 500); /* it is on disk only */
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 1);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 1);
 }
 
 static void test_a_copy_that_the_disk_refuses_waits_to_be_delivered(void **state)
@@ -198,10 +198,10 @@ static void test_a_copy_that_the_disk_refuses_waits_to_be_delivered(void **state
     node_rig_start(&f->rig, 1);
     node_rig_start(&f->rig, 2);
     node_rig_run(&f->rig, 10000);
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 1);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 1);
     f->rig.machines[3].reads_fail = false;
     node_rig_run(&f->rig, 5000);
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 0);
     request = node_rig_get(&f->rig, 1, key, NULL);
     assert_int_equal(node_rig_values(&f->rig, request), 1);
 }

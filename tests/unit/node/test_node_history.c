@@ -167,7 +167,7 @@ static void test_a_kept_copy_that_grew_is_not_removed_by_an_earlier_ack(void **s
     node_rig_kill(&f->rig, 1);
     node_rig_run(&f->rig, 100);
     put_replacing(f, key, "one");
-    assert_int_equal(node_kept_count(f->rig.machines[2].node), 1);
+    assert_int_equal(node_hint_count(f->rig.machines[2].node), 1);
     f->rig.cut[0][1] = f->rig.cut[1][0] = true; /* only the fallback reaches it again */
     node_rig_start(&f->rig, 1);
     f->rig.machines[1].writes_stall = true; /* and its ack stays away */
@@ -176,7 +176,7 @@ static void test_a_kept_copy_that_grew_is_not_removed_by_an_earlier_ack(void **s
     f->rig.machines[1].writes_stall = false;
     node_rig_release(&f->rig);
     node_rig_run(&f->rig, 5000);
-    assert_int_equal(node_kept_count(f->rig.machines[2].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[2].node), 0);
     node_rig_kill(&f->rig, 0);
     f->options = (struct rpc_options){0};
     rpc_options_default(&f->options);

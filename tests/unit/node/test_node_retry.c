@@ -55,7 +55,7 @@ static void test_a_fallback_that_handed_its_copy_off_says_nothing_of_it(void **s
     assert_string_equal(code(f, put_named(f, 1, key, false)), "");
     node_rig_start(&f->rig, 0);
     node_rig_run(&f->rig, 5000);
-    assert_int_equal(node_kept_count(f->rig.machines[2].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[2].node), 0);
     node_rig_kill(&f->rig, 0);
     node_rig_kill(&f->rig, 1);
     node_rig_run(&f->rig, 100);

@@ -124,7 +124,7 @@ static void test_copies_for_several_owners_leave_a_full_disk(void **state)
     for (unsigned i = 0; i < 3; i++)
         node_rig_start(&f->rig, i);
     node_rig_run(&f->rig, 10000);
-    assert_int_equal(node_kept_count(f->rig.machines[3].node), 0);
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 0);
 }
 
 /* What a fallback took for them would come home and fill them up all the same. */

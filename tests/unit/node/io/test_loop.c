@@ -306,7 +306,7 @@ static void on_disk_failed(struct node *node, const struct event *event, struct 
             "lie");
         add(effects, (struct effect){.kind = EFFECT_CLIENT_SEND, .to = event->from}, "no");
     }
-    assert_int_equal(held_count(&node->loop->held), 0);
+    assert_int_equal(deferred_count(&node->loop->deferred), 0);
     node->done = node->received_size > 0;
 }
 

@@ -60,7 +60,7 @@ static void test_reads_what_was_put_before_and_after_it_is_written(void **state)
     assert_int_equal(rig.reads, 0);
     assert_version(&rig, STORE_OWN, 1, 1);
     assert_int_equal(rig.reads, 1);
-    assert_version(&rig, STORE_KEPT, 1, 0);
+    assert_version(&rig, STORE_HINT, 1, 0);
     rig_fini(&rig);
 }
 
@@ -89,7 +89,7 @@ static void test_everything_written_survives_a_kill(void **state)
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     for (unsigned i = 0; i < 200; i++) {
-        assert_put(&rig, i % 2 ? STORE_KEPT : STORE_OWN, i % 50, 30 + i);
+        assert_put(&rig, i % 2 ? STORE_HINT : STORE_OWN, i % 50, 30 + i);
         if (i % 7 == 0)
             assert_int_equal(rig_erase(&rig, STORE_OWN, i % 50), 0);
         if (i % 3 == 0)
@@ -184,17 +184,17 @@ static void test_kept_copies_are_found_by_target(void **state)
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     for (unsigned key = 0; key < 30; key++)
-        assert_put(&rig, STORE_KEPT, key, 40); /* key % 3 == 2 is also for 102 */
-    assert_int_equal(store_kept_count(rig.store, 0), 30);
-    assert_int_equal(store_kept_count(rig.store, 102), 10);
+        assert_put(&rig, STORE_HINT, key, 40); /* key % 3 == 2 is also for 102 */
+    assert_int_equal(store_hints_count(rig.store, 0), 30);
+    assert_int_equal(store_hints_count(rig.store, 102), 10);
     rig_settle(&rig, 10);
     reopen(&rig, RIG_POWER_LOSS);
-    assert_int_equal(rig_erase(&rig, STORE_KEPT, 2), 0);
-    assert_int_equal(store_kept_count(rig.store, 100), 29);
-    assert_int_equal(store_kept_count(rig.store, 102), 9);
-    assert_int_equal(store_kept_count(rig.store, 999), 0);
-    while (store_kept_next(rig.store, &target, &cursor, &record)) {
-        assert_int_equal(record.key.space, STORE_KEPT);
+    assert_int_equal(rig_erase(&rig, STORE_HINT, 2), 0);
+    assert_int_equal(store_hints_count(rig.store, 100), 29);
+    assert_int_equal(store_hints_count(rig.store, 102), 9);
+    assert_int_equal(store_hints_count(rig.store, 999), 0);
+    while (store_hints_next(rig.store, &target, &cursor, &record)) {
+        assert_int_equal(record.key.space, STORE_HINT);
         assert_int_equal(record.target_count, 3);
         seen++;
     }
@@ -208,30 +208,30 @@ static void test_copies_for_others_take_little_time_and_no_memory_when_they_are_
     enum { COPIES = 100000 };
     static const struct store_target down = {1, 0, 2}, its_other_loop = {1, 1, 2},
                                      other = {2, 0, 1};
-    struct store_record record = {.key.space = STORE_KEPT, .target_count = 1, .targets = {1}};
-    struct store_kept kept = {0};
+    struct store_record record = {.key.space = STORE_HINT, .target_count = 1, .targets = {1}};
+    struct store_hints kept = {0};
     uint64_t cursor = 0, memory = 0;
 
     (void)state;
     for (uint64_t i = 1; i <= COPIES; i++) {
         record.key.position = i * (UINT64_MAX / COPIES);
         record.targets[0] = i == 1 ? 2 : 1;
-        store_kept_set(&kept, &record, i, 100);
-        memory = i == 10 ? store_kept_memory(&kept) : memory;
+        store_hints_set(&kept, &record, i, 100);
+        memory = i == 10 ? store_hints_memory(&kept) : memory;
     }
-    assert_false(store_kept_walk(&kept, &its_other_loop, &cursor, &record));
+    assert_false(store_hints_walk(&kept, &its_other_loop, &cursor, &record));
     assert_true(cursor != 0);
     cursor = 0;
-    assert_false(store_kept_walk(&kept, &other, &cursor, &record));
-    while (!store_kept_walk(&kept, &other, &cursor, &record))
+    assert_false(store_hints_walk(&kept, &other, &cursor, &record));
+    while (!store_hints_walk(&kept, &other, &cursor, &record))
         assert_true(cursor != 0);
-    assert_false(store_kept_walk(&kept, &other, &cursor, &record));
+    assert_false(store_hints_walk(&kept, &other, &cursor, &record));
     assert_true(cursor == 0);
-    while (store_kept_walk(&kept, &down, &cursor, &record))
-        store_kept_remove(&kept, &record.key);
-    assert_int_equal(store_kept_for(&kept, 0), 1);
-    assert_true(store_kept_memory(&kept) < memory + COPIES * sizeof(uint64_t));
-    store_kept_fini(&kept);
+    while (store_hints_walk(&kept, &down, &cursor, &record))
+        store_hints_remove(&kept, &record.key);
+    assert_int_equal(store_hints_for(&kept, 0), 1);
+    assert_true(store_hints_memory(&kept) < memory + COPIES * sizeof(uint64_t));
+    store_hints_fini(&kept);
 }
 
 static void test_limits_refuse(void **state)
@@ -243,11 +243,11 @@ static void test_limits_refuse(void **state)
     rig.options.kept_bytes_max = 2000;
     rig.options.unsynced_bytes_max = 10000;
     rig_open(&rig);
-    assert_put(&rig, STORE_KEPT, 1, 1000);
-    assert_int_equal(rig_put(&rig, STORE_KEPT, 2, 1000), STORE_E_FULL);
-    assert_put(&rig, STORE_KEPT, 1, 900);
-    assert_int_equal(rig_erase(&rig, STORE_KEPT, 1), 0);
-    assert_put(&rig, STORE_KEPT, 2, 1000);
+    assert_put(&rig, STORE_HINT, 1, 1000);
+    assert_int_equal(rig_put(&rig, STORE_HINT, 2, 1000), STORE_E_FULL);
+    assert_put(&rig, STORE_HINT, 1, 900);
+    assert_int_equal(rig_erase(&rig, STORE_HINT, 1), 0);
+    assert_put(&rig, STORE_HINT, 2, 1000);
     assert_put(&rig, STORE_OWN, 1, 5000);
     assert_int_equal(rig_put(&rig, STORE_OWN, 2, 5000), STORE_E_FULL);
     rig_settle(&rig, 10);

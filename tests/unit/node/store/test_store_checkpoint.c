@@ -55,7 +55,7 @@ static void init(struct rig *rig)
     rig->key_count = KEYS;
     rig_open(rig);
     for (unsigned i = 0; i < 50; i++) {
-        assert_int_equal(rig_put(rig, i % 4 == 3 ? STORE_KEPT : STORE_OWN, i % KEYS, 200), 0);
+        assert_int_equal(rig_put(rig, i % 4 == 3 ? STORE_HINT : STORE_OWN, i % KEYS, 200), 0);
         if (i % 5 == 4)
             assert_int_equal(rig_erase(rig, STORE_OWN, (i - 1) % KEYS), 0);
         rig_turn(rig);
@@ -96,7 +96,7 @@ static void test_a_clean_start_reads_no_log(void **state)
     assert_int_equal(status_of(&rig).keys, before.keys);
     assert_int_equal(status_of(&rig).kept, before.kept);
     assert_int_equal(status_of(&rig).live_bytes, before.live_bytes);
-    assert_int_equal(store_kept_count(rig.store, 102), 1);
+    assert_int_equal(store_hints_count(rig.store, 102), 1);
     assert_fine(rig_check_opened(&rig), 0);
     rig_fini(&rig);
 }
@@ -110,7 +110,7 @@ static void test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint(void *
     reopen(&rig);
     for (unsigned i = 0; i < 8; i++) {
         assert_int_equal(rig_put(&rig, STORE_OWN, i % KEYS, 200), 0);
-        assert_int_equal(rig_erase(&rig, STORE_KEPT, 3 + 4 * (i % 2)), 0);
+        assert_int_equal(rig_erase(&rig, STORE_HINT, 3 + 4 * (i % 2)), 0);
         rig_turn(&rig);
     }
     rig_end(&rig, RIG_KILL);

@@ -26,9 +26,9 @@ static void assert_fine(const char *complaint, const char *when, uint64_t a, uin
 static void run_script(struct rig *rig)
 {
     for (unsigned i = 0; i < 60; i++) {
-        (void)rig_put(rig, i % 3 == 2 ? STORE_KEPT : STORE_OWN, i % KEYS, 40 + i * 7 % 250);
+        (void)rig_put(rig, i % 3 == 2 ? STORE_HINT : STORE_OWN, i % KEYS, 40 + i * 7 % 250);
         if (i % 5 == 4)
-            (void)rig_erase(rig, STORE_KEPT, (i - 2) % KEYS);
+            (void)rig_erase(rig, STORE_HINT, (i - 2) % KEYS);
         if (i % 7 == 6)
             (void)rig_erase(rig, STORE_OWN, i % KEYS);
         if (i % 2 == 1)
@@ -315,12 +315,12 @@ static void test_a_removed_segment_that_comes_back_does_not_count(void **state)
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     assert_int_equal(rig_put(&rig, STORE_OWN, 1, 500), 0);
-    assert_int_equal(rig_put(&rig, STORE_KEPT, 1, 500), 0);
+    assert_int_equal(rig_put(&rig, STORE_HINT, 1, 500), 0);
     rig_settle(&rig, 5);
     assert_true(disk_read(&rig.disk, 1, 0, SEGMENT, &bytes));
     buffer_append(&first, bytes.data, bytes.size);
     assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);
-    assert_int_equal(rig_erase(&rig, STORE_KEPT, 1), 0);
+    assert_int_equal(rig_erase(&rig, STORE_HINT, 1), 0);
     churn(&rig, 20);
     assert_false(exists(&rig, 1));
     assert_false(exists(&rig, 2));
@@ -493,7 +493,7 @@ static void test_dies_again_and_again_in_its_first_write(void **state)
 static void act(struct rig *rig, struct prng *prng)
 {
     unsigned key = (unsigned)prng_below(prng, RIG_KEYS);
-    enum store_space space = prng_chance(prng, 300000) ? STORE_KEPT : STORE_OWN;
+    enum store_space space = prng_chance(prng, 300000) ? STORE_HINT : STORE_OWN;
     uint64_t what = prng_below(prng, 1000);
 
     if (what < 500)

@@ -28,7 +28,7 @@ static void init(struct rig *rig)
     rig->key_count = KEYS;
     rig_open(rig);
     for (unsigned i = 0; i < 9; i++) {
-        assert_int_equal(rig_put(rig, i % 4 == 3 ? STORE_KEPT : STORE_OWN, i % 6, 30 + 9 * i), 0);
+        assert_int_equal(rig_put(rig, i % 4 == 3 ? STORE_HINT : STORE_OWN, i % 6, 30 + 9 * i), 0);
         if (i % 3 == 2)
             rig_turn(rig);
     }
@@ -48,7 +48,7 @@ static void init_small(struct rig *rig)
     rig->key_count = KEYS;
     rig_open(rig);
     for (unsigned i = 0; i < 7; i++) {
-        assert_int_equal(rig_put(rig, i % 4 == 3 ? STORE_KEPT : STORE_OWN, i % 5, 50 + 10 * i), 0);
+        assert_int_equal(rig_put(rig, i % 4 == 3 ? STORE_HINT : STORE_OWN, i % 5, 50 + 10 * i), 0);
         if (i % 3 == 2)
             rig_turn(rig);
     }
@@ -537,12 +537,12 @@ static void test_a_damaged_hint_is_replaced_past_the_limit(void **state)
     rig_init(&full, 1 << 20);
     full.options.kept_bytes_max = 2000;
     rig_open(&full);
-    assert_int_equal(rig_put(&full, STORE_KEPT, 0, 100), 0);
-    assert_int_equal(rig_put(&full, STORE_KEPT, 0, 3000), STORE_E_FULL);
-    assert_int_equal(rig_get(&full, STORE_KEPT, 0, &version), 0);
-    full.record.key = rig_key(&full, STORE_KEPT, 0, name);
+    assert_int_equal(rig_put(&full, STORE_HINT, 0, 100), 0);
+    assert_int_equal(rig_put(&full, STORE_HINT, 0, 3000), STORE_E_FULL);
+    assert_int_equal(rig_get(&full, STORE_HINT, 0, &version), 0);
+    full.record.key = rig_key(&full, STORE_HINT, 0, name);
     assert_int_equal(store_put_unreadable(full.store, &full.record, &write), 0);
-    assert_int_equal(rig_put(&full, STORE_KEPT, 0, 3000), 0);
+    assert_int_equal(rig_put(&full, STORE_HINT, 0, 3000), 0);
     rig_fini(&full);
 }
 

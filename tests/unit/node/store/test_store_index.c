@@ -21,7 +21,7 @@ static struct entry *model_find(struct model *model, uint64_t position, bool kep
         struct entry *entry = &model->at[i];
 
         if (entry->position == position && entry->fingerprint == fp &&
-            ((entry->flags & ENTRY_KEPT) != 0) == kept)
+            ((entry->flags & ENTRY_HINT) != 0) == kept)
             return entry;
     }
     return NULL;
@@ -35,7 +35,7 @@ static void assert_same(const struct store_index *index, struct model *model)
 
     while ((entry = store_index_next(index, &cursor)) != NULL) {
         const struct entry *expected =
-            model_find(model, entry->position, entry->flags & ENTRY_KEPT, entry->fingerprint);
+            model_find(model, entry->position, entry->flags & ENTRY_HINT, entry->fingerprint);
 
         assert_true(entry->position >= last);
         last = entry->position;
@@ -74,7 +74,7 @@ static void run(uint64_t seed, uint64_t spread, uint64_t scale)
                                   .offset = i * 8,
                                   .size = 48};
 
-            entry.flags = kept ? ENTRY_KEPT : 0;
+            entry.flags = kept ? ENTRY_HINT : 0;
             model->at[model->count++] = entry;
             store_index_add(index, &entry);
         }

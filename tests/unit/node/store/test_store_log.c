@@ -16,7 +16,7 @@ static struct log_record sample(void)
     return (struct log_record){
         .kind = LOG_PUT,
         .sequence = 0x1122334455,
-        .record = {.key = {.space = STORE_KEPT,
+        .record = {.key = {.space = STORE_HINT,
                            .partition = 0x0a0b,
                            .position = UINT64_C(0x8877665544332211),
                            .bucket = bytes_of_string("bucket"),
@@ -62,7 +62,7 @@ static void test_a_record_comes_back_whole(void **state)
     assert_int_equal(log_decode_record(place, buffer_bytes(&buffer), &decoded), 0);
     assert_int_equal(decoded.kind, record.kind);
     assert_int_equal(decoded.sequence, record.sequence);
-    assert_int_equal(decoded.record.key.space, STORE_KEPT);
+    assert_int_equal(decoded.record.key.space, STORE_HINT);
     assert_int_equal(decoded.record.key.partition, 0x0a0b);
     assert_true(decoded.record.key.position == record.record.key.position);
     assert_true(bytes_equal(decoded.record.key.bucket, record.record.key.bucket));

@@ -60,7 +60,7 @@ static void stop_with_many_long_hints(unsigned crowd_bits)
 {
     enum { HINTS = 50000 };
     static char name[KEY_SIZE_MAX];
-    struct store_record record = {.key = {.space = STORE_KEPT,
+    struct store_record record = {.key = {.space = STORE_HINT,
                                           .bucket = bytes_of(name, BUCKET_SIZE_MAX),
                                           .key = bytes_of(name, KEY_SIZE_MAX),
                                           .fingerprint = 1},

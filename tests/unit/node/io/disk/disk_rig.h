@@ -203,7 +203,7 @@ static void expect_read(struct fixture *fixture, const char *text)
     assert_memory_equal(event->bytes.data, text, strlen(text));
 }
 
-static bool spares_busy(const struct fixture *fixture)
+static bool segment_pool_busy(const struct fixture *fixture)
 {
     for (unsigned slot = 0; slot < SPARES_MAX; slot++) {
         if (fixture->disk.segments.spares.at[slot] == SPARE_RESERVED)
@@ -218,8 +218,8 @@ static void expect_gone(struct fixture *fixture, uint64_t file)
     char name[SEGMENT_NAME_SIZE];
 
     segment_name(file, name);
-    for (unsigned i = 0; faccessat(fixture->directory, name, F_OK, 0) == 0 || spares_busy(fixture);
-         i++) {
+    for (unsigned i = 0;
+         faccessat(fixture->directory, name, F_OK, 0) == 0 || segment_pool_busy(fixture); i++) {
         assert_true(i < TURNS_MAX);
         (void)ev_run(fixture->loop, EVRUN_ONCE);
     }

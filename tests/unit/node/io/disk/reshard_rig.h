@@ -106,7 +106,7 @@ static void put(struct fixture *fixture, struct writer *writer, unsigned number,
                                   .object = bytes_of(fixture->object, OBJECT_SIZE)};
     uint64_t write;
 
-    if (space == STORE_KEPT) {
+    if (space == STORE_HINT) {
         record.target_count = 2;
         record.targets[0] = 1000 + number;
         record.targets[1] = 5;
@@ -125,7 +125,7 @@ static void set(struct fixture *fixture, struct writer *writer, unsigned number)
     put(fixture, writer, number, STORE_OWN, 9);
     flush(writer);
     if (expected.kept)
-        put(fixture, writer, number, STORE_KEPT, expected.kept);
+        put(fixture, writer, number, STORE_HINT, expected.kept);
     if (expected.damaged)
         assert_int_equal(store_put_unreadable(writer->store, &record, &write), 0);
     else if (expected.own)
@@ -218,7 +218,7 @@ static int read_key(struct store_reader *reader, const struct store_key *key)
     if (r == STORE_E_PENDING)
         r = finish_read(reader, &effects, &version, &targets);
     assert_true(r == STORE_E_ABSENT || r == STORE_E_UNREADABLE || version > 0);
-    assert_int_equal(targets, version > 0 && key->space == STORE_KEPT ? 2 : 0);
+    assert_int_equal(targets, version > 0 && key->space == STORE_HINT ? 2 : 0);
     return r == STORE_E_UNREADABLE ? -1 : version;
 }
 
@@ -237,7 +237,7 @@ static void check_part(struct data_dir *part, uint64_t store_id, unsigned loops,
         char name[16];
         struct store_key own = key_of(i, STORE_OWN, name), copy = own;
 
-        copy.space = STORE_KEPT;
+        copy.space = STORE_HINT;
         if (own.partition % loops != loop)
             continue;
         assert_int_equal(read_key(&reader, &own), expected.damaged ? -1 : expected.own);
@@ -292,15 +292,15 @@ static void reopen(struct fixture *fixture)
 
 static int deal(struct fixture *fixture, unsigned to)
 {
-    struct redeal_options options = {.to = to,
-                                     .segment_bytes = SEGMENT_BYTES,
-                                     .partitions = PARTITIONS,
-                                     .kept_incarnation = INCARNATION};
+    struct reshard_options options = {.to = to,
+                                      .segment_bytes = SEGMENT_BYTES,
+                                      .partitions = PARTITIONS,
+                                      .kept_incarnation = INCARNATION};
     int r = store_parts_count(&fixture->data, &options.from, fixture->error);
 
     if (r != 0 || options.from == to)
         return r;
-    return redeal(&fixture->data, &options, fixture->error);
+    return reshard(&fixture->data, &options, fixture->error);
 }
 
 /* True: it died. What it left is there for the next start. */
@@ -325,7 +325,7 @@ static int setup(void **state)
 
     fixture = (struct fixture){0};
     steps = dies_at = reads = fails_from = 0;
-    (void)snprintf(fixture.path, sizeof(fixture.path), "/tmp/shoal-test-redeal-XXXXXX");
+    (void)snprintf(fixture.path, sizeof(fixture.path), "/tmp/shoal-test-reshard-XXXXXX");
     assert_non_null(mkdtemp(fixture.path));
     *state = &fixture;
     return data_dir_open(&fixture.data, fixture.path, true, fixture.error);

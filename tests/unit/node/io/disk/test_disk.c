@@ -243,7 +243,7 @@ static bool is_known(const struct fixture *fixture, uint64_t size)
 {
     uint8_t bytes[8];
 
-    return window_read(&fixture->disk.segments.at[0]->window, 0, size, bytes);
+    return mapped_segment_read(&fixture->disk.segments.at[0]->window, 0, size, bytes);
 }
 
 static void test_what_was_found_in_memory_is_known_until_the_thread_waits(void **state)

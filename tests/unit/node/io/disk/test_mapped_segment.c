@@ -13,7 +13,7 @@ enum { PAGE = 4096, SIZE = 200 * PAGE };
 
 struct fixture {
     int fd;
-    struct window window;
+    struct mapped_segment mapped;
 };
 
 static int setup(void **state)
@@ -25,7 +25,7 @@ static int setup(void **state)
     assert_true(fixture.fd >= 0);
     assert_int_equal(unlink(path), 0);
     assert_int_equal(ftruncate(fixture.fd, SIZE), 0);
-    window_open(&fixture.window, fixture.fd, SIZE);
+    mapped_segment_open(&fixture.mapped, fixture.fd, SIZE);
     *state = &fixture;
     return 0;
 }
@@ -34,7 +34,7 @@ static int teardown(void **state)
 {
     struct fixture *fixture = *state;
 
-    window_close(&fixture->window);
+    mapped_segment_close(&fixture->mapped);
     return close(fixture->fd);
 }
 
@@ -47,7 +47,7 @@ static bool reads(struct fixture *fixture, uint64_t offset, const char *text)
 {
     uint8_t bytes[64];
 
-    if (!window_read(&fixture->window, offset, strlen(text), bytes))
+    if (!mapped_segment_read(&fixture->mapped, offset, strlen(text), bytes))
         return false;
     assert_memory_equal(bytes, text, strlen(text));
     return true;
@@ -59,15 +59,15 @@ static void test_reads_only_what_is_known(void **state)
 
     write_text(fixture, 2 * PAGE - 2, "four");
     assert_false(reads(fixture, 2 * PAGE - 2, "four"));
-    window_note(&fixture->window, PAGE, 1);
+    mapped_segment_note(&fixture->mapped, PAGE, 1);
     assert_true(reads(fixture, 2 * PAGE - 2, "fo"));
     assert_false(reads(fixture, 2 * PAGE - 2, "four")); /* its end is in the next page */
-    window_note(&fixture->window, 2 * PAGE - 2, 4);
+    mapped_segment_note(&fixture->mapped, 2 * PAGE - 2, 4);
     assert_true(reads(fixture, 2 * PAGE - 2, "four"));
     write_text(fixture, 2 * PAGE - 2, "FOUR");
     assert_true(reads(fixture, 2 * PAGE - 2, "FOUR"));
     assert_false(reads(fixture, 3 * PAGE, "x"));
-    window_forget(&fixture->window);
+    mapped_segment_forget(&fixture->mapped);
     assert_false(reads(fixture, 2 * PAGE - 2, "FOUR"));
 }
 
@@ -77,22 +77,22 @@ static void test_nothing_is_known_beyond_its_end(void **state)
     uint8_t byte;
 
     assert_int_equal(ftruncate(fixture->fd, SIZE + PAGE), 0);
-    window_note(&fixture->window, SIZE - PAGE, 2 * PAGE);
-    window_note(&fixture->window, UINT64_MAX - 1, 4);
-    assert_true(window_read(&fixture->window, SIZE - 1, 1, &byte));
-    assert_false(window_read(&fixture->window, SIZE, 1, &byte));
-    assert_false(window_read(&fixture->window, SIZE - 1, 2, &byte));
-    assert_false(window_read(&fixture->window, UINT64_MAX, 2, &byte));
+    mapped_segment_note(&fixture->mapped, SIZE - PAGE, 2 * PAGE);
+    mapped_segment_note(&fixture->mapped, UINT64_MAX - 1, 4);
+    assert_true(mapped_segment_read(&fixture->mapped, SIZE - 1, 1, &byte));
+    assert_false(mapped_segment_read(&fixture->mapped, SIZE, 1, &byte));
+    assert_false(mapped_segment_read(&fixture->mapped, SIZE - 1, 2, &byte));
+    assert_false(mapped_segment_read(&fixture->mapped, UINT64_MAX, 2, &byte));
 }
 
 static void test_a_file_that_was_cut_off_ends_nothing(void **state)
 {
     struct fixture *fixture = *state;
 
-    window_start(); /* cmocka sets handlers of its own before each test */
+    mapped_segment_start(); /* cmocka sets handlers of its own before each test */
     write_text(fixture, 9 * PAGE, "here");
     write_text(fixture, 5, "there");
-    window_note(&fixture->window, 0, SIZE);
+    mapped_segment_note(&fixture->mapped, 0, SIZE);
     assert_true(reads(fixture, 9 * PAGE, "here"));
     assert_int_equal(ftruncate(fixture->fd, PAGE), 0);
     assert_false(reads(fixture, 9 * PAGE, "here"));
@@ -102,15 +102,15 @@ static void test_a_file_that_was_cut_off_ends_nothing(void **state)
 
 static void test_what_cannot_be_mapped_is_not_known(void **state)
 {
-    struct window window;
+    struct mapped_segment mapped;
     uint8_t byte;
 
     (void)state;
-    window_open(&window, -1, SIZE);
-    window_note(&window, 0, SIZE);
-    assert_false(window_read(&window, 0, 1, &byte));
-    window_forget(&window);
-    window_close(&window);
+    mapped_segment_open(&mapped, -1, SIZE);
+    mapped_segment_note(&mapped, 0, SIZE);
+    assert_false(mapped_segment_read(&mapped, 0, 1, &byte));
+    mapped_segment_forget(&mapped);
+    mapped_segment_close(&mapped);
 }
 
 int main(void)

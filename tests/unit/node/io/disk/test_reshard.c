@@ -206,7 +206,7 @@ static void test_a_copy_that_could_not_read_all_takes_no_place(void **state)
     for (unsigned at = all; at > 0; at--) { /* what comes later fails as well */
         reads = 0;
         fails_from = at;
-        assert_int_equal(deal(fixture, 2), REDEAL_E_FAILED);
+        assert_int_equal(deal(fixture, 2), RESHARD_E_FAILED);
         fails_from = 0;
         assert_non_null(strstr(fixture->error, "Input/output error; it is as it was"));
         reopen(fixture);
@@ -217,7 +217,7 @@ static void test_a_copy_that_could_not_read_all_takes_no_place(void **state)
     reads = 0;
     fails_from = all;
     read_error = 0;
-    assert_int_equal(deal(fixture, 2), REDEAL_E_FAILED);
+    assert_int_equal(deal(fixture, 2), RESHARD_E_FAILED);
     fails_from = 0;
     read_error = EIO;
     reopen(fixture);
@@ -267,7 +267,7 @@ static void test_a_missing_last_part_is_noticed_though_no_state_tells_the_number
 
     write_parts(fixture, 4, &plain);
     assert_int_equal(renameat(fixture->data.store, "loop3", fixture->data.directory, "away"), 0);
-    assert_int_equal(deal(fixture, 4), REDEAL_E_FAILED);
+    assert_int_equal(deal(fixture, 4), RESHARD_E_FAILED);
     assert_non_null(strstr(fixture->error, "store/loop3 is missing"));
     assert_int_equal(renameat(fixture->data.directory, "away", fixture->data.store, "loop3"), 0);
     check(fixture, 4, &file);

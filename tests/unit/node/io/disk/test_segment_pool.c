@@ -17,7 +17,7 @@ static unsigned spare_files(const struct fixture *fixture)
 /* Waits for the helper thread. */
 static void expect_spares(struct fixture *fixture, unsigned count)
 {
-    for (unsigned i = 0; spare_files(fixture) != count || spares_busy(fixture); i++) {
+    for (unsigned i = 0; spare_files(fixture) != count || segment_pool_busy(fixture); i++) {
         assert_true(i < TURNS_MAX);
         (void)ev_run(fixture->loop, EVRUN_ONCE);
     }
@@ -52,10 +52,10 @@ static void test_a_full_disk_takes_as_many_segments_as_were_made_in_advance(void
     write_at(fixture, 2 + SPARES_READY, 10, "d");
     expect(fixture, EVENT_WRITTEN, 2 + SPARES_READY);
     expect_spares(fixture, 0); /* one that is tried in vain is there for a moment */
-    assert_false(spares_drop(fixture->directory));
+    assert_false(segment_pool_drop(fixture->directory));
     unlink_file(fixture, 3);
     expect_spares(fixture, 1);
-    assert_true(spares_drop(fixture->directory));
+    assert_true(segment_pool_drop(fixture->directory));
     assert_int_equal(spare_files(fixture), 0);
 }
 
@@ -67,12 +67,12 @@ static void test_what_others_took_of_the_reserve_is_passed_over_and_made_again(v
     expect(fixture, EVENT_WRITTEN, 1);
     expect_spares(fixture, SPARES_READY);
     atomic_store(&allocation_error, ENOSPC);
-    assert_true(spares_drop(fixture->directory));
+    assert_true(segment_pool_drop(fixture->directory));
     write_at(fixture, 2, 2, "b");
     expect(fixture, EVENT_WRITTEN, 2);
     expect_spares(fixture, SPARES_READY - 2);
     atomic_store(&allocation_error, 0);
-    assert_true(spares_drop(fixture->directory));
+    assert_true(segment_pool_drop(fixture->directory));
     ev_invoke(fixture->loop, &fixture->disk.space, EV_TIMER);
     expect_spares(fixture, SPARES_READY);
 }
@@ -146,7 +146,7 @@ static void test_a_file_of_another_size_is_not_kept(void **state)
     unlink_file(fixture, 1);
     expect_gone(fixture, 1);
     assert_int_equal(spare_files(fixture), 0);
-    assert_true(fixture->disk.spares_refused);
+    assert_true(fixture->disk.segment_pool_refused);
 }
 
 int main(void)
