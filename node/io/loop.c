@@ -56,26 +56,26 @@ static void close_client(struct loop *loop, const struct effect *effect)
     if (deferred_last(&loop->deferred, EFFECT_CLIENT_SEND, effect->to, &later.after))
         deferred_add(&loop->deferred, &later, bytes_of(NULL, 0));
     else
-        clients_close(&loop->clients, effect->to);
+        client_port_close(&loop->clients, effect->to);
 }
 
 static void carry_out_now(struct loop *loop, const struct effect *effect, struct bytes bytes)
 {
     switch (effect->kind) {
     case EFFECT_CLIENT_SEND:
-        clients_send(&loop->clients, effect->to, bytes);
+        client_port_send(&loop->clients, effect->to, bytes);
         return;
     case EFFECT_CLIENT_CLOSE:
         close_client(loop, effect);
         return;
     case EFFECT_CLIENT_KNOWN:
-        clients_known(&loop->clients, effect->to);
+        client_port_known(&loop->clients, effect->to);
         return;
     case EFFECT_CLIENT_PAUSE:
-        clients_pause(&loop->clients, effect->to);
+        client_port_pause(&loop->clients, effect->to);
         return;
     case EFFECT_CLIENT_RESUME:
-        clients_resume(&loop->clients, effect->to);
+        client_port_resume(&loop->clients, effect->to);
         return;
     case EFFECT_LINK_OPEN:
         links_open(&loop->links, effect->to, effect->lane, &effect->address);
@@ -129,7 +129,7 @@ static void hold(struct loop *loop, const struct effect *effect, struct bytes by
 {
     deferred_add(&loop->deferred, effect, bytes);
     if (effect->kind == EFFECT_CLIENT_SEND)
-        clients_promise(&loop->clients, effect->to, bytes.size);
+        client_port_promise(&loop->clients, effect->to, bytes.size);
 }
 
 static void carry_out(struct loop *loop, const struct effect *effect, struct bytes bytes)
@@ -150,7 +150,7 @@ static void carry_out_deferred(struct loop *loop)
     while (!loop->ended &&
            deferred_next(&loop->deferred, loop->disk.written, loop->disk.synced, &ready, &bytes)) {
         if (ready->kind == EFFECT_CLIENT_SEND)
-            clients_promised(&loop->clients, ready->to, bytes.size);
+            client_port_promised(&loop->clients, ready->to, bytes.size);
         carry_out_now(loop, ready, bytes);
     }
 }
@@ -295,7 +295,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *watcher, int events)
 
     (void)events;
     read_clocks(loop);
-    clients_awake(&loop->clients, loop->now_us / 1000);
+    client_port_awake(&loop->clients, loop->now_us / 1000);
     settled = end_turn(loop);
     if (loop->ended) {
         ev_break(ev, EVBREAK_ALL);
@@ -327,7 +327,7 @@ static void on_check(struct ev_loop *ev, ev_check *watcher, int events)
     (void)events;
     read_clocks(loop);
     loop->turn_began_us = loop->now_us;
-    clients_awake(&loop->clients, loop->now_us / 1000);
+    client_port_awake(&loop->clients, loop->now_us / 1000);
     if (loop->now_us >= loop->waited_from_us + REST_US)
         loop->rested_us = loop->now_us;
 }
@@ -362,7 +362,7 @@ static void close_stalled_clients(struct loop *loop)
 
     for (unsigned i = 0; loop->disk.write_failed && (effect = held_at(&loop->deferred, i)); i++) {
         if (effect->kind == EFFECT_CLIENT_SEND)
-            clients_close(&loop->clients, effect->to);
+            client_port_close(&loop->clients, effect->to);
     }
 }
 
@@ -425,7 +425,7 @@ static void take_mail(struct mailbox *mailbox, const struct mail *mail)
         loop->observer->observe(loop->observer, loop);
         break;
     case MAIL_CLOSE_PORT:
-        clients_stop(&loop->clients);
+        client_port_stop(&loop->clients);
         break;
     case MAIL_END:
         loop->ended = true;
@@ -519,7 +519,7 @@ int loop_run(struct loop *loop, struct node *node)
     feed_keys(loop);
     disk_start(&loop->disk);
     links_start(&loop->links);
-    clients_start(&loop->clients);
+    client_port_start(&loop->clients);
     ev_prepare_start(loop->ev, &loop->prepare);
     ev_check_start(loop->ev, &loop->check);
     ev_timer_start(loop->ev, &loop->sweep);
@@ -551,7 +551,7 @@ bool loop_fini(struct loop *loop)
     loop->ended = true;
     stop_watchers(loop);
     stopped = disk_fini(&loop->disk);
-    clients_fini(&loop->clients);
+    client_port_fini(&loop->clients);
     links_fini(&loop->links);
     deferred_fini(&loop->deferred);
     event_queue_fini(&loop->queue);

@@ -17,7 +17,7 @@
 #include "node/io/disk/disk.h"
 #include "node/io/event_queue.h"
 #include "node/io/mailbox.h"
-#include "node/io/net/clients.h"
+#include "node/io/net/client_port.h"
 #include "node/io/net/links.h"
 
 struct loop_options {
@@ -60,7 +60,7 @@ struct loop {
     bool ended;       /* nothing is carried out any more */
     int exit_code;
     struct deferred deferred;
-    struct clients clients;
+    struct client_port clients;
     struct links links;
     struct disk disk;
     uint64_t now_us, wall_us; /* what events are told */

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # What needs no core is a library of its own: its tests link it.
-io_lib = static_library('io', 'admin/admin.c', 'admin/host.c', 'config/auth_file.c', 'clock.c', 'net/clients.c', 'config/config.c', 'config/bucket.c',
+io_lib = static_library('io', 'admin/admin.c', 'admin/host.c', 'config/auth_file.c', 'clock.c', 'net/client_port.c', 'config/config.c', 'config/bucket.c',
   'config/print.c', 'config/sources.c', 'config/text.c', 'config/value.c', 'net/connection.c', 'net/partial_messages.c', 'control_loop.c', 'core_dump.c', 'disk/data_dir.c',
   'net/datagram.c', 'disk/disk.c', 'disk/read.c', 'disk/space.c', 'event_queue.c', 'deferred.c', 'admin/http.c', 'admin/io_metrics.c', 'net/links.c', 'net/listener.c', 'log.c',
   'log_limit.c', 'loop.c', 'mailbox.c', 'config/memory_limit.c', 'net/net.c', 'reload.c', 'net/resolver.c', 'net/sealing.c', 'disk/segments.c', 'disk/segment_pool.c', 'disk/store_places.c', 'disk/store_switch.c', 'net/stream.c', 'disk/mapped_segment.c', 'worker.c',

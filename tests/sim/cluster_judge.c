@@ -15,7 +15,7 @@ enum {
     READS_MAX = 5,
 };
 
-static struct store_key store_key_of(const struct cluster *cluster, unsigned key)
+static struct store_key store_key_of(const struct sim_cluster *cluster, unsigned key)
 {
     struct store_key at = {
         .space = STORE_OWN, .bucket = ledger_bucket(key), .key = ledger_key_bytes(key)};
@@ -25,7 +25,7 @@ static struct store_key store_key_of(const struct cluster *cluster, unsigned key
     return at;
 }
 
-static struct tree_sum partition_sum(const struct cluster *cluster, const struct store *store,
+static struct tree_sum partition_sum(const struct sim_cluster *cluster, const struct store *store,
                                      unsigned partition)
 {
     const struct tree_source source = store_tree_source(store);
@@ -34,7 +34,8 @@ static struct tree_sum partition_sum(const struct cluster *cluster, const struct
     return source.sum(source.context, tree_part((struct tree_range){0}, bits, partition));
 }
 
-static struct tree_sum running_sum(const struct cluster *cluster, unsigned node, unsigned partition)
+static struct tree_sum running_sum(const struct sim_cluster *cluster, unsigned node,
+                                   unsigned partition)
 {
     return partition_sum(cluster,
                          driver_part_of(&cluster->driver.machines[node], partition)->node->store,
@@ -44,7 +45,7 @@ static struct tree_sum running_sum(const struct cluster *cluster, unsigned node,
 /* --- healing -------------------------------------------------------------------------------- */
 
 /* The key's item in the node's tree; 0: none. */
-static uint64_t key_hash(const struct cluster *cluster, unsigned node, unsigned key)
+static uint64_t key_hash(const struct sim_cluster *cluster, unsigned node, unsigned key)
 {
     const struct store_key at = store_key_of(cluster, key);
     const struct driver_part *part = driver_part_of(&cluster->driver.machines[node], at.partition);
@@ -54,7 +55,7 @@ static uint64_t key_hash(const struct cluster *cluster, unsigned node, unsigned 
 }
 
 /* Whether FAULT_DAMAGE hit the last copy of the key on this node. It then stays unreadable. */
-static bool beyond_repair(const struct cluster *cluster, unsigned node, unsigned key)
+static bool beyond_repair(const struct sim_cluster *cluster, unsigned node, unsigned key)
 {
     const uint64_t damaged = tree_hash(store_key_of(cluster, key).position, bytes_of(NULL, 0));
 
@@ -66,7 +67,7 @@ static bool beyond_repair(const struct cluster *cluster, unsigned node, unsigned
     return true;
 }
 
-static bool owners_agree(const struct cluster *cluster, unsigned key)
+static bool owners_agree(const struct sim_cluster *cluster, unsigned key)
 {
     const uint64_t hash = key_hash(cluster, cluster->first_owner[key], key);
 
@@ -90,7 +91,7 @@ static bool connected(const struct machine *from, const struct machine *to)
 }
 
 /* What the faults have left undone, apart from the data; NULL: nothing. */
-static const char *unrest(const struct cluster *cluster)
+static const char *unrest(const struct sim_cluster *cluster)
 {
     const struct driver *driver = &cluster->driver;
 
@@ -105,7 +106,7 @@ static const char *unrest(const struct cluster *cluster)
 }
 
 /* What repair has left undone; NULL: nothing. `ret_key` is set if that concerns one key. */
-static const char *unrepaired(const struct cluster *cluster, int *ret_key)
+static const char *unrepaired(const struct sim_cluster *cluster, int *ret_key)
 {
     if (cluster->stored_us + POLL_US > cluster->heap.now_us)
         return "nodes still write";
@@ -121,7 +122,7 @@ static const char *unrepaired(const struct cluster *cluster, int *ret_key)
     return NULL;
 }
 
-bool cluster_quiet(struct cluster *cluster)
+bool cluster_quiet(struct sim_cluster *cluster)
 {
     const uint64_t since_us = cluster->heap.now_us;
     uint64_t united_us = since_us;
@@ -151,7 +152,7 @@ struct holdings {
     struct buffer at[LEDGER_KEYS][DRIVER_NODES]; /* encoded objects; empty: none */
 };
 
-static bool open_store(struct cluster *cluster, const struct disk *disk,
+static bool open_store(struct sim_cluster *cluster, const struct disk *disk,
                        struct inspection *inspection)
 {
     struct store_options options = {.segment_bytes = cluster->driver.config.segment_bytes,
@@ -165,7 +166,7 @@ static bool open_store(struct cluster *cluster, const struct disk *disk,
 }
 
 /* The tree of the running node, and the one that a restart would load, must match the records. */
-static void check_tree(struct cluster *cluster, unsigned node, unsigned partition,
+static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned partition,
                        const struct store *reopened, const struct holdings *holdings)
 {
     const struct tree_sum trees[] = {running_sum(cluster, node, partition),
@@ -190,7 +191,7 @@ static void check_tree(struct cluster *cluster, unsigned node, unsigned partitio
 }
 
 /* Reads one loop's disk as a new process would. */
-static void read_disk(struct cluster *cluster, unsigned node, unsigned loop,
+static void read_disk(struct sim_cluster *cluster, unsigned node, unsigned loop,
                       struct holdings *holdings)
 {
     const struct machine *machine = &cluster->driver.machines[node];
@@ -219,7 +220,7 @@ static void read_disk(struct cluster *cluster, unsigned node, unsigned loop,
 /* --- keys ----------------------------------------------------------------------------------- */
 
 /* A read of all owners must show what the disks hold. */
-static void read_finally(struct cluster *cluster, unsigned key, unsigned node,
+static void read_finally(struct sim_cluster *cluster, unsigned key, unsigned node,
                          const struct object *object)
 {
     struct workload_order order = {.node = node, .key = key, .request.method = RPC_GET};
@@ -242,7 +243,7 @@ static void read_finally(struct cluster *cluster, unsigned key, unsigned node,
         checker_final_read(&cluster->checker, (unsigned)(op - cluster->checker.ledger.ops), object);
 }
 
-static void judge_key(struct cluster *cluster, unsigned key, const struct buffer *held)
+static void judge_key(struct sim_cluster *cluster, unsigned key, const struct buffer *held)
 {
     CLEANUP(object_fini) struct object object = {0};
     struct bytes copies[DRIVER_NODES] = {0};
@@ -261,7 +262,7 @@ static void judge_key(struct cluster *cluster, unsigned key, const struct buffer
         read_finally(cluster, key, i, &object);
 }
 
-bool cluster_judge(struct cluster *cluster)
+bool cluster_judge(struct sim_cluster *cluster)
 {
     struct holdings holdings = {0};
 

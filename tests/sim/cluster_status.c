@@ -30,7 +30,7 @@ static bool is_true(const msgpack_object *map, const char *key)
 }
 
 /* All nodes are known and believed alive, by gossip and on the data path. */
-static bool check_members(const struct cluster *cluster, const msgpack_object *status)
+static bool check_members(const struct sim_cluster *cluster, const msgpack_object *status)
 {
     const msgpack_object *members = unpack_find(status, "members");
 
@@ -47,7 +47,7 @@ static bool check_members(const struct cluster *cluster, const msgpack_object *s
 }
 
 /* False: not all believe each other alive, or something is still under way. */
-static bool check_status(struct cluster *cluster, unsigned node, bool last)
+static bool check_status(struct sim_cluster *cluster, unsigned node, bool last)
 {
     CLEANUP(unpacked_fini) struct unpacked unpacked = {0};
     struct bytes bytes = buffer_bytes(&cluster->workload.clients[0].status);
@@ -72,7 +72,7 @@ static bool check_status(struct cluster *cluster, unsigned node, bool last)
     return alive && idle;
 }
 
-bool cluster_ask(struct cluster *cluster)
+bool cluster_ask(struct sim_cluster *cluster)
 {
     bool well = false;
 

@@ -31,14 +31,14 @@ struct workload_order on_key(unsigned key, struct workload_order order)
     return order;
 }
 
-bool expect(struct cluster *cluster, bool truth, const char *what)
+bool expect(struct sim_cluster *cluster, bool truth, const char *what)
 {
     if (!truth)
         checker_broken(&cluster->checker, 14, KEY, "scenario: %s", what);
     return truth;
 }
 
-const struct op *succeed(struct cluster *cluster, const struct workload_order *order,
+const struct op *succeed(struct sim_cluster *cluster, const struct workload_order *order,
                          const char *what)
 {
     const struct op *op = cluster_call(cluster, order);
@@ -49,7 +49,7 @@ const struct op *succeed(struct cluster *cluster, const struct workload_order *o
     return NULL;
 }
 
-unsigned put(struct cluster *cluster, unsigned node)
+unsigned put(struct sim_cluster *cluster, unsigned node)
 {
     struct workload_order order = order_of(node, RPC_PUT);
     const struct op *op;
@@ -60,7 +60,7 @@ unsigned put(struct cluster *cluster, unsigned node)
     return op ? op->value : 0;
 }
 
-bool shows(struct cluster *cluster, struct workload_order order, unsigned value)
+bool shows(struct sim_cluster *cluster, struct workload_order order, unsigned value)
 {
     const struct op *op = succeed(cluster, &order, "a get");
 
@@ -68,17 +68,17 @@ bool shows(struct cluster *cluster, struct workload_order order, unsigned value)
                         "the get shows what was put last");
 }
 
-bool get(struct cluster *cluster, unsigned node, unsigned value)
+bool get(struct sim_cluster *cluster, unsigned node, unsigned value)
 {
     return shows(cluster, order_of(node, RPC_GET), value);
 }
 
-bool rest(struct cluster *cluster, uint64_t us)
+bool rest(struct sim_cluster *cluster, uint64_t us)
 {
     return cluster_run(cluster, cluster->heap.now_us + us);
 }
 
-unsigned owner_at(const struct cluster *cluster, unsigned nth)
+unsigned owner_at(const struct sim_cluster *cluster, unsigned nth)
 {
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
         if (cluster->checker.owners[KEY] >> i & 1 && nth-- == 0)
@@ -88,7 +88,7 @@ unsigned owner_at(const struct cluster *cluster, unsigned nth)
     return 0;
 }
 
-unsigned stranger(const struct cluster *cluster)
+unsigned stranger(const struct sim_cluster *cluster)
 {
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
         if (!(cluster->checker.owners[KEY] >> i & 1))
@@ -98,7 +98,7 @@ unsigned stranger(const struct cluster *cluster)
     return 0;
 }
 
-void cut_off(struct cluster *cluster, unsigned alone)
+void cut_off(struct sim_cluster *cluster, unsigned alone)
 {
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
         network_block(&cluster->network, i, alone, i != alone);
@@ -108,7 +108,7 @@ void cut_off(struct cluster *cluster, unsigned alone)
 
 static bool run(const struct scenario *scenario, struct cluster_options options)
 {
-    struct cluster cluster;
+    struct sim_cluster cluster;
     bool kept;
 
     options.scripted = true;
@@ -116,7 +116,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     options.nodes = scenario->nodes > 0 ? scenario->nodes : DRIVER_NODES;
     if (scenario->loops > 0)
         options.loops = scenario->loops;
-    cluster_init(&cluster, &options);
+    sim_cluster_init(&cluster, &options);
     printf("scenario %s seed %llu: ", scenario->name, (unsigned long long)options.seed);
     (void)fflush(stdout);
     kept = cluster_form(&cluster) && cluster_quiet(&cluster) && scenario->run(&cluster) &&
@@ -126,7 +126,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     else
         printf("FAILED; replay: sim_cluster --scenario %s --seed %llu --log\n", scenario->name,
                (unsigned long long)options.seed);
-    cluster_fini(&cluster);
+    sim_cluster_fini(&cluster);
     return kept;
 }
 

@@ -11,7 +11,7 @@ enum { SECOND_US = 1000000, KEY = 0, LWW_KEY = LEDGER_KEYS - 1 };
 
 struct scenario {
     const char *name; /* NULL ends a list */
-    bool (*run)(struct cluster *cluster);
+    bool (*run)(struct sim_cluster *cluster);
     unsigned nodes; /* 0: DRIVER_NODES */
     unsigned loops; /* of each node; 0: drawn from the seed */
 };
@@ -23,17 +23,18 @@ extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_o
 struct workload_order order_of(unsigned node, enum rpc_method method);
 struct workload_order library_order(enum rpc_method method); /* the same through libshoal */
 struct workload_order on_key(unsigned key, struct workload_order order); /* lww if the key is */
-bool expect(struct cluster *cluster, bool truth, const char *what);
+bool expect(struct sim_cluster *cluster, bool truth, const char *what);
 /* A request that must succeed. */
-const struct op *succeed(struct cluster *cluster, const struct workload_order *order,
+const struct op *succeed(struct sim_cluster *cluster, const struct workload_order *order,
                          const char *what);
 /* A put with client 0's latest context that must succeed; returns the value's number. */
-unsigned put(struct cluster *cluster, unsigned node);
+unsigned put(struct sim_cluster *cluster, unsigned node);
 /* A quorum read that must show this value and no other. */
-bool shows(struct cluster *cluster, struct workload_order order, unsigned value);
-bool get(struct cluster *cluster, unsigned node, unsigned value);
-bool rest(struct cluster *cluster, uint64_t us);
-void cut_off(struct cluster *cluster, unsigned alone); /* from the other nodes, not from clients */
+bool shows(struct sim_cluster *cluster, struct workload_order order, unsigned value);
+bool get(struct sim_cluster *cluster, unsigned node, unsigned value);
+bool rest(struct sim_cluster *cluster, uint64_t us);
+void cut_off(struct sim_cluster *cluster,
+             unsigned alone); /* from the other nodes, not from clients */
 
-unsigned owner_at(const struct cluster *cluster, unsigned nth); /* of KEY, by machine number */
-unsigned stranger(const struct cluster *cluster);               /* a node that does not own KEY */
+unsigned owner_at(const struct sim_cluster *cluster, unsigned nth); /* of KEY, by machine number */
+unsigned stranger(const struct sim_cluster *cluster); /* a node that does not own KEY */

@@ -4,7 +4,7 @@
  * delays. */
 #include "tests/sim/scenario.h"
 
-static bool put_here_get_there(struct cluster *cluster)
+static bool put_here_get_there(struct sim_cluster *cluster)
 {
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
         unsigned value = put(cluster, i);
@@ -15,7 +15,7 @@ static bool put_here_get_there(struct cluster *cluster)
     return true;
 }
 
-static bool delete_it(struct cluster *cluster)
+static bool delete_it(struct sim_cluster *cluster)
 {
     struct workload_order order = order_of(2, RPC_DELETE);
     const struct op *op;
@@ -32,7 +32,7 @@ static bool delete_it(struct cluster *cluster)
                         "what was deleted is not found");
 }
 
-static bool kill_two_of_five(struct cluster *cluster)
+static bool kill_two_of_five(struct sim_cluster *cluster)
 {
     unsigned value = put(cluster, 0), left = stranger(cluster);
 
@@ -50,7 +50,7 @@ static bool kill_two_of_five(struct cluster *cluster)
     return rest(cluster, 10 * SECOND_US) && get(cluster, owner_at(cluster, 0), value);
 }
 
-static bool kill_all(struct cluster *cluster)
+static bool kill_all(struct sim_cluster *cluster)
 {
     unsigned value = put(cluster, 3);
 
@@ -63,7 +63,7 @@ static bool kill_all(struct cluster *cluster)
     return rest(cluster, 10 * SECOND_US) && get(cluster, 1, value);
 }
 
-static bool hints_come_home(struct cluster *cluster)
+static bool hints_come_home(struct sim_cluster *cluster)
 {
     unsigned gone = owner_at(cluster, 2), value;
 
@@ -85,7 +85,7 @@ static bool hints_come_home(struct cluster *cluster)
 
 /* Of all machines at once, while each has written what it has not synced: whatever of that is left,
  * in whatever order, the rest is there, and everybody still counts. */
-static bool lose_power_once(struct cluster *cluster)
+static bool lose_power_once(struct sim_cluster *cluster)
 {
     struct workload_order order = order_of(0, RPC_PUT);
     const struct op *op;
@@ -123,7 +123,7 @@ static bool lose_power_once(struct cluster *cluster)
 }
 
 /* Not every power loss leaves a hole in a log. */
-static bool power_loss(struct cluster *cluster)
+static bool power_loss(struct sim_cluster *cluster)
 {
     for (unsigned i = 0; i < 3; i++)
         if (!lose_power_once(cluster))
@@ -131,7 +131,7 @@ static bool power_loss(struct cluster *cluster)
     return true;
 }
 
-static bool orderly_stop(struct cluster *cluster)
+static bool orderly_stop(struct sim_cluster *cluster)
 {
     unsigned value = put(cluster, 0);
 
@@ -148,7 +148,7 @@ static bool orderly_stop(struct cluster *cluster)
 }
 
 /* A node that is alone cannot be fooled into "not found", and says so in time. */
-static bool split_off(struct cluster *cluster)
+static bool split_off(struct sim_cluster *cluster)
 {
     unsigned value = put(cluster, 0), alone = stranger(cluster);
     struct workload_order order = order_of(alone, RPC_GET);
@@ -168,7 +168,7 @@ static bool split_off(struct cluster *cluster)
 
 /* A client that does not route: all its requests come to loops that do not have the key, and hop;
  * also while a node starts anew. */
-static bool hop(struct cluster *cluster)
+static bool hop(struct sim_cluster *cluster)
 {
     uint64_t position =
         ring_position(cluster->ring_seed, ledger_bucket(KEY), ledger_key_bytes(KEY));
@@ -187,7 +187,7 @@ static bool hop(struct cluster *cluster)
 }
 
 /* Nodes start with other numbers of loops, one after the other; hints are among what is copied. */
-static bool other_loops(struct cluster *cluster)
+static bool other_loops(struct sim_cluster *cluster)
 {
     unsigned gone = owner_at(cluster, 0), value;
 
@@ -211,7 +211,7 @@ static bool other_loops(struct cluster *cluster)
 /* A node that reaches no owner forwards a put to the other fallback, which forwards it to the
  * owners and hears nothing. Both fallbacks' disks are full. The error must say that the put may
  * apply. */
-static bool forward_twice(struct cluster *cluster, unsigned entry)
+static bool forward_twice(struct sim_cluster *cluster, unsigned entry)
 {
     struct workload_order order = order_of(entry, RPC_PUT);
     const unsigned owners = cluster->checker.owners[KEY];
@@ -240,7 +240,7 @@ static bool forward_twice(struct cluster *cluster, unsigned entry)
     return cluster_quiet(cluster);
 }
 
-static bool lost_second_forward(struct cluster *cluster)
+static bool lost_second_forward(struct sim_cluster *cluster)
 {
     for (unsigned i = 0; i < DRIVER_NODES; i++)
         if (!(cluster->checker.owners[KEY] >> i & 1) && !forward_twice(cluster, i))

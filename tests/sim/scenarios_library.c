@@ -5,7 +5,7 @@
 
 /* The program knows one node, and gets its first layout while the others are down. It must go on
  * when that node dies. */
-static bool outlives_its_seed(struct cluster *cluster)
+static bool outlives_its_seed(struct sim_cluster *cluster)
 {
     const struct workload_order order = library_order(RPC_GET);
     const unsigned seed = cluster->workload.library_seed;
@@ -31,7 +31,7 @@ static bool outlives_its_seed(struct cluster *cluster)
 
 /* One node cannot write. Every key has other owners, so every put must succeed: through libshoal,
  * and through a healthy node. */
-static bool puts_avoid(struct cluster *cluster, unsigned sick)
+static bool puts_avoid(struct sim_cluster *cluster, unsigned sick)
 {
     struct workload_order direct = order_of(sick, RPC_PUT), routed = library_order(RPC_PUT);
 
@@ -54,7 +54,7 @@ static bool puts_avoid(struct cluster *cluster, unsigned sick)
     return true;
 }
 
-static bool failed_disk(struct cluster *cluster)
+static bool failed_disk(struct sim_cluster *cluster)
 {
     const unsigned sick = cluster->first_owner[KEY];
     struct driver_machine_knobs *knobs = &cluster->driver.machines[sick].knobs;
@@ -63,7 +63,7 @@ static bool failed_disk(struct cluster *cluster)
     return puts_avoid(cluster, sick);
 }
 
-static bool full_disk(struct cluster *cluster)
+static bool full_disk(struct sim_cluster *cluster)
 {
     const unsigned sick = cluster->first_owner[KEY];
 
@@ -72,14 +72,14 @@ static bool full_disk(struct cluster *cluster)
     return puts_avoid(cluster, sick);
 }
 
-static bool node_cut_off(struct cluster *cluster)
+static bool node_cut_off(struct sim_cluster *cluster)
 {
     cut_off(cluster, cluster->first_owner[KEY]);
     return puts_avoid(cluster, cluster->first_owner[KEY]);
 }
 
 /* Puts a value, and reads until libshoal is connected to all owners of the key. */
-static bool warm_up(struct cluster *cluster, struct workload_order order)
+static bool warm_up(struct sim_cluster *cluster, struct workload_order order)
 {
     bool kept = put(cluster, 0) != 0;
 
@@ -90,7 +90,7 @@ static bool warm_up(struct cluster *cluster, struct workload_order order)
 
 /* The first owner is silent until `until_us`, so libshoal repeats a delete at another node. The
  * first attempt arrives later, and must not remove the value that was put meanwhile. */
-static bool delete_then_put(struct cluster *cluster, uint64_t until_us)
+static bool delete_then_put(struct sim_cluster *cluster, uint64_t until_us)
 {
     const unsigned other = (cluster->first_owner[KEY] + 1) % DRIVER_NODES;
     struct workload_order order = library_order(RPC_DELETE);
@@ -107,7 +107,7 @@ static bool delete_then_put(struct cluster *cluster, uint64_t until_us)
     return rest(cluster, 5 * SECOND_US) && get(cluster, other, value);
 }
 
-static bool late_delete(struct cluster *cluster)
+static bool late_delete(struct sim_cluster *cluster)
 {
     uint64_t until_us;
 
@@ -118,7 +118,7 @@ static bool late_delete(struct cluster *cluster)
     return delete_then_put(cluster, until_us);
 }
 
-static bool cut_delete(struct cluster *cluster)
+static bool cut_delete(struct sim_cluster *cluster)
 {
     if (!warm_up(cluster, library_order(RPC_GET)))
         return false;
@@ -129,7 +129,7 @@ static bool cut_delete(struct cluster *cluster)
 
 /* The first attempt of an lww put is read within its timeout, but after libshoal has repeated it
  * and another client has written. The other client's value must win. */
-static bool late_lww(struct cluster *cluster)
+static bool late_lww(struct sim_cluster *cluster)
 {
     const unsigned paused = cluster->first_owner[LWW_KEY], other = (paused + 1) % DRIVER_NODES;
     struct workload_order first = on_key(LWW_KEY, library_order(RPC_PUT)),
@@ -149,7 +149,7 @@ static bool late_lww(struct cluster *cluster)
 
 /* libshoal has no connection, and the addresses of all owners are silent. It must dial the other
  * nodes before those three dials time out. */
-static bool silent_owners(struct cluster *cluster)
+static bool silent_owners(struct sim_cluster *cluster)
 {
     struct workload_order order = library_order(RPC_GET);
 

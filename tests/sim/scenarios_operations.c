@@ -6,7 +6,7 @@
 enum { HOUR_MS = 3600000 };
 
 /* A put waits in the socket of a node that is paused for five minutes. It must not be applied. */
-static bool long_pause(struct cluster *cluster)
+static bool long_pause(struct sim_cluster *cluster)
 {
     const unsigned paused = cluster->first_owner[KEY];
     const struct workload_order order = order_of(paused, RPC_PUT);
@@ -19,7 +19,7 @@ static bool long_pause(struct cluster *cluster)
 
 /* An lww put through each node in turn. It reaches all owners, so the next one must win whatever
  * the clocks say. */
-static bool last_writes_win(struct cluster *cluster)
+static bool last_writes_win(struct sim_cluster *cluster)
 {
     for (unsigned i = 0; i < DRIVER_NODES; i++) {
         struct workload_order order = on_key(LWW_KEY, order_of(i, RPC_PUT));
@@ -35,7 +35,7 @@ static bool last_writes_win(struct cluster *cluster)
 }
 
 /* An owner's clock is hours ahead, then hours behind, then right; then the node restarts. */
-static bool clock_jump(struct cluster *cluster)
+static bool clock_jump(struct sim_cluster *cluster)
 {
     static const int64_t skews_ms[] = {5 * HOUR_MS, -5 * HOUR_MS, 0};
     const unsigned wrong = cluster->first_owner[LWW_KEY];
@@ -52,7 +52,7 @@ static bool clock_jump(struct cluster *cluster)
 
 /* The nodes move one by one, then all at once. Some get the old address of another. A program that
  * knows one node by name follows them. */
-static bool changed_addresses(struct cluster *cluster)
+static bool changed_addresses(struct sim_cluster *cluster)
 {
     unsigned value = 0;
 
@@ -75,7 +75,7 @@ static bool changed_addresses(struct cluster *cluster)
 
 /* The key is replaced while a client writes through every node. Node 0 tries each step too early.
  */
-static bool key_rotation(struct cluster *cluster)
+static bool key_rotation(struct sim_cluster *cluster)
 {
     for (unsigned step = 1; step <= DRIVER_ROTATION_STEPS; step++) {
         for (unsigned i = 0; i < DRIVER_NODES; i++) {
@@ -94,7 +94,7 @@ static bool key_rotation(struct cluster *cluster)
 }
 
 /* Overwrites KEY at a clone, and ignores the answer. The ledger does not know the value. */
-static void write_to_clone(struct cluster *cluster, unsigned clone)
+static void write_to_clone(struct sim_cluster *cluster, unsigned clone)
 {
     const unsigned endpoint = cluster->workload.clients[1].endpoint;
     const network_stream stream = driver_connect(&cluster->driver, endpoint, clone, 0);
@@ -111,7 +111,7 @@ static void write_to_clone(struct cluster *cluster, unsigned clone)
 }
 
 /* Clients write to both clusters for a while. The clones start at random moments. */
-static bool run_beside_clones(struct cluster *cluster)
+static bool run_beside_clones(struct sim_cluster *cluster)
 {
     for (unsigned i = 0; i < 60; i++) {
         const unsigned node = (unsigned)prng_below(&cluster->prng, DRIVER_NODES);
@@ -133,7 +133,7 @@ static bool run_beside_clones(struct cluster *cluster)
 /* Staging is made from production's data directories, and one of its nodes keeps a production seed.
  * No write to staging may reach production, and no request to production may fail, also when
  * staging is started a second time. */
-static bool cloned_cluster(struct cluster *cluster)
+static bool cloned_cluster(struct sim_cluster *cluster)
 {
     const uint64_t careless = DRIVER_NODES + prng_below(&cluster->prng, DRIVER_NODES);
     const unsigned seed = (unsigned)prng_below(&cluster->prng, DRIVER_NODES);

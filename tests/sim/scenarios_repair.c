@@ -5,7 +5,7 @@
 #include "tests/sim/scenario.h"
 
 /* Writes each key through this node, in place of the last value. */
-static bool write_all(struct cluster *cluster, unsigned node, enum rpc_method method)
+static bool write_all(struct sim_cluster *cluster, unsigned node, enum rpc_method method)
 {
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         const struct buffer *token = &cluster->workload.clients[0].tokens[key];
@@ -18,7 +18,7 @@ static bool write_all(struct cluster *cluster, unsigned node, enum rpc_method me
     return rest(cluster, SECOND_US);
 }
 
-static void wipe(struct cluster *cluster, unsigned node)
+static void wipe(struct sim_cluster *cluster, unsigned node)
 {
     driver_kill(&cluster->driver, node);
     driver_wipe(&cluster->driver, node);
@@ -26,7 +26,7 @@ static void wipe(struct cluster *cluster, unsigned node)
 }
 
 /* Of three nodes none is a fallback. One is down for five minutes, and misses deletes. */
-static bool long_absence(struct cluster *cluster)
+static bool long_absence(struct sim_cluster *cluster)
 {
     if (!write_all(cluster, 0, RPC_PUT))
         return false;
@@ -38,7 +38,7 @@ static bool long_absence(struct cluster *cluster)
 }
 
 /* Two owners are wiped while the third is down. They must not agree that the key does not exist. */
-static bool two_wiped(struct cluster *cluster)
+static bool two_wiped(struct sim_cluster *cluster)
 {
     const struct workload_order order = order_of(owner_at(cluster, 0), RPC_GET);
     const struct op *op;
@@ -54,7 +54,7 @@ static bool two_wiped(struct cluster *cluster)
 }
 
 /* The fallbacks lose their disks before the owner returns. */
-static bool lost_hints(struct cluster *cluster)
+static bool lost_hints(struct sim_cluster *cluster)
 {
     driver_kill(&cluster->driver, owner_at(cluster, 0));
     if (!rest(cluster, 5 * SECOND_US) || !write_all(cluster, stranger(cluster), RPC_PUT))
@@ -67,7 +67,7 @@ static bool lost_hints(struct cluster *cluster)
 }
 
 /* Often enough to hit both values and headers. */
-static bool damaged_store(struct cluster *cluster)
+static bool damaged_store(struct sim_cluster *cluster)
 {
     if (!write_all(cluster, 0, RPC_PUT))
         return false;
@@ -82,7 +82,7 @@ static bool damaged_store(struct cluster *cluster)
 }
 
 /* A node is restored from a backup that has values which were deleted since. */
-static bool old_snapshot(struct cluster *cluster)
+static bool old_snapshot(struct sim_cluster *cluster)
 {
     if (!write_all(cluster, 0, RPC_PUT))
         return false;

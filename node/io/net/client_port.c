@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/net/clients.h"
+#include "node/io/net/client_port.h"
 
 #include "node/io/log.h"
 #include "node/io/net/net.h"
@@ -28,12 +28,12 @@ struct client_connection {
     uint64_t stall_ms, last_age_ms;
 };
 
-static struct clients *clients_of(struct connection *connection)
+static struct client_port *clients_of(struct connection *connection)
 {
     return connection->set->owner;
 }
 
-static void stranger_add(struct clients *clients, struct stranger *stranger)
+static void stranger_add(struct client_port *clients, struct stranger *stranger)
 {
     *stranger = (struct stranger){clients->strangers.before, &clients->strangers};
     stranger->before->after = stranger->after->before = stranger;
@@ -86,7 +86,7 @@ static void on_message(struct connection *connection, struct bytes message)
 {
     struct client_connection *client =
         CONTAINER_OF(connection, struct client_connection, connection);
-    const struct clients *clients = clients_of(connection);
+    const struct client_port *clients = clients_of(connection);
 
     client->surplus = client->surplus && clients->connections.count > clients->connections_max;
     if (client->surplus) {
@@ -139,7 +139,7 @@ static const struct connection_type client_type = {
 
 /* Those who say nothing, or show no token where one is asked for, must not keep out who has one: to
  * say hello takes no time, so who has not done it for longest makes room. */
-static void make_room(struct clients *clients)
+static void make_room(struct client_port *clients)
 {
     struct stranger *oldest = clients->strangers.after;
     struct connection *connection;
@@ -156,14 +156,14 @@ static void make_room(struct clients *clients)
 
 static bool has_room(struct listener *listener)
 {
-    struct clients *clients = CONTAINER_OF(listener, struct clients, listener);
+    struct client_port *clients = CONTAINER_OF(listener, struct client_port, listener);
 
     return clients->connections.count < clients->connections_max + clients->surplus_max;
 }
 
 static void on_accept(struct listener *listener, int fd, const struct address *address)
 {
-    struct clients *clients = CONTAINER_OF(listener, struct clients, listener);
+    struct client_port *clients = CONTAINER_OF(listener, struct client_port, listener);
     struct connection *connection =
         connection_new(&clients->connections, fd, address, CONNECTION_OPEN);
     struct client_connection *client =
@@ -179,14 +179,14 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
         (struct event){.kind = EVENT_CLIENT_OPEN, .from = connection->id, .address = *address});
 }
 
-int clients_init(struct clients *clients, const struct address *address,
+int clients_init(struct client_port *clients, const struct address *address,
                  const struct clients_options *options, struct ev_loop *loop, struct feed *feed)
 {
     int r;
 
-    *clients = (struct clients){.feed = feed,
-                                .connections_max = options->connections_max,
-                                .surplus_max = options->surplus_max};
+    *clients = (struct client_port){.feed = feed,
+                                    .connections_max = options->connections_max,
+                                    .surplus_max = options->surplus_max};
     clients->strangers = (struct stranger){&clients->strangers, &clients->strangers};
     r = listener_init(&clients->listener, "client", address, loop);
     if (r < 0)
@@ -199,12 +199,12 @@ int clients_init(struct clients *clients, const struct address *address,
     return 0;
 }
 
-void clients_start(struct clients *clients)
+void client_port_start(struct client_port *clients)
 {
     listener_start(&clients->listener);
 }
 
-void clients_stop(struct clients *clients)
+void client_port_stop(struct client_port *clients)
 {
     listener_stop(&clients->listener);
 }
@@ -220,7 +220,7 @@ static void note_stall(struct connection *connection, uint64_t stall_ms)
         client->last_age_ms = net_silent_ms(connection->fd);
 }
 
-void clients_awake(struct clients *clients, uint64_t now_ms)
+void client_port_awake(struct client_port *clients, uint64_t now_ms)
 {
     const struct connections *set = &clients->connections;
     uint64_t gap_ms = clients->awake_ms ? now_ms - clients->awake_ms : 0;
@@ -237,7 +237,7 @@ void clients_awake(struct clients *clients, uint64_t now_ms)
     }
 }
 
-void clients_send(struct clients *clients, uint64_t id, struct bytes bytes)
+void client_port_send(struct client_port *clients, uint64_t id, struct bytes bytes)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 
@@ -245,7 +245,7 @@ void clients_send(struct clients *clients, uint64_t id, struct bytes bytes)
         connection_send(connection, bytes);
 }
 
-void clients_promise(struct clients *clients, uint64_t id, size_t size)
+void client_port_promise(struct client_port *clients, uint64_t id, size_t size)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 
@@ -253,7 +253,7 @@ void clients_promise(struct clients *clients, uint64_t id, size_t size)
         connection_promise(connection, size);
 }
 
-void clients_promised(struct clients *clients, uint64_t id, size_t size)
+void client_port_promised(struct client_port *clients, uint64_t id, size_t size)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 
@@ -261,7 +261,7 @@ void clients_promised(struct clients *clients, uint64_t id, size_t size)
         connection_promised(connection, size);
 }
 
-void clients_known(struct clients *clients, uint64_t id)
+void client_port_known(struct client_port *clients, uint64_t id)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 
@@ -271,7 +271,7 @@ void clients_known(struct clients *clients, uint64_t id)
     stranger_remove(&CONTAINER_OF(connection, struct client_connection, connection)->stranger);
 }
 
-void clients_close(struct clients *clients, uint64_t id)
+void client_port_close(struct client_port *clients, uint64_t id)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 
@@ -279,7 +279,7 @@ void clients_close(struct clients *clients, uint64_t id)
         connection_close(connection);
 }
 
-void clients_pause(struct clients *clients, uint64_t id)
+void client_port_pause(struct client_port *clients, uint64_t id)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 
@@ -287,7 +287,7 @@ void clients_pause(struct clients *clients, uint64_t id)
         connection_pause(connection);
 }
 
-void clients_resume(struct clients *clients, uint64_t id)
+void client_port_resume(struct client_port *clients, uint64_t id)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 
@@ -295,7 +295,7 @@ void clients_resume(struct clients *clients, uint64_t id)
         connection_resume(connection);
 }
 
-void clients_fini(struct clients *clients)
+void client_port_fini(struct client_port *clients)
 {
     listener_stop(&clients->listener);
     connections_fini(&clients->connections);

@@ -21,32 +21,33 @@ struct stranger {
     struct stranger *before, *after;
 };
 
-struct clients {
+struct client_port {
     struct connections connections;
     struct stranger strangers; /* the ring's end */
     struct listener listener;
     struct feed *feed;
     unsigned connections_max, surplus_max;
-    uint64_t awake_ms; /* of the last clients_awake */
+    uint64_t awake_ms; /* of the last client_port_awake */
 };
 
-/* Binds and listens; accepts from clients_start on. After a failure clients_fini is not due. */
-MUST_CHECK int clients_init(struct clients *clients, const struct address *address,
+/* Binds and listens; accepts from client_port_start on. After a failure client_port_fini is not
+ * due. */
+MUST_CHECK int clients_init(struct client_port *clients, const struct address *address,
                             const struct clients_options *options, struct ev_loop *loop,
                             struct feed *feed);
-void clients_start(struct clients *clients);
-void clients_stop(struct clients *clients); /* accepts no more */
+void client_port_start(struct client_port *clients);
+void client_port_stop(struct client_port *clients); /* accepts no more */
 /* The loop calls this before and after it reads from sockets. After a long gap between two calls
  * the requests that have arrived meanwhile are fed with `waited_ms` (R-deadline). */
-void clients_awake(struct clients *clients, uint64_t now_ms);
+void client_port_awake(struct client_port *clients, uint64_t now_ms);
 
-void clients_send(struct clients *clients, uint64_t id, struct bytes bytes);
+void client_port_send(struct client_port *clients, uint64_t id, struct bytes bytes);
 /* What connection.h says of promises. */
-void clients_promise(struct clients *clients, uint64_t id, size_t size);
-void clients_promised(struct clients *clients, uint64_t id, size_t size);
+void client_port_promise(struct client_port *clients, uint64_t id, size_t size);
+void client_port_promised(struct client_port *clients, uint64_t id, size_t size);
 /* It is no stranger, who makes room when there are too many. */
-void clients_known(struct clients *clients, uint64_t id);
-void clients_close(struct clients *clients, uint64_t id);
-void clients_pause(struct clients *clients, uint64_t id);
-void clients_resume(struct clients *clients, uint64_t id);
-void clients_fini(struct clients *clients);
+void client_port_known(struct client_port *clients, uint64_t id);
+void client_port_close(struct client_port *clients, uint64_t id);
+void client_port_pause(struct client_port *clients, uint64_t id);
+void client_port_resume(struct client_port *clients, uint64_t id);
+void client_port_fini(struct client_port *clients);
