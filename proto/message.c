@@ -95,11 +95,11 @@ static const struct field_rule fields[FIELD_END] = {
     [FIELD_PAUSE_MS] = {FIELD_U32, AT(pause_ms), 0, 60000},
 };
 
-#define F(name) (UINT32_C(1) << FIELD_##name)
+#define F(name) (UINT64_C(1) << FIELD_##name)
 
 /* Which fields a kind must carry, and which it may. */
 static const struct {
-    uint32_t required, optional;
+    uint64_t required, optional;
 } kinds[MESSAGE_KIND_END] = {
     [MESSAGE_HELLO] = {F(VERSION_MIN) | F(VERSION_MAX) | F(NODE_ID) | F(NAME) | F(CLUSTER) |
                            F(PARTITIONS) | F(N_MAX) | F(STORE_ID) | F(INCARNATION),
@@ -124,7 +124,7 @@ static const struct {
     [MESSAGE_EXCHANGED] = {F(ID), F(OUTCOME) | F(FLAGS) | F(TIMEOUT_MS) | F(PAYLOAD)},
 };
 
-static_assert(FIELD_END <= 32, "a set of fields is 32 bits");
+static_assert(FIELD_END <= 64, "a set of fields is 64 bits");
 static_assert(FIELD_END <= 0x80, "the key of a field is one byte");
 static_assert(sizeof(enum message_kind) == sizeof(uint32_t), "the kind is read as a number");
 static_assert(sizeof(struct request_id) == 16 && sizeof(struct hash128) == 16, "16 bytes each");
@@ -154,9 +154,9 @@ static bool printable(struct bytes text, enum field_type type)
 static const struct request_id no_id; /* nobody may choose it */
 
 /* What holds between the fields of one message, whoever made it. `present`: those it carries. */
-static bool consistent(const struct message *message, uint32_t present)
+static bool consistent(const struct message *message, uint64_t present)
 {
-    const uint32_t object_or_digest = message->flags & MESSAGE_DIGEST ? F(DIGEST) : F(OBJECT);
+    const uint64_t object_or_digest = message->flags & MESSAGE_DIGEST ? F(DIGEST) : F(OBJECT);
 
     switch (message->kind) {
     case MESSAGE_HELLO:
@@ -189,11 +189,11 @@ static bool consistent(const struct message *message, uint32_t present)
 }
 
 /* The fields that differ from what a message without them has. */
-static uint32_t fields_set(const struct message *message)
+static uint64_t fields_set(const struct message *message)
 {
-    uint32_t set = 0;
+    uint64_t set = 0;
 
-#define SET(name, holds) set |= (uint32_t)(holds) << FIELD_##name
+#define SET(name, holds) set |= (uint64_t)(holds) << FIELD_##name
     SET(ID, message->id != 0);
     SET(FLAGS, message->flags != 0);
     SET(OUTCOME, message->outcome != 0);
@@ -274,7 +274,7 @@ static uint8_t *encode_field(const struct message *message, unsigned field, uint
 void message_encode(const struct message *message, struct buffer *buffer)
 {
     const size_t size_max = encoded_size_max(message);
-    uint32_t present = F(KIND), allowed;
+    uint64_t present = F(KIND), allowed;
     uint8_t *to;
 
     assert(message->kind >= 1 && message->kind < MESSAGE_KIND_END);
@@ -288,11 +288,11 @@ void message_encode(const struct message *message, struct buffer *buffer)
     assert(!(present & ~allowed));
     assert(consistent(message, present));
 
-    pack_map(buffer, (uint32_t)__builtin_popcount(present));
+    pack_map(buffer, (uint32_t)__builtin_popcountll(present));
     buffer_reserve(buffer, size_max);
     to = buffer->data + buffer->size;
-    for (uint32_t left = present; left; left &= left - 1)
-        to = encode_field(message, (unsigned)__builtin_ctz(left), to);
+    for (uint64_t left = present; left; left &= left - 1)
+        to = encode_field(message, (unsigned)__builtin_ctzll(left), to);
     assert((size_t)(to - buffer->data) <= buffer->size + size_max);
     buffer->size = (size_t)(to - buffer->data);
 }
@@ -348,8 +348,8 @@ static bool skip_value(struct reader *reader)
 }
 
 /* Reads the fields in `wanted`, skips others; *ret_present says which were there. */
-static bool decode_fields(struct reader *reader, uint64_t count, uint32_t wanted,
-                          struct message *message, uint32_t *ret_present)
+static bool decode_fields(struct reader *reader, uint64_t count, uint64_t wanted,
+                          struct message *message, uint64_t *ret_present)
 {
     uint64_t field;
 
@@ -357,14 +357,14 @@ static bool decode_fields(struct reader *reader, uint64_t count, uint32_t wanted
     for (uint64_t i = 0; i < count; i++) {
         if (!packed_uint(reader, UINT64_MAX, &field))
             return false;
-        if (field >= FIELD_END || !(wanted & UINT32_C(1) << field)) {
+        if (field >= FIELD_END || !(wanted & UINT64_C(1) << field)) {
             if (!skip_value(reader))
                 return false;
             continue;
         }
-        if (*ret_present & UINT32_C(1) << field)
+        if (*ret_present & UINT64_C(1) << field)
             return false; /* twice */
-        *ret_present |= UINT32_C(1) << field;
+        *ret_present |= UINT64_C(1) << field;
         if (!decode_field(reader, (unsigned)field, message))
             return false;
     }
@@ -391,7 +391,7 @@ static bool decode_kind(struct bytes rest, uint64_t count, struct message *messa
 bool message_decode(struct bytes bytes, struct message *ret_message)
 {
     struct reader reader = {.rest = bytes};
-    uint32_t present, required, optional;
+    uint64_t present, required, optional;
     struct packed map;
 
     *ret_message = (struct message){0};
