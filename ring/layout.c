@@ -5,7 +5,8 @@
 #include "ring/placement.h"
 
 enum {
-    LAYOUT_FORMAT = 1,
+    FORMAT_FIRST = 1,
+    FORMAT_LATER = 2,                                /* each member is followed by its place */
     MEMBER_SIZE_MIN = 8 + 8 + 8 + 4 + 1 + 1 + 1 + 1, /* encoded, with a name of one byte */
 };
 
@@ -24,7 +25,7 @@ static bool parameters_valid(const struct layout_parameters *parameters)
 
 static bool may_own(const struct layout_member *member)
 {
-    return !member->removed && member->weight > 0;
+    return member->weight > 0;
 }
 
 static bool text_valid(const char *text, size_t size_max)
@@ -44,6 +45,9 @@ static bool members_valid(const struct layout_member *members, unsigned count)
             return false;
         if (!text_valid(members[i].zone, ZONE_SIZE_MAX))
             return false;
+        for (unsigned k = 0; k < i; k++)
+            if (members[k].place == members[i].place)
+                return false;
         any = any || may_own(&members[i]);
     }
     return any;
@@ -110,6 +114,60 @@ static void fill_tables(struct layout *layout, const struct placement *placement
     }
 }
 
+/* Lists the members that may own in the order of their places. Returns how many there are. */
+static unsigned list_by_place(const struct layout *layout, uint16_t *ret_indexes)
+{
+    const struct layout_member *members = layout->members;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        unsigned k = count;
+
+        if (!may_own(&members[i]))
+            continue;
+        for (; k > 0 && members[ret_indexes[k - 1]].place > members[i].place; k--)
+            ret_indexes[k] = ret_indexes[k - 1];
+        ret_indexes[k] = (uint16_t)i;
+        count++;
+    }
+    return count;
+}
+
+static uint16_t *renumber(const uint16_t *table, size_t size, const uint16_t *numbers)
+{
+    uint16_t *copy = mem_alloc(size * sizeof(*copy));
+
+    for (size_t i = 0; i < size; i++)
+        copy[i] = numbers[table[i]];
+    return copy;
+}
+
+/* Takes the tables from `known` if placement has the same input there. */
+static bool place_like(struct layout *layout, const struct layout *known)
+{
+    uint16_t ours[LAYOUT_MEMBERS_MAX], theirs[LAYOUT_MEMBERS_MAX],
+        numbers[LAYOUT_MEMBERS_MAX] = {0};
+    size_t partitions = layout->parameters.partitions;
+    unsigned count = list_by_place(layout, ours);
+
+    if (!known || list_by_place(known, theirs) != count ||
+        memcmp(&known->parameters, &layout->parameters, sizeof(known->parameters)) != 0)
+        return false;
+    for (unsigned i = 0; i < count; i++) {
+        const struct layout_member *a = &layout->members[ours[i]], *b = &known->members[theirs[i]];
+
+        if (a->place != b->place || a->weight != b->weight || strcmp(a->zone, b->zone) != 0)
+            return false;
+        numbers[theirs[i]] = ours[i];
+    }
+    layout->owner_count = known->owner_count;
+    layout->order_count = known->order_count;
+    layout->zones_shared = known->zones_shared;
+    layout->owners = renumber(known->owners, partitions * known->owner_count, numbers);
+    layout->order = renumber(known->order, partitions * known->order_count, numbers);
+    return true;
+}
+
 static void place(struct layout *layout)
 {
     CLEANUP(mem_freep)
@@ -121,17 +179,13 @@ static void place(struct layout *layout)
                                     .nodes = nodes};
     struct placement placement;
 
-    for (unsigned i = 0; i < layout->member_count; i++) {
-        const struct layout_member *member = &layout->members[i];
-        unsigned node = input.node_count;
+    input.node_count = list_by_place(layout, indexes);
+    for (unsigned node = 0; node < input.node_count; node++) {
+        const struct layout_member *member = &layout->members[indexes[node]];
 
-        if (!may_own(member))
-            continue;
-        indexes[node] = (uint16_t)i;
-        nodes[node].id = member->id;
+        nodes[node].id = member->place;
         nodes[node].weight = member->weight;
         nodes[node].zone = zone_of(layout, indexes, nodes, node, &input.zone_count);
-        input.node_count++;
     }
     placement_init(&placement, &input);
     fill_tables(layout, &placement, nodes, indexes);
@@ -149,10 +203,15 @@ static void append_member(struct buffer *buffer, const struct layout_member *mem
     buffer_append_text(buffer, member->zone);
 }
 
+static uint8_t format_of(const struct layout *layout)
+{
+    return layout->version == 1 ? FORMAT_FIRST : FORMAT_LATER;
+}
+
 /* Everything but the tables and the digest. */
 static void append_body(struct buffer *buffer, const struct layout *layout)
 {
-    buffer_append_u8(buffer, LAYOUT_FORMAT);
+    buffer_append_u8(buffer, format_of(layout));
     buffer_append_u8(buffer, LAYOUT_PLACEMENT_VERSION);
     buffer_append_u64(buffer, layout->version);
     buffer_append_u8(buffer, (uint8_t)layout->parameters.n_max);
@@ -163,8 +222,11 @@ static void append_body(struct buffer *buffer, const struct layout *layout)
     for (unsigned i = 0; i < layout->parent_count; i++)
         buffer_append_u64(buffer, layout->parents[i]);
     buffer_append_u16(buffer, (uint16_t)layout->member_count);
-    for (unsigned i = 0; i < layout->member_count; i++)
+    for (unsigned i = 0; i < layout->member_count; i++) {
         append_member(buffer, &layout->members[i]);
+        if (format_of(layout) == FORMAT_LATER)
+            buffer_append_u64(buffer, layout->members[i].place);
+    }
 }
 
 static uint64_t digest_of(const struct layout *layout)
@@ -184,12 +246,36 @@ static uint64_t digest_of(const struct layout *layout)
     return digest ? digest : 1; /* 0 means "none" wherever a layout is named */
 }
 
+/* `head` has everything that stands before the members. NULL: the members are not valid. */
+static struct layout *build(const struct layout *head, const struct layout_member *members,
+                            struct layouts_known known)
+{
+    CLEANUP(layout_freep) struct layout *layout = mem_copy(head, sizeof(*head));
+
+    layout->references = 1;
+    layout->members = mem_copy(members, head->member_count * sizeof(*members));
+    for (unsigned i = 0; i < head->member_count; i++)
+        if (members[i].place == 0 || format_of(head) == FORMAT_FIRST)
+            layout->members[i].place = members[i].id;
+    sort_members(layout->members, head->member_count);
+    if (!members_valid(layout->members, head->member_count))
+        return NULL;
+    if (!place_like(layout, known.at[0]) && !place_like(layout, known.at[1]))
+        place(layout);
+    layout->digest = digest_of(layout);
+    return TAKE(layout);
+}
+
 /* The seventh parameter is the result. NOLINTNEXTLINE(readability-function-size) */
 int layout_new(const struct layout_parameters *parameters, uint64_t version,
                const uint64_t *parents, unsigned parent_count, const struct layout_member *members,
                unsigned member_count, struct layout **ret_layout)
 {
-    CLEANUP(layout_freep) struct layout *layout = mem_alloc(sizeof(*layout));
+    struct layout head = {.version = version,
+                          .parameters = *parameters,
+                          .parent_count = parent_count,
+                          .member_count = member_count};
+    struct layout *layout;
 
     assert(parameters_valid(parameters));
     assert(version > 0);
@@ -197,29 +283,41 @@ int layout_new(const struct layout_parameters *parameters, uint64_t version,
     if (member_count == 0 || member_count > LAYOUT_MEMBERS_MAX)
         return LAYOUT_E_MEMBERS;
 
-    layout->version = version;
-    layout->parameters = *parameters;
-    layout->parent_count = parent_count;
     if (parent_count)
-        memcpy(layout->parents, parents, parent_count * sizeof(*parents));
-    sort_parents(layout->parents, parent_count);
+        memcpy(head.parents, parents, parent_count * sizeof(*parents));
+    sort_parents(head.parents, parent_count);
     for (unsigned i = 0; i < parent_count; i++)
-        assert(layout->parents[i] != 0 && (i == 0 || layout->parents[i - 1] < layout->parents[i]));
-    layout->member_count = member_count;
-    layout->members = mem_copy(members, member_count * sizeof(*members));
-    sort_members(layout->members, member_count);
-    if (!members_valid(layout->members, member_count))
+        assert(head.parents[i] != 0 && (i == 0 || head.parents[i - 1] < head.parents[i]));
+    layout = build(&head, members, (struct layouts_known){0});
+    if (!layout)
         return LAYOUT_E_MEMBERS;
-
-    place(layout);
-    layout->digest = digest_of(layout);
-    *ret_layout = TAKE(layout);
+    *ret_layout = layout;
     return 0;
+}
+
+struct layout *layout_derive(struct layouts_known known, uint64_t version,
+                             const struct layout_member *members, unsigned member_count)
+{
+    const struct layout head = {
+        .version = version, .parameters = known.at[0]->parameters, .member_count = member_count};
+    struct layout *layout;
+
+    assert(version > 1 && member_count <= LAYOUT_MEMBERS_MAX);
+    layout = build(&head, members, known);
+    assert(layout);
+    return layout;
+}
+
+struct layout *layout_ref(struct layout *layout)
+{
+    assert(layout->references > 0);
+    layout->references++;
+    return layout;
 }
 
 void layout_free(struct layout *layout)
 {
-    if (!layout)
+    if (!layout || --layout->references > 0)
         return;
     mem_free(layout->members);
     mem_free(layout->owners);
@@ -273,7 +371,7 @@ static void read_head(struct reader *reader, struct layout *ret_head)
     read_key(reader, ret_head->parameters.ring_seed);
     read_key(reader, ret_head->parameters.tree_key);
     ret_head->parent_count = reader_u8(reader);
-    if (format != LAYOUT_FORMAT || placement != LAYOUT_PLACEMENT_VERSION ||
+    if (format != format_of(ret_head) || placement != LAYOUT_PLACEMENT_VERSION ||
         ret_head->version == 0 || !parameters_valid(&ret_head->parameters) ||
         ret_head->parent_count > LAYOUT_PARENTS_MAX) {
         reader->failed = true;
@@ -291,6 +389,11 @@ static void read_head(struct reader *reader, struct layout *ret_head)
 
 int layout_decode(struct bytes bytes, struct layout **ret_layout)
 {
+    return layout_decode_known(bytes, (struct layouts_known){0}, ret_layout);
+}
+
+int layout_decode_known(struct bytes bytes, struct layouts_known known, struct layout **ret_layout)
+{
     CLEANUP(layout_freep) struct layout *layout = NULL;
     CLEANUP(mem_freep) struct layout_member *members = NULL;
     struct reader reader = {.rest = bytes};
@@ -300,19 +403,38 @@ int layout_decode(struct bytes bytes, struct layout **ret_layout)
     if (reader.failed)
         return LAYOUT_E_MALFORMED;
     members = mem_alloc(head.member_count * sizeof(*members));
-    for (unsigned i = 0; i < head.member_count; i++)
+    for (unsigned i = 0; i < head.member_count; i++) {
         read_member(&reader, &members[i]);
+        members[i].place = format_of(&head) == FORMAT_LATER ? reader_u64(&reader) : members[i].id;
+        reader.failed |= members[i].place == 0;
+    }
     head.digest = reader_u64(&reader);
+    for (unsigned i = 0; i < ARRAY_SIZE(known.at) && !reader.failed; i++) {
+        if (known.at[i] && known.at[i]->digest == head.digest) {
+            *ret_layout = layout_ref(known.at[i]);
+            return 0;
+        }
+    }
     /* The order of members is checked here: only one encoding of a layout is accepted. */
     if (reader.failed || reader.rest.size > 0 || !members_valid(members, head.member_count))
         return LAYOUT_E_MALFORMED;
-    if (layout_new(&head.parameters, head.version, head.parents, head.parent_count, members,
-                   head.member_count, &layout) != 0)
-        return LAYOUT_E_MALFORMED;
+    layout = build(&head, members, known);
+    assert(layout);
     if (layout->digest != head.digest)
         return LAYOUT_E_MALFORMED;
     *ret_layout = TAKE(layout);
     return 0;
+}
+
+bool layout_owns(const struct layout *layout, unsigned partition, unsigned member)
+{
+    const uint16_t *owners = layout->owners + (size_t)partition * layout->owner_count;
+
+    assert(partition < layout->parameters.partitions);
+    for (unsigned k = 0; k < layout->owner_count; k++)
+        if (owners[k] == member)
+            return true;
+    return false;
 }
 
 unsigned layout_partition(const struct layout *layout, uint64_t position)

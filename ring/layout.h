@@ -23,10 +23,11 @@ enum layout_outcome { LAYOUT_E_MALFORMED = 1, LAYOUT_E_MEMBERS };
 
 struct layout_member {
     uint64_t id;       /* never 0 */
-    uint64_t rev;      /* the highest (rev, id) wins when tables join */
+    uint64_t place;    /* what placement counts with; a replacement inherits it. 0: the id */
+    uint64_t rev;      /* the epoch in which it became a member */
     uint64_t store_id; /* recorded by a first layout: only these stores start caught up; else 0 */
     uint32_t weight;   /* 0: owns nothing */
-    bool removed;
+    bool removed;      /* given up; while it has weight, it is an owner that is down */
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1]; /* "" is a zone like any other */
 };
@@ -39,7 +40,8 @@ struct layout_parameters {
 };
 
 struct layout {
-    uint64_t version; /* 1 for a first layout */
+    unsigned references;
+    uint64_t version; /* 1 for a first layout; later ones count up */
     uint64_t digest;  /* names the layout; 0 never occurs */
     struct layout_parameters parameters;
     unsigned parent_count;
@@ -66,6 +68,8 @@ MUST_CHECK int layout_new(const struct layout_parameters *parameters, uint64_t v
                           const uint64_t *parents, unsigned parent_count,
                           const struct layout_member *members, unsigned member_count,
                           struct layout **ret_layout);
+/* One more reference, for the same thread. layout_free gives one up. */
+struct layout *layout_ref(struct layout *layout);
 void layout_free(struct layout *layout);
 void layout_freep(struct layout **layout); /* for CLEANUP */
 
@@ -73,6 +77,21 @@ void layout_freep(struct layout **layout); /* for CLEANUP */
  * them against the digest that travels with them (LAYOUT_E_MALFORMED). */
 void layout_encode(const struct layout *layout, struct buffer *buffer);
 MUST_CHECK int layout_decode(struct bytes bytes, struct layout **ret_layout);
+
+/* Layouts of the same cluster. Placement is not computed again if one of them has the same places,
+ * weights and zones. Entries may be NULL. */
+struct layouts_known {
+    struct layout *at[2];
+};
+
+/* A later layout of the cluster of `known.at[0]`. The members must be valid. */
+struct layout *layout_derive(struct layouts_known known, uint64_t version,
+                             const struct layout_member *members, unsigned member_count);
+/* As layout_decode. If the bytes name a known layout, the result is a reference to it. */
+MUST_CHECK int layout_decode_known(struct bytes bytes, struct layouts_known known,
+                                   struct layout **ret_layout);
+
+bool layout_owns(const struct layout *layout, unsigned partition, unsigned member);
 
 /* The partition of a ring position (hash.h): its top bits. */
 unsigned layout_partition(const struct layout *layout, uint64_t position);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-ring_lib = static_library('ring', 'cost.c', 'formation.c', 'layout.c', 'matching.c', 'placement.c',
-  'water_fill.c', dependencies: proto_dep)
+ring_lib = static_library('ring', 'change.c', 'cost.c', 'epoch.c', 'formation.c',
+  'layout.c', 'matching.c', 'placement.c', 'table.c', 'water_fill.c',
+  dependencies: proto_dep)
 ring_dep = declare_dependency(link_with: ring_lib, dependencies: proto_dep)
 unit_tests += {'ring/formation': ring_dep, 'ring/layout': ring_dep, 'ring/placement': ring_dep}

@@ -24,14 +24,31 @@ enum note_kind {
     NOTE_LEARNED,   /* bytes = a layout that a peer sent */
     NOTE_REFUSED,   /* address, bytes = why a link or datagram from there does not fit; from the
                        control to all loops, too */
+    /* Sent whenever one of its fields changes. epoch: the loop has ended what it began in earlier
+     * epochs, its store is synced, and store/state holds this epoch (R-end). serial: of the last
+     * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE. */
+    NOTE_EPOCH_FACTS,
+    NOTE_LATER_EPOCH, /* id, epoch: this peer sent a request of a later epoch than the loop's */
+    NOTE_COMMAND,     /* id = client, bytes = its request to change members */
+    /* the control to one loop */
+    NOTE_ANSWER, /* id = client, bytes = the answer to its NOTE_COMMAND */
     /* the control to all loops */
     NOTE_BEGIN,  /* incarnation, kept_incarnation, store_id for a store without state; 0: its own */
     NOTE_MEMBER, /* CHANGED: just now; id, address, state, incarnation, bytes = payload */
     NOTE_FORGET, /* id: a node outside the layout that has been gone for a while */
     NOTE_LAYOUT, /* bytes = the layout that is in force */
-    NOTE_STATE,  /* SERVING, TWIN; bytes = what formation waits for or objects to */
+    NOTE_STATE,  /* SERVING, TWIN, OUT; bytes = what formation waits for or objects to */
     NOTE_DRAIN,  /* begin nothing new, and say DRAINED when nothing is under way */
     NOTE_END,    /* all are drained, or time is up: close the store and stop */
+    /* bytes = an epoch (ring/epoch.h) that has this node as a member and is synced in the file
+     * `cluster`. The first of a run may have any number, and comes before NOTE_BEGIN if the data
+     * directory has one. Each further one is the next. */
+    NOTE_EPOCH,
+    NOTE_ALL_ANNOUNCED, /* epoch: every member has announced it */
+    /* serial, bytes = the ids (u64) of all members that this node wants removed. The loop takes no
+     * more requests, answers or acks from them, and then confirms the serial. */
+    NOTE_IGNORE,
+    NOTE_PROGRESS, /* bytes = struct epoch_progress (ring/progress.h), for status and metrics */
     /* loops to each other */
     NOTE_FRAME, /* bytes = a message, as on a link */
     NOTE_SHARE, /* to the control too; bytes = struct node_share: the loop's part of the status */
@@ -48,12 +65,18 @@ enum note_flag {
     NOTE_CHANGED = 1 << 7,
     NOTE_SERVING = 1 << 8,
     NOTE_TWIN = 1 << 9,
+    NOTE_OUT = 1 << 10,    /* removed, or its data is outdated: it serves no more in this run */
+    NOTE_COPIED = 1 << 11, /* copying: all that the loop owns in the new layout votes */
+    NOTE_HANDED_OVER = 1 << 12, /* it holds no hints, and no partitions that it does not own */
+    NOTE_PURGE_MANY = 1 << 13,  /* many keys wait to be purged: stable epochs should be short */
+    NOTE_PURGE_NONE = 1 << 14,  /* none waits: this loop needs no further stable epoch */
 };
 
 struct note {
-    enum note_kind kind;
+    unsigned kind; /* enum note_kind */
     uint32_t flags;
     uint64_t id, store_id, tokens_digest;
+    uint64_t epoch, serial;
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */
     struct address address;

@@ -381,7 +381,7 @@ static void told(struct control *control, const struct event *event)
 
     assert(event->from >= MACHINE_LOOP && event->from < MACHINE_LOOP + control->config.loops);
     note_read(event->bytes, &note, &bytes);
-    switch (note.kind) {
+    switch ((enum note_kind)note.kind) {
     case NOTE_HELLO:
         say_hello(control, loop, &note);
         break;
@@ -394,6 +394,9 @@ static void told(struct control *control, const struct event *event)
     case NOTE_REFUSED:
         control_refused(control, &note.address, bytes);
         break;
+    case NOTE_EPOCH_FACTS:
+    case NOTE_LATER_EPOCH:
+    case NOTE_COMMAND:
     case NOTE_SHARE:
         break;
     case NOTE_BEGIN:
@@ -403,6 +406,11 @@ static void told(struct control *control, const struct event *event)
     case NOTE_STATE:
     case NOTE_DRAIN:
     case NOTE_END:
+    case NOTE_ANSWER:
+    case NOTE_EPOCH:
+    case NOTE_ALL_ANNOUNCED:
+    case NOTE_IGNORE:
+    case NOTE_PROGRESS:
     case NOTE_FRAME:
         assert(false);
         break;

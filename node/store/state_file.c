@@ -37,6 +37,8 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append(buffer, file->layout.data, file->layout.size);
     buffer_append_u8(buffer, (uint8_t)file->loops);
     buffer_append_u8(buffer, file->recovered);
+    buffer_append_u32(buffer, (uint32_t)file->epoch.size);
+    buffer_append(buffer, file->epoch.data, file->epoch.size);
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -63,6 +65,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         file.loops = reader_u8(&reader);
     if (reader.rest.size > 0)
         file.recovered = reader_u8(&reader);
+    if (reader.rest.size > 0)
+        file.epoch = reader_bytes(&reader, reader_u32(&reader));
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

@@ -16,6 +16,7 @@ struct store_file {
     bool clean, lost_history;
     bool recovered; /* it was compared with all other owners: the layout need not name its id */
     struct bytes layout; /* encoded: under which the node served from this store; empty: none */
+    struct bytes epoch;  /* encoded: the last one that the loop confirmed; empty: none */
     char boot_id[STORE_BOOT_SIZE];
 };
 

@@ -37,7 +37,7 @@ struct resharding {
     uint64_t store_ids[LOOPS_MAX]; /* of the parts there are: one that was wiped has its own */
     bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
-    struct buffer format, layout;
+    struct buffer format, layout, epoch;
     unsigned part;  /* the one being copied */
     bool misplaced; /* it has a record that belongs to another part */
     struct copied {
@@ -216,6 +216,8 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
     resharding->crashed[index] = !file.clean && strcmp(file.boot_id, boot_id) != 0;
     if (file.incarnation < resharding->options->kept_incarnation)
         file.lost_history = true; /* an older copy of this part was put back */
+    if (resharding->epoch.size == 0)
+        buffer_append(&resharding->epoch, file.epoch.data, file.epoch.size);
     if (resharding->layout.size == 0)
         buffer_append(&resharding->layout, file.layout.data, file.layout.size);
     if (index == 0) {
@@ -244,6 +246,7 @@ static int write_files(const struct resharding *resharding, struct target *targe
     file.log_end = status.log_end;
     file.loops = resharding->options->to;
     file.layout = buffer_bytes(&resharding->layout);
+    file.epoch = buffer_bytes(&resharding->epoch);
     store_file_encode(&file, &state);
     small_file_end(&state);
     if (r == 0)
@@ -354,6 +357,7 @@ static void release(struct resharding *resharding)
     }
     buffer_fini(&resharding->format);
     buffer_fini(&resharding->layout);
+    buffer_fini(&resharding->epoch);
     data_dir_close(&resharding->fresh);
 }
 

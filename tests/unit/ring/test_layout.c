@@ -140,13 +140,14 @@ static void test_says_when_a_zone_has_two_owners(void **state)
     assert_true(layout->zones_shared);
 }
 
-static void test_members_without_weight_and_removed_ones_own_nothing(void **state)
+static void test_members_without_weight_own_nothing(void **state)
 {
     struct fixture *f = *state;
     CLEANUP(layout_freep) struct layout *layout = NULL;
 
     f->members[1].weight = 0;
-    f->members[2].removed = true;
+    f->members[2].weight = 0;
+    f->members[3].removed = true; /* it still owns */
     layout = build(f);
     for (unsigned p = 0; p < PARTITIONS; p++) {
         struct preflist list;
@@ -355,7 +356,7 @@ int main(void)
         TEST(test_digest_covers_every_field),
         TEST(test_owners_are_distinct_and_in_distinct_zones),
         TEST(test_says_when_a_zone_has_two_owners),
-        TEST(test_members_without_weight_and_removed_ones_own_nothing),
+        TEST(test_members_without_weight_own_nothing),
         TEST(test_a_preflist_begins_with_the_owners_and_names_each_member_once),
         TEST(test_finds_members_by_id_and_by_name),
         TEST(test_a_name_finds_the_member_that_is_not_removed),

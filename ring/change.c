@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ring/change.h"
+
+#include "proto/memory.h"
+
+static int compare(const struct change *a, const struct change *b)
+{
+    const uint64_t left[] = {a->rev, a->kind, a->id, a->value, a->weight, a->forced};
+    const uint64_t right[] = {b->rev, b->kind, b->id, b->value, b->weight, b->forced};
+    int names;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(left); i++)
+        if (left[i] != right[i])
+            return left[i] < right[i] ? -1 : 1;
+    names = strcmp(a->name, b->name);
+    return names != 0 ? names : strcmp(a->zone, b->zone);
+}
+
+/* `ret_index`: where the change is, or belongs. */
+static bool find(const struct changes *changes, const struct change *change, unsigned *ret_index)
+{
+    unsigned low = 0, high = changes->count;
+
+    while (low < high) {
+        unsigned middle = low + (high - low) / 2;
+
+        if (compare(&changes->at[middle], change) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    *ret_index = low;
+    return low < changes->count && compare(&changes->at[low], change) == 0;
+}
+
+static void append_change(struct buffer *buffer, const struct change *change)
+{
+    buffer_append_u64(buffer, change->rev);
+    buffer_append_u8(buffer, (uint8_t)change->kind);
+    buffer_append_u64(buffer, change->id);
+    buffer_append_u64(buffer, change->value);
+    buffer_append_u32(buffer, change->weight);
+    buffer_append_u8(buffer, change->forced);
+    buffer_append_text(buffer, change->name);
+    buffer_append_text(buffer, change->zone);
+}
+
+/* The digest of a set is the sum of these. */
+static uint64_t digest_of(const struct change *change)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    append_change(&buffer, change);
+    return digest64(buffer_bytes(&buffer));
+}
+
+static bool is_valid(const struct change *change)
+{
+    if (change->kind == CHANGE_ADD || change->kind == CHANGE_REPLACE)
+        return change->id != 0 && change->value != 0 && change->name[0] != '\0';
+    return change->kind >= CHANGE_ADD && change->kind <= CHANGE_HOLD;
+}
+
+void changes_fini(struct changes *changes)
+{
+    mem_free(changes->at);
+    *changes = (struct changes){0};
+}
+
+void changes_add(struct changes *changes, const struct change *change)
+{
+    unsigned index;
+
+    assert(is_valid(change));
+    if (find(changes, change, &index))
+        return;
+    changes->at = mem_resize(changes->at, changes->count + 1, sizeof(*change));
+    memmove(changes->at + index + 1, changes->at + index,
+            (changes->count - index) * sizeof(*change));
+    changes->at[index] = *change;
+    changes->count++;
+    changes->digest += digest_of(change);
+}
+
+void changes_join(struct changes *changes, const struct changes *other)
+{
+    for (unsigned i = 0; i < other->count; i++)
+        changes_add(changes, &other->at[i]);
+}
+
+void changes_subtract(struct changes *changes, const struct changes *other)
+{
+    unsigned kept = 0, index;
+
+    assert(changes != other);
+    for (unsigned i = 0; i < changes->count; i++) {
+        if (find(other, &changes->at[i], &index))
+            changes->digest -= digest_of(&changes->at[i]);
+        else
+            changes->at[kept++] = changes->at[i];
+    }
+    changes->count = kept;
+}
+
+uint64_t changes_next_rev(const struct changes *changes)
+{
+    return changes->count > 0 ? changes->at[changes->count - 1].rev + 1 : 1;
+}
+
+bool change_removes(const struct change *change)
+{
+    return change->kind == CHANGE_REMOVE || change->kind == CHANGE_REPLACE;
+}
+
+bool changes_remove(const struct changes *changes, uint64_t id)
+{
+    for (unsigned i = 0; i < changes->count; i++)
+        if (changes->at[i].id == id && change_removes(&changes->at[i]))
+            return true;
+    return false;
+}
+
+void changes_encode(const struct changes *changes, struct buffer *buffer)
+{
+    buffer_append_u32(buffer, changes->count);
+    for (unsigned i = 0; i < changes->count; i++)
+        append_change(buffer, &changes->at[i]);
+}
+
+void changes_read(struct reader *reader, struct changes *changes)
+{
+    uint32_t count = reader_u32(reader);
+
+    assert(changes->count == 0);
+    while (changes->count < count && !reader->failed) {
+        struct change change = {.rev = reader_u64(reader)};
+
+        change.kind = (enum change_kind)reader_u8(reader);
+        change.id = reader_u64(reader);
+        change.value = reader_u64(reader);
+        change.weight = reader_u32(reader);
+        change.forced = reader_u8(reader);
+        reader_text(reader, change.name, NODE_NAME_SIZE_MAX);
+        reader_text(reader, change.zone, ZONE_SIZE_MAX);
+        reader->failed |= !is_valid(&change);
+        reader->failed |=
+            changes->count > 0 && compare(&changes->at[changes->count - 1], &change) >= 0;
+        if (!reader->failed)
+            changes_add(changes, &change);
+    }
+}

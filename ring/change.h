@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Changes of the member table. Each member keeps the set of changes that it wants for the next
+ * epoch. Sets join by union and have one order, so all members apply them alike (table.h). */
+#pragma once
+
+#include "ring/layout.h"
+
+enum change_kind {
+    CHANGE_ADD = 1, /* id, name, zone, weight; value = its place */
+    CHANGE_REPLACE, /* as REMOVE, and the node `value`, called `name`, takes the place */
+    CHANGE_WEIGHT,  /* id, weight; a member that was leaving stays */
+    CHANGE_ZONE,    /* id, zone */
+    CHANGE_DRAIN,   /* id: it gives up its partitions, and then asks to LEAVE */
+    CHANGE_LEAVE,   /* id: it has handed over everything */
+    CHANGE_REMOVE,  /* id: it is given up at once, and need not agree */
+    CHANGE_HOLD,    /* value = Unix time in ms until which the epoch must not end */
+};
+
+struct change {
+    uint64_t rev; /* above that of every change which its author wanted before */
+    enum change_kind kind;
+    uint64_t id, value;
+    uint32_t weight;
+    bool forced;
+    char name[NODE_NAME_SIZE_MAX + 1];
+    char zone[ZONE_SIZE_MAX + 1];
+};
+
+/* All zeroes is the empty set. */
+struct changes {
+    unsigned count;
+    struct change *at; /* in the order in which they apply */
+    uint64_t digest;   /* 0: the set is empty */
+};
+
+void changes_fini(struct changes *changes);
+void changes_add(struct changes *changes, const struct change *change);
+void changes_join(struct changes *changes, const struct changes *other);
+void changes_subtract(struct changes *changes, const struct changes *other);
+uint64_t changes_next_rev(const struct changes *changes);
+
+bool change_removes(const struct change *change); /* REMOVE or REPLACE */
+bool changes_remove(const struct changes *changes, uint64_t id);
+
+void changes_encode(const struct changes *changes, struct buffer *buffer);
+/* Reads into an empty set, which the caller ends even if the reader fails. */
+void changes_read(struct reader *reader, struct changes *changes);

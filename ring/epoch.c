@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ring/epoch.h"
+
+#include "proto/memory.h"
+#include "ring/table.h"
+
+enum { EPOCH_FORMAT = 1, GOAL_JOINING = 1, GOAL_LEAVING = 2 };
+
+const char *const epoch_stage_names[EPOCH_STAGES] = {"stable", "copying", "switching"};
+
+static struct epoch *epoch_alloc(void)
+{
+    struct epoch *epoch = mem_alloc(sizeof(*epoch));
+
+    epoch->references = 1;
+    return epoch;
+}
+
+struct epoch *epoch_ref(struct epoch *epoch)
+{
+    assert(epoch->references > 0);
+    epoch->references++;
+    return epoch;
+}
+
+void epoch_free(struct epoch *epoch)
+{
+    if (!epoch || --epoch->references > 0)
+        return;
+    layout_free(epoch->from);
+    layout_free(epoch->to);
+    mem_free(epoch->goals);
+    changes_fini(&epoch->changes);
+    mem_free(epoch);
+}
+
+void epoch_freep(struct epoch **epoch)
+{
+    epoch_free(*epoch);
+}
+
+struct layout *epoch_read_layout(const struct epoch *epoch)
+{
+    return epoch->stage == EPOCH_SWITCHING ? epoch->to : epoch->from;
+}
+
+bool epoch_has_member(const struct epoch *epoch, uint64_t id)
+{
+    int index = layout_find(epoch->from, id);
+
+    return index >= 0 && !epoch->from->members[index].removed;
+}
+
+bool epoch_has_queued(const struct epoch *epoch)
+{
+    for (unsigned i = 0; i < epoch->to->member_count; i++) {
+        const struct layout_member *member = &epoch->to->members[i];
+
+        if (member->weight != epoch->goals[i].weight ||
+            strcmp(member->zone, epoch->goals[i].zone) != 0)
+            return true;
+    }
+    return false;
+}
+
+/* --- from one epoch to the next -------------------------------------------------------------- */
+
+struct epoch *epoch_first(struct layout *first)
+{
+    struct epoch *epoch = epoch_alloc();
+
+    epoch->number = epoch->changed = 1;
+    epoch->cluster = epoch->digest = first->digest;
+    epoch->from = layout_ref(first);
+    epoch->to = layout_ref(first);
+    epoch->goals = mem_alloc(first->member_count * sizeof(*epoch->goals));
+    for (unsigned i = 0; i < first->member_count; i++) {
+        epoch->goals[i].weight = first->members[i].weight;
+        memcpy(epoch->goals[i].zone, first->members[i].zone, sizeof(epoch->goals[i].zone));
+    }
+    return epoch;
+}
+
+uint64_t epoch_next_digest(const struct epoch *epoch, uint64_t changes_digest)
+{
+    uint8_t both[16];
+
+    bytes_store64(both, epoch->digest);
+    bytes_store64(both + 8, changes_digest);
+    return digest64(bytes_of(both, sizeof(both)));
+}
+
+static struct layouts_known layouts_of(const struct epoch *epoch)
+{
+    return epoch ? (struct layouts_known){{epoch->from, epoch->to}} : (struct layouts_known){0};
+}
+
+static bool same_owners(const struct layout *a, const struct layout *b)
+{
+    assert(a->member_count == b->member_count);
+    for (unsigned p = 0; p < a->parameters.partitions; p++)
+        for (unsigned k = 0; k < a->owner_count; k++)
+            if (!layout_owns(b, p, a->owners[(size_t)p * a->owner_count + k]))
+                return false;
+    return a->owner_count == b->owner_count;
+}
+
+static void become_stable(struct epoch *next, struct table *table, enum table_column column,
+                          struct layouts_known known, uint64_t version)
+{
+    table_drop_removed(table, column);
+    for (unsigned i = 0; i < table->count; i++)
+        table->rows[i].goal.joining &= column == TABLE_TO && table->rows[i].to_weight == 0;
+    next->stage = EPOCH_STABLE;
+    next->from = table_layout(table, column, known, version);
+    next->to = layout_ref(next->from);
+}
+
+static void aim_at_goals(struct epoch *next, struct table *table, const struct epoch *epoch)
+{
+    uint64_t version = epoch->to->version + 1;
+    CLEANUP(layout_freep) struct layout *from = NULL;
+    CLEANUP(layout_freep) struct layout *to = NULL;
+
+    table_drop_removed(table, TABLE_FROM);
+    from = table_layout(table, TABLE_FROM, layouts_of(epoch), version);
+    to = table_layout(table, TABLE_GOAL, layouts_of(epoch), version + 1);
+    if (same_owners(from, to)) {
+        become_stable(next, table, TABLE_GOAL, (struct layouts_known){{to}}, version);
+        return;
+    }
+    next->stage = EPOCH_COPYING;
+    next->from = TAKE(from);
+    next->to = TAKE(to);
+}
+
+static void change_table(struct epoch *next, const struct epoch *epoch)
+{
+    CLEANUP(mem_freep) struct table *table = table_new(epoch, &next->changes);
+
+    if (epoch->stage == EPOCH_SWITCHING) /* reads ask the new owners: there is no way back */
+        become_stable(next, table, TABLE_TO, layouts_of(epoch), epoch->to->version + 1);
+    else
+        aim_at_goals(next, table, epoch);
+    next->held_until_ms = table->held_until_ms;
+    next->goals = mem_alloc(table->count * sizeof(*next->goals));
+    for (unsigned i = 0; i < table->count; i++)
+        next->goals[layout_find(next->from, table->rows[i].member.id)] = table->rows[i].goal;
+}
+
+struct epoch *epoch_next(const struct epoch *epoch, const struct changes *changes)
+{
+    struct epoch *next = epoch_alloc();
+
+    next->number = next->changed = epoch->number + 1;
+    next->cluster = epoch->cluster;
+    next->digest = epoch_next_digest(epoch, changes->digest);
+    changes_join(&next->changes, changes);
+    if (changes->count > 0 || epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch)) {
+        change_table(next, epoch);
+        return next;
+    }
+    if (epoch->stage == EPOCH_COPYING)
+        next->stage = EPOCH_SWITCHING;
+    else
+        next->changed = epoch->changed;
+    next->from = layout_ref(epoch->from);
+    next->to = layout_ref(epoch->to);
+    next->goals = mem_copy(epoch->goals, epoch->to->member_count * sizeof(*epoch->goals));
+    return next;
+}
+
+/* --- bytes ----------------------------------------------------------------------------------- */
+
+static void append_layout(struct buffer *buffer, const struct layout *layout)
+{
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+
+    layout_encode(layout, &encoded);
+    buffer_append_u32(buffer, (uint32_t)encoded.size);
+    buffer_append(buffer, encoded.data, encoded.size);
+}
+
+void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
+{
+    assert((epoch->stage == EPOCH_STABLE) == (epoch->from == epoch->to));
+    buffer_append_u8(buffer, EPOCH_FORMAT);
+    buffer_append_u64(buffer, epoch->number);
+    buffer_append_u64(buffer, epoch->cluster);
+    buffer_append_u64(buffer, epoch->digest);
+    buffer_append_u64(buffer, epoch->changed);
+    buffer_append_u64(buffer, epoch->held_until_ms);
+    buffer_append_u8(buffer, (uint8_t)epoch->stage);
+    append_layout(buffer, epoch->from);
+    if (epoch->stage != EPOCH_STABLE)
+        append_layout(buffer, epoch->to);
+    for (unsigned i = 0; i < epoch->to->member_count; i++) {
+        const struct epoch_goal *goal = &epoch->goals[i];
+
+        buffer_append_u32(buffer, goal->weight);
+        buffer_append_u8(buffer, (uint8_t)((goal->joining ? GOAL_JOINING : 0) |
+                                           (goal->leaving ? GOAL_LEAVING : 0)));
+        buffer_append_text(buffer, goal->zone);
+    }
+    changes_encode(&epoch->changes, buffer);
+}
+
+static uint64_t read_number(struct reader *reader)
+{
+    return reader_u8(reader) == EPOCH_FORMAT ? reader_u64(reader) : 0;
+}
+
+uint64_t epoch_encoded_number(struct bytes bytes)
+{
+    return read_number(&(struct reader){.rest = bytes});
+}
+
+static bool same_members(const struct layout *a, const struct layout *b)
+{
+    if (a->member_count != b->member_count ||
+        memcmp(&a->parameters, &b->parameters, sizeof(a->parameters)) != 0)
+        return false;
+    for (unsigned i = 0; i < a->member_count; i++)
+        if (a->members[i].id != b->members[i].id || a->members[i].place != b->members[i].place)
+            return false;
+    return true;
+}
+
+static bool read_layouts(struct reader *reader, struct layouts_known known, struct epoch *epoch)
+{
+    if (layout_decode_known(reader_bytes(reader, reader_u32(reader)), known, &epoch->from) != 0)
+        return false;
+    if (epoch->stage == EPOCH_STABLE) {
+        epoch->to = layout_ref(epoch->from);
+        return true;
+    }
+    return layout_decode_known(reader_bytes(reader, reader_u32(reader)), known, &epoch->to) == 0 &&
+           epoch->from->version < epoch->to->version && same_members(epoch->from, epoch->to);
+}
+
+int epoch_decode(struct bytes bytes, const struct epoch *known, struct epoch **ret_epoch)
+{
+    CLEANUP(epoch_freep) struct epoch *epoch = epoch_alloc();
+    struct reader reader = {.rest = bytes};
+
+    epoch->number = read_number(&reader);
+    epoch->cluster = reader_u64(&reader);
+    epoch->digest = reader_u64(&reader);
+    epoch->changed = reader_u64(&reader);
+    epoch->held_until_ms = reader_u64(&reader);
+    epoch->stage = (enum epoch_stage)reader_u8(&reader);
+    if (epoch->changed == 0 || epoch->changed > epoch->number || epoch->stage >= EPOCH_STAGES ||
+        !read_layouts(&reader, layouts_of(known), epoch))
+        return EPOCH_E_MALFORMED;
+    epoch->goals = mem_alloc(epoch->to->member_count * sizeof(*epoch->goals));
+    for (unsigned i = 0; i < epoch->to->member_count; i++) {
+        struct epoch_goal *goal = &epoch->goals[i];
+        unsigned flags;
+
+        goal->weight = reader_u32(&reader);
+        flags = reader_u8(&reader);
+        goal->joining = flags & GOAL_JOINING;
+        goal->leaving = flags & GOAL_LEAVING;
+        reader_text(&reader, goal->zone, ZONE_SIZE_MAX);
+        reader.failed |= goal->weight > 0 && (goal->leaving || epoch->from->members[i].removed);
+    }
+    changes_read(&reader, &epoch->changes);
+    if (reader.failed || reader.rest.size > 0)
+        return EPOCH_E_MALFORMED;
+    *ret_epoch = TAKE(epoch);
+    return 0;
+}

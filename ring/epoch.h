@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An epoch: who the members are, and which of them own what. All members go through numbered epochs
+ * together (agreement.h), so only two neighbouring ones are ever in use. An epoch is immutable, and
+ * a function of the one before and of the changes that all agreed on. PROTOCOL.md, "Epochs".
+ *
+ *     stage      reads ask   writes must hold in
+ *     stable     from        from, which is also `to`
+ *     copying    from        from, and also in to
+ *     switching  to          from, and also in to */
+#pragma once
+
+#include "ring/change.h"
+
+enum epoch_stage { EPOCH_STABLE, EPOCH_COPYING, EPOCH_SWITCHING, EPOCH_STAGES };
+extern const char *const epoch_stage_names[EPOCH_STAGES];
+
+enum epoch_outcome { EPOCH_E_MALFORMED = 1 };
+
+/* What operators asked for a member. It differs from `to` while a change is queued. */
+struct epoch_goal {
+    uint32_t weight;
+    bool joining; /* it was added, and reads do not ask it yet */
+    bool leaving; /* it is removed once it has handed over its data */
+    char zone[ZONE_SIZE_MAX + 1];
+};
+
+struct epoch {
+    unsigned references;
+    uint64_t number;        /* 1 for the first formation */
+    uint64_t cluster;       /* the digest of the first layout: it names the cluster for ever */
+    uint64_t digest;        /* names this epoch and all before it */
+    uint64_t changed;       /* the number of the epoch in which stage or table last changed */
+    uint64_t held_until_ms; /* Unix time; 0: no operator holds it */
+    enum epoch_stage stage;
+    /* The old and the new owners; one pointer when stable. Both have the same members at the same
+     * indexes, and differ in weights, zones and perhaps `owner_count`. Indexes may differ from
+     * those of the epoch before if `changed` equals `number`; places do not. */
+    struct layout *from, *to;
+    struct epoch_goal *goals; /* by the same indexes */
+    struct changes changes;   /* that led here from the epoch before */
+};
+
+/* Each result is one reference, for one thread. epoch_free gives it up. */
+struct epoch *epoch_first(struct layout *first); /* takes its own reference to the layout */
+/* Without changes, the next stage; a stable epoch then shares its layout with the next. The changes
+ * must not remove every member. */
+struct epoch *epoch_next(const struct epoch *epoch, const struct changes *changes);
+struct epoch *epoch_ref(struct epoch *epoch);
+void epoch_free(struct epoch *epoch);
+void epoch_freep(struct epoch **epoch); /* for CLEANUP */
+
+/* The digest that epoch_next gives for changes with this digest. */
+uint64_t epoch_next_digest(const struct epoch *epoch, uint64_t changes_digest);
+
+void epoch_encode(const struct epoch *epoch, struct buffer *buffer);
+/* The result shares layouts and placement with `known` where it can; `known` may be NULL. */
+MUST_CHECK int epoch_decode(struct bytes bytes, const struct epoch *known,
+                            struct epoch **ret_epoch);
+uint64_t epoch_encoded_number(struct bytes bytes); /* 0: these bytes are no epoch */
+
+/* The layout that reads ask and clients route by. Its version never falls from epoch to epoch. */
+struct layout *epoch_read_layout(const struct epoch *epoch);
+
+/* False for a node that was removed or never added. A removed node stays in the layouts only while
+ * it has partitions there; after that it is refused like any other stranger. */
+bool epoch_has_member(const struct epoch *epoch, uint64_t id);
+bool epoch_has_queued(const struct epoch *epoch); /* some goal differs from `to` */

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Whom and what the present epoch waits for, as one node sees it. */
+#pragma once
+
+#include "ring/layout.h"
+
+enum epoch_wait {
+    WAIT_NOTHING,
+    WAIT_AWAY,      /* the member is dead, has stopped, or has not been heard from */
+    WAIT_UPGRADE,   /* its version knows no epochs */
+    WAIT_ANNOUNCE,  /* it has not announced the epoch */
+    WAIT_AGREE,     /* it has not agreed to the wanted changes */
+    WAIT_COPY,      /* it is still copying */
+    WAIT_HAND_OVER, /* it is leaving, and still holds data */
+    WAIT_KINDS,
+};
+
+struct epoch_progress {
+    uint64_t entered_ms; /* monotonic, as all times here; at the earliest this node's start */
+    unsigned wanted;     /* changes that are not in an epoch yet */
+    bool needs_force;    /* they remove too many members */
+    unsigned count;
+    struct epoch_waiting {
+        uint64_t id, since_ms;
+        enum epoch_wait what;
+    } waiting[LAYOUT_MEMBERS_MAX];
+};
