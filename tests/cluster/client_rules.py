@@ -7,6 +7,7 @@ import itertools
 import os
 import pathlib
 import re
+import shutil
 import socket
 import subprocess
 import threading
@@ -30,6 +31,16 @@ def execute(directory, *command, **variables):
                             timeout=8 * SLOW_S, env={**environment(), **variables})
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout + result.stderr
+
+
+def publish(package, directory):
+    """Commits the package to a new repository. Returns the commands of its manual, with that URL."""
+    shutil.copytree(package, directory / 'proto/client' / package.name,
+                    ignore=shutil.ignore_patterns('node_modules'))
+    execute(directory, 'sh', '-c', 'git init && git add . && '
+            'git -c user.name=test -c user.email=test@localhost commit -m test')
+    commands = re.findall(r'^    ((?:git|npm|pip) .*)', (package / 'README.md').read_text(), re.M)
+    return [command.replace('URL', directory.as_uri()) for command in commands]
 
 
 def examples(package, node):

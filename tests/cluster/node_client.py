@@ -12,7 +12,7 @@ import subprocess
 import threading
 import types
 
-from client_rules import CLIENTS, examples, execute, rules_for
+from client_rules import CLIENTS, examples, execute, publish, rules_for
 from cluster import SLOW_S, run, slow
 from proxy import spawn
 
@@ -85,12 +85,17 @@ class Client:
 @slow
 def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
-    archive = execute(cluster.directory, *NPM, 'pack', '--silent', CLIENTS / 'node').split()[0]
-    execute(cluster.directory, *NPM, 'install', '--prefix=.', f'./{archive}')
-    execute(cluster.directory, *NPM, 'install', '--prefix=.')  # a later install must not break it
     (text, output), = examples(PACKAGE, node)
-    said = execute(cluster.directory, 'node', '--input-type=module', '-e', text)
-    assert said == output, said
+    clone, from_file, push, from_git = publish(CLIENTS / 'node', cluster.directory / 'repository')
+    execute(cluster.directory / 'repository', 'sh', '-c', push)
+    for name, command in ('file', f'{clone} && {from_file}'), ('git', from_git):
+        project = cluster.directory / name
+        project.mkdir()
+        (project / 'package.json').write_text('{}')
+        execute(project, 'sh', '-c', command, npm_config_prefer_offline='true', npm_config_audit='false')
+        execute(project, *NPM, 'ci')  # the lock file must lead to the package, too
+        said = execute(project, 'node', '--input-type=module', '-e', text)
+        assert said == output, said
     (PACKAGE / 'lib/example.ts').write_text(text)
     execute(PACKAGE, *NPM, 'run', 'check')
 

@@ -5,12 +5,12 @@ import asyncio
 import importlib
 import multiprocessing
 import os
-import shutil
+import shlex
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from client_rules import CLIENTS, adding, examples, execute, fails, rules_for
+from client_rules import CLIENTS, adding, examples, execute, fails, publish, rules_for
 from cluster import SLOW_S, run, slow, wait_until
 
 PACKAGE = CLIENTS / 'python'
@@ -22,11 +22,9 @@ shoal = importlib.import_module('shoal')
 def test_it_installs_from_git_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
     here = cluster.directory
-    shutil.copytree(PACKAGE, here / 'repository/python')
-    execute(here / 'repository', 'sh', '-c', 'git init && git add . && '
-            'git -c user.name=test -c user.email=test@localhost commit -m test')
-    execute(here, sys.executable, '-m', 'pip', 'install', '--no-index', '--no-deps', '--target=site',
-            '--no-build-isolation', f'git+file://{here}/repository#subdirectory=python')
+    _, from_git = publish(PACKAGE, here / 'repository')
+    execute(here, sys.executable, '-m', *shlex.split(from_git, comments=True), '--no-index', '--no-deps',
+            '--target=site', '--no-build-isolation')
     assert (here / 'site/shoal/py.typed').exists()
     for number, (text, output) in enumerate(examples(PACKAGE, node)):
         (here / f'site/example{number}.py').write_text(text)
