@@ -9,6 +9,8 @@ COPY deploy/install-packages /src/deploy/
 RUN /src/deploy/install-packages image
 
 COPY . /src
+# For --version, as .git is not copied: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
+ARG SOURCE_COMMIT
 # Another compiler than ours may warn of more: no reason to have no image. Optimised across files
 # (lto), nodes execute 8 % fewer instructions an operation.
 RUN meson setup --buildtype=release -Db_lto=true --prefix=/usr -Dwerror=false /build /src && \

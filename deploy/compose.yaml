@@ -62,6 +62,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
+      args: [SOURCE_COMMIT]
     network_mode: none
     volumes: ["key:/etc/shoal"]
     command: [shoal-secrets, /etc/shoal, init]

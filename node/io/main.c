@@ -8,6 +8,7 @@
 #include "node/io/log.h"
 #include "node/io/net/net.h"
 #include "node/io/setup.h"
+#include "proto/commit.h"
 #include "proto/memory.h"
 
 #include <errno.h>
@@ -35,6 +36,13 @@ static int print(struct buffer *text)
     bool written = fwrite(text->data, 1, text->size, stdout) == text->size;
 
     buffer_fini(text);
+    return written && fflush(stdout) == 0 ? EXIT_SUCCESS : fail("cannot write the output");
+}
+
+static int print_version(void)
+{
+    bool written = printf("shoald " SHOAL_VERSION " (commit %s)\n", source_commit) > 0;
+
     return written && fflush(stdout) == 0 ? EXIT_SUCCESS : fail("cannot write the output");
 }
 
@@ -169,7 +177,6 @@ static bool occupy_standard_descriptors(void)
 
 int main(int count, char **values)
 {
-    static const char version[] = "shoald " SHOAL_VERSION "\n";
     struct config_arguments arguments;
     char error[CONFIG_ERROR_SIZE];
     struct buffer text = {0};
@@ -186,8 +193,7 @@ int main(int count, char **values)
         config_help(&text);
         return print(&text);
     case ACTION_VERSION:
-        buffer_append(&text, version, strlen(version));
-        return print(&text);
+        return print_version();
     case ACTION_MAKE_KEY:
         return make_key(arguments.argument);
     case ACTION_MAKE_TOKEN:

@@ -13,7 +13,7 @@ store_tools_lib = static_library('store_tools', 'disk/reshard.c', 'disk/store_pa
   dependencies: [io_dep, node_dep])
 store_tools_dep = declare_dependency(link_with: store_tools_lib, dependencies: [io_dep, node_dep])
 
-shoald = executable('shoald', 'check.c', 'main.c', 'setup.c', 'setup_addresses.c', 'setup_config.c',
+shoald = executable('shoald', commit_c, 'check.c', 'main.c', 'setup.c', 'setup_addresses.c', 'setup_config.c',
   'setup_dry_run.c', 'admin/snapshots.c', 'threads.c', include_directories: root,
   dependencies: [store_tools_dep, packed_json_dep], install: true)
 test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--config',

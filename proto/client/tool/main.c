@@ -5,6 +5,7 @@
 #include "proto/client/tool/secret_file.h"
 #include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
+#include "proto/commit.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -194,7 +195,7 @@ int main(int argc, char **argv)
         if (tool.arguments.help)
             arguments_help(tool.arguments.command);
         else if (tool.arguments.version)
-            puts("shoal " SHOAL_VERSION);
+            printf("shoal " SHOAL_VERSION " (commit %s)\n", source_commit);
         else
             code = read_token(&tool, &token);
         if (code == TOOL_OK && !tool.arguments.help && !tool.arguments.version)
