@@ -3,11 +3,12 @@
 """The scripts that configure, install and measure a release build."""
 import json
 import pathlib
+import re
 import runpy
 import shutil
 import subprocess
 
-from cluster import SLOW_S, environment, run
+from cluster import SHOAL, SHOALD, SLOW_S, environment, run
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
@@ -43,6 +44,55 @@ def test_a_moved_checkout_is_configured_again(cluster):
     configured = (new / 'build/release/build.ninja').stat().st_mtime_ns
     execute(new / 'deploy/configure')
     assert (new / 'build/release/build.ninja').stat().st_mtime_ns == configured
+
+
+def test_checkouts_and_archives_know_their_commit(cluster):
+    tree = cluster.directory / 'a tree'
+    git = 'git', '-C', tree, '-c', 'user.name=test', '-c', 'user.email=test@localhost'
+    (tree / 'proto').mkdir(parents=True)
+    shutil.copy(ROOT / '.gitattributes', tree)
+    script = pathlib.Path(shutil.copy(ROOT / 'proto/commit.sh', tree / 'proto'))
+    script.write_text(re.sub('[0-9a-f]{40}', '$Format:%H$', script.read_text()))  # if ROOT is an archive
+    for given, shown in ('', 'unknown'), ('"; exit', 'unknown'), ('a' * 40, 'a' * 12):
+        assert execute('env', f'SOURCE_COMMIT={given}', script) == f'{shown}\n'
+    for command in 'init', 'add .', 'commit -m first', 'archive --prefix=inner/ -o source.tar HEAD':
+        execute(*git, *command.split())
+    commit = execute(*git, 'rev-parse', 'HEAD')[:12]
+    assert execute(script) == f'{commit}\n'
+    (tree / '.gitattributes').unlink()
+    assert execute(script) == f'{commit}-dirty\n'
+    execute('tar', '-C', tree, '-xf', tree / 'source.tar')
+    assert execute(tree / 'inner/proto/commit.sh') == f'{commit}\n'
+
+
+def test_man_pages_and_completion_follow_the_help(cluster):
+    def page(name):
+        return execute('sh', '-c', 'groff -man -ww -Tascii -P-cbou "$0" 2>&1',
+                       cluster.directory / f'man/man{name[-1]}/{name}')
+
+    def complete(line):
+        words = line.split(' ')
+        script = ('. "$0"; COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); "_$1" "$1" "${@: -1}" "${@: -2:1}"; '
+                  'echo "${COMPREPLY[@]}"')
+        return execute('bash', '-c', script, cluster.directory / 'bash-completion/completions' / words[0],
+                       *words).split()
+
+    execute(ROOT / 'deploy/manuals.py', SHOAL, SHOALD, cluster.directory)
+    commands = complete('shoal ')
+    assert {'get', 'key', 'repair'} < set(commands)
+    assert re.findall(r'shoal-(\S+)\(1\)', page('shoal.1')) == commands
+    sources = {f'shoal-{name}.1': execute(SHOAL, name, '--help') for name in commands}
+    sources['shoald.8'] = execute(SHOALD, '--help')
+    sources['shoald.conf.5'] = (ROOT / 'deploy/shoald.conf').read_text().partition('\n')[2]
+    for name, source in sources.items():
+        text = page(name).lower()
+        lost = [word for word in source.lower().split()[1:] if word.strip('#-') not in text]
+        assert not lost and 'troff:' not in text, (name, lost, text)
+    for line, offered in {'shoal --json hea': ['health'], 'shoal get --sib': [],
+                          'shoal --token-file get put --sib': ['--sibling'], 'shoal load b ': [],
+                          'shoal get b k --r ': ['one', 'quorum', 'all'], 'shoal key u': ['use'],
+                          'shoald --data': ['--data-dir'], 'shoald --allow a': ['admin']}.items():
+        assert complete(line) == offered, line
 
 
 def test_benchmarks_exclude_rounds_with_a_dropped_page_cache(_):

@@ -1,0 +1,145 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Follows the manuals with the Debian packages, on a fresh system that runs systemd. Needs root.
+
+    tests/cluster/packages.py [DIRECTORY]      with the packages there; by default it builds them
+
+The system is a container without a network. Its base is kept in build/debian."""
+import contextlib
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import textwrap
+
+from cluster import SLOW_S, wait_until
+from engine import MIRROR, ROOT, run
+from foreign_clients import snippet
+
+BASE = ROOT / 'build/debian'
+PACKAGES = 'shoal-server', 'shoal-tools', 'libshoal0.1', 'libshoal-dev', 'python3-shoal'
+FILES = [f'/root/{name}.deb' for name in PACKAGES]
+NSPAWN = 'systemd-nspawn', '--quiet', '--register=no', '--keep-unit', '--link-journal=no'
+
+
+def make_system(root, packages):
+    """The packages' dependencies are downloaded, and not installed."""
+    if not BASE.exists():
+        run('unshare', '--mount', 'debootstrap', '--variant=minbase', '--include=systemd,dbus',
+            'bookworm', root, MIRROR)
+        shutil.move(root, BASE)
+    run('cp', '-a', BASE, root)
+    for name in PACKAGES:
+        shutil.copy(packages / f'{name}.deb', root / 'root')
+    (root / 'etc/apt/apt.conf.d/99host').write_text(run('apt-config', 'dump', 'Acquire').stdout)
+    (root / 'etc/dpkg/dpkg.cfg.d/unsafe-io').write_text('force-unsafe-io\n')
+    for name in 'hosts', 'resolv.conf':
+        shutil.copy(f'/etc/{name}', root / 'etc')
+    run('chroot', root, 'apt-get', 'update')
+    run('chroot', root, 'apt-get', 'install', '-y', '--download-only', '--no-install-recommends', *FILES,
+        'gcc', 'libc6-dev', 'pkg-config')
+
+
+@contextlib.contextmanager
+def booted(root):
+    """Gives a function that runs a script in the container."""
+    def find_init():
+        assert container.poll() is None, 'the container did not start'
+        children = pathlib.Path(f'/proc/{container.pid}/task/{container.pid}/children').read_text()
+        return [pid for pid in children.split()
+                if pathlib.Path(f'/proc/{pid}/comm').read_text() == 'systemd\n'
+                and pathlib.Path(f'/proc/{pid}/root/run/dbus/system_bus_socket').exists()]
+
+    def shell(script):
+        return run('nsenter', '--all', '--target', init, 'sh', '-exc', f'cd /root\n{script}',
+                   env={'PATH': '/usr/sbin:/usr/bin', 'DEBIAN_FRONTEND': 'noninteractive'}).stdout
+
+    container = subprocess.Popen([*NSPAWN, '--private-network', '--boot', '--directory', root],
+                                 stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+    try:
+        init, = wait_until('systemd runs', find_init)
+        yield shell
+    finally:
+        container.terminate()
+        container.wait(4 * SLOW_S)
+
+
+def installing_starts_nothing(shell, _):
+    shell('''apt-get install -y --no-install-recommends ./shoal-server.deb ./shoal-tools.deb
+        [ $(systemctl is-active shoald) = inactive ]
+        [ $(systemctl is-enabled shoald) = disabled ]
+        commit=$(shoald --version | sed 's/.*commit \\([0-9a-z]*\\).*/\\1/')
+        dpkg-query --show shoal-server | grep -F ".$commit"
+        cd /usr/share
+        ls man/man1/shoal-get.1.gz man/man8/shoald.8.gz bash-completion/completions/shoal''')
+
+
+def three_nodes_form_a_cluster(shell, root):
+    """The first runs as the package's service, the others as copies of it."""
+    sample = textwrap.dedent(snippet('deploy/OPERATIONS.md', 'ini', '## Three machines'))
+    sample = sample.replace('client_auth_file', '#').replace('10.0.0.', '127.0.0.')
+    unit = (root / 'lib/systemd/system/shoald.service').read_text()
+    (root / 'etc/shoal/shoald.conf').write_text(sample)
+    for n in 2, 3:
+        (root / f'etc/systemd/system/shoald{n}.service').write_text(
+            f'{unit}[Service]\nStateDirectory=\nStateDirectory=shoal{n}\n'
+            f'Environment=SHOAL_NAME=node{n} SHOAL_ZONE=rack{n} SHOAL_DATA_DIR=/var/lib/shoal{n} '
+            f'SHOAL_LISTEN_NODE=127.0.0.{n}:7501 SHOAL_LISTEN_CLIENT=127.0.0.{n}:7401\n')
+    shell('''shoald --make-key cluster.key
+        install -o shoal -g shoal -m 400 cluster.key /etc/shoal/
+        systemctl enable --now shoald shoald2 shoald3
+        shoal health --seconds 30 --node 127.0.0.1:7401 --node 127.0.0.2:7401 --node 127.0.0.3:7401
+        shoal repair --wait --seconds 30
+        systemctl reload shoald
+        shoal put fruit apple red --pw 3
+        [ $(pgrep --count --euid shoal shoald) = 3 ]''')
+
+
+def the_examples_run_while_a_node_is_down(shell, root):
+    (root / 'root/program.c').write_text(snippet('proto/CLIENTS.md', 'c'))
+    (root / 'root/cart.py').write_text(snippet('proto/client/python/README.md', 'python'))
+    shell('''apt-get install -y --no-install-recommends ./lib*.deb ./python3*.deb gcc libc6-dev pkg-config
+        systemctl stop shoald3
+        cc program.c $(pkg-config --cflags --libs shoal) -o program
+        [ "$(./program)" = '1 value: milk, bread' ]
+        cc -static program.c $(pkg-config --static --cflags --libs shoal) -o program
+        [ "$(./program)" = '1 value: milk, bread' ]
+        [ "$(python3 cart.py)" = "[b'bread milk tea']" ]''')
+
+
+def an_upgrade_keeps_the_node_running(shell, _):
+    shell('''before=$(systemctl show --property MainPID shoald)
+        dpkg --install shoal-server.deb
+        [ $(systemctl show --property MainPID shoald) = $before ]
+        [ $(systemctl is-enabled shoald) = enabled ]
+        systemctl restart shoald
+        shoal health --seconds 30
+        [ $(shoal get fruit apple) = red ]''')
+
+
+def a_purge_stops_the_node_and_keeps_its_data(shell, _):
+    shell('''apt-get purge -y shoal-server
+        [ $(systemctl is-active shoald) = inactive ]
+        ls /var/lib/shoal/identity /var/lib/shoal/store /etc/shoal/cluster.key''')
+
+
+def main():
+    steps = (installing_starts_nothing, three_nodes_form_a_cluster, the_examples_run_while_a_node_is_down,
+             an_upgrade_keeps_the_node_running, a_purge_stops_the_node_and_keeps_its_data)
+    run(ROOT / 'deploy/install-packages', 'container')
+    if len(sys.argv) == 1:
+        run(ROOT / 'deploy/package', timeout=3600)
+    BASE.parent.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=BASE.parent) as directory:
+        root = pathlib.Path(directory, 'shoal-test')
+        make_system(root, pathlib.Path(sys.argv[1]) if sys.argv[1:] else ROOT / 'build/packages')
+        with booted(root) as shell:
+            for step in steps:
+                step(shell, root)
+                print('ok', step.__name__.replace('_', ' '), flush=True)
+    print(f'{len(steps)} passed, 0 failed')
+
+
+if __name__ == '__main__':
+    main()
