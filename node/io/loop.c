@@ -222,6 +222,14 @@ static void feed(struct loop *loop, enum event_kind kind)
 
 /* --- turns --- */
 
+/* Peers first: clients wait for their answers. */
+static void flush(struct loop *loop)
+{
+    connections_flush(&loop->links.connections);
+    connections_flush(&loop->clients.connections);
+    batch_send(&loop->batch);
+}
+
 /* True: nothing arises any more. */
 static bool end_turn(struct loop *loop)
 {
@@ -235,8 +243,7 @@ static bool end_turn(struct loop *loop)
         (void)connections_hand_on(&loop->links.connections);
         if (loop->stepped || loop->ended || loop->disk.coming.count > 0)
             continue;
-        connections_flush(&loop->clients.connections);
-        connections_flush(&loop->links.connections);
+        flush(loop);
         links_tell_sent(&loop->links);
         settled = !loop->stepped && loop->clients.connections.resumed.count == 0;
     }
@@ -268,8 +275,7 @@ static void leave(struct loop *loop)
         connections_close_all(&loop->clients.connections);
         timer_start(loop->ev, &loop->leave, leave_s);
     }
-    connections_flush(&loop->clients.connections);
-    connections_flush(&loop->links.connections);
+    flush(loop);
     connections_reap(&loop->clients.connections);
     connections_reap(&loop->links.connections);
     if (loop->clients.connections.count == 0)
@@ -460,13 +466,14 @@ int loop_failed(char ret_error[static NODE_ERROR_SIZE], const char *what,
 
 static int open_ports(struct loop *loop, const struct loop_options *options, char *ret_error)
 {
-    int r = links_init(&loop->links, &options->node_address, loop->ev, &loop->feed, &loop->sealing);
+    int r =
+        links_init(&loop->links, &options->node_address, &loop->batch, &loop->feed, &loop->sealing);
 
     if (r < 0)
         return loop_failed(ret_error, "listen_node (TCP)", &options->node_address, r);
     if (options->descriptors_max > 0)
         loop->links.strangers_max = MIN(loop->links.strangers_max, options->descriptors_max);
-    r = clients_init(&loop->clients, &options->client_address, &options->clients, loop->ev,
+    r = clients_init(&loop->clients, &options->client_address, &options->clients, &loop->batch,
                      &loop->feed);
     if (r < 0)
         return loop_failed(ret_error, "listen_client", &options->client_address, r);
@@ -498,6 +505,7 @@ int loop_init(struct loop *loop, const struct loop_options *options,
     if (!loop->ev)
         return loop_failed(ret_error, "epoll", NULL, -errno);
     mailbox_init(&loop->mailbox, loop->ev, take_mail);
+    batch_init(&loop->batch, loop->ev, options->ring);
     init_watchers(loop);
     r = open_ports(loop, options, ret_error);
     if (r != 0)
@@ -553,6 +561,7 @@ bool loop_fini(struct loop *loop)
     stopped = disk_fini(&loop->disk);
     client_port_fini(&loop->clients);
     links_fini(&loop->links);
+    batch_fini(&loop->batch);
     deferred_fini(&loop->deferred);
     event_queue_fini(&loop->queue);
     effects_fini(&loop->effects);

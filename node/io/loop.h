@@ -27,6 +27,7 @@ struct loop_options {
     struct clients_options clients;
     unsigned descriptors_max; /* for strangers at the node port, and as many for segments; 0: any */
     uint64_t segment_bytes;
+    struct io_uring *ring;         /* the caller's, for this loop alone; NULL: plain system calls */
     struct data_dir *data;         /* the caller's; its `store` is this loop's */
     const struct sealing *sealing; /* copied; what it points to is the caller's */
     const struct post *post;       /* the caller's */
@@ -60,6 +61,7 @@ struct loop {
     bool ended;       /* nothing is carried out any more */
     int exit_code;
     struct deferred deferred;
+    struct batch batch;
     struct client_port clients;
     struct links links;
     struct disk disk;

@@ -4,9 +4,10 @@ io_lib = static_library('io', 'admin/admin.c', 'admin/host.c', 'config/auth_file
   'config/print.c', 'config/sources.c', 'config/text.c', 'config/value.c', 'net/connection.c', 'net/partial_messages.c', 'control_loop.c', 'core_dump.c', 'disk/data_dir.c',
   'net/datagram.c', 'disk/disk.c', 'disk/read.c', 'disk/space.c', 'event_queue.c', 'deferred.c', 'admin/http.c', 'admin/io_metrics.c', 'net/links.c', 'net/listener.c', 'log.c',
   'log_limit.c', 'loop.c', 'mailbox.c', 'config/memory_limit.c', 'net/net.c', 'reload.c', 'net/resolver.c', 'net/sealing.c', 'disk/segments.c', 'disk/segment_pool.c', 'disk/store_places.c', 'disk/store_switch.c', 'net/stream.c', 'disk/mapped_segment.c', 'worker.c',
-  include_directories: root, dependencies: [exposition_dep, proto_dep, dep_ev, dep_inih, dep_threads])
+  'net/batch.c', 'net/transfer.c',
+  include_directories: root, dependencies: [exposition_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 io_dep = declare_dependency(link_with: io_lib, include_directories: root,
-  dependencies: [exposition_dep, proto_dep, dep_ev, dep_inih, dep_threads])
+  dependencies: [exposition_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 
 # Whole stores, while no node uses them.
 store_tools_lib = static_library('store_tools', 'disk/reshard.c', 'disk/store_parts.c', 'disk/store_reader.c', include_directories: root,
@@ -24,6 +25,7 @@ unit_tests += {'node/io/config/config': io_dep, 'node/io/net/connection': io_dep
   'node/io/disk/disk': io_dep, 'node/io/deferred': io_dep, 'node/io/admin/http': io_dep, 'proto/identity': proto_dep, 'node/io/net/links': io_dep, 'node/io/log_limit': io_dep,
   'node/io/config/memory_limit': io_dep, 'node/io/net/net': io_dep, 'node/io/net/sealing': io_dep, 'node/io/disk/segment_pool': io_dep, 'node/io/net/stream': io_dep, 'node/io/disk/mapped_segment': io_dep,
   'node/io/event_queue': io_dep, 'node/io/net/long_turns': io_dep, 'node/io/admin/admin_host': io_dep}
+unit_tests += {'node/io/net/batch': declare_dependency(dependencies: io_dep, link_args: '-Wl,--wrap=io_uring_submit')}
 # In which any of these calls may fail.
 reshard_test_args = []
 foreach name : ['fdatasync', 'fsync', 'mkdirat', 'openat64', 'pread64', 'pwrite64', 'renameat', 'unlinkat', 'write']

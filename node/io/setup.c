@@ -323,6 +323,30 @@ static void set_options(struct setup *setup)
     }
 }
 
+static void free_rings(struct setup *setup)
+{
+    for (unsigned i = 0; i < LOOPS_MAX; i++)
+        transfer_ring_free(TAKE(setup->options.loops[i].loop.ring));
+}
+
+/* Either all loops use io_uring, or none. */
+static void make_rings(struct setup *setup)
+{
+    for (unsigned i = 0; i < setup->node.loops && setup->ring_error == 0; i++)
+        setup->ring_error = -transfer_ring_new(&setup->options.loops[i].loop.ring);
+    if (setup->ring_error)
+        free_rings(setup);
+}
+
+static void log_sockets(const struct setup *setup)
+{
+    if (setup->ring_error)
+        log_write(LOG_INFO, "network sockets=plain reason=\"io_uring is not available: %s\"",
+                  strerror(setup->ring_error));
+    else
+        log_write(LOG_INFO, "network sockets=%s", setup->config->io_uring ? "io_uring" : "plain");
+}
+
 int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
                 char ret_error[static NODE_ERROR_SIZE])
 {
@@ -350,6 +374,8 @@ int setup_init(struct setup *setup, const struct config *config,
 
     if (r == 0) {
         set_options(setup); /* first: a store may have many files */
+        if (config->io_uring)
+            make_rings(setup);
         r = open_data(setup, ret_error);
     }
     return r;
@@ -430,6 +456,7 @@ static int prepare(void *context, struct threads *threads, char *ret_error)
     struct setup *setup = context;
 
     log_start_line(setup);
+    log_sockets(setup);
     warn_local_clients(setup);
     snapshots_init(&setup->snapshots, threads);
     if (setup->admin_address.port == 0)
@@ -469,6 +496,7 @@ void setup_fini(struct setup *setup)
         buffer_fini(&store->format);
         buffer_fini(&store->state);
     }
+    free_rings(setup);
     data_dir_close(&setup->data);
     buffer_fini(&setup->cluster);
     buffer_fini(&setup->tokens);

@@ -30,6 +30,7 @@ struct setup {
     struct node_config node;                      /* what all loops have in common */
     struct node_config nodes[LOOPS_MAX];
     struct threads_options options;
+    int ring_error;      /* errno: why io_uring is wanted and not used */
     struct admin *admin; /* NULL: none */
     struct snapshots snapshots;
 };

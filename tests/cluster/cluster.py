@@ -28,6 +28,8 @@ import traceback
 
 import msgpack
 
+import call_filter
+
 SHOALD = os.environ.get('SHOALD', '')
 SHOAL = os.environ.get('SHOAL', '')
 QUICK = bool(os.environ.get('TESTS_QUICK'))
@@ -215,6 +217,7 @@ class Node:
     """One shoald. `settings` are lines of its configuration; a list stands for several lines."""
     token = None  # that connect() shows
     files_max = None  # descriptors that it may have
+    forbidden = None  # a system call
 
     def __init__(self, directory, name, settings):
         self.directory = pathlib.Path(directory)
@@ -259,6 +262,8 @@ class Node:
 
     def _prepare(self):
         _prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+        if self.forbidden:
+            call_filter.forbid(self.forbidden)
         if self.files_max:
             resource.setrlimit(resource.RLIMIT_NOFILE, (self.files_max, self.files_max))
 
@@ -360,6 +365,7 @@ class Cluster:
         self.directory = pathlib.Path(directory)
         self.key_file = self.directory / 'cluster.key'
         self.nodes = []
+        self.forbidden = itertools.repeat(None)  # for each new node
 
     def key(self):
         if not self.key_file.exists():
@@ -375,6 +381,7 @@ class Cluster:
                  'listen_admin': '', **settings}
         given = {key: value for key, value in given.items() if value is not None}
         node = Node(self.directory / f'{len(self.nodes)}-{name}', name, given)
+        node.forbidden = next(self.forbidden)
         self.nodes.append(node)
         return node
 
@@ -497,9 +504,19 @@ def slow(test):
     return test
 
 
+def _socket_paths(test):
+    """Every second node of a test may not use io_uring; the test's name decides about the first.
+    TESTS_SOCKETS=plain or io_uring puts all nodes on one path."""
+    paths = {'io_uring': None, 'plain': call_filter.IO_URING_SETUP}
+    if chosen := os.environ.get('TESTS_SOCKETS'):
+        return itertools.repeat(paths[chosen])
+    return itertools.islice(itertools.cycle(paths.values()), len(test.__name__) % 2, None)
+
+
 def _run_one(test):
     directory = tempfile.mkdtemp(prefix='shoal-test-')
     cluster = Cluster(directory)
+    cluster.forbidden = _socket_paths(test)
     begun = time.monotonic()
     faults, skipped = [], ''
     try:

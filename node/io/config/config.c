@@ -60,6 +60,8 @@ static const struct setting table[] = {
      "loop i listens at both ports plus i times this"},
     {"connections_max", SETTING_NUMBER, AT(connections_max), 1, COUNT_MAX, "10000",
      "client connections"},
+    {"io_uring", SETTING_BOOLEAN, AT(io_uring), 0, 0, "true",
+     "send and receive through io_uring, if the system allows it"},
     {"siblings_max", SETTING_NUMBER, AT(siblings_max), 1, OBJECT_VERSIONS_MAX, "100",
      "=Limits\nsiblings that a put may leave"},
     {"value_bytes_max", SETTING_SIZE, AT(value_bytes_max), KIB, 8 * MIB, "1 MiB", "a value"},

@@ -50,6 +50,7 @@ struct config {
     char *listen_admin; /* "": none */
     struct config_list admin_host;
     uint32_t connections_max;
+    bool io_uring;
     uint32_t siblings_max, client_requests_max;
     uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
     uint64_t memory_max; /* 0: 75 % of what the system allows */

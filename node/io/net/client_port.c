@@ -180,7 +180,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
 }
 
 int clients_init(struct client_port *clients, const struct address *address,
-                 const struct clients_options *options, struct ev_loop *loop, struct feed *feed)
+                 const struct clients_options *options, struct batch *batch, struct feed *feed)
 {
     int r;
 
@@ -188,12 +188,12 @@ int clients_init(struct client_port *clients, const struct address *address,
                                     .connections_max = options->connections_max,
                                     .surplus_max = options->surplus_max};
     clients->strangers = (struct stranger){&clients->strangers, &clients->strangers};
-    r = listener_init(&clients->listener, "client", address, loop);
+    r = listener_init(&clients->listener, "client", address, batch->loop);
     if (r < 0)
         return r;
     clients->listener.has_room = has_room;
     clients->listener.on_accept = on_accept;
-    connections_init(&clients->connections, &client_type, loop, clients);
+    connections_init(&clients->connections, &client_type, batch, clients);
     clients->connections.unsent_max = options->unsent_bytes_max;
     clients->connections.kept_max = options->unsent_bytes_max;
     return 0;

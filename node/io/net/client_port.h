@@ -33,7 +33,7 @@ struct client_port {
 /* Binds and listens; accepts from client_port_start on. After a failure client_port_fini is not
  * due. */
 MUST_CHECK int clients_init(struct client_port *clients, const struct address *address,
-                            const struct clients_options *options, struct ev_loop *loop,
+                            const struct clients_options *options, struct batch *batch,
                             struct feed *feed);
 void client_port_start(struct client_port *clients);
 void client_port_stop(struct client_port *clients); /* accepts no more */

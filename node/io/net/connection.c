@@ -12,13 +12,10 @@
 #include <unistd.h>
 
 enum {
-    READ_SIZE = 256 << 10,   /* per turn: those who have something to say share it, ... */
-    READ_SIZE_MIN = 4 << 10, /* ... but each gets this, and what it has begun; */
-    READ_CURBED = 1 << 10,   /* where the owner wants less, only this */
-    SEAL_SIZE = 256 << 10,   /* sealed at a time: more would wait for the socket anyway */
-    CROWDED_PAUSE = 16,      /* times less may be unsent before a connection is read no more */
-    SHARE_US = 20000,        /* of a turn, for the messages of one connection, ... */
-    CLOCK_MESSAGES = 8,      /* ... looked at when so many more are through */
+    SEAL_SIZE = 256 << 10, /* sealed at a time: more would wait for the socket anyway */
+    CROWDED_PAUSE = 16,    /* times less may be unsent before a connection is read no more */
+    SHARE_US = 20000,      /* of a turn, for the messages of one connection, ... */
+    CLOCK_MESSAGES = 8,    /* ... looked at when so many more are through */
 };
 
 static void id_list_add(struct id_list *list, uint64_t id)
@@ -36,11 +33,11 @@ static uint64_t now_ms(void)
 }
 
 void connections_init(struct connections *set, const struct connection_type *type,
-                      struct ev_loop *loop, void *owner)
+                      struct batch *batch, void *owner)
 {
     assert(type->size >= sizeof(struct connection));
-    *set = (struct connections){.type = type, .loop = loop, .owner = owner, .share_us = SHARE_US};
-    set->scratch = mem_alloc(READ_SIZE);
+    *set = (struct connections){
+        .type = type, .loop = batch->loop, .batch = batch, .owner = owner, .share_us = SHARE_US};
 }
 
 struct connection *connection_find(struct connections *set, uint64_t id)
@@ -100,7 +97,7 @@ static size_t unsent(const struct connection *connection)
     return queued(connection) + connection->promised;
 }
 
-static void count_unsent(struct connection *connection)
+void connection_count_unsent(struct connection *connection)
 {
     size_t now = connection->state == CONNECTION_ENDED ? 0 : unsent(connection);
 
@@ -116,7 +113,7 @@ void connection_end(struct connection *connection, int error)
     if (connection->state == CONNECTION_ENDED)
         return;
     connection->state = CONNECTION_ENDED;
-    count_unsent(connection);
+    connection_count_unsent(connection);
     connection_count_kept(connection);
     ev_io_stop(set->loop, &connection->reader);
     ev_io_stop(set->loop, &connection->writer);
@@ -213,37 +210,32 @@ static void finish(struct connection *connection)
     connection->set->type->on_finished(connection);
 }
 
-/* Turns stay short, so that the answers of other nodes are not kept waiting by a crowd. */
-static size_t read_size(struct connection *connection)
-{
-    struct connections *set = connection->set;
-    size_t kept = connection->input.kept.size, need = connection->input.need;
-    size_t share = (size_t)READ_SIZE / MAX(1U, set->readers_before);
-
-    set->readers++;
-    share = set->curbed ? READ_CURBED : MAX(share, (size_t)READ_SIZE_MIN);
-    return MIN((size_t)READ_SIZE, MAX(share, need > kept ? need - kept : 0));
-}
-
 static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
 {
     struct connection *connection = CONTAINER_OF(watcher, struct connection, reader);
-    struct connections *set = connection->set;
-    ssize_t got = recv(connection->fd, set->scratch, read_size(connection), MSG_DONTWAIT);
 
     (void)loop;
     (void)events;
-    if (got < 0 && (errno == EAGAIN || errno == EINTR))
+    batch_add_reader(connection->set->batch, connection);
+}
+
+void connection_after_receive(struct connection *connection, const void *data, ssize_t got)
+{
+    struct connections *set = connection->set;
+
+    if (got == -EAGAIN || got == -EINTR)
         return;
+    if (got == 0 && !ev_is_active(&connection->reader))
+        return; /* it was paused or closed meanwhile; the next read finds the end again */
     set->traffic.received_bytes += (size_t)MAX(got, 0);
     if (got == 0 && connection->state == CONNECTION_OPEN && set->type->on_finished)
         finish(connection);
     else if (got <= 0)
-        connection_end(connection, got < 0 ? errno : 0);
+        connection_end(connection, (int)-got);
     else if (connection->state == CONNECTION_OPEN && set->type->on_bytes)
-        set->type->on_bytes(connection, bytes_of(set->scratch, (size_t)got));
+        set->type->on_bytes(connection, bytes_of(data, (size_t)got));
     else
-        connection_receive(connection, bytes_of(set->scratch, (size_t)got));
+        connection_receive(connection, bytes_of(data, (size_t)got));
 }
 
 /* Closing while input is unread would reset the connection and could destroy the last answer on
@@ -267,10 +259,17 @@ static void note_resumed(struct connection *connection)
     id_list_add(&connection->set->resumed, connection->id);
 }
 
-static void after_flush(struct connection *connection)
+void connection_after_send(struct connection *connection)
 {
     struct connections *set = connection->set;
+    const ssize_t sent = connection->send_result;
 
+    if (sent < 0 && sent != -EAGAIN && sent != -EINTR)
+        connection_end(connection, (int)-sent);
+    if (connection->state == CONNECTION_ENDED)
+        return;
+    if (sent > 0 && connection->state == CONNECTION_FLUSHING)
+        connection->closing_since_ms = now_ms();
     if (queued(connection) == 0) {
         ev_io_stop(set->loop, &connection->writer);
         if (connection->state == CONNECTION_FLUSHING)
@@ -284,40 +283,17 @@ static void after_flush(struct connection *connection)
     }
 }
 
-static void seal(struct connection *connection)
+void connection_seal(struct connection *connection)
 {
     struct bytes content = output_pending(&connection->content);
 
-    if (content.size == 0 || output_pending(&connection->output).size >= SEAL_SIZE)
+    if (connection->state == CONNECTION_ENDED || content.size == 0 ||
+        output_pending(&connection->output).size >= SEAL_SIZE)
         return;
     content.size = MIN(content.size, (size_t)SEAL_SIZE);
     connection->set->type->seal(connection, content, output_open(&connection->output));
     output_sent(&connection->content, content.size);
-}
-
-static void flush(struct connection *connection)
-{
-    struct bytes pending;
-
-    seal(connection);
-    if (connection->state == CONNECTION_ENDED)
-        return;
-    pending = output_pending(&connection->output);
-    if (pending.size > 0) {
-        ssize_t sent =
-            send(connection->fd, pending.data, pending.size, MSG_NOSIGNAL | MSG_DONTWAIT);
-
-        if (sent < 0 && errno != EAGAIN && errno != EINTR) {
-            connection_end(connection, errno);
-            return;
-        }
-        output_sent(&connection->output, (size_t)MAX(sent, 0));
-        if (sent > 0 && connection->state == CONNECTION_FLUSHING)
-            connection->closing_since_ms = now_ms();
-        connection->set->traffic.sent_bytes += (size_t)MAX(sent, 0);
-    }
-    count_unsent(connection);
-    after_flush(connection);
+    connection_count_unsent(connection);
 }
 
 static void on_dialled(struct connection *connection)
@@ -346,7 +322,7 @@ static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
     if (connection->state == CONNECTION_DIALLING)
         on_dialled(connection);
     else
-        flush(connection);
+        batch_send_alone(connection);
 }
 
 struct connection *connection_new(struct connections *set, int fd, const struct address *address,
@@ -419,7 +395,7 @@ static void make_spare(struct connections *set)
         struct connection *connection = greediest(set);
 
         if (queued(connection) > 0 && !ev_is_active(&connection->writer)) {
-            flush(connection);
+            batch_send_alone(connection);
             continue;
         }
         log_write(LOG_WARNING,
@@ -437,7 +413,7 @@ static void note_sent(struct connection *connection)
 {
     struct connections *set = connection->set;
 
-    count_unsent(connection);
+    connection_count_unsent(connection);
     if (set->unsent_max > 0)
         make_spare(set);
 }
@@ -460,7 +436,7 @@ void connection_promised(struct connection *connection, size_t size)
 {
     assert(connection->promised >= size);
     connection->promised -= size;
-    count_unsent(connection);
+    connection_count_unsent(connection);
 }
 
 void connection_send(struct connection *connection, struct bytes bytes)
@@ -558,9 +534,10 @@ void connections_flush(struct connections *set)
 
         if (!connection || connection->state == CONNECTION_ENDED)
             continue;
-        connection->dirty = false;
-        if (!ev_is_active(&connection->writer))
-            flush(connection);
+        if (ev_is_active(&connection->writer))
+            connection->dirty = false;
+        else
+            batch_add_writer(set->batch, connection);
     }
     set->dirty.count = 0;
 }
@@ -595,6 +572,5 @@ void connections_fini(struct connections *set)
     mem_free(set->resumed.at);
     mem_free(set->late.at);
     mem_free(set->ended.at);
-    mem_free(set->scratch);
     *set = (struct connections){0};
 }

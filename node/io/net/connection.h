@@ -8,6 +8,7 @@
  * the end of the turn. */
 #pragma once
 
+#include "node/io/net/batch.h"
 #include "node/io/net/stream.h"
 #include "proto/address.h"
 
@@ -45,6 +46,7 @@ struct connection {
     size_t promised;       /* bytes that are coming, but wait for the disk */
     size_t counted;        /* of all three, in the set's `unsent` */
     size_t kept;           /* of what `input` keeps, in the set's `kept` */
+    ssize_t send_result;   /* of the last send: bytes, or -errno */
     ev_io reader, writer;
 };
 
@@ -83,6 +85,7 @@ struct connections {
     struct traffic traffic;
     const struct connection_type *type;
     struct ev_loop *loop;
+    struct batch *batch;
     void *owner; /* for the type's functions */
     unsigned count;
     /* Bytes that wait for the peers of all connections, or for the disk. Beyond half of the bound
@@ -100,13 +103,12 @@ struct connections {
     uint32_t slot_count, first_free;
     struct id_list dirty, resumed, late, ended;
     uint64_t share_us; /* how long a turn may be with one connection's messages, about */
-    uint8_t *scratch;
     unsigned readers, readers_before; /* read from in this turn and in the one before */
     bool curbed; /* set by the owner: each is read little in a turn, whoever else reads */
 };
 
 void connections_init(struct connections *set, const struct connection_type *type,
-                      struct ev_loop *loop, void *owner);
+                      struct batch *batch, void *owner);
 
 /* Takes the descriptor. State CONNECTION_DIALLING calls on_dialled or on_ended later. */
 struct connection *connection_new(struct connections *set, int fd, const struct address *address,
@@ -143,11 +145,17 @@ static inline struct connection_name connection_name(const struct connection *co
 /* Whenever what `input` keeps has changed; may end any connection. Only for connection.c. */
 void connection_count_kept(struct connection *connection);
 
+/* Only for batch.c. All but the first may run callbacks. */
+void connection_count_unsent(struct connection *connection);
+void connection_seal(struct connection *connection);
+void connection_after_send(struct connection *connection);
+void connection_after_receive(struct connection *connection, const void *data, ssize_t got);
+
 void connections_close_all(struct connections *set);
 
 /* At the end of a turn: hands on input of connections that were resumed, then... */
 bool connections_hand_on(struct connections *set); /* true: some was handed on */
-/* ... writes what is queued, then... */
+/* ... gives what is queued to the batch, and after batch_send... */
 void connections_flush(struct connections *set);
 /* ... frees what ended. */
 void connections_reap(struct connections *set);

@@ -333,18 +333,18 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
         make_room(links);
 }
 
-int links_init(struct links *links, const struct address *address, struct ev_loop *loop,
+int links_init(struct links *links, const struct address *address, struct batch *batch,
                struct feed *feed, const struct sealing *sealing)
 {
     int r;
 
     assert(sealing->ring.count > 0);
     *links = (struct links){.feed = feed, .sealing = sealing, .strangers_max = STRANGERS_MAX};
-    r = listener_init(&links->listener, "node", address, loop);
+    r = listener_init(&links->listener, "node", address, batch->loop);
     if (r < 0)
         return r;
     links->listener.on_accept = on_accept;
-    connections_init(&links->connections, &link_type, loop, links);
+    connections_init(&links->connections, &link_type, batch, links);
     return 0;
 }
 

@@ -24,7 +24,7 @@ struct links {
 };
 
 /* Binds and listens; accepts from links_start on. After a failure links_fini is not due. */
-MUST_CHECK int links_init(struct links *links, const struct address *address, struct ev_loop *loop,
+MUST_CHECK int links_init(struct links *links, const struct address *address, struct batch *batch,
                           struct feed *feed, const struct sealing *sealing);
 void links_start(struct links *links);
 

@@ -5,18 +5,14 @@
 #include "node/io/loop.h"
 #include "node/io/net/net.h"
 #include "proto/memory.h"
+#include "tests/unit/node/io/net/both_paths.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 enum { TICKS_MAX = 5000, RECEIVED_MAX = 256 };
 
@@ -125,6 +121,7 @@ static int setup(void **state)
                                    .client_address = address_ipv4(0x7f000001, 0),
                                    .clients = {.connections_max = 10},
                                    .segment_bytes = 1 << 16,
+                                   .ring = test_ring,
                                    .data = &fixture->data,
                                    .sealing = &fixture->sealing,
                                    .post = &fixture->post};
@@ -485,5 +482,5 @@ int main(void)
 #undef TEST
     };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return run_on_both_paths(tests, ARRAY_SIZE(tests));
 }

@@ -3,21 +3,18 @@
  * Over socket pairs: the other end is the test's. */
 #include "node/io/net/connection.h"
 #include "proto/memory.h"
+#include "tests/unit/node/io/net/both_paths.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 enum { OUTPUT_PAUSE = 1 << 16, OUTPUT_MAX = 8 << 20, BIG = 1 << 20 };
 
 struct fixture {
     struct connections set;
     struct ev_loop *loop;
+    struct batch batch;
     struct connection *connection;
     uint64_t id;
     int peer;
@@ -93,7 +90,8 @@ static int setup(void **state)
 
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair), 0);
     fixture->loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
-    connections_init(&fixture->set, &type, fixture->loop, fixture);
+    batch_init(&fixture->batch, fixture->loop, test_ring);
+    connections_init(&fixture->set, &type, &fixture->batch, fixture);
     fixture->connection = connection_new(&fixture->set, pair[0], &address, CONNECTION_OPEN);
     fixture->id = fixture->connection->id;
     fixture->peer = pair[1];
@@ -106,6 +104,7 @@ static int teardown(void **state)
     struct fixture *fixture = *state;
 
     connections_fini(&fixture->set);
+    batch_fini(&fixture->batch);
     ev_loop_destroy(fixture->loop);
     if (fixture->peer >= 0)
         (void)close(fixture->peer);
@@ -120,6 +119,7 @@ static void turn(struct fixture *fixture)
     (void)ev_run(fixture->loop, EVRUN_NOWAIT);
     (void)connections_hand_on(&fixture->set);
     connections_flush(&fixture->set);
+    batch_send(&fixture->batch);
     connections_reap(&fixture->set);
     (void)connections_next_turn(&fixture->set);
 }
@@ -551,5 +551,5 @@ int main(void)
 #undef TEST
     };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return run_on_both_paths(tests, ARRAY_SIZE(tests));
 }

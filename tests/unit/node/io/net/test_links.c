@@ -5,17 +5,13 @@
 #include "node/io/net/net.h"
 #include "proto/channel.h"
 #include "proto/memory.h"
+#include "tests/unit/node/io/net/both_paths.h"
 
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 enum { TURNS_MAX = 20000, HEARD_MAX = 32, BIG = 20 << 20 };
 
@@ -36,6 +32,7 @@ struct side {
 struct fixture {
     unsigned lane;
     struct ev_loop *loop;
+    struct batch batch;
     ev_timer ticker; /* so that a turn ends even if nothing comes */
     struct side a, b;
 };
@@ -66,7 +63,7 @@ static void on_event(struct feed *feed, struct event *event)
     }
 }
 
-static void side_init(struct side *side, struct ev_loop *loop, uint8_t number)
+static void side_init(struct side *side, struct batch *batch, uint8_t number)
 {
     uint8_t secret[IDENTITY_KEY_SIZE] = {number};
     struct address any = address_ipv4(0x7f000001, 0);
@@ -76,7 +73,7 @@ static void side_init(struct side *side, struct ev_loop *loop, uint8_t number)
     side->sealing =
         (struct sealing){.cluster_name = bytes_of_string("test"), .identity = &side->identity};
     assert_int_equal(key_ring_add(&side->sealing.ring, first_key), 0);
-    assert_int_equal(links_init(&side->links, &any, loop, &side->feed, &side->sealing), 0);
+    assert_int_equal(links_init(&side->links, &any, batch, &side->feed, &side->sealing), 0);
     links_start(&side->links);
 }
 
@@ -100,10 +97,11 @@ static int setup(void **state)
 
     assert_int_equal(hash_start(), 0);
     fixture->loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
+    batch_init(&fixture->batch, fixture->loop, test_ring);
     ev_timer_init(&fixture->ticker, on_tick, 0.001, 0.001);
     ev_timer_start(fixture->loop, &fixture->ticker);
-    side_init(&fixture->a, fixture->loop, 1);
-    side_init(&fixture->b, fixture->loop, 2);
+    side_init(&fixture->a, &fixture->batch, 1);
+    side_init(&fixture->b, &fixture->batch, 2);
     *state = fixture;
     return 0;
 }
@@ -114,6 +112,7 @@ static int teardown(void **state)
 
     side_fini(&fixture->a);
     side_fini(&fixture->b);
+    batch_fini(&fixture->batch);
     ev_loop_destroy(fixture->loop);
     mem_free(fixture);
     return 0;
@@ -127,6 +126,7 @@ static void turn(struct fixture *fixture)
     for (unsigned i = 0; i < ARRAY_SIZE(both); i++) {
         (void)connections_hand_on(both[i]);
         connections_flush(both[i]);
+        batch_send(&fixture->batch);
         connections_reap(both[i]);
     }
     links_tell_sent(&fixture->a.links);
@@ -595,5 +595,5 @@ int main(void)
 #undef TEST
     };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return run_on_both_paths(tests, ARRAY_SIZE(tests));
 }

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/net/batch.h"
+
+#include "node/io/net/connection.h"
+#include "proto/memory.h"
+
+enum {
+    READ_SIZE = 256 << 10,   /* per turn: the readable connections of a set share it, ... */
+    READ_SIZE_MIN = 4 << 10, /* ... but each gets this, and the rest of a message it has begun; */
+    READ_CURBED = 1 << 10,   /* where the owner wants less, only this */
+    ARRIVED_SIZE = TRANSFERS_MAX * READ_SIZE_MIN,
+};
+
+static_assert(ARRIVED_SIZE >= READ_SIZE, "each round of receives makes progress");
+
+/* Turns stay short, so that a crowd of clients does not delay the answers of other nodes. */
+static size_t read_size(const struct connection *connection)
+{
+    const struct connections *set = connection->set;
+    size_t kept = connection->input.kept.size, need = connection->input.need;
+    size_t share = (size_t)READ_SIZE / MAX(set->readers, set->readers_before);
+
+    share = set->curbed ? READ_CURBED : MAX(share, (size_t)READ_SIZE_MIN);
+    return MIN((size_t)READ_SIZE, MAX(share, need > kept ? need - kept : 0));
+}
+
+/* Reads from the readers from `next` on, as far as `arrived` has room. Returns where it stopped. */
+static unsigned receive_some(struct batch *batch, unsigned next)
+{
+    struct transfer transfers[TRANSFERS_MAX];
+    struct connection *from[TRANSFERS_MAX];
+    unsigned count = 0;
+
+    for (size_t used = 0; next < batch->readers.count; next++) {
+        struct connection *connection = batch->readers.at[next];
+        const size_t size = read_size(connection);
+
+        if (!ev_is_active(&connection->reader)) /* it was paused or ended meanwhile */
+            continue;
+        if (used + size > ARRIVED_SIZE)
+            break;
+        transfers[count] = (struct transfer){connection->fd, batch->arrived + used, size, 0};
+        from[count++] = connection;
+        used += size;
+    }
+    transfer_all(batch->ring, TRANSFER_RECEIVE, transfers, count);
+    for (unsigned i = 0; i < count; i++)
+        connection_after_receive(from[i], transfers[i].data, transfers[i].result);
+    return next;
+}
+
+static void receive(struct batch *batch)
+{
+    for (unsigned next = 0; next < batch->readers.count;)
+        next = receive_some(batch, next);
+    batch->readers.count = 0;
+}
+
+static void on_receive(struct ev_loop *loop, ev_check *watcher, int events)
+{
+    (void)loop;
+    (void)events;
+    receive(CONTAINER_OF(watcher, struct batch, receive));
+}
+
+void batch_add_reader(struct batch *batch, struct connection *connection)
+{
+    if (batch->readers.count == 0)
+        ev_feed_event(batch->loop, &batch->receive, EV_CHECK);
+    connection->set->readers++;
+    batch->readers.at[batch->readers.count++] = connection;
+    if (batch->readers.count == TRANSFERS_MAX)
+        receive(batch);
+}
+
+static void send_to(struct io_uring *ring, struct connection *const *writers, unsigned writer_count)
+{
+    struct transfer transfers[TRANSFERS_MAX];
+    struct connection *to[TRANSFERS_MAX];
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < writer_count; i++)
+        connection_seal(writers[i]);
+    for (unsigned i = 0; i < writer_count; i++) {
+        const struct bytes pending = output_pending(&writers[i]->output);
+
+        writers[i]->send_result = 0;
+        if (writers[i]->state == CONNECTION_ENDED || pending.size == 0)
+            continue;
+        transfers[count] = (struct transfer){writers[i]->fd, (void *)pending.data, pending.size, 0};
+        to[count++] = writers[i];
+    }
+    transfer_all(ring, TRANSFER_SEND, transfers, count);
+    for (unsigned i = 0; i < count; i++) {
+        const size_t sent = (size_t)MAX(transfers[i].result, 0);
+
+        output_sent(&to[i]->output, sent);
+        to[i]->set->traffic.sent_bytes += sent;
+        to[i]->send_result = transfers[i].result;
+        connection_count_unsent(to[i]);
+    }
+    for (unsigned i = 0; i < writer_count; i++)
+        connection_after_send(writers[i]);
+}
+
+void batch_send(struct batch *batch)
+{
+    for (unsigned i = 0; i < batch->writers.count; i++)
+        batch->writers.at[i]->dirty = false; /* not earlier: none may be in the list twice */
+    send_to(batch->ring, batch->writers.at, batch->writers.count);
+    batch->writers.count = 0;
+}
+
+void batch_send_alone(struct connection *connection)
+{
+    send_to(NULL, &connection, 1);
+}
+
+void batch_add_writer(struct batch *batch, struct connection *connection)
+{
+    assert(connection->dirty);
+    batch->writers.at[batch->writers.count++] = connection;
+    if (batch->writers.count == TRANSFERS_MAX)
+        batch_send(batch);
+}
+
+void batch_init(struct batch *batch, struct ev_loop *loop, struct io_uring *ring)
+{
+    *batch = (struct batch){.loop = loop, .ring = ring, .arrived = mem_alloc(ARRIVED_SIZE)};
+    ev_check_init(&batch->receive, on_receive);
+    ev_set_priority(&batch->receive, EV_MINPRI);
+}
+
+void batch_fini(struct batch *batch)
+{
+    assert(batch->readers.count == 0 && batch->writers.count == 0);
+    mem_free(TAKE(batch->arrived));
+}

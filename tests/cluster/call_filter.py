@@ -1,0 +1,21 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Forbids a system call to a process that is about to start, as container engines do."""
+import ctypes
+import errno
+import struct
+
+IO_URING_SETUP, IO_URING_ENTER = 425, 426
+PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS, MODE_FILTER = 22, 38, 2
+LOAD_NUMBER, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
+FAIL, ALLOW = 0x00050000, 0x7fff0000
+
+_libc = ctypes.CDLL(None)
+
+
+def forbid(number):
+    steps = [(LOAD_NUMBER, 0, 0, 0), (JUMP_IF_EQUAL, 0, 1, number),
+             (RETURN, 0, 0, FAIL | errno.EPERM), (RETURN, 0, 0, ALLOW)]
+    code = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *step) for step in steps))
+    program = struct.pack('HP', len(steps), ctypes.addressof(code))
+    assert _libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0
+    assert _libc.prctl(PR_SET_SECCOMP, MODE_FILTER, program, 0, 0) == 0
