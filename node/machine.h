@@ -33,40 +33,41 @@ struct peer_wall {
     bool differs; /* so much that an operator should act */
 };
 
-/* A peer: one loop of another node, known from gossip, or a sibling. Requests go out on the link
- * that this node dialled; those that nobody waits for, on a second one, which is a peer of its
- * own. */
+/* One of the two links that this loop dials to a peer, and the calls that are under way on it. */
+struct lane {
+    struct peer *peer;
+    uint64_t link;          /* 0: none */
+    bool dialling, greeted; /* greeted: the peer's hello fits ours */
+    bool down;              /* believed down by this node, until the next byte (R-slow) */
+    bool pinging;
+    unsigned dial_failures;
+    uint64_t dial_ms, ping_ms;           /* not before */
+    uint64_t incarnation;                /* of the process that said hello */
+    uint64_t heard_awake_ms;             /* of the last byte */
+    struct call *first_call, *last_call; /* oldest first */
+    unsigned outstanding;
+    uint64_t outstanding_bytes;
+    char refusal[256]; /* why either side refused the link; "": neither did */
+};
+
+/* One loop of another node, or a sibling: another loop of this node. */
 struct peer {
     uint64_t id;
     unsigned loop, loops; /* which of the node's loops this is, and how many it has */
     bool needed;          /* it has partitions that this loop has, too */
-    bool sibling;         /* another loop of this node: it has no link, and is always there */
-    struct peer *bulk;    /* the second link; NULL: this is one, or a sibling */
+    bool sibling;         /* needs no connection, and is never down */
+    bool gone;            /* gossip says dead, left or removed */
+    bool behind;          /* it may have missed writes, and has not compared since */
     struct address address;
-    uint64_t link;          /* dialled; 0: none */
-    bool dialling, greeted; /* greeted: its hello fits ours */
-    bool down;              /* (a): believed down, by this node alone (R-slow) */
-    bool gone;              /* (b): gossip says dead, left or removed */
-    uint64_t dial_ms;       /* not before */
-    unsigned dial_failures;
-    uint64_t incarnation;       /* of the process that said hello on our link */
-    uint64_t heard_awake_ms;    /* last byte on the link, in node->awake_ms */
-    uint64_t orphaned_awake_ms; /* of a second link: when the first one was last missing */
-    uint64_t ping_ms;
-    struct call *first_call, *last_call; /* outstanding, oldest first */
-    unsigned outstanding;
-    uint64_t outstanding_bytes;
+    uint64_t features; /* of its hello */
     struct latency latency;
+    struct lane interactive;    /* for calls that a client waits for */
+    struct lane bulk;           /* for hints, read repair and anti-entropy */
+    uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
     struct remote_clock clock;
-    uint64_t store_id;
     struct peer_wall wall;
     struct survey_peer survey;
-    uint64_t features; /* of its hello */
-    bool behind;       /* it may have missed writes, and has not compared since */
-    bool pinging;
-    struct handoff
-        *handoff;      /* copies kept for it that are under way (node/background/hint_delivery.c) */
-    char refusal[256]; /* why it or we refused the link; "" none */
+    struct handoff *handoff;
 };
 
 enum call_kind {
@@ -93,7 +94,7 @@ struct call_for {
 struct call {
     uint64_t id;
     enum call_kind kind;
-    struct peer *peer;
+    struct lane *lane;
     void *owner;     /* struct request, struct handoff_item */
     unsigned target; /* index in the owner's preference list */
     uint64_t bytes;  /* about, of the frame */
@@ -126,8 +127,8 @@ struct replica_list {
 /* A link, by the driver's number. */
 struct link {
     uint64_t id;
-    struct peer *peer; /* dialled: the peer; accepted: NULL until its hello */
-    bool dialled, greeted;
+    struct lane *lane; /* NULL: the other side has dialled */
+    bool greeted;
     uint64_t proven; /* the id that the other side's key proves; 0: nothing does */
     uint64_t opened_ms;
     struct address address;
@@ -416,8 +417,6 @@ void peer_clock_sample(struct node *node, struct peer *peer, const struct messag
                        uint64_t asked_ms);
 struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */
 
-/* peers.c */
-void peer_close(struct node *node, struct peer *peer); /* its link; its calls fail */
 bool peer_usable(const struct peer *peer);
 void peers_close(struct node *node);     /* all links that this node dialled */
 void peers_close_all(struct node *node); /* accepted ones too */
@@ -445,9 +444,6 @@ void call_end(struct node *node, struct call *call);
 /* Nobody waits for the answer any more; until it comes, the call weighs on the peer. */
 void call_abandon(struct call *call);
 struct call *call_find(const struct node *node, uint64_t id); /* NULL: ended */
-/* Tells whoever waits. False: the answer is of the wrong kind. */
-MUST_CHECK bool call_answered(struct node *node, const struct peer *peer,
-                              const struct message *message);
 void call_fail(struct node *node, struct call *call, unsigned outcome);
 /* Tells every request that waits for the peer that it is believed down. */
 void calls_tell_down(struct node *node, struct peer *peer);
@@ -562,3 +558,7 @@ enum { CLUSTER_ID_SIZE = 17 };
 /* Names the cluster to clients: the digest of its first layout, in hexadecimal digits. "": there is
  * no layout yet. */
 void status_cluster_id(const struct node *node, char ret_id[static CLUSTER_ID_SIZE]);
+void lane_close(struct node *node, struct lane *lane);
+struct call *lane_call(struct node *node, struct lane *lane, struct call_for what,
+                       struct message *message, struct after after);
+bool call_answered(struct node *node, const struct lane *lane, const struct message *message);

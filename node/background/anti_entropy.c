@@ -254,9 +254,8 @@ static bool begin_merge(struct node *node, struct bytes records)
 /* The link on which the peer can be asked; 0: none. */
 static uint64_t link_of(const struct peer *peer)
 {
-    return peer_usable(peer) && peer->bulk->greeted &&
-                   (peer->bulk->features & MESSAGE_FEATURE_EXCHANGE)
-               ? peer->bulk->link
+    return peer_usable(peer) && peer->bulk.greeted && (peer->features & MESSAGE_FEATURE_EXCHANGE)
+               ? peer->bulk.link
                : 0;
 }
 
@@ -368,7 +367,7 @@ void repair_driver_tick(struct node *node, uint64_t gap_ms)
     }
     if (call &&
         (!link_of(call->owner) ||
-         node->awake_ms >= MAX(call->sent_awake_ms, call->peer->heard_awake_ms) + SILENCE_MS)) {
+         node->awake_ms >= MAX(call->sent_awake_ms, call->lane->heard_awake_ms) + SILENCE_MS)) {
         call_abandon(TAKE(node->repair_call));
         step(node, (struct repair_event){.kind = REPAIR_NO_ANSWER});
     }

@@ -188,7 +188,7 @@ void handoff_wake(struct node *node)
     while (map_next(&node->peers, &cursor, &entry)) {
         struct peer *peer = entry.value;
 
-        if (!peer_usable(peer) || !peer->bulk->greeted ||
+        if (!peer_usable(peer) || !peer->bulk.greeted ||
             store_hints_count(node->store, peer->id) == 0)
             continue;
         if (!peer->handoff)
@@ -200,7 +200,7 @@ void handoff_wake(struct node *node)
 /* An answer that does not come must not hold a place for ever. */
 static void check_time(struct node *node, struct peer *peer)
 {
-    for (struct call *call = peer->bulk->first_call; call; call = call->next) {
+    for (struct call *call = peer->bulk.first_call; call; call = call->next) {
         if (node->awake_ms < call->late_awake_ms)
             return; /* the others were sent behind it */
         if (call->kind != CALL_HANDOFF)

@@ -27,7 +27,7 @@ static bool compares(const struct peer *peer)
 
 static bool has_reported(const struct peer *peer)
 {
-    return peer_usable(peer) && peer->survey.link == peer->link;
+    return peer_usable(peer) && peer->survey.link == peer->interactive.link;
 }
 
 static bool is_catching_up(const struct node *node, const struct peer *peer)
@@ -267,7 +267,7 @@ static struct survey_demand *demand_for(const struct node *node, const struct pe
 /* On a new link the member may be a new process, which knows nothing of the demand. */
 static bool has_begun(const struct survey_demand *demand, const struct peer *peer)
 {
-    return demand->stage == SURVEY_RUNNING && demand->link == peer->link;
+    return demand->stage == SURVEY_RUNNING && demand->link == peer->interactive.link;
 }
 
 bool survey_ping_due(const struct node *node, const struct peer *peer)
@@ -290,7 +290,7 @@ void survey_ping(struct node *node, const struct peer *peer, struct message *pin
 
     if (!demand || has_begun(demand, peer))
         return;
-    *demand = (struct survey_demand){SURVEY_SENT, peer->link};
+    *demand = (struct survey_demand){SURVEY_SENT, peer->interactive.link};
     ping->flags |= MESSAGE_REPAIR;
 }
 
@@ -311,20 +311,20 @@ void survey_pong(struct node *node, struct peer *peer, const struct message *pon
 {
     struct survey_demand *demand = demand_for(node, peer);
     struct survey_peer *told = &peer->survey;
-    const bool first = told->link != peer->link;
+    const bool first = told->link != peer->interactive.link;
     struct bytes behind;
 
     told->link = 0;
-    if (!peer->bulk || !survey_report_decode(pong->payload, &told->report, &behind))
+    if (!survey_report_decode(pong->payload, &told->report, &behind))
         return;
     if (first || !bytes_equal(behind, buffer_bytes(&told->behind)))
         node->survey.outdated = true;
-    told->link = peer->link;
+    told->link = peer->interactive.link;
     told->at_ms = node->now_ms;
     buffer_clear(&told->behind);
     buffer_append(&told->behind, behind.data, behind.size);
     peer->behind = behind.size > 0; /* a peer that shares no partition says so only here */
-    if (demand && demand->stage != SURVEY_WANTED && demand->link == peer->link)
+    if (demand && demand->stage != SURVEY_WANTED && demand->link == peer->interactive.link)
         demand->stage = told->report.of[SURVEY_UNCOMPARED] ? SURVEY_RUNNING : SURVEY_DONE;
 }
 

@@ -43,86 +43,89 @@ struct call *call_find(const struct node *node, uint64_t id)
     return call && call->kind != CALL_FREE && call->id == id ? call : NULL;
 }
 
-/* What nobody waits for goes on a link of its own, so that requests and pings never wait for it. */
-static struct peer *lane_for(struct peer *peer, enum call_kind kind)
-{
-    bool bulk = kind == CALL_HANDOFF || kind == CALL_REPAIR || kind == CALL_EXCHANGE;
-
-    return peer && bulk ? peer->bulk : peer;
-}
-
 /* A message larger than the bound may go alone. */
-static bool queue_is_full(const struct peer *peer, enum call_kind kind, uint64_t bytes)
+static bool queue_is_full(const struct lane *lane, enum call_kind kind, uint64_t bytes)
 {
     uint64_t bytes_max = kind == CALL_REPAIR ? REPAIR_BYTES_MAX : PEER_BYTES_MAX;
 
-    return peer->outstanding >= PEER_CALLS_MAX ||
-           (peer->outstanding > 0 && peer->outstanding_bytes + bytes > bytes_max);
+    return lane->outstanding >= PEER_CALLS_MAX ||
+           (lane->outstanding > 0 && lane->outstanding_bytes + bytes > bytes_max);
 }
 
-struct call *peer_call(struct node *node, struct peer *peer, struct call_for what,
+struct call *lane_call(struct node *node, struct lane *lane, struct call_for what,
                        struct message *message, struct after after)
 {
     uint64_t bytes = CALL_OVERHEAD + message->bucket.size + message->key.size +
                      message->object.size + message->payload.size;
     struct call *call;
 
-    peer = lane_for(peer, what.kind);
-    if (!peer || !peer->greeted || node->calls_open >= CALLS_MAX ||
-        (what.kind != CALL_PING && queue_is_full(peer, what.kind, bytes)))
+    if (!lane->greeted || node->calls_open >= CALLS_MAX ||
+        (what.kind != CALL_PING && queue_is_full(lane, what.kind, bytes)))
         return NULL;
     call = call_new(node);
     call->kind = what.kind;
     call->bytes = bytes;
-    call->peer = peer;
+    call->lane = lane;
     call->owner = what.owner;
     call->target = what.target;
     call->sent_awake_ms = node->awake_ms;
     call->sent_us = node->now_us;
     call->late_awake_ms =
-        node->awake_ms + handoff_timeout_ms(peer->outstanding_bytes + call->bytes);
+        node->awake_ms + handoff_timeout_ms(lane->outstanding_bytes + call->bytes);
     call->next = NULL;
-    call->previous = peer->last_call;
-    if (peer->last_call)
-        peer->last_call->next = call;
+    call->previous = lane->last_call;
+    if (lane->last_call)
+        lane->last_call->next = call;
     else
-        peer->first_call = call;
-    peer->last_call = call;
-    peer->outstanding++;
-    peer->outstanding_bytes += bytes;
+        lane->first_call = call;
+    lane->last_call = call;
+    lane->outstanding++;
+    lane->outstanding_bytes += bytes;
     message->id = call->id;
-    link_send(node, peer->link, message, after);
+    link_send(node, lane->link, message, after);
     return call;
+}
+
+/* Background work has a link of its own, so that requests and pings never wait behind it. */
+struct call *peer_call(struct node *node, struct peer *peer, struct call_for what,
+                       struct message *message, struct after after)
+{
+    bool bulk = what.kind == CALL_HANDOFF || what.kind == CALL_REPAIR || what.kind == CALL_EXCHANGE;
+
+    if (!peer)
+        return NULL;
+    return lane_call(node, bulk ? &peer->bulk : &peer->interactive, what, message, after);
 }
 
 uint64_t peer_latency_us(const struct node *node, const struct peer *peer)
 {
-    uint64_t owed_us = peer->first_call ? node->now_us - peer->first_call->sent_us : 0;
+    uint64_t owed_us =
+        peer->interactive.first_call ? node->now_us - peer->interactive.first_call->sent_us : 0;
 
     return MAX(peer->latency.mean_us, owed_us);
 }
 
 uint64_t peer_cost(const struct node *node, const struct peer *peer)
 {
-    return (peer_latency_us(node, peer) + 1) * (peer->outstanding + 1);
+    return (peer_latency_us(node, peer) + 1) * (peer->interactive.outstanding + 1);
 }
 
 void call_end(struct node *node, struct call *call)
 {
-    struct peer *peer = call->peer;
+    struct lane *lane = call->lane;
 
     assert(call->kind != CALL_FREE);
     if (call->previous)
         call->previous->next = call->next;
     else
-        peer->first_call = call->next;
+        lane->first_call = call->next;
     if (call->next)
         call->next->previous = call->previous;
     else
-        peer->last_call = call->previous;
-    assert(peer->outstanding > 0);
-    peer->outstanding--;
-    peer->outstanding_bytes -= call->bytes;
+        lane->last_call = call->previous;
+    assert(lane->outstanding > 0);
+    lane->outstanding--;
+    lane->outstanding_bytes -= call->bytes;
     call->kind = CALL_FREE;
     call->owner = NULL;
     call->previous = NULL;
@@ -153,7 +156,7 @@ void call_fail(struct node *node, struct call *call, unsigned outcome)
         handoff_failed(node, call);
         break;
     case CALL_PING:
-        call->peer->pinging = false;
+        call->lane->pinging = false;
         call_end(node, call);
         break;
     case CALL_REPAIR:
@@ -171,12 +174,12 @@ void call_fail(struct node *node, struct call *call, unsigned outcome)
  * first. */
 void calls_tell_down(struct node *node, struct peer *peer)
 {
-    CLEANUP(mem_freep) uint64_t *ids = mem_alloc(peer->outstanding * sizeof(*ids));
+    CLEANUP(mem_freep) uint64_t *ids = mem_alloc(peer->interactive.outstanding * sizeof(*ids));
     unsigned count = 0;
 
-    for (const struct call *call = peer->first_call; call; call = call->next)
+    for (const struct call *call = peer->interactive.first_call; call; call = call->next)
         ids[count++] = call->id;
-    assert(count == peer->outstanding);
+    assert(count == peer->interactive.outstanding);
     for (unsigned i = 0; i < count; i++) {
         struct call *call = call_find(node, ids[i]);
 
@@ -210,16 +213,16 @@ static enum message_kind answer_kind(enum call_kind kind)
     return MESSAGE_KIND_END;
 }
 
-bool call_answered(struct node *node, const struct peer *peer, const struct message *message)
+bool call_answered(struct node *node, const struct lane *lane, const struct message *message)
 {
     struct call *call = call_find(node, message->id);
 
-    if (!call || call->peer != peer)
+    if (!call || call->lane != lane)
         return true;
     if (call->kind != CALL_ABANDONED && message->kind != answer_kind(call->kind))
         return false;
     if (message->kind == MESSAGE_READ_REPLY) /* late ones too */
-        latency_add(&call->peer->latency, node->now_us - call->sent_us);
+        latency_add(&lane->peer->latency, node->now_us - call->sent_us);
     switch (call->kind) {
     case CALL_GET:
     case CALL_PUT:
@@ -233,9 +236,11 @@ bool call_answered(struct node *node, const struct peer *peer, const struct mess
         handoff_reply(node, call, message);
         break;
     case CALL_PING:
-        peer_clock_sample(node, call->peer, message, call->sent_us / 1000);
-        survey_pong(node, call->peer, message);
-        call->peer->pinging = false;
+        if (lane == &lane->peer->interactive) {
+            peer_clock_sample(node, lane->peer, message, call->sent_us / 1000);
+            survey_pong(node, lane->peer, message);
+        }
+        call->lane->pinging = false;
         call_end(node, call);
         break;
     case CALL_LAYOUT:

@@ -32,12 +32,13 @@ void peer_clock_sample(struct node *node, struct peer *peer, const struct messag
 {
     if (answer->clock_ms)
         remote_clock_sample(&peer->clock, answer->clock_ms, asked_ms, node->now_ms);
-    peer->wall.known = answer->wall_ms != 0 && peer->bulk; /* one of its two links is enough */
+    peer->wall.known = answer->wall_ms != 0;
     if (peer->wall.known)
         compare_wall(node, peer, answer->wall_ms, node->now_ms - asked_ms);
 }
 
 struct peer_wall peer_wall(const struct peer *peer)
 {
-    return peer && peer->greeted && peer->wall.known ? peer->wall : (struct peer_wall){0};
+    return peer && peer->interactive.greeted && peer->wall.known ? peer->wall
+                                                                 : (struct peer_wall){0};
 }

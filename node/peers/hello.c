@@ -119,11 +119,11 @@ static bool check_identity(const struct node *node, const struct link *link,
                        "two nodes are called '%s'; give each its own name", node->config.name);
         return false;
     }
-    if (link->peer && link->peer->id != hello->node_id) {
+    if (link->lane && link->lane->peer->id != hello->node_id) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "another node answers at its address: %016" PRIx64 " instead of "
                        "%016" PRIx64,
-                       hello->node_id, link->peer->id);
+                       hello->node_id, link->lane->peer->id);
         return false;
     }
     return true;
@@ -134,11 +134,11 @@ static bool check_loop(const struct link *link, const struct message *hello, cha
 {
     unsigned loops = MAX(hello->loops, 1U); /* an older version has one, and does not say so */
 
-    if (!link->dialled || (hello->loop == link->peer->loop && loops == link->peer->loops))
+    if (!link->lane || (hello->loop == link->lane->peer->loop && loops == link->lane->peer->loops))
         return true;
     (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                    "loop %u of %u answers at the address of loop %u of %u: it is told anew",
-                   hello->loop, loops, link->peer->loop, link->peer->loops);
+                   hello->loop, loops, link->lane->peer->loop, link->lane->peer->loops);
     return false;
 }
 
@@ -152,7 +152,7 @@ static bool check_twin(const struct node *node, const struct link *link,
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE, "another process has this node's identity");
         return false;
     }
-    if (link->dialled || !peer_usable(peer) || peer->incarnation == hello->incarnation)
+    if (link->lane || !peer_usable(peer) || peer->interactive.incarnation == hello->incarnation)
         return true;
     (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                    "another process has the identity %016" PRIx64 " and lives: a data directory "

@@ -23,22 +23,34 @@ enum {
     CALL_AGE_MS = 70000,     /* longer than any request lives */
 };
 
-/* For the driver, who hands it back: which loop's link, and which of the two. */
-static unsigned lane_of(const struct peer *peer)
+static bool is_bulk(const struct lane *lane)
 {
-    return 2 * peer->loop + !peer->bulk;
+    return lane == &lane->peer->bulk;
 }
 
-static struct peer *find_dialled(const struct node *node, const struct event *event)
+/* The driver hands this number back with the outcome of a dial. */
+static unsigned lane_number(const struct lane *lane)
+{
+    return 2 * lane->peer->loop + is_bulk(lane);
+}
+
+static const char *lane_name(const struct lane *lane)
+{
+    return is_bulk(lane) ? "bulk" : "interactive";
+}
+
+static struct lane *find_dialled(const struct node *node, const struct event *event)
 {
     struct peer *peer = event->peer ? peer_find(node, event->peer, event->lane / 2) : NULL;
 
-    return peer && event->lane % 2 ? peer->bulk : peer;
+    if (!peer)
+        return NULL;
+    return event->lane % 2 ? &peer->bulk : &peer->interactive;
 }
 
 bool peer_usable(const struct peer *peer)
 {
-    return peer && peer->greeted && !peer->down;
+    return peer && peer->interactive.greeted && !peer->interactive.down;
 }
 
 struct effect *link_send(struct node *node, uint64_t link, const struct message *message,
@@ -67,76 +79,70 @@ static const char *name_of(const struct node *node, const struct peer *peer)
     return at >= 0 ? node->layout->members[at].name : "?";
 }
 
-static const char *lane_name(const struct peer *peer)
+static void lose_link(struct node *node, struct lane *lane)
 {
-    return peer->bulk ? "interactive" : "bulk";
-}
-
-static void lose_link(struct node *node, struct peer *peer)
-{
-    if (peer->link)
-        replica_link_free(node, map_remove(&node->links, peer->link));
-    if (peer->greeted)
+    if (lane->link)
+        replica_link_free(node, map_remove(&node->links, lane->link));
+    if (lane->greeted)
         effects_log(node->effects, LOG_INFO, "link-lost peer=%016" PRIx64 " name=%s lane=%s",
-                    peer->id, name_of(node, peer), lane_name(peer));
-    peer->link = 0;
-    peer->dialling = false;
-    peer->greeted = false;
-    while (peer->first_call) {
-        struct call *call = peer->first_call;
+                    lane->peer->id, name_of(node, lane->peer), lane_name(lane));
+    lane->link = 0;
+    lane->dialling = false;
+    lane->greeted = false;
+    while (lane->first_call) {
+        struct call *call = lane->first_call;
 
         call_fail(node, call, MESSAGE_NOT_READY);
-        assert(peer->first_call != call);
+        assert(lane->first_call != call);
     }
 }
 
-void peer_close(struct node *node, struct peer *peer)
+void lane_close(struct node *node, struct lane *lane)
 {
-    if (peer->link)
-        effects_add(node->effects, &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = peer->link},
+    if (lane->link)
+        effects_add(node->effects, &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = lane->link},
                     bytes_of(NULL, 0));
-    lose_link(node, peer);
+    lose_link(node, lane);
 }
 
-static void dial(struct node *node, struct peer *peer)
+static void dial(struct node *node, struct lane *lane)
 {
-    uint64_t wait = (uint64_t)DIAL_MS_MIN << MIN(peer->dial_failures, 5U);
+    uint64_t wait = (uint64_t)DIAL_MS_MIN << MIN(lane->dial_failures, 5U);
 
     wait = MIN(wait, (uint64_t)DIAL_MS_MAX);
-    peer->dialling = true;
-    peer->dial_ms = node->now_ms + wait / 2 + prng_below(&node->prng, wait);
+    lane->dialling = true;
+    lane->dial_ms = node->now_ms + wait / 2 + prng_below(&node->prng, wait);
     effects_add(node->effects,
                 &(struct effect){.kind = EFFECT_LINK_OPEN,
-                                 .to = peer->id,
-                                 .lane = lane_of(peer),
-                                 .address = peer->address},
+                                 .to = lane->peer->id,
+                                 .lane = lane_number(lane),
+                                 .address = lane->peer->address},
                 bytes_of(NULL, 0));
 }
 
 void peers_link_up(struct node *node, const struct event *event)
 {
-    struct peer *peer = find_dialled(node, event);
+    struct lane *lane = find_dialled(node, event);
     struct link *link;
 
     /* Before the incarnation is known there is nothing to say hello with: it would be a former one,
      * and the peer would take this process for its twin. */
-    if (!node->store || (event->peer && (!peer || !peer->dialling || peer->link))) {
+    if (!node->store || (event->peer && (!lane || !lane->dialling || lane->link))) {
         effects_add(node->effects, &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = event->from},
                     bytes_of(NULL, 0));
         return;
     }
     link = mem_alloc(sizeof(*link));
     *link = (struct link){.id = event->from,
-                          .peer = peer,
-                          .dialled = peer != NULL,
+                          .lane = lane,
                           .proven = event->proven,
                           .opened_ms = node->now_ms,
                           .address = event->address};
     map_set(&node->links, link->id, link);
-    if (!peer)
+    if (!lane)
         return;
-    peer->link = link->id;
-    peer->dialling = false;
+    lane->link = link->id;
+    lane->dialling = false;
     link_hello(node, link, NULL);
 }
 
@@ -147,43 +153,43 @@ static void tell_refused(struct node *node, const struct address *address, struc
 }
 
 /* Once, until it is greeted or comes back from the dead. Its second link depends on the first. */
-static void tell_unreachable(struct node *node, struct peer *peer, int error)
+static void tell_unreachable(struct node *node, struct lane *lane, int error)
 {
-    const struct known *known = membership_find(node, peer->id);
+    const struct known *known = membership_find(node, lane->peer->id);
     char address[ADDRESS_TEXT_SIZE];
 
-    if (!peer->bulk || peer->dial_failures < DIALS_SILENT || peer->refusal[0])
+    if (is_bulk(lane) || lane->dial_failures < DIALS_SILENT || lane->refusal[0])
         return;
-    address_text(&peer->address, address);
-    (void)snprintf(peer->refusal, sizeof(peer->refusal), "no connection to %s: %s", address,
+    address_text(&lane->peer->address, address);
+    (void)snprintf(lane->refusal, sizeof(lane->refusal), "no connection to %s: %s", address,
                    error ? strerror(error) : "it was closed");
     effects_log(node->effects, LOG_WARNING,
                 "peer-unreachable peer=%016" PRIx64
                 " name=%s reason=\"%s\" hint=\"does it run, and "
                 "does TCP reach its node port?\"",
-                peer->id, known ? known->meta.name : "", peer->refusal);
+                lane->peer->id, known ? known->meta.name : "", lane->refusal);
 }
 
 void peers_link_down(struct node *node, const struct event *event)
 {
     struct link *link = event->from ? map_get(&node->links, event->from) : NULL;
-    struct peer *peer = find_dialled(node, event);
+    struct lane *lane = find_dialled(node, event);
 
     node->others_refuse |= event->error == ECONNREFUSED;
-    if (link && link->dialled) {
-        link->peer->dial_failures++;
-        lose_link(node, link->peer);
+    if (link && link->lane) {
+        link->lane->dial_failures++;
+        lose_link(node, link->lane);
     } else if (link) {
         replica_link_free(node, map_remove(&node->links, link->id));
-    } else if (!event->from && peer && peer->dialling) {
-        peer->dialling = false;
-        peer->dial_failures++;
+    } else if (!event->from && lane && lane->dialling) {
+        lane->dialling = false;
+        lane->dial_failures++;
         if (event->bytes.size == 0) {
-            tell_unreachable(node, peer, event->error);
+            tell_unreachable(node, lane, event->error);
             return;
         }
         /* The driver has logged it. */
-        (void)snprintf(peer->refusal, sizeof(peer->refusal), "%.*s", (int)event->bytes.size,
+        (void)snprintf(lane->refusal, sizeof(lane->refusal), "%.*s", (int)event->bytes.size,
                        (const char *)event->bytes.data);
         tell_refused(node, &event->address, event->bytes);
     }
@@ -191,18 +197,18 @@ void peers_link_down(struct node *node, const struct event *event)
 
 static void refuse_link(struct node *node, struct link *link, const char *why)
 {
-    uint64_t id = link->peer ? link->peer->id : link->proven;
+    uint64_t id = link->lane ? link->lane->peer->id : link->proven;
     const struct known *known = membership_find(node, id);
     const char *name = known ? known->meta.name : "";
     char address[ADDRESS_TEXT_SIZE];
 
     tell_refused(node, &link->address, bytes_of_string(why));
-    if (link->peer && strcmp(link->peer->refusal, why) != 0) {
+    if (link->lane && strcmp(link->lane->refusal, why) != 0) {
         effects_log(node->effects, LOG_ERROR,
                     "peer-refused peer=%016" PRIx64 " name=%s reason=\"%s\"", id, name,
                     effects_quote(why).text);
-        (void)snprintf(link->peer->refusal, sizeof(link->peer->refusal), "%s", why);
-    } else if (!link->peer && node->now_ms >= node->link_refused_log_ms) {
+        (void)snprintf(link->lane->refusal, sizeof(link->lane->refusal), "%s", why);
+    } else if (!link->lane && node->now_ms >= node->link_refused_log_ms) {
         address_text(&link->address, address);
         effects_log(node->effects, LOG_ERROR,
                     "link-refused peer=%016" PRIx64 " name=%s address=%s reason=\"%s\"", id, name,
@@ -211,23 +217,24 @@ static void refuse_link(struct node *node, struct link *link, const char *why)
     }
     effects_add(node->effects, &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = link->id},
                 bytes_of(NULL, 0));
-    if (link->dialled) {
-        link->peer->dial_failures += 4;
-        lose_link(node, link->peer);
+    if (link->lane) {
+        link->lane->dial_failures += 4;
+        lose_link(node, link->lane);
     } else {
         replica_link_free(node, map_remove(&node->links, link->id));
     }
 }
 
-static void ping(struct node *node, struct peer *peer)
+static void ping(struct node *node, struct lane *lane)
 {
     struct message message = {.kind = MESSAGE_PING};
 
-    if (!peer->greeted || peer->pinging || node->now_ms < peer->ping_ms)
+    if (!lane->greeted || lane->pinging || node->now_ms < lane->ping_ms)
         return;
-    peer->ping_ms = node->now_ms + PING_MS;
-    survey_ping(node, peer, &message);
-    peer->pinging = peer_call(node, peer, (struct call_for){.kind = CALL_PING}, &message,
+    lane->ping_ms = node->now_ms + PING_MS;
+    if (!is_bulk(lane))
+        survey_ping(node, lane->peer, &message);
+    lane->pinging = lane_call(node, lane, (struct call_for){.kind = CALL_PING}, &message,
                               (struct after){0}) != NULL;
 }
 
@@ -238,8 +245,8 @@ static void on_hello(struct node *node, struct link *link, const struct message 
 
     if (!link_check_hello(node, link, message, why)) {
         /* If what stands against it is a process that only seems to live, the ping finds it out. */
-        if (!link->dialled && peer_of(node, message->node_id))
-            ping(node, peer_of(node, message->node_id));
+        if (!link->lane && peer_of(node, message->node_id))
+            ping(node, &peer_of(node, message->node_id)->interactive);
         refused.text = bytes_of_string(why);
         link_send(node, link->id, &refused, (struct after){0});
         refuse_link(node, link, why);
@@ -247,24 +254,25 @@ static void on_hello(struct node *node, struct link *link, const struct message 
     }
     link->greeted = true;
     membership_met(node, message);
-    if (!link->dialled) {
+    if (!link->lane) {
         link_hello(node, link, membership_find(node, message->node_id));
         return;
     }
     node->reached = true;
-    link->peer->greeted = true;
-    link->peer->down = false;
-    link->peer->heard_awake_ms = node->awake_ms;
-    link->peer->dial_failures = 0;
-    link->peer->clock = (struct remote_clock){0};
-    peer_clock_sample(node, link->peer, message, link->opened_ms);
-    link->peer->features = message->features;
-    link->peer->store_id = message->store_id;
-    link->peer->incarnation = message->incarnation;
-    link->peer->refusal[0] = '\0';
+    link->lane->greeted = true;
+    link->lane->down = false;
+    link->lane->heard_awake_ms = node->awake_ms;
+    link->lane->dial_failures = 0;
+    if (!is_bulk(link->lane)) {
+        link->lane->peer->features = message->features;
+        link->lane->peer->clock = (struct remote_clock){0};
+        peer_clock_sample(node, link->lane->peer, message, link->opened_ms);
+    }
+    link->lane->incarnation = message->incarnation;
+    link->lane->refusal[0] = '\0';
     effects_log(node->effects, LOG_INFO, "link-up peer=%016" PRIx64 " name=%.*s lane=%s",
-                link->peer->id, (int)message->name.size, (const char *)message->name.data,
-                lane_name(link->peer));
+                link->lane->peer->id, (int)message->name.size, (const char *)message->name.data,
+                lane_name(link->lane));
     membership_tick(node);
 }
 
@@ -304,7 +312,7 @@ void peers_message(struct node *node, struct link *link, const struct message *m
     case MESSAGE_FORWARDED:
     case MESSAGE_LAYOUT:
     case MESSAGE_EXCHANGED:
-        if (link->peer && !call_answered(node, link->peer, message))
+        if (link->lane && !call_answered(node, link->lane, message))
             refuse_link(node, link, "it answered with a message of another kind");
         break;
     case MESSAGE_HELLO:
@@ -322,9 +330,9 @@ void peers_link_bytes(struct node *node, const struct event *event)
 
     if (!link)
         return;
-    if (link->dialled) {
-        link->peer->heard_awake_ms = node->awake_ms;
-        link->peer->down = false;
+    if (link->lane) {
+        link->lane->heard_awake_ms = node->awake_ms;
+        link->lane->down = false;
     }
     if (event->bytes.size == 0)
         return;
@@ -347,32 +355,34 @@ void peers_link_bytes(struct node *node, const struct event *event)
 
 static void check_silence(struct node *node, struct peer *peer)
 {
-    const struct call *oldest = peer->first_call;
-    uint64_t since_ms = oldest ? MAX(oldest->sent_awake_ms, peer->heard_awake_ms) : node->awake_ms;
+    const struct call *oldest = peer->interactive.first_call;
+    uint64_t since_ms =
+        oldest ? MAX(oldest->sent_awake_ms, peer->interactive.heard_awake_ms) : node->awake_ms;
     bool silent = since_ms + SILENCE_MS <= node->awake_ms;
     /* It may only wait for somebody else, who is silent: then it answers a ping. */
     bool quiet = since_ms + SILENCE_MS / 2 <= node->awake_ms;
 
-    if (silent && !peer->down) {
-        peer->down = true;
+    if (silent && !peer->interactive.down) {
+        peer->interactive.down = true;
         effects_log(node->effects, LOG_WARNING,
                     "peer-silent peer=%016" PRIx64
                     " name=%s hint=\"no byte for 1 s: routed around\"",
                     peer->id, name_of(node, peer));
         calls_tell_down(node, peer);
     }
-    if (quiet || peer->down || remote_clock_due(&peer->clock, node->now_ms) ||
+    if (quiet || peer->interactive.down || remote_clock_due(&peer->clock, node->now_ms) ||
         survey_ping_due(node, peer))
-        ping(node, peer);
-    if (peer->down && peer->greeted && peer->heard_awake_ms + LINK_SILENCE_MS <= node->awake_ms)
-        peer_close(node, peer);
+        ping(node, &peer->interactive);
+    if (peer->interactive.down && peer->interactive.greeted &&
+        peer->interactive.heard_awake_ms + LINK_SILENCE_MS <= node->awake_ms)
+        lane_close(node, &peer->interactive);
 }
 
 /* What a peer that answers others has forgotten. */
-static void check_age(struct node *node, struct peer *peer)
+static void check_age(struct node *node, struct lane *lane)
 {
-    while (peer->first_call && peer->first_call->sent_awake_ms + CALL_AGE_MS <= node->awake_ms)
-        call_fail(node, peer->first_call, MESSAGE_OVERLOADED);
+    while (lane->first_call && lane->first_call->sent_awake_ms + CALL_AGE_MS <= node->awake_ms)
+        call_fail(node, lane->first_call, MESSAGE_OVERLOADED);
 }
 
 /* Whoever does not say hello is shown out, and dialled again if it was dialled. */
@@ -387,9 +397,9 @@ static void check_hellos(struct node *node)
 
         if (link->greeted || node->now_ms < link->opened_ms + HELLO_MS)
             continue;
-        if (link->dialled) {
-            link->peer->dial_failures++;
-            peer_close(node, link->peer);
+        if (link->lane) {
+            link->lane->dial_failures++;
+            lane_close(node, link->lane);
         } else {
             refuse_link(node, link, "it did not say hello within 1 s");
         }
@@ -404,8 +414,8 @@ void peers_close(struct node *node)
     while (map_next(&node->peers, &cursor, &entry)) {
         struct peer *peer = entry.value;
 
-        peer_close(node, peer->bulk);
-        peer_close(node, peer);
+        lane_close(node, &peer->bulk);
+        lane_close(node, &peer->interactive);
     }
 }
 
@@ -420,9 +430,9 @@ void peers_close_all(struct node *node)
     for (unsigned i = 0; i < count; i++) {
         struct link *link = map_get(&node->links, ids[i]);
 
-        if (link && link->dialled && !link->peer->sibling) {
-            peer_close(node, link->peer);
-        } else if (link && !link->dialled) {
+        if (link && link->lane && !link->lane->peer->sibling) {
+            lane_close(node, link->lane);
+        } else if (link && !link->lane) {
             effects_add(node->effects, &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = link->id},
                         bytes_of(NULL, 0));
             replica_link_free(node, map_remove(&node->links, ids[i]));
@@ -430,11 +440,11 @@ void peers_close_all(struct node *node)
     }
 }
 
-static void keep_dialled(struct node *node, struct peer *peer)
+static void keep_dialled(struct node *node, struct lane *lane)
 {
-    if (!peer->link && !peer->dialling && !peer->gone && node->now_ms >= peer->dial_ms &&
+    if (!lane->link && !lane->dialling && !lane->peer->gone && node->now_ms >= lane->dial_ms &&
         node->phase < NODE_STOPPING && !node->has_twin)
-        dial(node, peer);
+        dial(node, lane);
 }
 
 /* A peer that receives a large copy says nothing until it has all of it, so only the interactive
@@ -443,36 +453,34 @@ static void keep_dialled(struct node *node, struct peer *peer)
  * soon. After a network split TCP could wait for a minute before it sends again. */
 static bool bulk_may_stay(struct node *node, struct peer *peer)
 {
-    struct peer *bulk = peer->bulk;
+    struct lane *bulk = &peer->bulk;
     const struct call *oldest = bulk->first_call;
 
     if (oldest && oldest->late_awake_ms + CALL_AGE_MS <= node->awake_ms)
         return false;
-    if (!peer->greeted) {
+    if (!peer->interactive.greeted) {
         bulk->down = true; /* until its next byte */
-        bulk->orphaned_awake_ms = node->awake_ms;
-        return peer->down && bulk->greeted && node->awake_ms < peer->heard_awake_ms + CALL_AGE_MS;
+        peer->orphaned_awake_ms = node->awake_ms;
+        return peer->interactive.down && bulk->greeted &&
+               node->awake_ms < peer->interactive.heard_awake_ms + CALL_AGE_MS;
     }
     if (!bulk->greeted)
         return true;
-    if (bulk->incarnation != peer->incarnation)
+    if (bulk->incarnation != peer->interactive.incarnation)
         return false;
     if (bulk->down)
         ping(node, bulk);
-    return !bulk->down || node->awake_ms < bulk->orphaned_awake_ms + SILENCE_MS;
+    return !bulk->down || node->awake_ms < peer->orphaned_awake_ms + SILENCE_MS;
 }
 
 static void check_bulk(struct node *node, struct peer *peer)
 {
-    struct peer *bulk = peer->bulk;
+    struct lane *bulk = &peer->bulk;
 
     if (!bulk_may_stay(node, peer))
-        peer_close(node, bulk);
-    if (!peer->greeted)
-        return;
-    bulk->address = peer->address;
-    bulk->loops = peer->loops;
-    keep_dialled(node, bulk);
+        lane_close(node, bulk);
+    if (peer->interactive.greeted)
+        keep_dialled(node, bulk);
 }
 
 void peers_tick(struct node *node)
@@ -487,9 +495,9 @@ void peers_tick(struct node *node)
     while (map_next(&node->peers, &cursor, &entry)) {
         struct peer *peer = entry.value;
 
-        keep_dialled(node, peer);
+        keep_dialled(node, &peer->interactive);
         check_silence(node, peer);
-        check_age(node, peer);
+        check_age(node, &peer->interactive);
         check_bulk(node, peer);
         heard |= peer_usable(peer);
     }

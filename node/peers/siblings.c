@@ -22,15 +22,15 @@ void siblings_init(struct node *node)
 
         if (i == node->config.loop)
             continue;
-        *sibling = (struct peer){.id = node->config.node_id,
-                                 .loop = i,
-                                 .loops = node->config.loops,
-                                 .sibling = true,
-                                 .link = SIBLING_LINK | i,
-                                 .greeted = true};
+        *sibling = (struct peer){
+            .id = node->config.node_id,
+            .loop = i,
+            .loops = node->config.loops,
+            .sibling = true,
+            .interactive = {.peer = sibling, .link = SIBLING_LINK | i, .greeted = true}};
         link = mem_alloc(sizeof(*link));
-        *link =
-            (struct link){.id = sibling->link, .peer = sibling, .dialled = true, .greeted = true};
+        *link = (struct link){
+            .id = sibling->interactive.link, .lane = &sibling->interactive, .greeted = true};
         map_set(&node->links, link->id, link);
     }
 }
@@ -44,7 +44,7 @@ struct peer *sibling_for(struct node *node, unsigned partition)
 
 void siblings_frame(struct node *node, unsigned loop, struct bytes frame)
 {
-    struct link *link = map_get(&node->links, node->siblings[loop].link);
+    struct link *link = map_get(&node->links, node->siblings[loop].interactive.link);
     struct message message;
 
     assert(loop < node->config.loops && loop != node->config.loop);

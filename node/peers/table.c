@@ -52,9 +52,7 @@ static struct peer *peer_new(struct node *node, uint64_t id, unsigned loop)
 
     peer->id = id;
     peer->loop = loop;
-    peer->bulk = mem_alloc(sizeof(*peer->bulk));
-    peer->bulk->id = id;
-    peer->bulk->loop = loop;
+    peer->interactive.peer = peer->bulk.peer = peer;
     map_set(&node->peers, peer_key(id, loop), peer);
     return peer;
 }
@@ -66,19 +64,19 @@ static void follow_member(struct node *node, const struct known *known, struct p
 
     address.port = (uint16_t)(address.port + peer->loop * known->meta.port_step);
     if ((!address_equal(&peer->address, &address) || peer->loops != known->meta.loops) &&
-        peer->link)
-        peer_close(node, peer);
+        peer->interactive.link)
+        lane_close(node, &peer->interactive);
     if (peer->loops != known->meta.loops)
-        peer->dial_failures = 0;
+        peer->interactive.dial_failures = 0;
     peer->address = address;
     peer->loops = known->meta.loops;
-    peer->down |= known->state == GOSSIP_DEAD;
+    peer->interactive.down |= known->state == GOSSIP_DEAD;
     if (gone && !peer->gone)
-        peer_close(node, peer);
+        lane_close(node, &peer->interactive);
     if (!gone && peer->gone) {
-        peer->dial_ms = node->now_ms;
-        peer->dial_failures = 0;
-        peer->refusal[0] = '\0'; /* of its former life */
+        peer->interactive.dial_ms = node->now_ms;
+        peer->interactive.dial_failures = 0;
+        peer->interactive.refusal[0] = '\0'; /* of its former life */
     }
     peer->gone = gone;
 }
@@ -107,7 +105,6 @@ void peer_free(struct peer *peer)
 {
     handoff_fini(peer);
     buffer_fini(&peer->survey.behind);
-    mem_free(peer->bulk);
     mem_free(peer);
 }
 
@@ -118,8 +115,8 @@ void peers_forget(struct node *node, uint64_t id)
 
         if (!peer)
             continue;
-        peer_close(node, peer->bulk);
-        peer_close(node, peer);
+        lane_close(node, &peer->bulk);
+        lane_close(node, &peer->interactive);
         peer_free(peer);
     }
 }

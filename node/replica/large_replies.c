@@ -22,7 +22,7 @@ void replica_count_unsent(struct node *node, struct replica_op *op, uint64_t siz
 {
     struct link *link = size > STORE_LARGE_SIZE ? map_get(&node->links, op->link) : NULL;
 
-    if (!link || (link->peer && link->peer->sibling)) /* that has none */
+    if (!link || (link->lane && link->lane->peer->sibling)) /* that has none */
         return;
     op->large = size;
     link->unsent += size;

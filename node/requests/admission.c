@@ -481,7 +481,7 @@ void requests_forward(struct node *node, struct link *link, const struct message
     bool fits = r == 0 && !decoded.notification &&
                 (decoded.method == RPC_PUT || decoded.method == RPC_DELETE);
 
-    if (message->flags & MESSAGE_HOP && link->peer && link->peer->sibling) {
+    if (message->flags & MESSAGE_HOP && link->lane && link->lane->peer->sibling) {
         take_hop(node, link, message);
         return;
     }

@@ -346,7 +346,7 @@ void request_arm(struct node *node, struct request *request)
 
         for (unsigned i = 0; i < request->list.count; i++)
             if (request->get_calls[i])
-                p95_us = MAX(p95_us, request->get_calls[i]->peer->latency.p95_us);
+                p95_us = MAX(p95_us, request->get_calls[i]->lane->peer->latency.p95_us);
         at_ms = MIN(at_ms, node->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1));
     }
     if (at_ms <= node->now_ms)

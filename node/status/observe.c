@@ -74,8 +74,9 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
             shown->clock_difference_us = (uint64_t)MAX(offset_ms, -offset_ms) * 1000;
             shown->mean_us = peer->latency.mean_us;
             shown->p95_us = peer->latency.p95_us;
-            shown->outstanding = peer->outstanding + peer->bulk->outstanding;
-            shown->outstanding_bytes = peer->outstanding_bytes + peer->bulk->outstanding_bytes;
+            shown->outstanding = peer->interactive.outstanding + peer->bulk.outstanding;
+            shown->outstanding_bytes =
+                peer->interactive.outstanding_bytes + peer->bulk.outstanding_bytes;
         }
         metrics->peer_count++;
     }

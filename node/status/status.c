@@ -394,7 +394,7 @@ static void pack_member(const struct node *node, const struct node_share *share,
     survey_pack_member(node, member->id, buffer); /* 2 */
     pack_differs(self && member->has_meta ? member_differs(&self->meta, meta) : 0, buffer);
     status_pack_keys(meta->key_ids, meta->key_count, buffer);
-    pack_entry_str(buffer, "refusal", peer ? peer->refusal : "");
+    pack_entry_str(buffer, "refusal", peer ? peer->interactive.refusal : "");
 }
 
 /* Of the layout, but not heard of since this node started: who is down is a member all the same. */
