@@ -562,3 +562,24 @@ void lane_close(struct node *node, struct lane *lane);
 struct call *lane_call(struct node *node, struct lane *lane, struct call_for what,
                        struct message *message, struct after after);
 bool call_answered(struct node *node, const struct lane *lane, const struct message *message);
+bool answer_local(struct node *node, const struct client *client, const struct rpc_request *request,
+                  struct buffer *answer);
+void receive_client_garbage(struct node *node, const struct event *event);
+void receive_control(struct node *node, const struct event *event);
+void node_open_store(struct node *node, const struct note *note);
+void node_drain(struct node *node);
+void node_close_store(struct node *node);
+bool lane_is_bulk(const struct lane *lane);
+const char *peer_name(const struct node *node, const struct peer *peer);
+void lane_dial(struct node *node, struct lane *lane);
+void link_refuse(struct node *node, struct link *link, const char *why);
+void lane_ping(struct node *node, struct lane *lane);
+void links_check_hellos(struct node *node);
+void background_scrub(struct node *node);
+struct actor replica_actor_for(struct node *node, const struct store_record *record);
+void replica_opened(struct node *node);
+void replica_disk_space(struct node *node, const struct event *event);
+void history_note_lost(struct node *node);
+void serve_free_ops(struct replica_op *op);
+struct known *cluster_member_add(struct node *node, uint64_t id);
+void client_check_limits(struct node *node, struct client *client);

@@ -78,49 +78,6 @@ void node_free(struct node *node)
 
 /* --- store ----------------------------------------------------------------------------------- */
 
-static void store_has_opened(struct node *node)
-{
-    struct store_status status;
-
-    store_status(node->store, &status);
-    if (status.lost_keys && !node->lost_history) {
-        node->lost_history = true;
-        effects_log(
-            node->effects, LOG_ERROR,
-            "store-damaged corrupt-bytes=%" PRIu64 " hint=\"records are unreadable whose "
-            "keys are unknown: this node compares all its partitions with their other owners\"",
-            status.corrupt_bytes);
-        membership_persist_state(node, false);
-    }
-    if (status.torn_bytes && node->machine_crashed) {
-        effects_log(node->effects, LOG_WARNING,
-                    "writes-lost bytes=%" PRIu64 " hint=\"the machine crashed before they were "
-                    "synced\"",
-                    status.torn_bytes);
-    }
-    if (status.unreadable) {
-        effects_log(node->effects, LOG_WARNING,
-                    "store-damaged unreadable-keys=%" PRIu64 " hint=\"their values are damaged; "
-                    "peers' copies repair them\"",
-                    status.unreadable);
-    }
-    node->phase = NODE_JOINING;
-    effects_log(node->effects, LOG_INFO,
-                "store-open loop=%u keys=%" PRIu64 " kept=%" PRIu64 " bytes=%" PRIu64,
-                node->config.loop, status.keys, status.kept, status.live_bytes);
-    votes_check(node);
-    membership_tell(node);
-}
-
-/* R-sync: nobody says whether the note was stored, and the disk that failed may have refused it,
- * too: it is repeated for as long as the process lives. */
-static void note_lost_history(struct node *node)
-{
-    node->lost_history = true;
-    node->note_ms = node->now_ms;
-    membership_persist_state(node, false);
-}
-
 /* Takes over what the store reached: written, synced, open, failed. */
 static void follow_store(struct node *node)
 {
@@ -137,12 +94,12 @@ static void follow_store(struct node *node)
             "disk-failed hint=\"this node writes nothing any more; remove the cause and start it "
             "again; if the disk is broken, replace it and start on an empty store\"");
         if (node->sync_in_doubt) /* what was acked as written may be gone when it starts again */
-            note_lost_history(node);
+            history_note_lost(node);
         requests_close_clients(node);
         peers_close_all(node);
     }
     if (status.opened && node->phase == NODE_OPENING)
-        store_has_opened(node);
+        replica_opened(node);
     if (!node->log_noted && status.log_end.segment > node->log_end.segment &&
         node->phase != NODE_STOPPED) {
         node->log_noted = true;
@@ -179,7 +136,7 @@ static void start(struct node *node)
 }
 
 /* The incarnation is known: the store is opened under it. */
-static void open_store(struct node *node, const struct note *note)
+void node_open_store(struct node *node, const struct note *note)
 {
     struct store_options options = node->config.store;
 
@@ -204,7 +161,7 @@ static bool idle(const struct node *node)
            (node->synced >= node->appended || node->disk_failed);
 }
 
-static void drain(struct node *node)
+void node_drain(struct node *node)
 {
     if (node->phase >= NODE_STOPPING)
         return;
@@ -245,18 +202,6 @@ static void check_ended(struct node *node)
     effects_add(node->effects, &(struct effect){.kind = EFFECT_STOPPED}, bytes_of(NULL, 0));
 }
 
-/* One batch a tick at most, and none while the budget is booked further ahead. */
-static void scrub(struct node *node)
-{
-    uint64_t bytes;
-
-    if (node->phase != NODE_SERVING || node->disk_failed || node->now_ms < node->scrub_ms)
-        return;
-    bytes = store_scrub(node->store, budget_bytes(&node->budget), node->effects);
-    if (bytes > 0)
-        node->scrub_ms = node->now_ms + budget_spend(&node->budget, node->now_ms, 1, bytes);
-}
-
 static void tick(struct node *node)
 {
     const uint64_t gap_ms = node->now_ms - node->ticked_ms;
@@ -278,99 +223,21 @@ static void tick(struct node *node)
         store_tick(node->store, node->now_ms, node->effects);
         handoff_tick(node);
         repair_driver_tick(node, gap_ms);
-        scrub(node);
+        background_scrub(node);
         survey_tick(node);
     }
     membership_tick(node);
     if (node->disk_failed && node->lost_history && node->now_ms >= node->note_ms + NOTE_MS)
-        note_lost_history(node);
+        history_note_lost(node);
     check_drained(node);
     check_ended(node);
 }
 
-static void close_store(struct node *node)
+void node_close_store(struct node *node)
 {
     node->ending = true;
     node->stopping_until_ms = node->now_ms + END_MS;
     check_ended(node);
-}
-
-static void told(struct node *node, const struct event *event)
-{
-    struct bytes bytes;
-    struct note note;
-
-    note_read(event->bytes, &note, &bytes);
-    switch (note.kind) {
-    case NOTE_BEGIN:
-        if (!node->store && node->phase == NODE_OPENING)
-            open_store(node, &note);
-        break;
-    case NOTE_FORGET:
-        membership_forget(node, note.id);
-        break;
-    case NOTE_MEMBER:
-        membership_member(node, &note, bytes);
-        break;
-    case NOTE_LAYOUT:
-        membership_adopt(node, bytes);
-        break;
-    case NOTE_STATE:
-        membership_state(node, &note, bytes);
-        break;
-    case NOTE_REFUSED:
-        membership_refused(node, &note, bytes);
-        break;
-    case NOTE_DRAIN:
-        drain(node);
-        break;
-    case NOTE_END:
-        close_store(node);
-        break;
-    case NOTE_FRAME:
-        siblings_frame(node, (unsigned)event->from - MACHINE_LOOP, bytes);
-        break;
-    case NOTE_SHARE:
-        siblings_share(node, (unsigned)event->from - MACHINE_LOOP, bytes);
-        break;
-    case NOTE_HELLO:
-    case NOTE_FACTS:
-    case NOTE_LEARNED:
-        assert(false);
-        break;
-    }
-}
-
-/* All loops share the disk, so the first one logs for them. */
-static void log_space(struct node *node)
-{
-    static const char *const refused[] = {[STORE_FLOOR_CLIENT] = "puts from clients",
-                                          [STORE_FLOOR_REPLICA] =
-                                              "puts, hints, repair of missing keys",
-                                          [STORE_FLOOR_RESERVE] = "all writes except deletes"};
-    const enum store_floor floor = store_floor(node->store);
-
-    if (node->config.loop > 0 || floor == node->logged_floor)
-        return;
-    node->logged_floor = floor;
-    if (floor == STORE_FLOOR_NONE) {
-        effects_log(node->effects, LOG_INFO, "disk-space-ok free_bytes=%" PRIu64, node->free_bytes);
-    } else {
-        effects_log(node->effects, LOG_WARNING,
-                    "disk-space-low free_bytes=%" PRIu64 " refuses=\"%s\" hint=\"make room\"",
-                    node->free_bytes, refused[floor]);
-    }
-}
-
-static void take_space(struct node *node, const struct event *event)
-{
-    node->free_bytes = event->free_bytes;
-    node->total_bytes = event->total_bytes;
-    if (!node->store)
-        return;
-    store_set_space(node->store, event->free_bytes, event->total_bytes);
-    store_set_allocated(node->store, event->allocated_bytes);
-    log_space(node);
 }
 
 /* What is read from memory is answered, and written, in this turn. */
@@ -384,16 +251,6 @@ static void end_turn(struct node *node, bool again)
     } while (node->starting.count > 0);
     if (node->store)
         store_turn_end(node->store, again, node->effects);
-}
-
-static void note_garbage(struct node *node, const struct event *event)
-{
-    char address[ADDRESS_TEXT_SIZE];
-
-    node->counters.garbage++;
-    address_text(&event->address, address);
-    effects_log(node->effects, LOG_INFO, "client-refused client=%s reason=\"%.*s\"", address,
-                (int)event->bytes.size, (const char *)event->bytes.data);
 }
 
 static void dispatch(struct node *node, const struct event *event)
@@ -412,7 +269,7 @@ static void dispatch(struct node *node, const struct event *event)
         requests_client_bytes(node, event);
         break;
     case EVENT_CLIENT_REFUSED:
-        note_garbage(node, event);
+        receive_client_garbage(node, event);
         break;
     case EVENT_CLIENT_FINISHED:
         requests_client_finished(node, event);
@@ -440,7 +297,7 @@ static void dispatch(struct node *node, const struct event *event)
         step_store(node, event);
         break;
     case EVENT_DISK_SPACE:
-        take_space(node, event);
+        replica_disk_space(node, event);
         break;
     case EVENT_KEYS:
     case EVENT_TOKENS:
@@ -448,7 +305,7 @@ static void dispatch(struct node *node, const struct event *event)
         reload_event(node, event);
         break;
     case EVENT_TOLD:
-        told(node, event);
+        receive_control(node, event);
         break;
     case EVENT_TURN_END:
     case EVENT_DATAGRAM:
@@ -514,4 +371,29 @@ uint64_t node_hint_count(const struct node *node)
 uint64_t node_id(const struct node *node)
 {
     return node->config.node_id;
+}
+
+void membership_hello(struct node *node)
+{
+    const struct note note = {.kind = NOTE_HELLO,
+                              .flags = node->has_state ? NOTE_HAS_STATE : 0,
+                              .incarnation = node->incarnation,
+                              .store_id = node->store_id};
+
+    note_tell(node->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});
+}
+
+void membership_tell(struct node *node)
+{
+    const struct note note = {
+        .kind = NOTE_FACTS,
+        .flags = (node->store ? NOTE_BEGUN : 0) | (node->has_state ? NOTE_HAS_STATE : 0) |
+                 (node->phase != NODE_OPENING ? NOTE_OPEN : 0) |
+                 (node->catching_up ? NOTE_CATCHING_UP : 0) | (node->drained ? NOTE_DRAINED : 0) |
+                 (node->phase == NODE_STOPPED ? NOTE_ENDED : 0) |
+                 (node->stopped_clean ? NOTE_CLEAN : 0),
+        .tokens_digest = member_tokens_digest(&node->auth),
+        .store_id = node->store_id};
+
+    note_tell(node->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});
 }

@@ -141,35 +141,6 @@ void call_abandon(struct call *call)
     call->owner = NULL;
 }
 
-void call_fail(struct node *node, struct call *call, unsigned outcome)
-{
-    switch (call->kind) {
-    case CALL_GET:
-    case CALL_PUT:
-    case CALL_FORWARD:
-        requests_failed(node, call, outcome);
-        break;
-    case CALL_EXCHANGE:
-        repair_driver_answer(node, NULL);
-        break;
-    case CALL_HANDOFF:
-        handoff_failed(node, call);
-        break;
-    case CALL_PING:
-        call->lane->pinging = false;
-        call_end(node, call);
-        break;
-    case CALL_REPAIR:
-    case CALL_LAYOUT:
-    case CALL_ABANDONED:
-        call_end(node, call);
-        break;
-    case CALL_FREE:
-        assert(false);
-        break;
-    }
-}
-
 /* What they do about it may end other calls of the list and begin new ones: so the ids are noted
  * first. */
 void calls_tell_down(struct node *node, struct peer *peer)

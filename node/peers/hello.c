@@ -196,3 +196,26 @@ bool link_check_hello(const struct node *node, const struct link *link, const st
     }
     return true;
 }
+
+/* Each run of a node begins a step above those that its data directory knows of. One that does not
+ * had its directory put back: it answers as if what it took since had never been. */
+void membership_met(struct node *node, const struct message *hello)
+{
+    struct known *known = (struct known *)membership_find(node, hello->node_id);
+
+    if (hello->flags & MESSAGE_OLDER)
+        votes_told_older(node, hello->name);
+    if (!known || known->met == hello->incarnation)
+        return;
+    known->older = known->met_store_id == hello->store_id &&
+                   hello->incarnation / INCARNATION_STEP <= known->met / INCARNATION_STEP;
+    if (known->older && node->config.loop == 0) {
+        effects_log(node->effects, LOG_ERROR,
+                    "peer-older peer=%016" PRIx64 " name=%s hint=\"it was started on an older copy "
+                    "of its data directory, and lacks writes that it acknowledged: it is told to "
+                    "catch up\"",
+                    known->id, known->meta.name);
+    }
+    known->met = hello->incarnation;
+    known->met_store_id = hello->store_id;
+}

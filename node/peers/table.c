@@ -120,3 +120,28 @@ void peers_forget(struct node *node, uint64_t id)
         peer_free(peer);
     }
 }
+
+static struct peer *needed_peer(const struct node *node, uint64_t id, unsigned loop)
+{
+    struct peer *peer = peer_find(node, id, loop);
+
+    return peer && peer->needed ? peer : NULL;
+}
+
+void membership_map_peers(struct node *node)
+{
+    if (!node->layout)
+        return;
+    if (!node->member_peers)
+        node->member_peers = mem_alloc(node->layout->member_count * sizeof(*node->member_peers));
+    for (unsigned i = 0; i < node->layout->member_count; i++) {
+        uint64_t id = node->layout->members[i].id;
+        const struct known *known = membership_find(node, id);
+        struct member_peers *peers = &node->member_peers[i];
+
+        peers->loops = known ? known->meta.loops : 1;
+        for (unsigned loop = 0; loop < LOOPS_MAX; loop++)
+            peers->at[loop] = needed_peer(node, id, loop);
+    }
+    node->self_member = layout_find(node->layout, node->config.node_id);
+}

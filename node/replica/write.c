@@ -139,3 +139,11 @@ int replica_merge(struct node *node, struct replica_merge *merge, const struct s
     merge->changed = r == 0;
     return r;
 }
+
+/* Only an own record speaks: it keeps, in its clock, what it ever took, unless it was damaged and
+ * replaced (recent_forget). A copy kept for others goes home and takes with it what an id would
+ * stand for. */
+bool replica_took(const struct node *node, const struct store_key *key, const struct request_id *id)
+{
+    return key->space == STORE_OWN && recent_has(node->recent, key->position, id);
+}

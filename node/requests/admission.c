@@ -16,77 +16,6 @@ enum {
     MODEST = 64,
 };
 
-static void apply_bucket_defaults(const struct node *node, struct request *request)
-{
-    struct rpc_options *options = &request->options;
-
-    for (unsigned i = 0; i < node->config.bucket_count; i++) {
-        const struct node_bucket *bucket = &node->config.buckets[i];
-        const struct rpc_options *d = &bucket->options;
-        uint32_t from = d->set & ~options->set;
-
-        if (!bytes_equal(bytes_of_string(bucket->name), request->bucket))
-            continue;
-        options->n = from & RPC_OPTION_N ? d->n : options->n;
-        options->r = from & RPC_OPTION_R ? d->r : options->r;
-        options->w = from & RPC_OPTION_W ? d->w : options->w;
-        options->pr = from & RPC_OPTION_PR ? d->pr : options->pr;
-        options->pw = from & RPC_OPTION_PW ? d->pw : options->pw;
-        options->dw = from & RPC_OPTION_DW ? d->dw : options->dw;
-        options->sloppy = from & RPC_OPTION_SLOPPY ? d->sloppy : options->sloppy;
-        options->lww = from & RPC_OPTION_LWW ? d->lww : options->lww;
-        options->notfound_ok =
-            from & RPC_OPTION_NOTFOUND_OK ? d->notfound_ok : options->notfound_ok;
-        options->timeout_ms = from & RPC_OPTION_TIMEOUT_MS ? d->timeout_ms : options->timeout_ms;
-        options->ttl_ms = from & RPC_OPTION_TTL_MS ? d->ttl_ms : options->ttl_ms;
-    }
-}
-
-/* hello, ping, status, locate and layout are answered at once, whatever the node's state. */
-static bool answer_local(struct node *node, const struct client *client,
-                         const struct rpc_request *request, struct buffer *answer)
-{
-    rpc_answer_begin(answer, request->id);
-    switch (request->method) {
-    case RPC_HELLO:
-        status_pack_hello(node, client, answer);
-        return true;
-    case RPC_PING:
-        pack_map(answer, request->options.clock);
-        if (request->options.clock) {
-            pack_str(answer, "clock_ms");
-            pack_uint(answer, node->now_ms);
-        }
-        return true;
-    case RPC_STATUS:
-        status_pack(node, authorize_token(node, client), answer);
-        return true;
-    case RPC_LAYOUT:
-    case RPC_LOCATE:
-    case RPC_REPAIR:
-        if (!node->layout) {
-            buffer_clear(answer);
-            rpc_error_encode(answer, request->id, RPC_NOT_READY,
-                             "this node knows no layout yet; try again or ask another node",
-                             &RPC_NO_DETAILS);
-        } else if (request->method == RPC_REPAIR) {
-            survey_demand_all(node);
-            pack_map(answer, 0);
-        } else if (request->method == RPC_LAYOUT) {
-            status_pack_layout(node, answer);
-        } else {
-            status_pack_locate(node, request->bucket, request->key, answer);
-        }
-        return true;
-    case RPC_GET:
-    case RPC_PUT:
-    case RPC_DELETE:
-    case RPC_RELOAD:
-        return false;
-    }
-    return false;
-}
-
 static unsigned client_times(const struct client *client)
 {
     return client->requests < MODEST ? MODEST_TIMES : 1;
@@ -139,59 +68,7 @@ static int64_t retry_after_ms(enum rpc_error error)
     return error == RPC_NOT_READY ? RETRY_LATER_MS : -1;
 }
 
-/* The same view, in a copy of the bytes that it looks into. */
-static struct bytes move_view(struct bytes view, struct bytes from, const struct buffer *to)
-{
-    if (!view.data)
-        return view;
-    assert(view.data >= from.data && view.data + view.size <= from.data + from.size);
-    return bytes_of(to->data + (view.data - from.data), view.size);
-}
-
 /* Copies the message, and lets the request look into the copy. */
-static void own_message(struct request *request, const struct rpc_request *decoded,
-                        struct bytes message)
-{
-    struct buffer *block = &request->block;
-
-    buffer_append(block, message.data, message.size);
-    request->bucket = move_view(decoded->bucket, message, block);
-    request->key = move_view(decoded->key, message, block);
-    request->value = move_view(decoded->value, message, block);
-    request->options.context = move_view(decoded->options.context, message, block);
-}
-
-/* `message` is what the request was decoded from. */
-static struct request *request_new(struct node *node, const struct rpc_request *decoded,
-                                   struct bytes message, uint64_t charge)
-{
-    struct request *request = node->spare_request;
-
-    if (request) {
-        node->spare_request = request->next;
-        node->spare_count--;
-        memset(request, 0, offsetof(struct request, context));
-    } else {
-        request = mem_alloc(sizeof(*request));
-    }
-    request->id = decoded->id;
-    request->method = decoded->method;
-    request->options = decoded->options;
-    own_message(request, decoded, message);
-    request->self = -1;
-    request->charged = charge;
-    request->begun_us = node->now_us;
-    request_charge(node, request, charge);
-    request->next = node->first_request;
-    if (node->first_request)
-        node->first_request->previous = request;
-    node->first_request = request;
-    node->request_count++;
-    overload_began(&node->overload);
-    apply_bucket_defaults(node, request);
-    return request;
-}
-
 /* What forbids handing the request to the sibling that has its key. */
 static enum rpc_error hop_admission(const struct node *node, uint64_t charge, const char **ret_why)
 {
@@ -233,22 +110,6 @@ static void begin_now(struct node *node, struct request *request)
     else
         node->counters.deletes++;
     request_route(node, request);
-}
-
-void request_unqueue(struct node *node, struct request *request)
-{
-    if (!request->queued)
-        return;
-    request->queued = false;
-    node->queued_count--;
-    if (request->queue_previous)
-        request->queue_previous->queue_next = request->queue_next;
-    else
-        node->first_queued = request->queue_next;
-    if (request->queue_next)
-        request->queue_next->queue_previous = request->queue_previous;
-    else
-        node->last_queued = request->queue_previous;
 }
 
 void requests_begin_queued(struct node *node)

@@ -67,18 +67,6 @@ static uint16_t variant_of(const struct context *replaced)
     return (uint16_t)prng_next(&mixer);
 }
 
-/* R-actor: counts on under the record's actor if this run may, else under a new one. */
-static struct actor actor_for(struct node *node, const struct store_record *record)
-{
-    if (replica_may_mint(node, record)) {
-        assert(record != NULL);
-        return record->mint;
-    }
-    if (node->next_e == UINT32_MAX)
-        replica_new_run(node);
-    return (struct actor){.run = node->run, .e = ++node->next_e};
-}
-
 /* Adds the request's version in place of what `replaced` (may be NULL) covers. */
 static void mint(struct node *node, struct request *request, struct object *object,
                  const struct context *replaced, struct version *version)
@@ -139,7 +127,7 @@ static void put_version(struct node *node, struct request *request,
         version.flags |= VERSION_NAMED;
         request_id_set_variant(&version.request_id, variant_of(replaced));
     }
-    version.dot.actor = *ret_mint = actor_for(node, record);
+    version.dot.actor = *ret_mint = replica_actor_for(node, record);
     mint(node, request, object, replaced, &version);
 }
 

@@ -10,58 +10,8 @@
 
 enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20 };
 
-static int32_t resolve(int32_t value, unsigned n)
-{
-    switch (value) {
-    case RPC_QUORUM_ONE:
-        return 1;
-    case RPC_QUORUM_MAJORITY:
-        return (int32_t)n / 2 + 1;
-    case RPC_QUORUM_ALL:
-        return (int32_t)n;
-    default:
-        return value;
-    }
-}
-
 /* Checks one of n, r, w, pr, pw, dw against the layout; false: the request was failed. What the
  * request does not say itself is a default, and gives way to n. */
-static bool resolve_option(struct node *node, struct request *request, enum rpc_option option,
-                           const char *name, int32_t value, unsigned *ret_value)
-{
-    int32_t least = name[0] == 'p' || name[0] == 'd' ? 0 : 1;
-    int32_t resolved = resolve(value, request->n);
-
-    if (!(request->options.set & option))
-        resolved = MIN(resolved, (int32_t)request->n);
-    if (resolved < least || resolved > (int32_t)request->n) {
-        struct rpc_details details = {-1, -1, 0, -1};
-
-        request_fail(node, request, RPC_BAD_REQUEST, &details,
-                     "`%s` is %d; it must be %d to %u, the number of copies of the key (n)", name,
-                     resolved, least, request->n);
-        return false;
-    }
-    *ret_value = (unsigned)resolved;
-    return true;
-}
-
-static bool resolve_options(struct node *node, struct request *request)
-{
-    const struct rpc_options *options = &request->options;
-    unsigned owners = request->list.owner_count;
-
-    request->n = owners;
-    if (options->n != 0 &&
-        !resolve_option(node, request, RPC_OPTION_N, "n", options->n, &request->n))
-        return false;
-    return resolve_option(node, request, RPC_OPTION_R, "r", options->r, &request->r) &&
-           resolve_option(node, request, RPC_OPTION_W, "w", options->w, &request->w) &&
-           resolve_option(node, request, RPC_OPTION_PR, "pr", options->pr, &request->pr) &&
-           resolve_option(node, request, RPC_OPTION_PW, "pw", options->pw, &request->pw) &&
-           resolve_option(node, request, RPC_OPTION_DW, "dw", options->dw, &request->dw);
-}
-
 /* The best owner to hand the request to, or -1. */
 static int best_owner(const struct node *node, const struct request *request)
 {
@@ -91,15 +41,6 @@ static int first_fallback(const struct node *node, const struct request *request
             return (int)i;
     }
     return -1;
-}
-
-void request_draw_id(struct node *node, struct request *request)
-{
-    const uint64_t drawn[] = {prng_next(&node->prng), prng_next(&node->prng)};
-
-    static_assert(sizeof(drawn) == REQUEST_ID_SIZE, "two draws make an id");
-    memcpy(request->options.request_id.bytes, drawn, sizeof(drawn));
-    request_id_stamp(&request->options.request_id, node->wall_ms);
 }
 
 /* R-deadline: states the request's times on the receiver's clock. A node that does not tell its
@@ -334,16 +275,6 @@ void request_forward_reply(struct node *node, struct request *request,
     request_release(node, request);
 }
 
-bool request_mints(const struct request *request)
-{
-    return request->method == RPC_PUT || request->options.lww;
-}
-
-bool request_repeatable(const struct request *request)
-{
-    return request_mints(request) || request->options.context.data;
-}
-
 void request_forward_lost(struct node *node, struct request *request)
 {
     struct rpc_details details = {-1, -1, 1, -1};
@@ -357,58 +288,4 @@ void request_forward_lost(struct node *node, struct request *request)
                  "the owner that coordinates this request was lost before it answered; it may "
                  "have been done");
     request_release(node, request);
-}
-
-bool request_open_context(struct node *node, struct request *request)
-{
-    struct rpc_details details = {-1, -1, 0, -1};
-    int r;
-
-    if (!request->options.context.data)
-        return true;
-    r = token_open(&node->keys, request->bucket, request->key, request->options.context,
-                   &request->context);
-    request->has_context = r == 0;
-    if (r == TOKEN_E_EXPIRED) {
-        request_fail(node, request, RPC_CONTEXT_EXPIRED, &details,
-                     "the context was made under a key that is gone; read again");
-    } else if (r != 0) {
-        request_fail(node, request, RPC_BAD_REQUEST, &details,
-                     "`context` is not one that this cluster gave out for this bucket and key");
-    }
-    if (r != 0)
-        request_release(node, request);
-    return r == 0;
-}
-
-void request_route(struct node *node, struct request *request)
-{
-    request->position =
-        ring_position(node->layout->parameters.ring_seed, request->bucket, request->key);
-    request->partition = layout_partition(node->layout, request->position);
-    layout_preflist(node->layout, request->partition, &request->list);
-    for (unsigned i = 0; i < request->list.count; i++) {
-        if ((int)request->list.member[i] == node->self_member)
-            request->self = (int)i;
-        request->get_calls[i] = request->put_calls[i] = NULL;
-    }
-    if (!resolve_options(node, request)) {
-        request_release(node, request);
-        return;
-    }
-    if (request->method == RPC_GET) {
-        if (request_open_context(node, request))
-            request_get_start(node, request); /* which arms it */
-        return;
-    }
-    request_arm(node, request);
-    if (request->self >= 0 && request->self < (int)request->list.owner_count) {
-        request_put_start(node, request);
-    } else if (request->options.overwrite && !request->options.lww) {
-        request->reads_for_owner = true;
-        request_name(node, request);
-        request_get_start(node, request);
-    } else {
-        request_forward(node, request);
-    }
 }

@@ -80,208 +80,7 @@ static bool read_there(struct node *node, struct request *request, unsigned targ
     return request->get_calls[target] != NULL;
 }
 
-void request_pack_values(struct node *node, const struct request *request,
-                         const struct object *object, struct buffer *buffer)
-{
-    const struct version *few[REQUEST_FEW_VERSIONS], **shown = few;
-    CLEANUP(mem_freep) const struct version **more = NULL;
-    bool head = request->options.head;
-    unsigned count;
-
-    if (object->version_count > ARRAY_SIZE(few)) {
-        more = mem_alloc(object->version_count * sizeof(struct version *));
-        shown = more;
-    }
-    count = object_shown(object, node->wall_ms, request->options.lww, shown);
-    if (head) {
-        pack_str(buffer, "siblings");
-        pack_uint(buffer, count);
-    }
-    pack_str(buffer, head ? "sizes" : "values");
-    pack_array(buffer, count);
-    for (unsigned i = 0; i < count; i++) {
-        if (head)
-            pack_uint(buffer, shown[i]->value.size);
-        else
-            pack_bin(buffer, shown[i]->value);
-    }
-}
-
-void request_pack_context(struct node *node, const struct request *request,
-                          const struct object *object, struct buffer *buffer)
-{
-    struct context *context = &node->shown;
-
-    if (object_empty(object) || !object_within_limits(object)) {
-        pack_nil(buffer);
-        return;
-    }
-    context_of(context, object);
-    pack_bin_head(buffer, token_size(context));
-    token_seal(&node->keys, request->bucket, request->key, context, buffer);
-    context_clear(context);
-}
-
-static void answer_get(struct node *node, struct request *request)
-{
-    struct buffer *answer = request_answer_begin(node, request);
-    const struct get_coordinator *get = &request->get;
-    bool head = request->options.head;
-
-    pack_map(answer, 4U + head + request->options.explain);
-    request_pack_values(node, request, &get->merged, answer);
-    pack_str(answer, "context");
-    request_pack_context(node, request, &get->merged, answer);
-    pack_str(answer, "answers");
-    pack_map(answer, 3);
-    pack_str(answer, "owners");
-    pack_uint(answer, get->answers.owners);
-    pack_str(answer, "fallbacks");
-    pack_uint(answer, get->answers.fallbacks);
-    pack_str(answer, "unknown");
-    pack_uint(answer, get->answers.unknown);
-    pack_str(answer, "layout");
-    pack_uint(answer, node->layout->digest);
-    if (request->options.explain)
-        request_explain_get(node, request, answer);
-    histogram_add(&node->counters.siblings[0], &histogram_count, get->merged.version_count);
-    histogram_add(&node->counters.get_bytes, &histogram_bytes, answer->size);
-    request_answer(node, request, answer);
-}
-
-/* Where r was met, pr was not; or the values are lacking that a digest told of. */
-static void fail_quorum(struct node *node, struct request *request, struct rpc_details *details,
-                        const char *lacking)
-{
-    const bool late = request->get.outcome == GET_E_TIMEOUT;
-    const bool owners = details->got >= details->needed;
-
-    if (owners) {
-        details->needed = (int)request->pr;
-        details->got = (int)get_coordinator_owners(&request->get);
-    }
-    if (details->got >= details->needed) {
-        request_fail(node, request, RPC_TIMEOUT, details, "the values did not arrive in time%s",
-                     lacking);
-        return;
-    }
-    request_fail(node, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, details,
-                 "%s=%d %s; %s that answered: %d%s", owners ? "pr" : "r", details->needed,
-                 late ? "was not met in time" : "cannot be met", owners ? "owners" : "nodes",
-                 details->got, lacking);
-}
-
-/* An operator should not have to guess why nodes that answer are not enough (R-vote). */
-static void name_catching_up(const struct node *node, const struct request *request,
-                             struct buffer *ret_words)
-{
-    const char *before = "; catching up, so that they do not count as owners: ";
-
-    for (unsigned i = 0; i < request->get.count; i++) {
-        const struct get_target *target = &request->get.targets[i];
-        const char *name = node->layout->members[request->list.member[i]].name;
-
-        if (!target->owner || target->caught_up || target->state <= GET_ASKED ||
-            target->state == GET_REFUSED)
-            continue;
-        buffer_append(ret_words, before, strlen(before));
-        buffer_append(ret_words, name, strlen(name));
-        before = ", ";
-    }
-    buffer_append_u8(ret_words, 0);
-}
-
-static void fail_get(struct node *node, struct request *request)
-{
-    CLEANUP(buffer_fini) struct buffer words = {0};
-    struct rpc_details details = {(int)request->r, (int)get_coordinator_counted(&request->get), -1,
-                                  RETRY_LATER_MS};
-    const struct rpc_details nothing_done = {-1, -1, 0, -1};
-    const char *lacking;
-
-    name_catching_up(node, request, &words);
-    lacking = (const char *)words.data;
-    switch (request->get.outcome) {
-    case GET_OK:
-        assert(false);
-        break;
-    case GET_E_UNAVAILABLE:
-    case GET_E_TIMEOUT:
-        fail_quorum(node, request, &details, lacking);
-        break;
-    case GET_E_INCOMPLETE:
-        details.got = (int)get_coordinator_owners(&request->get);
-        request_fail(node, request, RPC_INCOMPLETE, &details,
-                     "nothing was found, but fewer than r=%u owners could say so%s", request->r,
-                     lacking);
-        break;
-    case GET_E_STALE:
-        request_fail(node, request, RPC_STALE, &details,
-                     "no owner that can be reached has what the given context covers");
-        break;
-    case GET_E_TOO_LARGE:
-        request_fail(node, request, RPC_TOO_LARGE, &nothing_done,
-                     "the replicas together have more of this key than an object may hold; resolve "
-                     "its siblings: get with r=1, put one value with the context, and again until "
-                     "all can be read");
-        break;
-    }
-}
-
-/* What this node keeps for an owner is damaged. What the owners have takes its place, be it
- * nothing, once as many answered as know every write that a majority took. */
-static void renew_hint(struct node *node, const struct request *request)
-{
-    struct message message = {.kind = MESSAGE_APPLY,
-                              .layout = node->layout->digest,
-                              .target = request->kept_for,
-                              .bucket = request->bucket,
-                              .key = request->key};
-    CLEANUP(buffer_fini) struct buffer encoded = {0};
-    struct link nowhere = {0};
-    unsigned owners = request->list.owner_count;
-
-    if (get_coordinator_owners(&request->get) < owners - owners / 2)
-        return;
-    object_encode(&request->get.merged, &encoded);
-    message.object = buffer_bytes(&encoded);
-    replica_on_message(node, &nowhere, &message);
-}
-
 /* Whoever answered with less than the merged object gets it, if the node has room to spare. */
-static void repair(struct node *node, struct request *request)
-{
-    struct message message = {.kind = MESSAGE_APPLY,
-                              .flags = MESSAGE_REPAIR,
-                              .layout = node->layout->digest,
-                              .bucket = request->bucket,
-                              .key = request->key,
-                              .timeout_ms = TIMEOUT_MS_DEFAULT};
-    struct link nowhere = {0};
-    CLEANUP(buffer_fini) struct buffer encoded = {0};
-    unsigned targets[PREFLIST_MAX];
-    unsigned count;
-
-    if (!object_fits(&request->get.merged) ||
-        node->inflight_bytes - request->held > node->config.inflight_bytes_max / 2)
-        return;
-    if (request->kept_for)
-        renew_hint(node, request);
-    if (!request->get.has_merged)
-        return;
-    message.object = get_coordinator_bytes(&request->get, &encoded);
-    count = get_coordinator_behind(&request->get, message.object, targets);
-    for (unsigned i = 0; i < count; i++) {
-        node->counters.repairs++;
-        message.id = 0;
-        if ((int)targets[i] == request->self)
-            replica_on_message(node, &nowhere, &message);
-        else
-            (void)peer_call(node, request_peer(node, request, targets[i]),
-                            (struct call_for){.kind = CALL_REPAIR}, &message, (struct after){0});
-    }
-}
-
 /* The machine has what it needs: answer, or go on with what the read was for. */
 static void outcome_is_there(struct node *node, struct request *request)
 {
@@ -290,7 +89,7 @@ static void outcome_is_there(struct node *node, struct request *request)
     else if (request->get.outcome == GET_OK)
         answer_get(node, request);
     else
-        fail_get(node, request);
+        answer_get_failed(node, request);
 }
 
 /* A client's first request begins before it is known what it takes, and most take little. One that
@@ -371,7 +170,7 @@ void request_get_event(struct node *node, struct request *request, struct get_ev
     }
     request->busy--;
     if (request->get.finished && request->stage == REQUEST_READING && !request->done) {
-        repair(node, request);
+        read_repair(node, request);
         request->done = true;
     }
     if (request->done && request->busy == 0)

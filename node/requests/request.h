@@ -90,8 +90,6 @@ struct request {
     uint64_t forwarded_us[PREFLIST_MAX]; /* those in `forward_tried`; 0: it was not even sent */
 };
 
-/* requests.c */
-void client_check_limits(struct node *node, struct client *client); /* pauses or resumes it */
 void request_charge(struct node *node, struct request *request, uint64_t bytes);
 struct buffer *answer_buffer(struct node *node); /* empty: the next answer is made in it */
 /* The same, begun: pack one value, then request_answer. */
@@ -166,3 +164,16 @@ void request_put_start(struct node *node, struct request *request);
 void request_put_read(struct node *node, struct request *request); /* the read before is done */
 void request_put_event(struct node *node, struct request *request, struct put_event *event);
 void request_put_wait_end(struct node *node, struct request *request);
+struct request *request_new(struct node *node, const struct rpc_request *decoded,
+                            struct bytes message, uint64_t charge);
+void request_wait_for_disk(struct node *node, struct request *request, bool synced);
+void request_memory_free(struct request *request);
+void request_free(struct node *node, struct request *request);
+void options_apply_defaults(const struct node *node, struct request *request);
+bool options_resolve(struct node *node, struct request *request);
+void answer_get(struct node *node, struct request *request);
+void answer_get_failed(struct node *node, struct request *request);
+void answer_put(struct node *node, struct request *request);
+void answer_describe_put(struct node *node, struct request *request, const struct object *object);
+void read_repair(struct node *node, struct request *request);
+void answer_put_failed(struct node *node, struct request *request);

@@ -9,389 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum {
-    EXPECTED_BYTES = 1 << 20, /* by a new client: so it begins with few requests under way, ... */
-    EXPECTED_BLIND_BYTES = 2 << 10, /* ... but for writes, whose bytes are there already */
-    FAILED_BYTES = 64 << 10,
-    HEDGE_MS_MIN = 2,
-    LATE_MS = 100, /* past its deadline a request is looked at this often */
-    REFUSED_LOG_MS = 1000,
-    SPARE_MAX = 2048,        /* requests kept for reuse, with some of their memory: */
-    SPARE_BUFFER_MAX = 2048, /* of each buffer */
-    ANSWER_KEPT_MAX = 64 << 10,
-    ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* so that any node may hand it on */
-};
-
-struct after node_after(const struct node *node, bool synced)
-{
-    uint64_t done = synced ? node->synced : node->written;
-
-    if (node->disk_failed)
-        return (struct after){0}; /* what is not written never will be, and nobody was shown it */
-    if (node->disk_stalled && !synced)
-        return (struct after){0}; /* the store shows only what is written */
-    return (struct after){.write = node->appended > done ? node->appended : 0, .synced = synced};
-}
-
-void client_check_limits(struct node *node, struct client *client)
-{
-    bool full = client->requests >= node->config.client_requests_max ||
-                client->bytes >= node->config.client_bytes_max;
-    enum effect_kind kind = full ? EFFECT_CLIENT_PAUSE : EFFECT_CLIENT_RESUME;
-
-    if (full == client->paused)
-        return;
-    client->paused = full;
-    effects_add(node->effects, &(struct effect){.kind = kind, .to = client->id}, bytes_of(NULL, 0));
-}
-
-static void close_if_finished(struct node *node, const struct client *client)
-{
-    if (client->finished && client->requests == 0)
-        effects_add(node->effects, &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
-                    bytes_of(NULL, 0));
-}
-
-void client_answered(struct node *node, struct client *client)
-{
-    assert(client->requests > 0);
-    client->requests--;
-    client_check_limits(node, client);
-    close_if_finished(node, client);
-}
-
-void client_send(struct node *node, uint64_t client, const struct buffer *buffer,
-                 struct after after)
-{
-    const struct client *to = map_get(&node->clients, client);
-    CLEANUP(buffer_fini) struct buffer scratch = {0};
-    struct bytes answer = buffer_bytes(buffer);
-
-    if (!to)
-        return;
-    if (to->string_errors)
-        answer = rpc_with_string_error(answer, &scratch);
-    effects_add(node->effects,
-                &(struct effect){.kind = EFFECT_CLIENT_SEND, .to = client, .after = after}, answer);
-}
-
-void request_charge(struct node *node, struct request *request, uint64_t bytes)
-{
-    node->inflight_bytes += bytes;
-    request->held += bytes;
-}
-
-/* A request of a few bytes may take megabytes until it is answered, so what one took the client's
- * next ones must be expected to take; that falls again by half with each that takes less. One that
- * failed may have been spared the most of it, so it does not pass for a very small one. */
-static uint64_t expect(uint64_t expected, uint64_t taken, bool done)
-{
-    if (!done)
-        taken = MAX(taken, MIN(expected, (uint64_t)FAILED_BYTES));
-    return MAX(taken, expected / 2);
-}
-
 /* Takes the request out of its client's budget. The node's counts it until it is freed. */
-static void discharge(struct node *node, struct request *request, size_t answer_size, bool done)
-{
-    struct client *client = map_get(&node->clients, request->client);
-    uint64_t taken = request->held - request->charged + answer_size;
-
-    if (client) {
-        client->known = true;
-        assert(client->bytes >= request->charged + request->expected);
-        client->bytes -= request->charged + request->expected;
-        client->expected[request->blind] = expect(client->expected[request->blind], taken, done);
-        client_answered(node, client);
-    }
-    overload_answered(&node->overload, done, node->now_us);
-    assert(!request->begun || node->expected_bytes >= request->expected);
-    node->expected_bytes -= request->begun ? request->expected : 0;
-    request->charged = request->expected = 0;
-}
-
-struct buffer *answer_buffer(struct node *node)
-{
-    if (node->answer.capacity > ANSWER_KEPT_MAX)
-        buffer_fini(&node->answer);
-    buffer_clear(&node->answer);
-    return &node->answer;
-}
-
-struct buffer *request_answer_begin(struct node *node, const struct request *request)
-{
-    struct buffer *answer = answer_buffer(node);
-
-    rpc_answer_begin(answer, request->id);
-    return answer;
-}
-
-static void send_answer(struct node *node, struct request *request, const struct buffer *buffer,
-                        bool done, struct after after)
-{
-    struct message reply = {
-        .kind = MESSAGE_FORWARDED, .id = request->link_call, .payload = buffer_bytes(buffer)};
-
-    assert(!request->answered);
-    request->answered = true;
-    if (request->link)
-        link_send(node, request->link, &reply, after);
-    else
-        client_send(node, request->client, buffer, after);
-    discharge(node, request, buffer->size, done);
-}
-
-/* A write was done, and only what it would show does not fit. */
-static void fail_oversized(struct node *node, struct request *request)
-{
-    const struct rpc_details details = {-1, -1, 1, -1};
-
-    request_fail(node, request, RPC_TOO_LARGE, &details,
-                 "the values of this key are together larger than an answer may be; a get with "
-                 "`head` gives the context with which one value replaces them all");
-}
-
-/* What the coordinator, another node or loop, said to this node's client. */
-static enum rpc_error note_answer(struct node *node, const struct request *request,
-                                  struct bytes answer)
-{
-    enum rpc_error error = rpc_answer_code(answer);
-    char message[RPC_MESSAGE_SIZE_MAX];
-    struct rpc_response response;
-
-    if (error != RPC_OK && rpc_response_decode(answer, &response) == 0) {
-        (void)snprintf(message, sizeof(message), "%.*s", (int)response.message.size,
-                       (const char *)response.message.data);
-        client_note_error(node, error, message, request->client);
-    }
-    return error;
-}
-
-void request_answer(struct node *node, struct request *request, const struct buffer *buffer)
-{
-    enum rpc_error error = RPC_OK;
-
-    if (buffer->size > ANSWER_SIZE_MAX) {
-        fail_oversized(node, request);
-        return;
-    }
-    if (request->stage == REQUEST_FORWARDED)
-        error = note_answer(node, request, buffer_bytes(buffer));
-    request_note_end(node, request, error);
-    send_answer(node, request, buffer, true, node_after(node, false));
-}
-
-/* The line of the log is written where the client is, for only there its address is known. */
-void client_note_error(struct node *node, enum rpc_error error, const char *message,
-                       uint64_t client)
-{
-    const struct client *from = map_get(&node->clients, client);
-    char address[ADDRESS_TEXT_SIZE];
-
-    if (!from)
-        return;
-    node->counters.errors++;
-    if (error == RPC_OVERLOADED)
-        overload_refused(&node->overload, node->now_us);
-    if (node->now_ms < node->refused_log_ms[error])
-        return;
-    node->refused_log_ms[error] = node->now_ms + REFUSED_LOG_MS;
-    address_text(&from->address, address);
-    effects_log(node->effects, LOG_INFO, "request-refused code=%s client=%s reason=\"%s\"",
-                rpc_error_text(error), address, effects_quote(message).text);
-}
-
-/* Whatever is wrong with this attempt, an earlier one may have been carried out, or will be. */
-static struct rpc_details tell_of_attempts(const struct request *request,
-                                           const struct rpc_details *details)
-{
-    struct rpc_details told = *details;
-
-    if (request->method == RPC_GET)
-        told.may_apply = -1;
-    else if (request->forward_lost || request->options.retry)
-        told.may_apply = 1;
-    assert(request->method == RPC_GET || told.may_apply >= 0);
-    return told;
-}
-
-void request_fail(struct node *node, struct request *request, enum rpc_error error,
-                  const struct rpc_details *details, const char *format, ...)
-{
-    struct rpc_details told = tell_of_attempts(request, details);
-    CLEANUP(buffer_fini) struct buffer answer = {0};
-    char message[RPC_MESSAGE_SIZE_MAX];
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(message, sizeof(message), format, arguments);
-    va_end(arguments);
-    if (error == RPC_UNAVAILABLE && node->alone)
-        (void)snprintf(message + strlen(message), sizeof(message) - strlen(message),
-                       "; this node is probably cut off from all others: use another");
-    rpc_error_encode(&answer, request->id, error, message, &told);
-    client_note_error(node, error, message, request->client);
-    request_note_end(node, request, error);
-    send_answer(node, request, &answer, false, (struct after){0}); /* no state: waits for no disk */
-}
-
-void request_refuse(struct node *node, struct request *request, enum message_outcome outcome)
-{
-    struct message reply = {
-        .kind = MESSAGE_FORWARDED, .id = request->link_call, .outcome = outcome};
-
-    assert(request->forwarded_here && !request->answered);
-    request->answered = true;
-    node->counters.operations[METRICS_FORWARD][outcome]++;
-    link_send(node, request->link, &reply, (struct after){0});
-    discharge(node, request, 0, false);
-}
-
-static void abandon_calls(struct request *request)
-{
-    for (unsigned i = 0; i < request->list.count; i++) {
-        if (request->get_calls[i])
-            call_abandon(TAKE(request->get_calls[i]));
-        if (request->put_calls[i])
-            call_abandon(TAKE(request->put_calls[i]));
-    }
-    if (request->forward_call)
-        call_abandon(TAKE(request->forward_call));
-}
-
-/* Keeps the buffer for the next request, unless it is large. */
-static void spare_buffer(struct buffer *buffer)
-{
-    if (buffer->capacity > SPARE_BUFFER_MAX)
-        buffer_fini(buffer);
-    buffer_clear(buffer);
-}
-
-static void memory_free(struct request *request)
-{
-    get_coordinator_fini(&request->get);
-    context_fini(&request->context);
-    buffer_fini(&request->block);
-    buffer_fini(&request->object);
-    buffer_fini(&request->body);
-    mem_free(request);
-}
-
-static void request_free(struct node *node, struct request *request)
-{
-    assert(request->answered && request->busy == 0);
-    timers_cancel(&node->timers, &request->timer);
-    request_unqueue(node, request);
-    request_put_wait_end(node, request);
-    abandon_calls(request);
-    if (request->previous)
-        request->previous->next = request->next;
-    else
-        node->first_request = request->next;
-    if (request->next)
-        request->next->previous = request->previous;
-    node->request_count--;
-    assert(node->inflight_bytes >= request->held);
-    node->inflight_bytes -= request->held;
-    if (node->spare_count == SPARE_MAX) {
-        memory_free(request);
-        return;
-    }
-    get_coordinator_clear(&request->get);
-    context_clear(&request->context);
-    spare_buffer(&request->block);
-    spare_buffer(&request->object);
-    spare_buffer(&request->body);
-    request->next = node->spare_request;
-    node->spare_request = request;
-    node->spare_count++;
-}
-
-void request_release(struct node *node, struct request *request)
-{
-    request->done = true;
-    if (request->busy == 0)
-        request_free(node, request);
-    else if (request->forward_call) /* it is answered, and only the own disk still has it */
-        call_abandon(TAKE(request->forward_call));
-}
-
-uint32_t request_remaining_ms(const struct node *node, const struct request *request)
-{
-    uint64_t deadline = request->deadline_ms;
-
-    return deadline > node->now_ms ? (uint32_t)(deadline - node->now_ms) : 1;
-}
-
-struct peer *request_peer(const struct node *node, const struct request *request, unsigned target)
-{
-    const struct member_peers *peers = &node->member_peers[request->list.member[target]];
-
-    assert(target < request->list.count);
-    return peers->at[request->partition % peers->loops];
-}
-
-bool request_target_down(const struct node *node, const struct request *request, unsigned target)
-{
-    return (int)target != request->self && !peer_usable(request_peer(node, request, target));
-}
-
-/* When the request must be looked at next: to hedge, at half of its time, at its deadline. */
-void request_arm(struct node *node, struct request *request)
-{
-    uint64_t at_ms = request->half_told ? request->deadline_ms : request->half_ms;
-
-    if (request->stage == REQUEST_READING && !request->hedged) {
-        uint64_t p95_us = 0;
-
-        for (unsigned i = 0; i < request->list.count; i++)
-            if (request->get_calls[i])
-                p95_us = MAX(p95_us, request->get_calls[i]->lane->peer->latency.p95_us);
-        at_ms = MIN(at_ms, node->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1));
-    }
-    if (at_ms <= node->now_ms)
-        at_ms = node->now_ms + LATE_MS;
-    timers_set(&node->timers, &request->timer, at_ms);
-}
-
-void requests_client_open(struct node *node, const struct event *event)
-{
-    struct client *client = mem_alloc(sizeof(*client));
-
-    client->id = event->from;
-    client->address = event->address;
-    client->expected[false] = EXPECTED_BYTES;
-    client->expected[true] = EXPECTED_BLIND_BYTES;
-    client->token = -1;
-    map_set(&node->clients, client->id, client);
-    authorize_tell(node, client);
-}
-
-void requests_client_finished(struct node *node, const struct event *event)
-{
-    struct client *client = map_get(&node->clients, event->from);
-
-    if (!client)
-        return;
-    client->finished = true;
-    close_if_finished(node, client);
-}
-
-void requests_client_closed(struct node *node, const struct event *event)
-{
-    mem_free(map_remove(&node->clients, event->from));
-}
-
-void requests_close_clients(struct node *node)
-{
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&node->clients, &cursor, &entry))
-        effects_add(node->effects, &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = entry.key},
-                    bytes_of(NULL, 0));
-}
-
 void requests_reply(struct node *node, struct call *call, const struct message *message)
 {
     struct request *request = call->owner;
@@ -539,9 +157,62 @@ void requests_fini(struct node *node)
         struct request *spare = node->spare_request;
 
         node->spare_request = spare->next;
-        memory_free(spare);
+        request_memory_free(spare);
     }
     while (map_next(&node->clients, &cursor, &entry))
         mem_free(entry.value);
     map_fini(&node->clients);
+}
+
+static void own_copy_is_there(struct node *node, struct request *request, bool failed)
+{
+    struct put_event event = {.kind = failed ? PUT_FAILED : PUT_ACK,
+                              .target = (unsigned)request->self,
+                              .durable = request->waits_synced,
+                              .outcome = MESSAGE_DISK_FAILED};
+
+    request_put_wait_end(node, request);
+    request_put_event(node, request, &event);
+}
+
+void requests_durable(struct node *node)
+{
+    bool failed = node->disk_failed;
+
+    while (node->first_written && (failed || node->first_written->written <= node->written))
+        own_copy_is_there(node, node->first_written, failed);
+    while (node->first_synced && (failed || node->first_synced->written <= node->synced))
+        own_copy_is_there(node, node->first_synced, failed);
+}
+
+void request_route(struct node *node, struct request *request)
+{
+    request->position =
+        ring_position(node->layout->parameters.ring_seed, request->bucket, request->key);
+    request->partition = layout_partition(node->layout, request->position);
+    layout_preflist(node->layout, request->partition, &request->list);
+    for (unsigned i = 0; i < request->list.count; i++) {
+        if ((int)request->list.member[i] == node->self_member)
+            request->self = (int)i;
+        request->get_calls[i] = request->put_calls[i] = NULL;
+    }
+    if (!options_resolve(node, request)) {
+        request_release(node, request);
+        return;
+    }
+    if (request->method == RPC_GET) {
+        if (request_open_context(node, request))
+            request_get_start(node, request); /* which arms it */
+        return;
+    }
+    request_arm(node, request);
+    if (request->self >= 0 && request->self < (int)request->list.owner_count) {
+        request_put_start(node, request);
+    } else if (request->options.overwrite && !request->options.lww) {
+        request->reads_for_owner = true;
+        request_name(node, request);
+        request_get_start(node, request);
+    } else {
+        request_forward(node, request);
+    }
 }

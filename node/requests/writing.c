@@ -11,152 +11,6 @@
 /* By how much a value must have expired before a write gives it up: clocks differ. */
 enum { EXPIRED_MS = 60000 };
 
-/* --- waiting for the own copy -------------------------------------------------------------- */
-
-static void wait_begin(struct node *node, struct request *request, bool synced)
-{
-    struct request **first = synced ? &node->first_synced : &node->first_written;
-    struct request **last = synced ? &node->last_synced : &node->last_written;
-
-    if (synced) {
-        effects_add(node->effects,
-                    &(struct effect){.kind = EFFECT_DISK_SYNC,
-                                     .after = {.write = request->written, .synced = true}},
-                    bytes_of(NULL, 0));
-    }
-    request->waits_synced = synced;
-    request->waits_written = !synced;
-    request->wait_next = NULL;
-    request->wait_previous = *last;
-    if (*last)
-        (*last)->wait_next = request;
-    else
-        *first = request;
-    *last = request;
-}
-
-void request_put_wait_end(struct node *node, struct request *request)
-{
-    struct request **first = request->waits_synced ? &node->first_synced : &node->first_written;
-    struct request **last = request->waits_synced ? &node->last_synced : &node->last_written;
-
-    if (!request->waits_synced && !request->waits_written)
-        return;
-    if (request->wait_previous)
-        request->wait_previous->wait_next = request->wait_next;
-    else
-        *first = request->wait_next;
-    if (request->wait_next)
-        request->wait_next->wait_previous = request->wait_previous;
-    else
-        *last = request->wait_previous;
-    request->waits_written = request->waits_synced = false;
-}
-
-static void own_copy_is_there(struct node *node, struct request *request, bool failed)
-{
-    struct put_event event = {.kind = failed ? PUT_FAILED : PUT_ACK,
-                              .target = (unsigned)request->self,
-                              .durable = request->waits_synced,
-                              .outcome = MESSAGE_DISK_FAILED};
-
-    request_put_wait_end(node, request);
-    request_put_event(node, request, &event);
-}
-
-void requests_durable(struct node *node)
-{
-    bool failed = node->disk_failed;
-
-    while (node->first_written && (failed || node->first_written->written <= node->written))
-        own_copy_is_there(node, node->first_written, failed);
-    while (node->first_synced && (failed || node->first_synced->written <= node->synced))
-        own_copy_is_there(node, node->first_synced, failed);
-}
-
-/* --- the answer ------------------------------------------------------------------------------ */
-
-static void answer_put(struct node *node, struct request *request)
-{
-    struct buffer *answer = request_answer_begin(node, request);
-
-    pack_map(answer,
-             4U + request->options.return_body + request->options.lww + request->options.explain);
-    pack_str(answer, "layout");
-    pack_uint(answer, node->layout->digest);
-    pack_str(answer, "siblings");
-    pack_uint(answer, request->siblings);
-    pack_str(answer, "acks");
-    pack_map(answer, 3);
-    pack_str(answer, "owners");
-    pack_uint(answer, request->put.acks.owners);
-    pack_str(answer, "fallbacks");
-    pack_uint(answer, request->put.acks.fallbacks);
-    pack_str(answer, "durable");
-    pack_uint(answer, request->put.acks.durable);
-    pack_raw(answer, buffer_bytes(&request->body));
-    if (request->options.explain)
-        request_explain_put(node, request, answer);
-    request_answer(node, request, answer);
-}
-
-static void fail_put(struct node *node, struct request *request)
-{
-    static const struct {
-        const char *option, *who;
-    } lacks[] = {[PUT_LACKS_W] = {"w", "nodes"},
-                 [PUT_LACKS_PW] = {"pw", "owners"},
-                 [PUT_LACKS_DW] = {"dw", "disks"}};
-    const struct put_coordinator *put = &request->put;
-    struct rpc_details details = {(int)put->needed, (int)put->got, 1, RETRY_LATER_MS};
-    const bool late = put->outcome == PUT_E_TIMEOUT;
-
-    request_fail(node, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
-                 "%s=%u %s; %s that %s it: %u", lacks[put->lacks].option, put->needed,
-                 late ? "was not met in time" : "cannot be met", lacks[put->lacks].who,
-                 late ? "took" : "can take", put->got);
-}
-
-/* What a get would show: expired versions, and those that say deleted, are none. */
-static uint32_t count_siblings(const struct node *node, const struct object *object)
-{
-    const struct version *few[REQUEST_FEW_VERSIONS], **shown = few;
-    CLEANUP(mem_freep) const struct version **more = NULL;
-
-    if (object->version_count > ARRAY_SIZE(few)) {
-        more = mem_alloc(object->version_count * sizeof(struct version *));
-        shown = more;
-    }
-    return object_shown(object, node->wall_ms, false, shown);
-}
-
-/* Packs what the answer says about the object while it is at hand. R-context: a context only when
- * the client knows everything that it covers; a retry may find its version replaced by others. */
-static void describe(struct node *node, struct request *request, const struct object *object)
-{
-    bool alone = object->version_count == 1 &&
-                 request_id_same_name(&object->versions[0].request_id, &request->name);
-    bool knows = alone || request->options.return_body;
-
-    request->siblings = count_siblings(node, object);
-    buffer_clear(&request->body);
-    pack_str(&request->body, "context");
-    if (request->method == RPC_DELETE && request->options.context.data)
-        pack_bin(&request->body, request->options.context);
-    else if (request->method == RPC_DELETE && !request->was_applied && !request->options.lww)
-        request_pack_context(node, request, &request->get.merged, &request->body);
-    else if (request->method == RPC_PUT && knows)
-        request_pack_context(node, request, object, &request->body);
-    else
-        pack_nil(&request->body);
-    if (request->options.return_body)
-        request_pack_values(node, request, object, &request->body);
-    if (request->options.lww) {
-        pack_str(&request->body, "timestamp_us");
-        pack_uint(&request->body, lww_us_of_stamp(object_stamp(object)));
-    }
-}
-
 /* --- the own copy ---------------------------------------------------------------------------- */
 
 static void fail_local(struct node *node, struct request *request, enum rpc_error error,
@@ -304,7 +158,7 @@ static void write_local(struct node *node, struct request *request,
         fail_store(node, request, REPLICA_E_MEMORY);
         return;
     }
-    describe(node, request, object);
+    answer_describe_put(node, request, object);
     if (object_empty(object) && request_mints(request)) {
         fail_local(node, request, RPC_UNAVAILABLE,
                    "this put was applied before, and no node that can be reached has it");
@@ -321,7 +175,7 @@ static void write_local(struct node *node, struct request *request,
     put_coordinator_init(&request->put, &options, &request->list, (unsigned)request->self, down);
     request->put_started = true;
     request_put_event(node, request, &start);
-    wait_begin(node, request, request->dw > 0);
+    request_wait_for_disk(node, request, request->dw > 0);
 }
 
 static void write_run(struct node *node, struct replica_op *op, int outcome,
@@ -458,7 +312,7 @@ static uint32_t put_step(struct node *node, struct request *request, struct put_
     if (effects.answer && request->put.outcome == PUT_OK)
         answer_put(node, request);
     else if (effects.answer)
-        fail_put(node, request);
+        answer_put_failed(node, request);
     return failed;
 }
 

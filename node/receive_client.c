@@ -68,3 +68,58 @@ void reload_event(struct node *node, const struct event *event)
         answer(node, event);
     }
 }
+
+/* hello, ping, status, locate and layout are answered at once, whatever the node's state. */
+bool answer_local(struct node *node, const struct client *client, const struct rpc_request *request,
+                  struct buffer *answer)
+{
+    rpc_answer_begin(answer, request->id);
+    switch (request->method) {
+    case RPC_HELLO:
+        status_pack_hello(node, client, answer);
+        return true;
+    case RPC_PING:
+        pack_map(answer, request->options.clock);
+        if (request->options.clock) {
+            pack_str(answer, "clock_ms");
+            pack_uint(answer, node->now_ms);
+        }
+        return true;
+    case RPC_STATUS:
+        status_pack(node, authorize_token(node, client), answer);
+        return true;
+    case RPC_LAYOUT:
+    case RPC_LOCATE:
+    case RPC_REPAIR:
+        if (!node->layout) {
+            buffer_clear(answer);
+            rpc_error_encode(answer, request->id, RPC_NOT_READY,
+                             "this node knows no layout yet; try again or ask another node",
+                             &RPC_NO_DETAILS);
+        } else if (request->method == RPC_REPAIR) {
+            survey_demand_all(node);
+            pack_map(answer, 0);
+        } else if (request->method == RPC_LAYOUT) {
+            status_pack_layout(node, answer);
+        } else {
+            status_pack_locate(node, request->bucket, request->key, answer);
+        }
+        return true;
+    case RPC_GET:
+    case RPC_PUT:
+    case RPC_DELETE:
+    case RPC_RELOAD:
+        return false;
+    }
+    return false;
+}
+
+void receive_client_garbage(struct node *node, const struct event *event)
+{
+    char address[ADDRESS_TEXT_SIZE];
+
+    node->counters.garbage++;
+    address_text(&event->address, address);
+    effects_log(node->effects, LOG_INFO, "client-refused client=%s reason=\"%.*s\"", address,
+                (int)event->bytes.size, (const char *)event->bytes.data);
+}

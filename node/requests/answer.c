@@ -1,0 +1,394 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Packs and sends answers and errors. Every request is answered exactly once. */
+#include "node/requests/lww.h"
+#include "node/requests/request.h"
+#include "proto/memory.h"
+#include "proto/token.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum {
+    FAILED_BYTES = 64 << 10,
+    ANSWER_KEPT_MAX = 64 << 10,
+    ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* so that any node may hand it on */
+};
+
+/* A request of a few bytes may take megabytes until it is answered, so what one took the client's
+ * next ones must be expected to take; that falls again by half with each that takes less. One that
+ * failed may have been spared the most of it, so it does not pass for a very small one. */
+static uint64_t expect(uint64_t expected, uint64_t taken, bool done)
+{
+    if (!done)
+        taken = MAX(taken, MIN(expected, (uint64_t)FAILED_BYTES));
+    return MAX(taken, expected / 2);
+}
+
+static void discharge(struct node *node, struct request *request, size_t answer_size, bool done)
+{
+    struct client *client = map_get(&node->clients, request->client);
+    uint64_t taken = request->held - request->charged + answer_size;
+
+    if (client) {
+        client->known = true;
+        assert(client->bytes >= request->charged + request->expected);
+        client->bytes -= request->charged + request->expected;
+        client->expected[request->blind] = expect(client->expected[request->blind], taken, done);
+        client_answered(node, client);
+    }
+    overload_answered(&node->overload, done, node->now_us);
+    assert(!request->begun || node->expected_bytes >= request->expected);
+    node->expected_bytes -= request->begun ? request->expected : 0;
+    request->charged = request->expected = 0;
+}
+
+struct buffer *answer_buffer(struct node *node)
+{
+    if (node->answer.capacity > ANSWER_KEPT_MAX)
+        buffer_fini(&node->answer);
+    buffer_clear(&node->answer);
+    return &node->answer;
+}
+
+struct buffer *request_answer_begin(struct node *node, const struct request *request)
+{
+    struct buffer *answer = answer_buffer(node);
+
+    rpc_answer_begin(answer, request->id);
+    return answer;
+}
+
+static void send_answer(struct node *node, struct request *request, const struct buffer *buffer,
+                        bool done, struct after after)
+{
+    struct message reply = {
+        .kind = MESSAGE_FORWARDED, .id = request->link_call, .payload = buffer_bytes(buffer)};
+
+    assert(!request->answered);
+    request->answered = true;
+    if (request->link)
+        link_send(node, request->link, &reply, after);
+    else
+        client_send(node, request->client, buffer, after);
+    discharge(node, request, buffer->size, done);
+}
+
+/* A write was done, and only what it would show does not fit. */
+static void fail_oversized(struct node *node, struct request *request)
+{
+    const struct rpc_details details = {-1, -1, 1, -1};
+
+    request_fail(node, request, RPC_TOO_LARGE, &details,
+                 "the values of this key are together larger than an answer may be; a get with "
+                 "`head` gives the context with which one value replaces them all");
+}
+
+/* What the coordinator, another node or loop, said to this node's client. */
+static enum rpc_error note_answer(struct node *node, const struct request *request,
+                                  struct bytes answer)
+{
+    enum rpc_error error = rpc_answer_code(answer);
+    char message[RPC_MESSAGE_SIZE_MAX];
+    struct rpc_response response;
+
+    if (error != RPC_OK && rpc_response_decode(answer, &response) == 0) {
+        (void)snprintf(message, sizeof(message), "%.*s", (int)response.message.size,
+                       (const char *)response.message.data);
+        client_note_error(node, error, message, request->client);
+    }
+    return error;
+}
+
+void request_answer(struct node *node, struct request *request, const struct buffer *buffer)
+{
+    enum rpc_error error = RPC_OK;
+
+    if (buffer->size > ANSWER_SIZE_MAX) {
+        fail_oversized(node, request);
+        return;
+    }
+    if (request->stage == REQUEST_FORWARDED)
+        error = note_answer(node, request, buffer_bytes(buffer));
+    request_note_end(node, request, error);
+    send_answer(node, request, buffer, true, node_after(node, false));
+}
+
+/* Whatever is wrong with this attempt, an earlier one may have been carried out, or will be. */
+static struct rpc_details tell_of_attempts(const struct request *request,
+                                           const struct rpc_details *details)
+{
+    struct rpc_details told = *details;
+
+    if (request->method == RPC_GET)
+        told.may_apply = -1;
+    else if (request->forward_lost || request->options.retry)
+        told.may_apply = 1;
+    assert(request->method == RPC_GET || told.may_apply >= 0);
+    return told;
+}
+
+void request_fail(struct node *node, struct request *request, enum rpc_error error,
+                  const struct rpc_details *details, const char *format, ...)
+{
+    struct rpc_details told = tell_of_attempts(request, details);
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+    char message[RPC_MESSAGE_SIZE_MAX];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(message, sizeof(message), format, arguments);
+    va_end(arguments);
+    if (error == RPC_UNAVAILABLE && node->alone)
+        (void)snprintf(message + strlen(message), sizeof(message) - strlen(message),
+                       "; this node is probably cut off from all others: use another");
+    rpc_error_encode(&answer, request->id, error, message, &told);
+    client_note_error(node, error, message, request->client);
+    request_note_end(node, request, error);
+    send_answer(node, request, &answer, false, (struct after){0}); /* no state: waits for no disk */
+}
+
+void request_refuse(struct node *node, struct request *request, enum message_outcome outcome)
+{
+    struct message reply = {
+        .kind = MESSAGE_FORWARDED, .id = request->link_call, .outcome = outcome};
+
+    assert(request->forwarded_here && !request->answered);
+    request->answered = true;
+    node->counters.operations[METRICS_FORWARD][outcome]++;
+    link_send(node, request->link, &reply, (struct after){0});
+    discharge(node, request, 0, false);
+}
+
+/* --- gets --- */
+
+void request_pack_values(struct node *node, const struct request *request,
+                         const struct object *object, struct buffer *buffer)
+{
+    const struct version *few[REQUEST_FEW_VERSIONS], **shown = few;
+    CLEANUP(mem_freep) const struct version **more = NULL;
+    bool head = request->options.head;
+    unsigned count;
+
+    if (object->version_count > ARRAY_SIZE(few)) {
+        more = mem_alloc(object->version_count * sizeof(struct version *));
+        shown = more;
+    }
+    count = object_shown(object, node->wall_ms, request->options.lww, shown);
+    if (head) {
+        pack_str(buffer, "siblings");
+        pack_uint(buffer, count);
+    }
+    pack_str(buffer, head ? "sizes" : "values");
+    pack_array(buffer, count);
+    for (unsigned i = 0; i < count; i++) {
+        if (head)
+            pack_uint(buffer, shown[i]->value.size);
+        else
+            pack_bin(buffer, shown[i]->value);
+    }
+}
+
+void request_pack_context(struct node *node, const struct request *request,
+                          const struct object *object, struct buffer *buffer)
+{
+    struct context *context = &node->shown;
+
+    if (object_empty(object) || !object_within_limits(object)) {
+        pack_nil(buffer);
+        return;
+    }
+    context_of(context, object);
+    pack_bin_head(buffer, token_size(context));
+    token_seal(&node->keys, request->bucket, request->key, context, buffer);
+    context_clear(context);
+}
+
+void answer_get(struct node *node, struct request *request)
+{
+    struct buffer *answer = request_answer_begin(node, request);
+    const struct get_coordinator *get = &request->get;
+    bool head = request->options.head;
+
+    pack_map(answer, 4U + head + request->options.explain);
+    request_pack_values(node, request, &get->merged, answer);
+    pack_str(answer, "context");
+    request_pack_context(node, request, &get->merged, answer);
+    pack_str(answer, "answers");
+    pack_map(answer, 3);
+    pack_str(answer, "owners");
+    pack_uint(answer, get->answers.owners);
+    pack_str(answer, "fallbacks");
+    pack_uint(answer, get->answers.fallbacks);
+    pack_str(answer, "unknown");
+    pack_uint(answer, get->answers.unknown);
+    pack_str(answer, "layout");
+    pack_uint(answer, node->layout->digest);
+    if (request->options.explain)
+        request_explain_get(node, request, answer);
+    histogram_add(&node->counters.siblings[0], &histogram_count, get->merged.version_count);
+    histogram_add(&node->counters.get_bytes, &histogram_bytes, answer->size);
+    request_answer(node, request, answer);
+}
+
+/* Where r was met, pr was not; or the values are lacking that a digest told of. */
+static void fail_quorum(struct node *node, struct request *request, struct rpc_details *details,
+                        const char *lacking)
+{
+    const bool late = request->get.outcome == GET_E_TIMEOUT;
+    const bool owners = details->got >= details->needed;
+
+    if (owners) {
+        details->needed = (int)request->pr;
+        details->got = (int)get_coordinator_owners(&request->get);
+    }
+    if (details->got >= details->needed) {
+        request_fail(node, request, RPC_TIMEOUT, details, "the values did not arrive in time%s",
+                     lacking);
+        return;
+    }
+    request_fail(node, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, details,
+                 "%s=%d %s; %s that answered: %d%s", owners ? "pr" : "r", details->needed,
+                 late ? "was not met in time" : "cannot be met", owners ? "owners" : "nodes",
+                 details->got, lacking);
+}
+
+/* An operator should not have to guess why nodes that answer are not enough (R-vote). */
+static void name_catching_up(const struct node *node, const struct request *request,
+                             struct buffer *ret_words)
+{
+    const char *before = "; catching up, so that they do not count as owners: ";
+
+    for (unsigned i = 0; i < request->get.count; i++) {
+        const struct get_target *target = &request->get.targets[i];
+        const char *name = node->layout->members[request->list.member[i]].name;
+
+        if (!target->owner || target->caught_up || target->state <= GET_ASKED ||
+            target->state == GET_REFUSED)
+            continue;
+        buffer_append(ret_words, before, strlen(before));
+        buffer_append(ret_words, name, strlen(name));
+        before = ", ";
+    }
+    buffer_append_u8(ret_words, 0);
+}
+
+void answer_get_failed(struct node *node, struct request *request)
+{
+    CLEANUP(buffer_fini) struct buffer words = {0};
+    struct rpc_details details = {(int)request->r, (int)get_coordinator_counted(&request->get), -1,
+                                  RETRY_LATER_MS};
+    const struct rpc_details nothing_done = {-1, -1, 0, -1};
+    const char *lacking;
+
+    name_catching_up(node, request, &words);
+    lacking = (const char *)words.data;
+    switch (request->get.outcome) {
+    case GET_OK:
+        assert(false);
+        break;
+    case GET_E_UNAVAILABLE:
+    case GET_E_TIMEOUT:
+        fail_quorum(node, request, &details, lacking);
+        break;
+    case GET_E_INCOMPLETE:
+        details.got = (int)get_coordinator_owners(&request->get);
+        request_fail(node, request, RPC_INCOMPLETE, &details,
+                     "nothing was found, but fewer than r=%u owners could say so%s", request->r,
+                     lacking);
+        break;
+    case GET_E_STALE:
+        request_fail(node, request, RPC_STALE, &details,
+                     "no owner that can be reached has what the given context covers");
+        break;
+    case GET_E_TOO_LARGE:
+        request_fail(node, request, RPC_TOO_LARGE, &nothing_done,
+                     "the replicas together have more of this key than an object may hold; resolve "
+                     "its siblings: get with r=1, put one value with the context, and again until "
+                     "all can be read");
+        break;
+    }
+}
+
+/* --- puts and deletes --- */
+
+void answer_put(struct node *node, struct request *request)
+{
+    struct buffer *answer = request_answer_begin(node, request);
+
+    pack_map(answer,
+             4U + request->options.return_body + request->options.lww + request->options.explain);
+    pack_str(answer, "layout");
+    pack_uint(answer, node->layout->digest);
+    pack_str(answer, "siblings");
+    pack_uint(answer, request->siblings);
+    pack_str(answer, "acks");
+    pack_map(answer, 3);
+    pack_str(answer, "owners");
+    pack_uint(answer, request->put.acks.owners);
+    pack_str(answer, "fallbacks");
+    pack_uint(answer, request->put.acks.fallbacks);
+    pack_str(answer, "durable");
+    pack_uint(answer, request->put.acks.durable);
+    pack_raw(answer, buffer_bytes(&request->body));
+    if (request->options.explain)
+        request_explain_put(node, request, answer);
+    request_answer(node, request, answer);
+}
+
+void answer_put_failed(struct node *node, struct request *request)
+{
+    static const struct {
+        const char *option, *who;
+    } lacks[] = {[PUT_LACKS_W] = {"w", "nodes"},
+                 [PUT_LACKS_PW] = {"pw", "owners"},
+                 [PUT_LACKS_DW] = {"dw", "disks"}};
+    const struct put_coordinator *put = &request->put;
+    struct rpc_details details = {(int)put->needed, (int)put->got, 1, RETRY_LATER_MS};
+    const bool late = put->outcome == PUT_E_TIMEOUT;
+
+    request_fail(node, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
+                 "%s=%u %s; %s that %s it: %u", lacks[put->lacks].option, put->needed,
+                 late ? "was not met in time" : "cannot be met", lacks[put->lacks].who,
+                 late ? "took" : "can take", put->got);
+}
+
+/* What a get would show: expired versions, and those that say deleted, are none. */
+static uint32_t count_siblings(const struct node *node, const struct object *object)
+{
+    const struct version *few[REQUEST_FEW_VERSIONS], **shown = few;
+    CLEANUP(mem_freep) const struct version **more = NULL;
+
+    if (object->version_count > ARRAY_SIZE(few)) {
+        more = mem_alloc(object->version_count * sizeof(struct version *));
+        shown = more;
+    }
+    return object_shown(object, node->wall_ms, false, shown);
+}
+
+/* Packs what the answer says about the object while it is at hand. R-context: a context only when
+ * the client knows everything that it covers; a retry may find its version replaced by others. */
+void answer_describe_put(struct node *node, struct request *request, const struct object *object)
+{
+    bool alone = object->version_count == 1 &&
+                 request_id_same_name(&object->versions[0].request_id, &request->name);
+    bool knows = alone || request->options.return_body;
+
+    request->siblings = count_siblings(node, object);
+    buffer_clear(&request->body);
+    pack_str(&request->body, "context");
+    if (request->method == RPC_DELETE && request->options.context.data)
+        pack_bin(&request->body, request->options.context);
+    else if (request->method == RPC_DELETE && !request->was_applied && !request->options.lww)
+        request_pack_context(node, request, &request->get.merged, &request->body);
+    else if (request->method == RPC_PUT && knows)
+        request_pack_context(node, request, object, &request->body);
+    else
+        pack_nil(&request->body);
+    if (request->options.return_body)
+        request_pack_values(node, request, object, &request->body);
+    if (request->options.lww) {
+        pack_str(&request->body, "timestamp_us");
+        pack_uint(&request->body, lww_us_of_stamp(object_stamp(object)));
+    }
+}

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Completes the options of a request from its bucket's defaults, and refuses those that do not fit
+ * the cluster. proto/rpc_options.c has already refused unknown names and wrong types. */
+#include "node/requests/request.h"
+#include "proto/token.h"
+
+void options_apply_defaults(const struct node *node, struct request *request)
+{
+    struct rpc_options *options = &request->options;
+
+    for (unsigned i = 0; i < node->config.bucket_count; i++) {
+        const struct node_bucket *bucket = &node->config.buckets[i];
+        const struct rpc_options *d = &bucket->options;
+        uint32_t from = d->set & ~options->set;
+
+        if (!bytes_equal(bytes_of_string(bucket->name), request->bucket))
+            continue;
+        options->n = from & RPC_OPTION_N ? d->n : options->n;
+        options->r = from & RPC_OPTION_R ? d->r : options->r;
+        options->w = from & RPC_OPTION_W ? d->w : options->w;
+        options->pr = from & RPC_OPTION_PR ? d->pr : options->pr;
+        options->pw = from & RPC_OPTION_PW ? d->pw : options->pw;
+        options->dw = from & RPC_OPTION_DW ? d->dw : options->dw;
+        options->sloppy = from & RPC_OPTION_SLOPPY ? d->sloppy : options->sloppy;
+        options->lww = from & RPC_OPTION_LWW ? d->lww : options->lww;
+        options->notfound_ok =
+            from & RPC_OPTION_NOTFOUND_OK ? d->notfound_ok : options->notfound_ok;
+        options->timeout_ms = from & RPC_OPTION_TIMEOUT_MS ? d->timeout_ms : options->timeout_ms;
+        options->ttl_ms = from & RPC_OPTION_TTL_MS ? d->ttl_ms : options->ttl_ms;
+    }
+}
+
+static int32_t resolve(int32_t value, unsigned n)
+{
+    switch (value) {
+    case RPC_QUORUM_ONE:
+        return 1;
+    case RPC_QUORUM_MAJORITY:
+        return (int32_t)n / 2 + 1;
+    case RPC_QUORUM_ALL:
+        return (int32_t)n;
+    default:
+        return value;
+    }
+}
+
+static bool resolve_option(struct node *node, struct request *request, enum rpc_option option,
+                           const char *name, int32_t value, unsigned *ret_value)
+{
+    int32_t least = name[0] == 'p' || name[0] == 'd' ? 0 : 1;
+    int32_t resolved = resolve(value, request->n);
+
+    if (!(request->options.set & option))
+        resolved = MIN(resolved, (int32_t)request->n);
+    if (resolved < least || resolved > (int32_t)request->n) {
+        struct rpc_details details = {-1, -1, 0, -1};
+
+        request_fail(node, request, RPC_BAD_REQUEST, &details,
+                     "`%s` is %d; it must be %d to %u, the number of copies of the key (n)", name,
+                     resolved, least, request->n);
+        return false;
+    }
+    *ret_value = (unsigned)resolved;
+    return true;
+}
+
+bool options_resolve(struct node *node, struct request *request)
+{
+    const struct rpc_options *options = &request->options;
+    unsigned owners = request->list.owner_count;
+
+    request->n = owners;
+    if (options->n != 0 &&
+        !resolve_option(node, request, RPC_OPTION_N, "n", options->n, &request->n))
+        return false;
+    return resolve_option(node, request, RPC_OPTION_R, "r", options->r, &request->r) &&
+           resolve_option(node, request, RPC_OPTION_W, "w", options->w, &request->w) &&
+           resolve_option(node, request, RPC_OPTION_PR, "pr", options->pr, &request->pr) &&
+           resolve_option(node, request, RPC_OPTION_PW, "pw", options->pw, &request->pw) &&
+           resolve_option(node, request, RPC_OPTION_DW, "dw", options->dw, &request->dw);
+}
+
+bool request_open_context(struct node *node, struct request *request)
+{
+    struct rpc_details details = {-1, -1, 0, -1};
+    int r;
+
+    if (!request->options.context.data)
+        return true;
+    r = token_open(&node->keys, request->bucket, request->key, request->options.context,
+                   &request->context);
+    request->has_context = r == 0;
+    if (r == TOKEN_E_EXPIRED) {
+        request_fail(node, request, RPC_CONTEXT_EXPIRED, &details,
+                     "the context was made under a key that is gone; read again");
+    } else if (r != 0) {
+        request_fail(node, request, RPC_BAD_REQUEST, &details,
+                     "`context` is not one that this cluster gave out for this bucket and key");
+    }
+    if (r != 0)
+        request_release(node, request);
+    return r == 0;
+}
