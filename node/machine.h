@@ -458,10 +458,6 @@ void requests_client_open(struct node *node, const struct event *event);
 void requests_client_finished(struct node *node, const struct event *event);
 void requests_client_closed(struct node *node, const struct event *event);
 void requests_forward(struct node *node, struct link *link, const struct message *message);
-void requests_reply(struct node *node, struct call *call, const struct message *message);
-void requests_failed(struct node *node, struct call *call, unsigned outcome);
-void requests_down(struct node *node, struct call *call);
-void requests_timer(struct node *node, struct timer *timer);
 void requests_durable(struct node *node); /* `written` or `synced` moved */
 /* This node's record of the key is unreadable, which keeps others' writes out: fetches it. A copy
  * is `kept_for` an owner, or 0. */
@@ -583,3 +579,7 @@ void history_note_lost(struct node *node);
 void serve_free_ops(struct replica_op *op);
 struct known *cluster_member_add(struct node *node, uint64_t id);
 void client_check_limits(struct node *node, struct client *client);
+void requests_reply(struct node *node, const struct call_for *call, const struct message *message);
+void requests_failed(struct node *node, const struct call_for *call, unsigned outcome);
+void requests_down(struct node *node, const struct call_for *call);
+void requests_wake(struct node *node);

@@ -205,10 +205,8 @@ static void check_ended(struct node *node)
 static void tick(struct node *node)
 {
     const uint64_t gap_ms = node->now_ms - node->ticked_ms;
-    struct timer *timer;
 
-    while ((timer = timers_pop(&node->timers, node->now_ms)))
-        requests_timer(node, timer);
+    requests_wake(node);
     repair_driver_wake(node);
     if (node->now_ms >= handoff_wake_ms(node))
         handoff_wake(node);

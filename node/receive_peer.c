@@ -51,11 +51,14 @@ void peers_message(struct node *node, struct link *link, const struct message *m
 
 void call_fail(struct node *node, struct call *call, unsigned outcome)
 {
+    const struct call_for what = {call->kind, call->owner, call->target};
+
     switch (call->kind) {
     case CALL_GET:
     case CALL_PUT:
     case CALL_FORWARD:
-        requests_failed(node, call, outcome);
+        call_end(node, call);
+        requests_failed(node, &what, outcome);
         break;
     case CALL_EXCHANGE:
         repair_driver_answer(node, NULL);

@@ -156,7 +156,7 @@ void calls_tell_down(struct node *node, struct peer *peer)
 
         if (call &&
             (call->kind == CALL_GET || call->kind == CALL_PUT || call->kind == CALL_FORWARD))
-            requests_down(node, call);
+            requests_down(node, &(struct call_for){call->kind, call->owner, call->target});
     }
 }
 
@@ -187,6 +187,7 @@ static enum message_kind answer_kind(enum call_kind kind)
 bool call_answered(struct node *node, const struct lane *lane, const struct message *message)
 {
     struct call *call = call_find(node, message->id);
+    struct call_for what;
 
     if (!call || call->lane != lane)
         return true;
@@ -198,7 +199,9 @@ bool call_answered(struct node *node, const struct lane *lane, const struct mess
     case CALL_GET:
     case CALL_PUT:
     case CALL_FORWARD:
-        requests_reply(node, call, message);
+        what = (struct call_for){call->kind, call->owner, call->target};
+        call_end(node, call);
+        requests_reply(node, &what, message);
         break;
     case CALL_EXCHANGE:
         repair_driver_answer(node, message);

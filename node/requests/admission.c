@@ -95,23 +95,6 @@ static bool has_room(const struct node *node)
            node->inflight_bytes + node->expected_bytes < node->config.inflight_bytes_max;
 }
 
-static void begin_now(struct node *node, struct request *request)
-{
-    request->begun = true;
-    node->expected_bytes += request->expected;
-    if (request->hop) {
-        request_hop(node, request);
-        return;
-    }
-    if (request->method == RPC_GET)
-        node->counters.gets++;
-    else if (request->method == RPC_PUT)
-        node->counters.puts++;
-    else
-        node->counters.deletes++;
-    request_route(node, request);
-}
-
 void requests_begin_queued(struct node *node)
 {
     while (node->first_queued && has_room(node)) {
@@ -120,7 +103,7 @@ void requests_begin_queued(struct node *node)
 
         request_unqueue(node, request);
         if (map_get(&node->clients, request->client)) {
-            begin_now(node, request);
+            request_begin(node, request);
             continue;
         }
         request_fail(node, request, RPC_TIMEOUT, &details, "its client is gone");
@@ -165,7 +148,7 @@ static void start_request(struct node *node, struct request *request, uint32_t t
     request->half_ms = node->now_ms + MAX(1U, request_remaining_ms(node, request) / 2);
     if (request->expected <= MODEST_BYTES || request->first ||
         (!node->first_queued && has_room(node))) {
-        begin_now(node, request);
+        request_begin(node, request);
         return;
     }
     request->queued = true;

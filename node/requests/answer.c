@@ -128,8 +128,8 @@ static struct rpc_details tell_of_attempts(const struct request *request,
     return told;
 }
 
-void request_fail(struct node *node, struct request *request, enum rpc_error error,
-                  const struct rpc_details *details, const char *format, ...)
+enum request_next request_fail(struct node *node, struct request *request, enum rpc_error error,
+                               const struct rpc_details *details, const char *format, ...)
 {
     struct rpc_details told = tell_of_attempts(request, details);
     CLEANUP(buffer_fini) struct buffer answer = {0};
@@ -146,9 +146,11 @@ void request_fail(struct node *node, struct request *request, enum rpc_error err
     client_note_error(node, error, message, request->client);
     request_note_end(node, request, error);
     send_answer(node, request, &answer, false, (struct after){0}); /* no state: waits for no disk */
+    return REQUEST_ENDS;
 }
 
-void request_refuse(struct node *node, struct request *request, enum message_outcome outcome)
+enum request_next request_refuse(struct node *node, struct request *request,
+                                 enum message_outcome outcome)
 {
     struct message reply = {
         .kind = MESSAGE_FORWARDED, .id = request->link_call, .outcome = outcome};
@@ -158,6 +160,7 @@ void request_refuse(struct node *node, struct request *request, enum message_out
     node->counters.operations[METRICS_FORWARD][outcome]++;
     link_send(node, request->link, &reply, (struct after){0});
     discharge(node, request, 0, false);
+    return REQUEST_ENDS;
 }
 
 /* --- gets --- */

@@ -93,7 +93,7 @@ static void encode_for_owner(struct node *node, struct request *request, unsigne
     rpc_request_encode(&onward, ret_raw);
 }
 
-static void fail_unreachable(struct node *node, struct request *request)
+static enum request_next fail_unreachable(struct node *node, struct request *request)
 {
     struct rpc_details details = {(int)request->w, 0, 0, RETRY_LATER_MS};
     enum rpc_error error = RPC_UNAVAILABLE;
@@ -116,8 +116,7 @@ static void fail_unreachable(struct node *node, struct request *request)
     } else if (request->refusal == MESSAGE_UNREADABLE) {
         why = "the nodes that may coordinate this write cannot read what they have of this key";
     }
-    request_fail(node, request, error, &details, "%s", why);
-    request_release(node, request);
+    return request_fail(node, request, error, &details, "%s", why);
 }
 
 /* R-retry: the first attempt may surface later, so the second must be known as one. And whoever
@@ -169,7 +168,7 @@ static bool nobody_has_room(const struct request *request)
     return full && (request->forward_tried & owners) == owners;
 }
 
-void request_forward(struct node *node, struct request *request)
+enum request_next request_forward(struct node *node, struct request *request)
 {
     int target;
 
@@ -179,67 +178,37 @@ void request_forward(struct node *node, struct request *request)
         if (target < 0 && request->options.sloppy && request->refusal != MESSAGE_OVERLOADED &&
             !nobody_has_room(request))
             target = first_fallback(node, request);
-        if (target >= 0 && target == request->self) {
-            request_put_start(node, request);
-            return;
-        }
-        if (target < 0) {
-            fail_unreachable(node, request);
-            return;
-        }
+        if (target >= 0 && target == request->self)
+            return REQUEST_WRITES;
+        if (target < 0)
+            return fail_unreachable(node, request);
     } while (!forward_to(node, request, (unsigned)target));
     request_arm(node, request);
+    return REQUEST_WAITS;
 }
 
-void request_forward_on(struct node *node, struct request *request, enum message_outcome why)
+enum request_next request_forward_on(struct node *node, struct request *request)
 {
-    request->refusal = why;
+    assert(request->refusal != MESSAGE_DONE);
     /* A refusal says that nothing was done. That is not known if this node lost a forward. */
-    if (request->forwarded_here && request->forward_lost) {
-        fail_unreachable(node, request);
-        return;
-    }
-    if (request->forwarded_here) {
-        request_refuse(node, request, why);
-        request_release(node, request);
-        return;
-    }
+    if (request->forwarded_here && request->forward_lost)
+        return fail_unreachable(node, request);
+    if (request->forwarded_here)
+        return request_refuse(node, request, request->refusal);
     if (request->self >= 0) {
         request->forward_tried |= 1U << request->self;
         request->forwarded_us[request->self] = 0;
     }
     request->self = -1;
-    request_forward(node, request);
+    return REQUEST_FORWARDS;
 }
 
-bool request_forward_slow(struct node *node, struct request *request)
+bool forwarding_finds_owner(const struct node *node, const struct request *request)
 {
-    if (request->stage != REQUEST_WRITING || request->put_started || best_owner(node, request) < 0)
-        return false;
-    request_forward_on(node, request, MESSAGE_OVERLOADED);
-    return true;
+    return best_owner(node, request) >= 0;
 }
 
-bool request_forward_unwritable(struct node *node, struct request *request)
-{
-    bool full = request->method == RPC_PUT && store_floor(node->store) >= STORE_FLOOR_CLIENT;
-
-    if (!node->disk_failed && !full)
-        return false;
-    request_forward_on(node, request, node->disk_failed ? MESSAGE_DISK_FAILED : MESSAGE_DISK_FULL);
-    return true;
-}
-
-static void fail_hop(struct node *node, struct request *request)
-{
-    struct rpc_details details = {-1, -1, request->options.retry, RETRY_SOON_MS};
-
-    request_fail(node, request, RPC_OVERLOADED, &details,
-                 "the loop that has this key has too much under way");
-    request_release(node, request);
-}
-
-void request_hop(struct node *node, struct request *request)
+enum request_next request_hop(struct node *node, struct request *request)
 {
     struct message message = {.kind = MESSAGE_FORWARD,
                               .flags = MESSAGE_HOP,
@@ -253,39 +222,39 @@ void request_hop(struct node *node, struct request *request)
     request->forward_call =
         peer_call(node, request->hop, (struct call_for){CALL_FORWARD, request, 0}, &message,
                   (struct after){0});
-    if (request->forward_call)
-        request_arm(node, request);
-    else
-        fail_hop(node, request);
+    if (!request->forward_call) {
+        return request_fail(node, request, RPC_OVERLOADED,
+                            &(struct rpc_details){-1, -1, request->options.retry, RETRY_SOON_MS},
+                            "the loop that has this key has too much under way");
+    }
+    request_arm(node, request);
+    return REQUEST_WAITS;
 }
 
-void request_forward_reply(struct node *node, struct request *request,
-                           const struct message *message)
+enum request_next request_forward_reply(struct node *node, struct request *request,
+                                        const struct message *message)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     assert(!request->hop || message->outcome == MESSAGE_DONE);
     if (message->outcome != MESSAGE_DONE || message->payload.size == 0) {
         request->refusal = message->outcome;
-        request_forward(node, request); /* it did nothing: another may */
-        return;
+        return REQUEST_FORWARDS; /* it did nothing: another may */
     }
     buffer_append(&answer, message->payload.data, message->payload.size);
     request_answer(node, request, &answer);
-    request_release(node, request);
+    return REQUEST_ENDS;
 }
 
-void request_forward_lost(struct node *node, struct request *request)
+enum request_next request_forward_lost(struct node *node, struct request *request)
 {
     struct rpc_details details = {-1, -1, 1, -1};
 
     request->forward_lost = true;
-    if (request_repeatable(request) && node->now_ms < request->deadline_ms) {
-        request_forward(node, request);
-        return;
-    }
-    request_fail(node, request, RPC_UNKNOWN, &details,
-                 "the owner that coordinates this request was lost before it answered; it may "
-                 "have been done");
-    request_release(node, request);
+    if (request_repeatable(request) && node->now_ms < request->deadline_ms)
+        return REQUEST_FORWARDS;
+    return request_fail(
+        node, request, RPC_UNKNOWN, &details,
+        "the owner that coordinates this request was lost before it answered; it may "
+        "have been done");
 }

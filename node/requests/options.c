@@ -98,7 +98,5 @@ bool request_open_context(struct node *node, struct request *request)
         request_fail(node, request, RPC_BAD_REQUEST, &details,
                      "`context` is not one that this cluster gave out for this bucket and key");
     }
-    if (r != 0)
-        request_release(node, request);
     return r == 0;
 }

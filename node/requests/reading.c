@@ -16,47 +16,18 @@ enum {
     LARGE_BYTES = 64 << 10, /* smaller gets are never given up for their size */
 };
 
-static void local_read_run(struct node *node, struct replica_op *op, int outcome,
-                           const struct store_record *record)
-{
-    struct request *request = CONTAINER_OF(op, struct request, read.op);
-    const struct local_read *read = &request->read;
-    struct get_event event = {.kind = GET_REPLY,
-                              .target = read->target,
-                              .absent = outcome == STORE_E_ABSENT,
-                              .caught_up = replica_votes(node, &op->key)};
-
-    if (node->disk_failed) {
-        event = (struct get_event){
-            .kind = GET_FAILED, .target = read->target, .outcome = MESSAGE_DISK_FAILED};
-    } else if (outcome == 0) {
-        event.object = record->object;
-    } else if (outcome != STORE_E_ABSENT) {
-        event = (struct get_event){
-            .kind = GET_FAILED, .target = read->target, .outcome = MESSAGE_UNREADABLE};
-    }
-    if (request->options.retry)
-        event.applied = replica_took(node, &op->key, &request->name);
-    assert(request->busy > 0);
-    request_get_event(node, request, &event);
-    request->busy--;
-    if (request->done && request->busy == 0)
-        request_release(node, request);
-}
-
 static void read_here(struct node *node, struct request *request, unsigned target)
 {
     struct local_read *read = &request->read;
     bool owner = target < request->list.owner_count;
 
-    assert(!read->op.run); /* what it answered needs no second look */
+    assert(!read->op.key.key.data); /* what it answered needs no second look */
     read->target = target;
     read->op.key = (struct store_key){.space = owner ? STORE_OWN : STORE_HINT,
                                       .partition = request->partition,
                                       .position = request->position,
                                       .bucket = request->bucket,
                                       .key = request->key};
-    read->op.run = local_read_run;
     request->busy++;
     replica_begin(node, &read->op);
 }
@@ -81,17 +52,6 @@ static bool read_there(struct node *node, struct request *request, unsigned targ
 }
 
 /* Whoever answered with less than the merged object gets it, if the node has room to spare. */
-/* The machine has what it needs: answer, or go on with what the read was for. */
-static void outcome_is_there(struct node *node, struct request *request)
-{
-    if (request->method != RPC_GET && request->get.outcome != GET_E_TOO_LARGE)
-        request_put_read(node, request);
-    else if (request->get.outcome == GET_OK)
-        answer_get(node, request);
-    else
-        answer_get_failed(node, request);
-}
-
 /* A client's first request begins before it is known what it takes, and most take little. One that
  * takes more than there is beside others is given up, so that they are not. */
 static bool outgrows(const struct node *node, const struct request *request)
@@ -103,7 +63,7 @@ static bool outgrows(const struct node *node, const struct request *request)
            request->held > request->charged + MAX(request->expected, (uint64_t)LARGE_BYTES);
 }
 
-static void give_up(struct node *node, struct request *request)
+static enum request_next give_up(struct node *node, struct request *request)
 {
     const struct rpc_details details = {-1, -1, -1, RETRY_SOON_MS};
 
@@ -112,25 +72,21 @@ static void give_up(struct node *node, struct request *request)
                      "this node has too much under way for a value of this size; try again later "
                      "or use another");
     }
-    request->get.finished = request->done = true;
+    return REQUEST_ENDS;
 }
 
-/* One step of the machine; returns the bits of those whom there was no way to ask. */
-static uint32_t get_step(struct node *node, struct request *request, struct get_event *event)
+/* One step of the machine. Adds the targets that cannot be asked to `failed`, by bit. */
+static enum request_next get_step(struct node *node, struct request *request,
+                                  struct get_event *event, uint32_t *failed)
 {
     struct get_effects effects;
-    uint32_t failed = 0;
 
-    if (request->get.finished || request->stage != REQUEST_READING)
-        return 0;
     if (event->kind == GET_HEDGE && node->hedge_credit < HEDGE_COST)
-        return 0;
+        return REQUEST_WAITS;
     event->now_us = node->now_us;
     request_charge(node, request, event->object.size); /* it is kept */
-    if (outgrows(node, request)) {
-        give_up(node, request);
-        return 0;
-    }
+    if (outgrows(node, request))
+        return give_up(node, request);
     get_coordinator_step(&request->get, event, &effects);
     if (event->kind == GET_HEDGE && effects.ask_count > 0) {
         node->hedge_credit -= HEDGE_COST;
@@ -143,42 +99,67 @@ static uint32_t get_step(struct node *node, struct request *request, struct get_
         if ((int)target == request->self)
             read_here(node, request, target);
         else if (!read_there(node, request, target, effects.asks[i].digest))
-            failed |= UINT32_C(1) << target;
+            *failed |= UINT32_C(1) << target;
     }
     if (event->kind == GET_START)
         request_arm(node, request); /* only now is it known whose p95 a hedge waits for */
-    if (effects.answer)
-        outcome_is_there(node, request);
-    return failed;
+    if (effects.answer && request->method != RPC_GET && request->get.outcome != GET_E_TOO_LARGE)
+        return REQUEST_HAS_READ;
+    if (effects.answer && request->get.outcome == GET_OK)
+        answer_get(node, request);
+    else if (effects.answer)
+        answer_get_failed(node, request);
+    if (!request->get.finished)
+        return REQUEST_WAITS;
+    read_repair(node, request);
+    return REQUEST_ENDS;
 }
 
-void request_get_event(struct node *node, struct request *request, struct get_event *event)
+enum request_next request_get_event(struct node *node, struct request *request,
+                                    struct get_event *event)
 {
-    uint32_t failed;
+    uint32_t failed = 0;
+    enum request_next next;
 
-    if (!request->get_started || request->get.finished || request->stage != REQUEST_READING)
-        return;
-    request->busy++;
-    failed = get_step(node, request, event);
-    while (failed) {
+    assert(request->get_started && !request->done);
+    if (request->stage != REQUEST_READING)
+        return REQUEST_WAITS; /* a late answer to the read before a write */
+    next = get_step(node, request, event, &failed);
+    while (failed && next == REQUEST_WAITS) {
         struct get_event refused = {.kind = GET_FAILED,
                                     .target = (unsigned)__builtin_ctz(failed),
                                     .outcome = MESSAGE_NOT_READY};
 
         failed &= failed - 1;
-        failed |= get_step(node, request, &refused);
+        next = get_step(node, request, &refused, &failed);
     }
-    request->busy--;
-    if (request->get.finished && request->stage == REQUEST_READING && !request->done) {
-        read_repair(node, request);
-        request->done = true;
-    }
-    if (request->done && request->busy == 0)
-        request_release(node, request);
+    return next;
 }
 
-void request_get_reply(struct node *node, struct request *request, unsigned target,
-                       const struct message *message)
+enum request_next reading_own_copy(struct node *node, struct request *request, int outcome,
+                                   const struct store_record *record)
+{
+    const struct store_key *key = &request->read.op.key;
+    struct get_event event = {.kind = GET_REPLY,
+                              .target = request->read.target,
+                              .absent = outcome == STORE_E_ABSENT,
+                              .caught_up = replica_votes(node, key)};
+
+    if (node->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
+        event = (struct get_event){.kind = GET_FAILED,
+                                   .target = request->read.target,
+                                   .outcome = node->disk_failed ? MESSAGE_DISK_FAILED
+                                                                : MESSAGE_UNREADABLE};
+    } else if (outcome == 0) {
+        event.object = record->object;
+    }
+    if (request->options.retry)
+        event.applied = replica_took(node, key, &request->name);
+    return request_get_event(node, request, &event);
+}
+
+enum request_next request_get_reply(struct node *node, struct request *request, unsigned target,
+                                    const struct message *message)
 {
     struct get_event event = {.kind = GET_REPLY,
                               .target = target,
@@ -193,10 +174,10 @@ void request_get_reply(struct node *node, struct request *request, unsigned targ
     if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT)
         event =
             (struct get_event){.kind = GET_FAILED, .target = target, .outcome = message->outcome};
-    request_get_event(node, request, &event);
+    return request_get_event(node, request, &event);
 }
 
-void request_get_start(struct node *node, struct request *request)
+enum request_next request_get_start(struct node *node, struct request *request)
 {
     struct get_options options = {.bucket = request->bucket,
                                   .key = request->key,
@@ -241,5 +222,5 @@ void request_get_start(struct node *node, struct request *request)
     get_coordinator_init(&request->get, &options, &request->list, down, costs);
     request->stage = REQUEST_READING;
     request->get_started = true;
-    request_get_event(node, request, &start);
+    return request_get_event(node, request, &start);
 }

@@ -154,13 +154,9 @@ void request_memory_free(struct request *request)
     mem_free(request);
 }
 
-void request_free(struct node *node, struct request *request)
+static void request_free(struct node *node, struct request *request)
 {
     assert(request->answered && request->busy == 0);
-    timers_cancel(&node->timers, &request->timer);
-    request_unqueue(node, request);
-    request_put_wait_end(node, request);
-    abandon_calls(request);
     if (request->previous)
         request->previous->next = request->next;
     else
@@ -186,11 +182,14 @@ void request_free(struct node *node, struct request *request)
 
 void request_release(struct node *node, struct request *request)
 {
+    assert(request->answered);
     request->done = true;
+    timers_cancel(&node->timers, &request->timer);
+    request_unqueue(node, request);
+    request_put_wait_end(node, request);
+    abandon_calls(request);
     if (request->busy == 0)
         request_free(node, request);
-    else if (request->forward_call) /* it is answered, and only the own disk still has it */
-        call_abandon(TAKE(request->forward_call));
 }
 
 uint32_t request_remaining_ms(const struct node *node, const struct request *request)

@@ -19,6 +19,17 @@ enum request_stage {
     REQUEST_WRITING,   /* a put or delete: the local write, then the others */
 };
 
+/* What a stage wants done next. Stages never call each other: requests.c has the one switch. */
+enum request_next {
+    REQUEST_WAITS,    /* for a peer, the disk or its timer */
+    REQUEST_READS,    /* reading.c */
+    REQUEST_HAS_READ, /* writing.c: the read before a write is done */
+    REQUEST_WRITES,   /* writing.c: this node coordinates the write */
+    REQUEST_FORWARDS, /* forwarding.c: to the next best coordinator */
+    REQUEST_DECLINES, /* forwarding.c: this node cannot coordinate, and `refusal` says why */
+    REQUEST_ENDS,     /* it is answered, and nothing is left to do */
+};
+
 /* A read on this node's own store for one target of the get machine. */
 struct local_read {
     struct replica_op op;
@@ -94,12 +105,6 @@ void request_charge(struct node *node, struct request *request, uint64_t bytes);
 struct buffer *answer_buffer(struct node *node); /* empty: the next answer is made in it */
 /* The same, begun: pack one value, then request_answer. */
 struct buffer *request_answer_begin(struct node *node, const struct request *request);
-void request_answer(struct node *node, struct request *request, const struct buffer *buffer);
-void request_fail(struct node *node, struct request *request, enum rpc_error error,
-                  const struct rpc_details *details, const char *format, ...)
-    __attribute__((format(printf, 5, 6)));
-/* Handed on by a peer: tells it that nothing was done here, and that it may ask another node. */
-void request_refuse(struct node *node, struct request *request, enum message_outcome outcome);
 void request_release(struct node *node, struct request *request); /* frees it, now or when idle */
 void request_arm(struct node *node, struct request *request);
 uint32_t request_remaining_ms(const struct node *node, const struct request *request);
@@ -112,29 +117,11 @@ bool request_target_down(const struct node *node, const struct request *request,
 MUST_CHECK bool request_open_context(struct node *node, struct request *request);
 void request_draw_id(struct node *node, struct request *request);
 void request_unqueue(struct node *node, struct request *request);
-void request_route(struct node *node, struct request *request);
-void request_forward(struct node *node, struct request *request); /* to the next best coordinator */
-void request_hop(struct node *node, struct request *request);     /* to the sibling */
-void request_forward_reply(struct node *node, struct request *request,
-                           const struct message *message);
-void request_forward_lost(struct node *node, struct request *request);
 /* Whether it adds a version, which its request id names: a put, or a delete as last write. */
 bool request_mints(const struct request *request);
 /* Whether a second coordinator may be asked while the first may still do it (R-retry). */
 bool request_repeatable(const struct request *request);
-/* To another owner: nothing was done here, and nothing will be. */
-void request_forward_on(struct node *node, struct request *request, enum message_outcome why);
-/* The same for a write that still waits for the own disk to read the record. False: it does not, or
- * nobody else can be reached. */
-MUST_CHECK bool request_forward_slow(struct node *node, struct request *request);
-/* The same if this node's disk has failed, or is too full for the write. False: it is neither. */
-MUST_CHECK bool request_forward_unwritable(struct node *node, struct request *request);
 
-/* request_get.c */
-void request_get_start(struct node *node, struct request *request);
-void request_get_event(struct node *node, struct request *request, struct get_event *event);
-void request_get_reply(struct node *node, struct request *request, unsigned target,
-                       const struct message *message);
 void request_pack_values(struct node *node, const struct request *request,
                          const struct object *object, struct buffer *buffer);
 void request_pack_context(struct node *node, const struct request *request,
@@ -159,21 +146,43 @@ bool request_was_applied(const struct request *request, const struct object *obj
 void request_change(struct node *node, struct request *request, const struct store_record *record,
                     struct object *object, struct actor *ret_mint);
 
-/* request_put.c */
-void request_put_start(struct node *node, struct request *request);
-void request_put_read(struct node *node, struct request *request); /* the read before is done */
-void request_put_event(struct node *node, struct request *request, struct put_event *event);
 void request_put_wait_end(struct node *node, struct request *request);
 struct request *request_new(struct node *node, const struct rpc_request *decoded,
                             struct bytes message, uint64_t charge);
 void request_wait_for_disk(struct node *node, struct request *request, bool synced);
 void request_memory_free(struct request *request);
-void request_free(struct node *node, struct request *request);
 void options_apply_defaults(const struct node *node, struct request *request);
 bool options_resolve(struct node *node, struct request *request);
+void answer_describe_put(struct node *node, struct request *request, const struct object *object);
+void read_repair(struct node *node, struct request *request);
+enum request_next request_fail(struct node *node, struct request *request, enum rpc_error error,
+                               const struct rpc_details *details, const char *format, ...)
+    __attribute__((format(printf, 5, 6)));
+enum request_next request_forward(struct node *node, struct request *request);
+enum request_next request_forward_on(struct node *node, struct request *request);
+bool forwarding_finds_owner(const struct node *node, const struct request *request);
+enum request_next request_hop(struct node *node, struct request *request);
+enum request_next request_forward_reply(struct node *node, struct request *request,
+                                        const struct message *message);
+enum request_next request_forward_lost(struct node *node, struct request *request);
+void request_begin(struct node *node, struct request *request);
+enum request_next request_get_event(struct node *node, struct request *request,
+                                    struct get_event *event);
+enum request_next reading_own_copy(struct node *node, struct request *request, int outcome,
+                                   const struct store_record *record);
+enum request_next request_get_reply(struct node *node, struct request *request, unsigned target,
+                                    const struct message *message);
+enum request_next request_get_start(struct node *node, struct request *request);
+void request_answer(struct node *node, struct request *request, const struct buffer *buffer);
+enum request_next request_refuse(struct node *node, struct request *request,
+                                 enum message_outcome outcome);
 void answer_get(struct node *node, struct request *request);
 void answer_get_failed(struct node *node, struct request *request);
 void answer_put(struct node *node, struct request *request);
-void answer_describe_put(struct node *node, struct request *request, const struct object *object);
-void read_repair(struct node *node, struct request *request);
 void answer_put_failed(struct node *node, struct request *request);
+enum request_next writing_own_copy(struct node *node, struct request *request, int outcome,
+                                   const struct store_record *record);
+enum request_next request_put_start(struct node *node, struct request *request);
+enum request_next request_put_read(struct node *node, struct request *request);
+enum request_next request_put_event(struct node *node, struct request *request,
+                                    struct put_event *event);

@@ -13,13 +13,18 @@ enum { EXPIRED_MS = 60000 };
 
 /* --- the own copy ---------------------------------------------------------------------------- */
 
-static void fail_local(struct node *node, struct request *request, enum rpc_error error,
-                       const char *why)
+static enum request_next decline(struct request *request, enum message_outcome why)
+{
+    request->refusal = why;
+    return REQUEST_DECLINES;
+}
+
+static enum request_next fail_local(struct node *node, struct request *request,
+                                    enum rpc_error error, const char *why)
 {
     struct rpc_details details = {-1, -1, 0, error == RPC_OVERLOADED ? RETRY_SOON_MS : -1};
 
-    request_fail(node, request, error, &details, "%s", why);
-    request->done = true;
+    return request_fail(node, request, error, &details, "%s", why);
 }
 
 /* Changes the object as the request says. False: the request was failed. */
@@ -35,7 +40,6 @@ static bool change(struct node *node, struct request *request, const struct stor
         request_fail(
             node, request, RPC_BAD_REQUEST, &(struct rpc_details){-1, -1, 1, -1},
             "a delete with this 'request_id' was applied before; give each write its own id");
-        request->done = true;
         return false;
     }
     (void)object_expire(object, node->wall_ms - MIN(node->wall_ms, (uint64_t)EXPIRED_MS));
@@ -63,22 +67,21 @@ static bool change(struct node *node, struct request *request, const struct stor
 }
 
 /* The store did not take the write. Another node may, but overload must not create load. */
-static void fail_store(struct node *node, struct request *request, int outcome)
+static enum request_next fail_store(struct node *node, struct request *request, int outcome)
 {
     enum message_outcome why = replica_outcome(node, outcome);
 
-    if (request->forwarded_here || why != MESSAGE_OVERLOADED) {
-        request_forward_on(node, request, why);
-    } else {
-        fail_local(node, request, RPC_OVERLOADED,
-                   "this node holds as much as it may for its disk, or for owners that are down; "
-                   "try again later");
-    }
+    if (request->forwarded_here || why != MESSAGE_OVERLOADED)
+        return decline(request, why);
+    return fail_local(
+        node, request, RPC_OVERLOADED,
+        "this node holds as much as it may for its disk, or for owners that are down; "
+        "try again later");
 }
 
-static bool store_object(struct node *node, struct request *request,
-                         const struct store_record *found, const struct object *object,
-                         struct actor minted)
+static int store_object(struct node *node, struct request *request,
+                        const struct store_record *found, const struct object *object,
+                        struct actor minted)
 {
     struct store_record record = {.key = request->write_op.key};
     int r;
@@ -103,26 +106,24 @@ static bool store_object(struct node *node, struct request *request,
     if (found && !node->disk_stalled && found->target_count == record.target_count &&
         bytes_equal(found->object, record.object)) {
         request->written = node->appended; /* nothing new: but the record may not be written yet */
-        return true;
+        return 0;
     }
     r = replica_write(node, &record);
     if (record.key.space == STORE_HINT)
         handoff_count_hint(node, replica_outcome(node, r));
-    if (r != 0)
-        fail_store(node, request, r);
-    else
+    if (r == 0)
         replica_remember_news(node, &record.key, 0);
     request->written = node->appended;
-    return r == 0;
+    return r;
 }
 
-static void answer_nothing_to_delete(struct node *node, struct request *request)
+static enum request_next answer_nothing_to_delete(struct node *node, struct request *request)
 {
     request->put = (struct put_coordinator){0};
     request->put.acks.owners = request->get.answers.owners;
     request->put.acks.fallbacks = request->get.answers.fallbacks;
     answer_put(node, request);
-    request->done = true;
+    return REQUEST_ENDS;
 }
 
 /* R-lww: no clock orders the writes of a key whose timestamp lies in the future. A read does. */
@@ -133,8 +134,8 @@ static bool must_read_timestamps(const struct node *node, const struct request *
            lww_us_of_stamp(object_stamp(object)) > node->wall_us + LWW_SKEW_US;
 }
 
-static void write_local(struct node *node, struct request *request,
-                        const struct store_record *record)
+static enum request_next write_local(struct node *node, struct request *request,
+                                     const struct store_record *record)
 {
     struct object *object = &node->changed;
     struct put_event start = {.kind = PUT_START};
@@ -142,63 +143,50 @@ static void write_local(struct node *node, struct request *request,
     struct put_options options = {
         .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
     bool down[PREFLIST_MAX];
+    int r;
 
     object_clear(object);
-    if (record && !object_decode(object, record->object)) {
-        request_forward_on(node, request, MESSAGE_UNREADABLE);
-        return;
-    }
-    if (must_read_timestamps(node, request, object)) {
-        request_get_start(node, request);
-        return;
-    }
+    if (record && !object_decode(object, record->object))
+        return decline(request, MESSAGE_UNREADABLE);
+    if (must_read_timestamps(node, request, object))
+        return REQUEST_READS;
     if (!change(node, request, record, object, &minted))
-        return;
-    if (replica_no_room(node, &request->write_op.key, object)) {
-        fail_store(node, request, REPLICA_E_MEMORY);
-        return;
-    }
+        return REQUEST_ENDS;
+    if (replica_no_room(node, &request->write_op.key, object))
+        return fail_store(node, request, REPLICA_E_MEMORY);
     answer_describe_put(node, request, object);
     if (object_empty(object) && request_mints(request)) {
-        fail_local(node, request, RPC_UNAVAILABLE,
-                   "this put was applied before, and no node that can be reached has it");
-        return;
+        return fail_local(node, request, RPC_UNAVAILABLE,
+                          "this put was applied before, and no node that can be reached has it");
     }
-    if (object_empty(object)) {
-        answer_nothing_to_delete(node, request);
-        return;
-    }
-    if (!store_object(node, request, record, object, minted))
-        return;
+    if (object_empty(object))
+        return answer_nothing_to_delete(node, request);
+    r = store_object(node, request, record, object, minted);
+    if (r != 0)
+        return fail_store(node, request, r);
     for (unsigned i = 0; i < request->list.count; i++)
         down[i] = request_target_down(node, request, i);
     put_coordinator_init(&request->put, &options, &request->list, (unsigned)request->self, down);
     request->put_started = true;
-    request_put_event(node, request, &start);
     request_wait_for_disk(node, request, request->dw > 0);
+    return request_put_event(node, request, &start);
 }
 
-static void write_run(struct node *node, struct replica_op *op, int outcome,
-                      const struct store_record *record)
+enum request_next writing_own_copy(struct node *node, struct request *request, int outcome,
+                                   const struct store_record *record)
 {
-    struct request *request = CONTAINER_OF(op, struct request, write_op);
-
-    assert(request->busy > 0);
-    if (request->done || request->stage != REQUEST_WRITING)
-        ; /* its time was over, or another owner got it, before the disk answered */
-    else if (node->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
-        fail_local(node, request, RPC_TIMEOUT, "the timeout passed before this node could write");
-    else if (outcome == 0 || outcome == STORE_E_ABSENT ||
-             (outcome == STORE_E_UNREADABLE && op->key.space == STORE_HINT))
-        write_local(node, request, record);
-    else
-        request_forward_on(node, request, MESSAGE_UNREADABLE);
-    request->busy--;
-    if (request->done && request->busy == 0)
-        request_release(node, request);
+    if (request->stage != REQUEST_WRITING)
+        return REQUEST_WAITS;                 /* another owner got it before the disk answered */
+    if (node->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
+        return fail_local(node, request, RPC_TIMEOUT,
+                          "the timeout passed before this node could write");
+    if (outcome == 0 || outcome == STORE_E_ABSENT ||
+        (outcome == STORE_E_UNREADABLE && request->write_op.key.space == STORE_HINT))
+        return write_local(node, request, record);
+    return decline(request, MESSAGE_UNREADABLE);
 }
 
-static void begin_write(struct node *node, struct request *request)
+static enum request_next begin_write(struct node *node, struct request *request)
 {
     bool owner = request->self < (int)request->list.owner_count;
 
@@ -211,7 +199,6 @@ static void begin_write(struct node *node, struct request *request)
                                                .bucket = request->bucket,
                                                .key = request->key};
     request->write_op.exclusive = true;
-    request->write_op.run = write_run;
     if (request->half_told) { /* the read took the first half: R-slow needs half of what is left */
         request->half_told = false;
         request->half_ms = node->now_ms + request_remaining_ms(node, request) / 2;
@@ -219,26 +206,28 @@ static void begin_write(struct node *node, struct request *request)
     }
     request->busy++;
     replica_begin(node, &request->write_op);
+    return REQUEST_WAITS;
 }
 
 /* --- steps ----------------------------------------------------------------------------------- */
 
-void request_put_start(struct node *node, struct request *request)
+enum request_next request_put_start(struct node *node, struct request *request)
 {
     struct rpc_options *options = &request->options;
     bool blind_delete = !request_mints(request) && !options->context.data;
     bool reads = (options->retry && request_mints(request)) || options->overwrite || blind_delete;
 
-    if (request_forward_unwritable(node, request) || !request_open_context(node, request))
-        return;
+    if (node->disk_failed)
+        return decline(request, MESSAGE_DISK_FAILED);
+    if (request->method == RPC_PUT && store_floor(node->store) >= STORE_FLOOR_CLIENT)
+        return decline(request, MESSAGE_DISK_FULL);
+    if (!request_open_context(node, request))
+        return REQUEST_ENDS;
     request_name(node, request);
-    if (reads && !request->get_started)
-        request_get_start(node, request);
-    else
-        begin_write(node, request);
+    return reads && !request->get_started ? REQUEST_READS : begin_write(node, request);
 }
 
-void request_put_read(struct node *node, struct request *request)
+enum request_next request_put_read(struct node *node, struct request *request)
 {
     const struct get_coordinator *get = &request->get;
     struct rpc_details details = {(int)request->r, (int)get_coordinator_counted(get), 0, -1};
@@ -246,32 +235,27 @@ void request_put_read(struct node *node, struct request *request)
     bool forgotten;
 
     if (blind_delete && get->outcome != GET_OK) {
-        request_fail(node, request, RPC_INCOMPLETE, &details,
-                     "a delete without a context reads first, and fewer than r=%u replicas "
-                     "answered",
-                     request->r);
-        request->done = true;
-        return;
+        return request_fail(node, request, RPC_INCOMPLETE, &details,
+                            "a delete without a context reads first, and fewer than r=%u replicas "
+                            "answered",
+                            request->r);
     }
     request->was_applied = get->applied || request_was_applied(request, &get->merged);
     if (request_mints(request) && request->options.retry) {
         forgotten = get->forgotten || recent_forgot(node->recent, &request->options.request_id,
                                                     node->now_ms, node->wall_ms);
         if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */
-            fail_local(node, request, RPC_UNKNOWN,
-                       "this was first sent too long ago to say whether it was done; read the key, "
-                       "and put under a new 'request_id' what is still wanted");
-            return;
+            return fail_local(
+                node, request, RPC_UNKNOWN,
+                "this was first sent too long ago to say whether it was done; read the key, "
+                "and put under a new 'request_id' what is still wanted");
         }
     }
     if (blind_delete || request->options.overwrite) {
         context_of(&request->context, &get->merged);
         request->has_context = true;
     }
-    if (request->reads_for_owner)
-        request_forward(node, request);
-    else
-        begin_write(node, request);
+    return request->reads_for_owner ? REQUEST_FORWARDS : begin_write(node, request);
 }
 
 static bool put_there(struct node *node, struct request *request, unsigned target, int stands_for)
@@ -316,13 +300,12 @@ static uint32_t put_step(struct node *node, struct request *request, struct put_
     return failed;
 }
 
-void request_put_event(struct node *node, struct request *request, struct put_event *event)
+enum request_next request_put_event(struct node *node, struct request *request,
+                                    struct put_event *event)
 {
     uint32_t failed;
 
-    if (!request->put_started || request->put.finished)
-        return;
-    request->busy++;
+    assert(request->put_started && !request->done);
     failed = put_step(node, request, event);
     while (failed) {
         struct put_event refused = {.kind = PUT_FAILED,
@@ -332,8 +315,5 @@ void request_put_event(struct node *node, struct request *request, struct put_ev
         failed &= failed - 1;
         failed |= put_step(node, request, &refused);
     }
-    request->busy--;
-    request->done |= request->put.finished;
-    if (request->done && request->busy == 0)
-        request_release(node, request);
+    return request->put.finished ? REQUEST_ENDS : REQUEST_WAITS;
 }
