@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What an operator changes in files while the node runs. */
+ * Decodes and authorises what clients send. Gets, puts and deletes go on to node/requests; the
+ * other methods are answered here. */
 #include "node/machine.h"
+#include "node/status/status.h"
 #include "proto/key_ring.h"
 
 #include <stdio.h>
@@ -10,33 +12,34 @@ enum { RELOAD_PAUSE_MS = 100 };
 
 static void take_keys(struct node *node, struct bytes secrets)
 {
-    cluster_keys_replace(&node->keys, bytes_of_string(node->config.cluster_name), secrets);
-    node->key_count = key_ring_ids(secrets, node->key_ids);
+    cluster_keys_replace(&node->env.keys, bytes_of_string(node->env.config.cluster_name), secrets);
+    node->env.key_count = key_ring_ids(secrets, node->env.key_ids);
 }
 
-void reload_request(struct node *node, struct client *client, const struct rpc_request *request)
+static void reload_request(struct node *node, struct client *client,
+                           const struct rpc_request *request)
 {
     struct rpc_details details = {-1, -1, -1, RELOAD_PAUSE_MS};
     const char *why = "the files were read a moment ago; try again";
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
-    if (node->now_ms < node->reload_ms) {
+    if (node->env.now_ms < node->clients.reload_ms) {
         rpc_error_encode(&answer, request->id, RPC_OVERLOADED, why, &details);
-        client_note_error(node, RPC_OVERLOADED, why, client->id);
-        node->counters.requests[RPC_RELOAD][RPC_OVERLOADED]++;
-        client_send(node, client->id, &answer, (struct after){0});
+        client_note_error(&node->clients, RPC_OVERLOADED, why, client->id);
+        node->env.counters.requests[RPC_RELOAD][RPC_OVERLOADED]++;
+        clients_send(&node->clients, client->id, &answer, (struct after){0});
         return;
     }
-    node->reload_ms = node->now_ms + RELOAD_PAUSE_MS;
+    node->clients.reload_ms = node->env.now_ms + RELOAD_PAUSE_MS;
     client->requests++;
-    effects_add(node->effects,
+    effects_add(node->env.effects,
                 &(struct effect){.kind = EFFECT_RELOAD, .to = client->id, .offset = request->id},
                 bytes_of(NULL, 0));
 }
 
-static void answer(struct node *node, const struct event *event)
+static void answer_reload(struct node *node, const struct event *event)
 {
-    struct client *client = map_get(&node->clients, event->from);
+    struct client *client = map_get(&node->clients.connections, event->from);
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     char why[RPC_MESSAGE_SIZE_MAX];
 
@@ -47,79 +50,120 @@ static void answer(struct node *node, const struct event *event)
     } else {
         rpc_answer_begin(&buffer, (uint32_t)event->write);
         pack_map(&buffer, 1);
-        status_pack_keys(node->key_ids, node->key_count, &buffer);
+        status_pack_keys(node->env.key_ids, node->env.key_count, &buffer);
     }
-    node->counters.requests[RPC_RELOAD][event->bytes.size > 0 ? RPC_REFUSED : RPC_OK]++;
-    client_send(node, event->from, &buffer, (struct after){0});
+    node->env.counters.requests[RPC_RELOAD][event->bytes.size > 0 ? RPC_REFUSED : RPC_OK]++;
+    clients_send(&node->clients, event->from, &buffer, (struct after){0});
     if (client)
-        client_answered(node, client);
+        client_answered(&node->clients, client);
 }
 
-void reload_event(struct node *node, const struct event *event)
+void receive_reload(struct node *node, const struct event *event)
 {
     if (event->kind == EVENT_KEYS)
         take_keys(node, event->bytes);
     else if (event->kind == EVENT_TOKENS && event->error != 0) {
-        (void)snprintf(node->tokens_error, sizeof(node->tokens_error), "%.*s",
+        (void)snprintf(node->clients.tokens_error, sizeof(node->clients.tokens_error), "%.*s",
                        (int)event->bytes.size, (const char *)event->bytes.data);
     } else if (event->kind == EVENT_TOKENS) {
-        authorize_reload(node, event->bytes);
+        tokens_reload(&node->clients, event->bytes);
     } else {
-        answer(node, event);
+        answer_reload(node, event);
     }
 }
 
 /* hello, ping, status, locate and layout are answered at once, whatever the node's state. */
-bool answer_local(struct node *node, const struct client *client, const struct rpc_request *request,
-                  struct buffer *answer)
+static void pack_answer(struct node *node, const struct client *client,
+                        const struct rpc_request *request, struct buffer *answer)
 {
     rpc_answer_begin(answer, request->id);
     switch (request->method) {
     case RPC_HELLO:
         status_pack_hello(node, client, answer);
-        return true;
+        break;
     case RPC_PING:
         pack_map(answer, request->options.clock);
         if (request->options.clock) {
             pack_str(answer, "clock_ms");
-            pack_uint(answer, node->now_ms);
+            pack_uint(answer, node->env.now_ms);
         }
-        return true;
+        break;
     case RPC_STATUS:
-        status_pack(node, authorize_token(node, client), answer);
-        return true;
+        status_pack(node, client_token(&node->clients, client), answer);
+        break;
     case RPC_LAYOUT:
     case RPC_LOCATE:
     case RPC_REPAIR:
-        if (!node->layout) {
+        if (!node->cluster.layout) {
             buffer_clear(answer);
             rpc_error_encode(answer, request->id, RPC_NOT_READY,
                              "this node knows no layout yet; try again or ask another node",
                              &RPC_NO_DETAILS);
         } else if (request->method == RPC_REPAIR) {
-            survey_demand_all(node);
+            survey_demand_all(&node->background);
             pack_map(answer, 0);
         } else if (request->method == RPC_LAYOUT) {
             status_pack_layout(node, answer);
         } else {
             status_pack_locate(node, request->bucket, request->key, answer);
         }
-        return true;
+        break;
     case RPC_GET:
     case RPC_PUT:
     case RPC_DELETE:
     case RPC_RELOAD:
-        return false;
+        assert(false);
+        break;
     }
-    return false;
 }
 
-void receive_client_garbage(struct node *node, const struct event *event)
+static void answer_at_once(struct node *node, const struct client *client,
+                           const struct rpc_request *request)
+{
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    pack_answer(node, client, request, &answer);
+    node->env.counters.requests[request->method][rpc_answer_code(buffer_bytes(&answer))]++;
+    clients_send(&node->clients, client->id, &answer, (struct after){0});
+}
+
+void receive_client_garbage(struct node *node, const struct address *from, struct bytes why)
 {
     char address[ADDRESS_TEXT_SIZE];
 
-    node->counters.garbage++;
-    address_text(&event->address, address);
-    effects_log(node->effects, LOG_INFO, "client-refused client=%s reason=\"%.*s\"", address,
-                (int)event->bytes.size, (const char *)event->bytes.data);
+    node->env.counters.garbage++;
+    address_text(from, address);
+    effects_log(node->env.effects, LOG_INFO, "client-refused client=%s reason=\"%.*s\"", address,
+                (int)why.size, (const char *)why.data);
+}
+
+void receive_client(struct node *node, const struct event *event)
+{
+    struct client *client = map_get(&node->clients.connections, event->from);
+    struct rpc_request decoded;
+    struct rpc_refusal refusal;
+    int r = rpc_request_decode(event->bytes, &decoded, &refusal);
+
+    if (!client || (r == 0 && decoded.notification))
+        return;
+    if (r == RPC_E_GARBAGE) {
+        receive_client_garbage(node, &client->address,
+                               bytes_of_string("not a MessagePack-RPC message"));
+        effects_add(node->env.effects,
+                    &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = event->from},
+                    bytes_of(NULL, 0));
+        return;
+    }
+    if (decoded.options.set & RPC_OPTION_STRING_ERRORS)
+        client->string_errors = decoded.options.string_errors;
+    if (!clients_allow(&node->clients, client, &decoded))
+        return;
+    if (r == RPC_E_REFUSED)
+        requests_refuse(&node->requests, event->from, &decoded, refusal.error, refusal.message);
+    else if (decoded.method == RPC_GET || decoded.method == RPC_PUT || decoded.method == RPC_DELETE)
+        requests_begin(&node->requests, client, &decoded, event);
+    else if (decoded.method == RPC_RELOAD)
+        reload_request(node, client, &decoded);
+    else
+        answer_at_once(node, client, &decoded);
 }

@@ -3,80 +3,97 @@
  * Hands each request and reply of a peer to the module that it concerns. */
 #include "node/machine.h"
 
-void peers_message(struct node *node, struct link *link, const struct message *message)
+static void on_request(struct node *node, uint64_t link, const struct message *message)
 {
-    struct message reply = {.id = message->id};
+    if (message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ) {
+        replica_serve(&node->replica, link, message);
+    } else if (message->kind == MESSAGE_FORWARD) {
+        requests_begin_forwarded(&node->requests, link, message);
+    } else if (message->kind == MESSAGE_EXCHANGE) {
+        anti_entropy_question(&node->background, link, message);
+    } else if (message->kind == MESSAGE_PING) {
+        const struct message pong = {.kind = MESSAGE_PONG,
+                                     .id = message->id,
+                                     .clock_ms = node->env.now_ms,
+                                     .wall_ms = node->env.wall_ms,
+                                     .payload = survey_answer(&node->background, message)};
 
-    switch (message->kind) {
-    case MESSAGE_PING:
-        reply.kind = MESSAGE_PONG;
-        reply.clock_ms = node->now_ms;
-        reply.wall_ms = node->wall_ms;
-        reply.payload = survey_answer(node, message);
-        link_send(node, link->id, &reply, (struct after){0});
-        break;
-    case MESSAGE_APPLY:
-    case MESSAGE_READ:
-        replica_on_message(node, link, message);
-        break;
-    case MESSAGE_FORWARD:
-        requests_forward(node, link, message);
-        break;
-    case MESSAGE_EXCHANGE:
-        repair_driver_question(node, link, message);
-        break;
-    case MESSAGE_LAYOUT_GET:
-        reply.kind = MESSAGE_LAYOUT;
-        buffer_clear(&node->scratch);
-        if (node->layout)
-            layout_encode(node->layout, &node->scratch);
-        reply.payload = buffer_bytes(&node->scratch);
-        link_send(node, link->id, &reply, (struct after){0});
-        break;
-    case MESSAGE_PONG:
-    case MESSAGE_APPLIED:
-    case MESSAGE_READ_REPLY:
-    case MESSAGE_FORWARDED:
-    case MESSAGE_LAYOUT:
-    case MESSAGE_EXCHANGED:
-        if (link->lane && !call_answered(node, link->lane, message))
-            link_refuse(node, link, "it answered with a message of another kind");
-        break;
-    case MESSAGE_HELLO:
-    case MESSAGE_REFUSED:
-    case MESSAGE_KIND_END:
-        break; /* a second one says nothing new */
+        peers_send(&node->peers, link, &pong, (struct after){0});
+    } else if (message->kind == MESSAGE_LAYOUT_GET) {
+        joining_answer(node, link, message);
     }
 }
 
-void call_fail(struct node *node, struct call *call, unsigned outcome)
+/* A reply, or the news that none will come. */
+static void on_call_end(struct node *node, const struct arrival *arrival)
 {
-    const struct call_for what = {call->kind, call->owner, call->target};
+    const struct message *reply = arrival->message;
 
-    switch (call->kind) {
+    switch (arrival->call.kind) {
     case CALL_GET:
     case CALL_PUT:
     case CALL_FORWARD:
-        call_end(node, call);
-        requests_failed(node, &what, outcome);
+        if (reply)
+            requests_reply(&node->requests, &arrival->call, reply);
+        else
+            requests_failed(&node->requests, &arrival->call, arrival->outcome);
         break;
     case CALL_EXCHANGE:
-        repair_driver_answer(node, NULL);
+        anti_entropy_answer(&node->background, arrival->peer, reply);
         break;
     case CALL_HANDOFF:
-        handoff_failed(node, call);
+        hint_delivery_reply(&node->background, arrival->call.owner, reply);
         break;
     case CALL_PING:
-        call->lane->pinging = false;
-        call_end(node, call);
+        if (reply && arrival->link == arrival->peer->interactive.link)
+            survey_pong(&node->background, arrival->peer, reply);
+        break;
+    case CALL_LAYOUT:
+        if (reply)
+            joining_learned(node, reply->payload);
         break;
     case CALL_REPAIR:
-    case CALL_LAYOUT:
     case CALL_ABANDONED:
-        call_end(node, call);
-        break;
     case CALL_FREE:
+        break;
+    }
+}
+
+static void on_arrival(struct node *node, const struct arrival *arrival)
+{
+    const enum call_kind call = arrival->call.kind;
+
+    switch (arrival->kind) {
+    case ARRIVAL_REQUEST:
+        on_request(node, arrival->link, arrival->message);
+        break;
+    case ARRIVAL_REPLY:
+    case ARRIVAL_LOST:
+        on_call_end(node, arrival);
+        break;
+    case ARRIVAL_DOWN:
+        if (call == CALL_GET || call == CALL_PUT || call == CALL_FORWARD)
+            requests_down(&node->requests, &arrival->call);
+        break;
+    case ARRIVAL_GREETED:
+        if (arrival->message->flags & MESSAGE_OLDER)
+            votes_told_older(&node->replica, arrival->message->name);
+        joining_tick(node);
+        break;
+    case ARRIVAL_LINK_GONE:
+        replica_link_gone(&node->replica, arrival->link);
+        survey_link_gone(&node->background, arrival->link);
+        break;
+    case ARRIVAL_FORGOTTEN:
         assert(false);
         break;
     }
+}
+
+void receive_peer(struct node *node)
+{
+    struct arrival arrival;
+
+    while (node->peers.arrival_count > 0 && peers_next(&node->peers, &arrival))
+        on_arrival(node, &arrival);
 }

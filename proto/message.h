@@ -21,7 +21,7 @@ enum message_kind {
     MESSAGE_HELLO = 1,       /* first on each link, both ways: who, which cluster, which store */
     MESSAGE_REFUSED = 2,     /* text: why this link ends */
     MESSAGE_PING = 3,        /* id [flags] */
-    MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms, payload = node/background/survey_report.h] */
+    MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms, payload = node/metrics/survey_report.h] */
     MESSAGE_APPLY = 5,       /* id, layout, bucket, key, object [flags, timeout_ms, request_id];
                                 target when for a fallback to keep */
     MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout, credit, pause_ms] */
@@ -35,6 +35,12 @@ enum message_kind {
     MESSAGE_EXCHANGED = 14,  /* id [outcome, flags, timeout_ms = pause, payload = the answer] */
     MESSAGE_KIND_END
 };
+
+static inline bool message_is_reply(enum message_kind kind)
+{
+    return kind == MESSAGE_PONG || kind == MESSAGE_APPLIED || kind == MESSAGE_READ_REPLY ||
+           kind == MESSAGE_FORWARDED || kind == MESSAGE_LAYOUT || kind == MESSAGE_EXCHANGED;
+}
 
 enum message_feature { MESSAGE_FEATURE_EXCHANGE = 1 << 0 };
 

@@ -64,11 +64,6 @@ void handoff_done(struct handoff_sender *sender, uint64_t bytes, bool failed, ui
     pause_until(sender, now_ms + HANDOFF_REFUSED_MS);
 }
 
-uint64_t handoff_timeout_ms(uint64_t bytes)
-{
-    return HANDOFF_TIMEOUT_MS + bytes / HANDOFF_BYTES_PER_MS;
-}
-
 static unsigned count_sender(struct handoff_receiver *receiver, uint64_t *sender_period,
                              uint64_t now_ms)
 {

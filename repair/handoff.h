@@ -15,8 +15,6 @@ enum {
     HANDOFF_FIRST_MAX = 128,     /* hints under way without a credit: from one sender, ... */
     HANDOFF_SHARED_MAX = 1024,   /* ... and from all nodes together */
     HANDOFF_BYTES_MAX = 4 << 20, /* no hint is begun while so much is under way */
-    HANDOFF_TIMEOUT_MS = 5000,   /* for an answer, ... */
-    HANDOFF_BYTES_PER_MS = 128,  /* ... once what is under way is sent, on the slowest network */
     HANDOFF_NO_CREDIT_MS = 50,   /* pause after an ack of an older node, which gives no credit */
     HANDOFF_REFUSED_MS = 500,    /* pause after a refusal or a lost link */
     HANDOFF_PASS_MS = 200,       /* pause between two passes over the hints */
@@ -46,9 +44,6 @@ void handoff_batch_end(struct handoff_sender *sender, struct budget *budget, boo
                        uint64_t now_ms);
 void handoff_acked(struct handoff_sender *sender, struct handoff_credit credit, uint64_t now_ms);
 void handoff_done(struct handoff_sender *sender, uint64_t bytes, bool failed, uint64_t now_ms);
-
-/* How long to wait for an answer behind so many bytes. */
-uint64_t handoff_timeout_ms(uint64_t bytes);
 
 /* --- The owner --- */
 

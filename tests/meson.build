@@ -10,7 +10,7 @@ subdir('fuzz')
 exposition_check_lib = static_library('exposition_check', 'unit/node/metrics/exposition_check.c', include_directories: root,
   dependencies: proto_dep)
 exposition_check_dep = declare_dependency(link_with: exposition_check_lib)
-unit_tests += {'node/io/admin/admin': [io_dep, node_dep, exposition_check_dep], 'node/metrics/exposition': [exposition_dep, exposition_check_dep],
+unit_tests += {'node/io/admin/admin': [io_dep, node_dep, exposition_check_dep], 'node/metrics/exposition': [metrics_dep, exposition_check_dep],
   'node/metrics': [node_rig_dep, exposition_check_dep]}
 fs = import('fs')
 foreach path, dep : unit_tests

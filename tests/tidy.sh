@@ -23,8 +23,21 @@ BEGIN {
     allowed["ring"] = " ring proto "
     allowed["gossip"] = " gossip proto "
     allowed["repair"] = " repair ring proto "
-    allowed["node"] = " node repair gossip ring proto "
-    allowed["node/io"] = " node/io node repair gossip ring proto "
+    # A module of node/ may include those named here, and all that these may include.
+    module("metrics", "ring")
+    module("base", "proto")
+    module("store", "node/base repair")
+    module("env", "node/store node/metrics")
+    module("cluster", "node/env gossip")
+    module("peers", "node/cluster")
+    module("clients", "node/env")
+    module("replica", "node/peers")
+    module("requests", "node/replica node/clients")
+    module("background", "node/replica")
+    module("control", "node/cluster")
+    allowed["node"] = " node node/status" allowed["node/requests"] allowed["node/background"]
+    module("status", "node")
+    module("io", "node node/control")
 
     # Whose library is whose.
     libraries["^ev([+][+])?[.]h$"] = "node/io"
@@ -45,8 +58,14 @@ BEGIN {
     outside = "(s?rand|s?random|rand_r|drand48|getrandom|getentropy|arc4random|randombytes_[a-z]*" \
         "|time|gettimeofday|clock|clock_gettime|timespec_get|sleep|usleep|nanosleep)"
 }
+function module(name, below,    each, i) {
+    allowed["node/" name] = " node/" name " "
+    for (i = split(below, each, " "); i > 0; i--)
+        allowed["node/" name] = allowed["node/" name] allowed[each[i]]
+}
 function layer_of(path) {
-    if (path ~ /^(node|proto\/client)\/io\//) return substr(path, 1, index(path, "/io/") + 2)
+    if (match(path, /^node\/[a-z]+\//)) return substr(path, 1, RLENGTH - 1)
+    if (path ~ /^proto\/client\/io\//) return "proto/client/io"
     if (match(path, /^proto\/client\/(examples|tool)\//)) return substr(path, 1, RLENGTH - 1)
     if (path ~ /^proto\/client\//) return "proto/client"
     return index(path, "/") ? substr(path, 1, index(path, "/") - 1) : ""
@@ -84,6 +103,10 @@ function check_own_include(path,    target) {
         breach("\"" path "\" is not spelled from the root")
     else if (layer != "tests" && !index(allowed[layer], " " target " "))
         breach(layer " includes " path)
+    else if (layer == "node/io" && path == "node/machine.h")
+        breach("node/machine.h is for node/*.c and node/status only")
+    else if (layer != "tests" && layer != target && path ~ /\/(private|request)[.]h$/)
+        breach(path " is private to its folder")
 }
 function check_system_include(path,    library) {
     if (layer == "tests" || stranger) return
@@ -111,6 +134,11 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
     if (layer != "tests" && !worldly && !stranger &&
         (calls(programs) || (layer != "proto/client/tool" && calls(streams))))
         breach("files, variables and processes are for node/io and proto/client/io")
+    if (layer ~ /^node/ && calls("store_(put|erase)[a-z_]*") &&
+        FILENAME !~ /^node\/(store\/|replica\/write[.]c|io\/disk\/reshard[.]c)/)
+        breach("records change in node/replica/write.c only")
+    if (layer ~ /^node/ && layer != "node/cluster" && calls("layout_preflist"))
+        breach("owners are found with cluster_place only")
     if (code ~ /(^|[^A-Za-z0-9_])goto[^A-Za-z0-9_]/) breach("goto")
 }'
 
@@ -180,6 +208,16 @@ self_test()
     plant gossip/a.h '# include "ring/layout.h"' 'gossip includes ring'
     plant repair/a.c '#include "node/node.h"' 'repair includes node'
     plant node/a.c '#include "node/io/loop.h"' 'node includes node/io'
+    for pair in metrics:base base:store store:env env:cluster cluster:peers peers:replica \
+        clients:cluster replica:requests requests:background background:requests control:peers \
+        status:io; do
+        plant "node/${pair%:*}/a.c" "#include \"node/${pair#*:}/a.h\"" "includes node/${pair#*:}"
+    done
+    plant node/requests/a.c '#include "node/machine.h"' 'node/requests includes node/machine.h'
+    plant node/io/net/a.c '#include "node/machine.h"' 'node/*.c and node/status only'
+    plant node/replica/a.c '#include "node/peers/private.h"' 'private to its folder'
+    plant node/replica/a.c 'r = store_put(s, r, &w);' 'node/replica/write.c only'
+    plant node/requests/a.c 'layout_preflist(l, p, &list);' 'cluster_place only'
     plant node/a.c '#include "tests/sim/heap.h"' 'belongs to the tests'
     plant node/a.c '#include "store.h"' 'not spelled from the root'
     plant node/a.c '#include <ev.h>' 'ev.h outside node/io'

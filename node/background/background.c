@@ -1,14 +1,65 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/machine.h"
+#include "node/background/private.h"
+#include "proto/memory.h"
+
+void background_init(struct background *background, struct replica *replica,
+                     const struct loop_status *loops)
+{
+    *background =
+        (struct background){.env = replica->env,
+                            .cluster = replica->cluster,
+                            .peers = replica->peers,
+                            .replica = replica,
+                            .loops = loops,
+                            .partners = mem_alloc(LAYOUT_MEMBERS_MAX * sizeof(struct partner))};
+}
 
 /* One batch a tick at most, and none while the budget is booked further ahead. */
-void background_scrub(struct node *node)
+static void scrub(struct background *background)
 {
     uint64_t bytes;
 
-    if (node->phase != NODE_SERVING || node->disk_failed || node->now_ms < node->scrub_ms)
+    if (background->env->phase != NODE_SERVING || background->replica->disk_failed ||
+        background->env->now_ms < background->scrub_ms)
         return;
-    bytes = store_scrub(node->store, budget_bytes(&node->budget), node->effects);
+    bytes = store_scrub(background->replica->store, budget_bytes(&background->env->budget),
+                        background->env->effects);
     if (bytes > 0)
-        node->scrub_ms = node->now_ms + budget_spend(&node->budget, node->now_ms, 1, bytes);
+        background->scrub_ms =
+            background->env->now_ms +
+            budget_spend(&background->env->budget, background->env->now_ms, 1, bytes);
+}
+
+void background_tick(struct background *background, uint64_t gap_ms)
+{
+    const struct counters *counters = &background->env->counters;
+
+    assert(background->replica->store);
+    budget_tick(&background->env->budget, background->env->now_ms,
+                counters->gets + counters->puts + counters->deletes +
+                    background->replica->peer_requests);
+    hint_delivery_tick(background);
+    anti_entropy_tick(background, gap_ms);
+    scrub(background);
+    survey_tick(background);
+}
+
+uint64_t background_wake_ms(const struct background *background)
+{
+    return MIN(anti_entropy_wake_ms(background), hint_delivery_wake_ms(background));
+}
+
+void background_wake(struct background *background)
+{
+    anti_entropy_wake(background);
+    if (background->env->now_ms >= hint_delivery_wake_ms(background))
+        hint_delivery_wake(background);
+}
+
+void background_fini(struct background *background)
+{
+    anti_entropy_fini(background);
+    hint_delivery_fini(background);
+    survey_fini(background);
+    mem_free(background->partners);
 }

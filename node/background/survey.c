@@ -1,11 +1,24 @@
-/* SPDX-License-Identifier: Apache-2.0 */
-#include "node/machine.h"
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Shows anti-entropy to operators, and carries their `repair` to all loops of all members.
+ *
+ * Each loop surveys its partitions and tells its siblings the result in its share. Peers get the
+ * sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra message. */
+#include "node/background/private.h"
+#include "proto/memory.h"
 
 enum {
     QUIET_MS = 1000, /* between two surveys: each visits all partitions */
     BUSY_MS = 250,   /* while something is behind or demanded */
     ASK_MS = 1000,   /* between two pings to a peer that is behind */
     SETTLE_MS = 2000,
+};
+
+/* What one loop of another node said in its last pong. */
+struct survey_peer {
+    struct survey_report report; /* of its whole node */
+    struct buffer behind;        /* of that loop */
+    uint64_t at_ms;
 };
 
 static bool has_bit(const struct buffer *bits, unsigned index)
@@ -25,14 +38,15 @@ static bool compares(const struct peer *peer)
     return peer->features & MESSAGE_FEATURE_EXCHANGE;
 }
 
-static bool has_reported(const struct peer *peer)
+/* NULL: the peer is down, or has not reported on its present link. */
+static struct survey_peer *told_by(const struct background *background, const struct peer *peer)
 {
-    return peer_usable(peer) && peer->survey.link == peer->interactive.link;
+    return peer_usable(peer) ? map_get(&background->survey.told, peer->interactive.link) : NULL;
 }
 
-static bool is_catching_up(const struct node *node, const struct peer *peer)
+static bool is_catching_up(const struct background *background, const struct peer *peer)
 {
-    return membership_find(node, peer->id)->meta.flags & MEMBER_CATCHING_UP;
+    return cluster_find(background->cluster, peer->id)->meta.flags & MEMBER_CATCHING_UP;
 }
 
 /* --- this loop's partitions --- */
@@ -40,66 +54,68 @@ static bool is_catching_up(const struct node *node, const struct peer *peer)
 enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
 
 /* Such a loop misses writes, and comparisons cannot supply them. */
-static bool refuses_copies(const struct node *node)
+static bool refuses_copies(const struct background *background)
 {
-    return node->disk_failed || store_floor(node->store) == STORE_FLOOR_RESERVE;
+    return background->replica->disk_failed ||
+           store_floor(background->replica->store) == STORE_FLOOR_RESERVE;
 }
 
-static enum copy copy_at(const struct node *node, unsigned member, unsigned partition)
+static enum copy copy_at(const struct background *background, unsigned member, unsigned partition)
 {
-    const struct member_peers *peers = &node->member_peers[member];
-    const struct peer *peer = peers->at[partition % peers->loops];
+    const struct peer *peer = peer_for_partition(background->peers, member, partition);
+    const struct survey_peer *told = told_by(background, peer);
     bool behind;
 
-    if ((int)member == node->self_member)
-        behind = refuses_copies(node) || repair_behind(node->repair, partition);
+    if ((int)member == background->cluster->self_member)
+        behind =
+            refuses_copies(background) || repair_behind(background->replica->repair, partition);
     else if (!peer_usable(peer))
         return COPY_AWAY;
     else if (compares(peer))
-        behind = !has_reported(peer) || has_bit(&peer->survey.behind, partition);
+        behind = !told || has_bit(&told->behind, partition);
     else
-        behind = is_catching_up(node, peer);
+        behind = is_catching_up(background, peer);
     return behind ? COPY_BEHIND : COPY_GOOD;
 }
 
-static uint64_t keys_of(const struct node *node, unsigned partition)
+static uint64_t keys_of(const struct background *background, unsigned partition)
 {
-    const struct tree_source tree = store_tree_source(node->store);
-    const unsigned bits = (unsigned)__builtin_ctz(node->layout->parameters.partitions);
+    const struct tree_source tree = store_tree_source(background->replica->store);
+    const unsigned bits =
+        (unsigned)__builtin_ctz(background->cluster->layout->parameters.partitions);
 
     return tree.sum(tree.context, tree_part((struct tree_range){0}, bits, partition)).count;
 }
 
-static void survey_partition(struct node *node, unsigned partition)
+static void survey_partition(struct background *background, unsigned partition)
 {
-    const unsigned owners = node->layout->owner_count;
-    struct survey_share *own = &node->survey.own;
+    const unsigned owners = background->cluster->layout->owner_count;
+    struct survey_share *own = &background->survey.own;
     enum copy best = COPY_AWAY, mine = COPY_AWAY;
     unsigned good = 0, waits_for = 0;
     bool counts = false; /* the first owner with the best copy counts the keys */
     uint64_t keys;
 
     for (unsigned i = 0; i < owners; i++) {
-        const unsigned member = node->layout->owners[partition * owners + i];
-        const struct member_peers *peers = &node->member_peers[member];
-        const enum copy copy = copy_at(node, member, partition);
+        const unsigned member = background->cluster->layout->owners[partition * owners + i];
+        const enum copy copy = copy_at(background, member, partition);
 
         good += copy == COPY_GOOD;
         if (copy > best)
-            counts = (int)member == node->self_member;
+            counts = (int)member == background->cluster->self_member;
         best = MAX(best, copy);
-        if ((int)member == node->self_member)
+        if ((int)member == background->cluster->self_member)
             mine = copy;
-        else if (!peers->repair_links[partition % peers->loops])
+        else if (!anti_entropy_reaches(background, member, partition))
             waits_for = member + 1;
     }
     if (mine == COPY_BEHIND)
-        set_bit(&node->survey.behind, partition);
+        set_bit(&background->survey.behind, partition);
     if (mine != COPY_AWAY && waits_for)
         own->report.of[SURVEY_WAITS_FOR] = waits_for;
     if (good == owners)
         return;
-    keys = counts ? keys_of(node, partition) : 0;
+    keys = counts ? keys_of(background, partition) : 0;
     own->copies.partitions_degraded++;
     own->copies.keys_degraded += keys;
     if (good <= owners / 2) {
@@ -108,13 +124,13 @@ static void survey_partition(struct node *node, unsigned partition)
     }
 }
 
-static void take_survey(struct node *node)
+static void take_survey(struct background *background)
 {
-    struct survey *survey = &node->survey;
+    struct survey *survey = &background->survey;
     struct repair_status status;
 
-    repair_status(node->repair, &status);
-    survey->taken_ms = node->now_ms;
+    repair_status(background->replica->repair, &status);
+    survey->taken_ms = background->env->now_ms;
     survey->outdated = false;
     survey->own = (struct survey_share){
         .report.of = {[SURVEY_PARTITIONS] = status.partitions,
@@ -122,39 +138,42 @@ static void take_survey(struct node *node)
                       [SURVEY_RECOVERING] = status.recovering,
                       [SURVEY_UNCOMPARED] = status.demanded,
                       [SURVEY_BEHIND_BYTES] = status.behind_bytes,
-                      [SURVEY_FETCHED] = node->counters.repair_records - survey->fetched_before,
-                      [SURVEY_FAILED] = node->counters.repair_failures - survey->failed_before,
-                      [SURVEY_STALLED_LOOPS] = refuses_copies(node)},
+                      [SURVEY_FETCHED] =
+                          background->env->counters.repair_records - survey->fetched_before,
+                      [SURVEY_FAILED] =
+                          background->env->counters.repair_failures - survey->failed_before,
+                      [SURVEY_STALLED_LOOPS] = refuses_copies(background)},
         .behind_since_ms = status.behind_since_ms,
         .compared_ms = status.compared_ms,
         .demanded_ms = survey->own.demanded_ms,
         .valid = true};
     buffer_clear(&survey->behind);
-    for (unsigned p = node->config.loop; p < node->layout->parameters.partitions;
-         p += node->config.loops)
-        survey_partition(node, p);
+    for (unsigned p = background->env->config.loop;
+         p < background->cluster->layout->parameters.partitions; p += background->env->config.loops)
+        survey_partition(background, p);
 }
 
 /* --- all loops --- */
 
-static const struct survey_share *share_of(const struct node *node, unsigned loop)
+static const struct survey_share *share_of(const struct background *background, unsigned loop)
 {
-    return loop == node->config.loop ? &node->survey.own : &node->shares[loop].survey;
+    return loop == background->env->config.loop ? &background->survey.own
+                                                : &background->loops[loop].survey;
 }
 
 /* Loops have one clock, and learn of a demand from each other's shares. */
-static uint64_t last_demand_ms(const struct node *node)
+static uint64_t last_demand_ms(const struct background *background)
 {
-    uint64_t last_ms = node->survey.demanded_ms;
+    uint64_t last_ms = background->survey.demanded_ms;
 
-    for (unsigned loop = 0; loop < node->config.loops; loop++)
-        last_ms = MAX(last_ms, share_of(node, loop)->demanded_ms);
+    for (unsigned loop = 0; loop < background->env->config.loops; loop++)
+        last_ms = MAX(last_ms, share_of(background, loop)->demanded_ms);
     return last_ms;
 }
 
-static void demand_here(struct node *node)
+static void demand_here(struct background *background)
 {
-    node->survey.demanded_ms = MAX(node->now_ms, last_demand_ms(node) + 1);
+    background->survey.demanded_ms = MAX(background->env->now_ms, last_demand_ms(background) + 1);
 }
 
 /* A report from before the last `repair` must not look like its end. */
@@ -164,104 +183,92 @@ static void show_not_begun(struct survey_report *report)
     report->of[SURVEY_FETCHED] = report->of[SURVEY_FAILED] = 0;
 }
 
-void survey_tick(struct node *node)
+static void survey_own(struct background *background)
 {
-    struct survey *survey = &node->survey;
+    struct survey *survey = &background->survey;
     const uint64_t *own = survey->own.report.of;
 
-    if (!node->repair)
+    if (!background->replica->repair)
         return;
     /* A returning node may have caught up before a demand reaches it. The report includes that. */
-    if (repair_any_behind(node->repair))
-        survey->settles_ms = node->now_ms + SETTLE_MS;
-    if (node->now_ms >= survey->settles_ms)
-        survey->fetched_settled = node->counters.repair_records;
-    if (survey->own.demanded_ms < last_demand_ms(node)) {
-        survey->own.demanded_ms = last_demand_ms(node);
+    if (repair_any_behind(background->replica->repair))
+        survey->settles_ms = background->env->now_ms + SETTLE_MS;
+    if (background->env->now_ms >= survey->settles_ms)
+        survey->fetched_settled = background->env->counters.repair_records;
+    if (survey->own.demanded_ms < last_demand_ms(background)) {
+        survey->own.demanded_ms = last_demand_ms(background);
         survey->fetched_before = survey->fetched_settled;
-        survey->fetched_settled = node->counters.repair_records;
-        survey->failed_before = node->counters.repair_failures;
+        survey->fetched_settled = background->env->counters.repair_records;
+        survey->failed_before = background->env->counters.repair_failures;
         show_not_begun(&survey->own.report);
-        repair_driver_note(node, (struct repair_event){.kind = REPAIR_DEMAND});
+        votes_note(background->replica, (struct repair_event){.kind = REPAIR_DEMAND});
     }
     if (!survey->own.valid || survey->outdated ||
-        repair_any_behind(node->repair) != (own[SURVEY_BEHIND] > 0) ||
-        node->now_ms >=
+        repair_any_behind(background->replica->repair) != (own[SURVEY_BEHIND] > 0) ||
+        background->env->now_ms >=
             survey->taken_ms + (own[SURVEY_BEHIND] || own[SURVEY_UNCOMPARED] ? BUSY_MS : QUIET_MS))
-        take_survey(node);
+        take_survey(background);
 }
 
-static uint64_t age_of(const struct node *node, uint64_t at_ms)
+static uint64_t age_of(const struct background *background, uint64_t at_ms)
 {
     if (at_ms == 0 || at_ms == UINT64_MAX)
         return 0;
-    return node->now_ms > at_ms ? node->now_ms - at_ms : 1;
+    return background->env->now_ms > at_ms ? background->env->now_ms - at_ms : 1;
 }
 
-static struct survey_report report_of(const struct node *node, const struct survey_share *share)
+static struct survey_report report_of(const struct background *background,
+                                      const struct survey_share *share)
 {
     struct survey_report report = share->report;
 
-    report.of[SURVEY_BEHIND_MS] = age_of(node, share->behind_since_ms);
-    report.of[SURVEY_OLDEST_MS] = age_of(node, share->compared_ms);
-    if (share->demanded_ms < last_demand_ms(node))
+    report.of[SURVEY_BEHIND_MS] = age_of(background, share->behind_since_ms);
+    report.of[SURVEY_OLDEST_MS] = age_of(background, share->compared_ms);
+    if (share->demanded_ms < last_demand_ms(background))
         show_not_begun(&report);
     return report;
 }
 
-struct survey_report survey_of_loop(const struct node *node)
+struct survey_report survey_of_loop(const struct background *background)
 {
-    return report_of(node, &node->survey.own);
+    return report_of(background, &background->survey.own);
 }
 
 /* False: a loop does not serve yet. */
-static bool report_of_node(const struct node *node, struct survey_report *ret_report)
+static bool report_of_node(const struct background *background, struct survey_report *ret_report)
 {
     *ret_report = (struct survey_report){0};
-    for (unsigned loop = 0; loop < node->config.loops; loop++) {
-        const struct survey_report part = report_of(node, share_of(node, loop));
+    for (unsigned loop = 0; loop < background->env->config.loops; loop++) {
+        const struct survey_report part = report_of(background, share_of(background, loop));
 
-        if (!share_of(node, loop)->valid)
+        if (!share_of(background, loop)->valid)
             return false;
         survey_report_add(ret_report, &part);
     }
     return true;
 }
 
-struct survey_copies survey_copies(const struct node *node)
-{
-    struct survey_copies sum = {0};
-
-    for (unsigned loop = 0; loop < node->config.loops; loop++) {
-        const struct survey_copies *part = &share_of(node, loop)->copies;
-
-        sum.partitions_degraded += part->partitions_degraded;
-        sum.partitions_below_quorum += part->partitions_below_quorum;
-        sum.keys_degraded += part->keys_degraded;
-        sum.keys_below_quorum += part->keys_below_quorum;
-    }
-    return sum;
-}
-
 /* --- other members --- */
 
-void survey_demand_all(struct node *node)
+void survey_demand_all(struct background *background)
 {
-    demand_here(node);
-    for (unsigned i = 0; i < node->layout->member_count; i++)
-        node->member_peers[i].demand.stage = SURVEY_WANTED;
+    demand_here(background);
+    for (unsigned i = 0; i < background->cluster->layout->member_count; i++)
+        background->partners[i].demand.stage = SURVEY_WANTED;
 }
 
 /* The unfinished demand that goes through this peer, or NULL. One loop speaks for each member. */
-static struct survey_demand *demand_for(const struct node *node, const struct peer *peer)
+static struct survey_demand *demand_for(const struct background *background,
+                                        const struct peer *peer)
 {
-    const int at =
-        node->survey.demanded_ms && node->layout ? layout_find(node->layout, peer->id) : -1;
+    const int at = background->survey.demanded_ms && background->cluster->layout
+                       ? layout_find(background->cluster->layout, peer->id)
+                       : -1;
 
-    if (at < 0 || node->member_peers[at].demand.stage == SURVEY_DONE || !compares(peer) ||
-        peer != peer_of(node, peer->id))
+    if (at < 0 || background->partners[at].demand.stage == SURVEY_DONE || !compares(peer) ||
+        peer != peer_of(background->peers, peer->id))
         return NULL;
-    return &node->member_peers[at].demand;
+    return &background->partners[at].demand;
 }
 
 /* On a new link the member may be a new process, which knows nothing of the demand. */
@@ -270,57 +277,95 @@ static bool has_begun(const struct survey_demand *demand, const struct peer *pee
     return demand->stage == SURVEY_RUNNING && demand->link == peer->interactive.link;
 }
 
-bool survey_ping_due(const struct node *node, const struct peer *peer)
+static bool ping_due(const struct background *background, const struct peer *peer)
 {
-    const uint64_t *told = peer->survey.report.of;
+    const struct survey_peer *told = told_by(background, peer);
 
-    if (node->phase != NODE_SERVING || !peer_usable(peer) || !compares(peer))
+    if (background->env->phase != NODE_SERVING || !peer_usable(peer) || !compares(peer))
         return false;
-    if (!has_reported(peer))
-        return !membership_is_stray(node, peer->id);
-    if (demand_for(node, peer))
+    if (!told)
+        return !cluster_is_stray(background->cluster, peer->id);
+    if (demand_for(background, peer))
         return true;
-    return node->now_ms >= peer->survey.at_ms + ASK_MS &&
-           (peer->behind || told[SURVEY_BEHIND] || told[SURVEY_STALLED_LOOPS]);
+    return background->env->now_ms >= told->at_ms + ASK_MS &&
+           (peer->behind || told->report.of[SURVEY_BEHIND] ||
+            told->report.of[SURVEY_STALLED_LOOPS]);
 }
 
-void survey_ping(struct node *node, const struct peer *peer, struct message *ping)
+static void ask_for_report(struct background *background, struct peer *peer)
 {
-    struct survey_demand *demand = demand_for(node, peer);
+    struct survey_demand *demand = demand_for(background, peer);
+    const bool demands = demand && !has_begun(demand, peer);
 
-    if (!demand || has_begun(demand, peer))
-        return;
-    *demand = (struct survey_demand){SURVEY_SENT, peer->interactive.link};
-    ping->flags |= MESSAGE_REPAIR;
+    if (lane_ping(background->peers, &peer->interactive, demands ? MESSAGE_REPAIR : 0) && demands)
+        *demand = (struct survey_demand){SURVEY_SENT, peer->interactive.link};
 }
 
-struct bytes survey_answer(struct node *node, const struct message *ping)
+void survey_tick(struct background *background)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(&background->peers->table, &cursor, &entry))
+        if (ping_due(background, entry.value))
+            ask_for_report(background, entry.value);
+    survey_own(background);
+}
+
+void survey_link_gone(struct background *background, uint64_t link)
+{
+    struct survey_peer *told = map_remove(&background->survey.told, link);
+
+    if (told)
+        buffer_fini(&told->behind);
+    mem_free(told);
+}
+
+void survey_fini(struct background *background)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(&background->survey.told, &cursor, &entry))
+        buffer_fini(&((struct survey_peer *)entry.value)->behind);
+    map_free_values(&background->survey.told);
+    buffer_fini(&background->survey.behind);
+}
+
+struct bytes survey_answer(struct background *background, const struct message *ping)
 {
     struct survey_report report;
 
     if (ping->flags & MESSAGE_REPAIR)
-        demand_here(node);
-    buffer_clear(&node->scratch);
+        demand_here(background);
+    buffer_clear(&background->env->scratch);
     /* After a stall, only the next tick finds out that this node may have missed writes. */
-    if (node->now_ms < node->ticked_ms + QUIET_MS && report_of_node(node, &report))
-        survey_report_encode(&report, buffer_bytes(&node->survey.behind), &node->scratch);
-    return buffer_bytes(&node->scratch);
+    if (background->env->now_ms < background->peers->ticked_ms + QUIET_MS &&
+        report_of_node(background, &report))
+        survey_report_encode(&report, buffer_bytes(&background->survey.behind),
+                             &background->env->scratch);
+    return buffer_bytes(&background->env->scratch);
 }
 
-void survey_pong(struct node *node, struct peer *peer, const struct message *pong)
+void survey_pong(struct background *background, struct peer *peer, const struct message *pong)
 {
-    struct survey_demand *demand = demand_for(node, peer);
-    struct survey_peer *told = &peer->survey;
-    const bool first = told->link != peer->interactive.link;
+    struct survey_demand *demand = demand_for(background, peer);
+    struct survey_peer *told = told_by(background, peer);
+    const bool first = !told;
     struct bytes behind;
 
-    told->link = 0;
-    if (!survey_report_decode(pong->payload, &told->report, &behind))
+    assert(peer_usable(peer));
+    if (first) {
+        told = mem_alloc(sizeof(*told));
+        map_set(&background->survey.told, peer->interactive.link, told);
+    }
+    if (!survey_report_decode(pong->payload, &told->report, &behind)) {
+        survey_link_gone(background, peer->interactive.link);
         return;
+    }
     if (first || !bytes_equal(behind, buffer_bytes(&told->behind)))
-        node->survey.outdated = true;
-    told->link = peer->interactive.link;
-    told->at_ms = node->now_ms;
+        background->survey.outdated = true;
+    told->at_ms = background->env->now_ms;
     buffer_clear(&told->behind);
     buffer_append(&told->behind, behind.data, behind.size);
     peer->behind = behind.size > 0; /* a peer that shares no partition says so only here */
@@ -328,37 +373,39 @@ void survey_pong(struct node *node, struct peer *peer, const struct message *pon
         demand->stage = told->report.of[SURVEY_UNCOMPARED] ? SURVEY_RUNNING : SURVEY_DONE;
 }
 
-static bool report_of_peer(const struct node *node, const struct peer *peer,
+static bool report_of_peer(const struct background *background, const struct peer *peer,
                            struct survey_report *ret_report)
 {
+    const struct survey_peer *told = told_by(background, peer);
     const struct survey_demand *demand;
 
-    if (!has_reported(peer))
+    if (!told)
         return false;
-    *ret_report = peer->survey.report;
-    survey_report_age(ret_report, node->now_ms - peer->survey.at_ms);
-    demand = demand_for(node, peer);
+    *ret_report = told->report;
+    survey_report_age(ret_report, background->env->now_ms - told->at_ms);
+    demand = demand_for(background, peer);
     if (demand && !has_begun(demand, peer))
         show_not_begun(ret_report);
     return true;
 }
 
-void survey_pack_member(const struct node *node, uint64_t id, struct buffer *buffer)
+void survey_pack_member(const struct background *background, uint64_t id, struct buffer *buffer)
 {
     static const char *const names[] = {
         "partitions", "behind", "recovering",    "uncompared", "behind_bytes",
         "fetched",    "failed", "stalled_loops", "behind_ms",  "oldest_comparison_ms"};
-    const struct peer *peer = peer_of(node, id);
+    const struct peer *peer = peer_of(background->peers, id);
     struct survey_report report;
-    const bool known = id == node->config.node_id ? report_of_node(node, &report)
-                                                  : report_of_peer(node, peer, &report);
+    const bool known = id == background->env->config.node_id
+                           ? report_of_node(background, &report)
+                           : report_of_peer(background, peer, &report);
     uint64_t waits_for;
 
     static_assert(ARRAY_SIZE(names) == SURVEY_WAITS_FOR, "a name for each number");
     pack_str(buffer, "repair_unsupported");
     pack_bool(buffer, peer_usable(peer) && !compares(peer));
     pack_str(buffer, "repair");
-    if (!known || !node->layout) {
+    if (!known || !background->cluster->layout) {
         pack_nil(buffer);
         return;
     }
@@ -369,8 +416,8 @@ void survey_pack_member(const struct node *node, uint64_t id, struct buffer *buf
     }
     pack_str(buffer, "waits_for");
     waits_for = report.of[SURVEY_WAITS_FOR];
-    if (waits_for > 0 && waits_for <= node->layout->member_count)
-        pack_text(buffer, node->layout->members[waits_for - 1].name);
+    if (waits_for > 0 && waits_for <= background->cluster->layout->member_count)
+        pack_text(buffer, background->cluster->layout->members[waits_for - 1].name);
     else
         pack_nil(buffer);
 }

@@ -37,6 +37,7 @@
 enum effect_limits {
     EFFECTS_MAX = 1 << 20, /* per step; a defect if passed */
     SEGMENT_SIZE_DEFAULT = 64 << 20,
+    NODE_ERROR_SIZE = 512, /* of a sentence for the operator */
 };
 
 /* Small files beside and in the store, always written whole. */

@@ -87,3 +87,13 @@ void map_fini(struct map *map)
     mem_free(map->at);
     *map = (struct map){0};
 }
+
+void map_free_values(struct map *map)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(map, &cursor, &entry))
+        mem_free(entry.value);
+    map_fini(map);
+}

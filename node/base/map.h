@@ -22,3 +22,4 @@ void *map_remove(struct map *map, uint64_t key); /* what was there, or NULL */
 /* Visits every entry once while nothing changes: start with *cursor = 0; false at the end. */
 bool map_next(const struct map *map, unsigned *cursor, struct map_entry *ret_entry);
 void map_fini(struct map *map);
+void map_free_values(struct map *map); /* and then map_fini */

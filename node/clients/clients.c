@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/machine.h"
+#include "node/clients/clients.h"
+
 #include "proto/memory.h"
 
 enum {
@@ -8,37 +9,39 @@ enum {
     REFUSED_LOG_MS = 1000,
 };
 
-void client_check_limits(struct node *node, struct client *client)
+void client_check_limits(struct clients *clients, struct client *client)
 {
-    bool full = client->requests >= node->config.client_requests_max ||
-                client->bytes >= node->config.client_bytes_max;
+    bool full = client->requests >= clients->env->config.client_requests_max ||
+                client->bytes >= clients->env->config.client_bytes_max;
     enum effect_kind kind = full ? EFFECT_CLIENT_PAUSE : EFFECT_CLIENT_RESUME;
 
     if (full == client->paused)
         return;
     client->paused = full;
-    effects_add(node->effects, &(struct effect){.kind = kind, .to = client->id}, bytes_of(NULL, 0));
+    effects_add(clients->env->effects, &(struct effect){.kind = kind, .to = client->id},
+                bytes_of(NULL, 0));
 }
 
-static void close_if_finished(struct node *node, const struct client *client)
+static void close_if_half_closed(struct clients *clients, const struct client *client)
 {
-    if (client->finished && client->requests == 0)
-        effects_add(node->effects, &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
+    if (client->half_closed && client->requests == 0)
+        effects_add(clients->env->effects,
+                    &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
                     bytes_of(NULL, 0));
 }
 
-void client_answered(struct node *node, struct client *client)
+void client_answered(struct clients *clients, struct client *client)
 {
     assert(client->requests > 0);
     client->requests--;
-    client_check_limits(node, client);
-    close_if_finished(node, client);
+    client_check_limits(clients, client);
+    close_if_half_closed(clients, client);
 }
 
-void client_send(struct node *node, uint64_t client, const struct buffer *buffer,
-                 struct after after)
+void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
+                  struct after after)
 {
-    const struct client *to = map_get(&node->clients, client);
+    const struct client *to = map_get(&clients->connections, client);
     CLEANUP(buffer_fini) struct buffer scratch = {0};
     struct bytes answer = buffer_bytes(buffer);
 
@@ -46,31 +49,31 @@ void client_send(struct node *node, uint64_t client, const struct buffer *buffer
         return;
     if (to->string_errors)
         answer = rpc_with_string_error(answer, &scratch);
-    effects_add(node->effects,
+    effects_add(clients->env->effects,
                 &(struct effect){.kind = EFFECT_CLIENT_SEND, .to = client, .after = after}, answer);
 }
 
 /* The line of the log is written where the client is, for only there its address is known. */
-void client_note_error(struct node *node, enum rpc_error error, const char *message,
+void client_note_error(struct clients *clients, enum rpc_error error, const char *message,
                        uint64_t client)
 {
-    const struct client *from = map_get(&node->clients, client);
+    const struct client *from = map_get(&clients->connections, client);
     char address[ADDRESS_TEXT_SIZE];
 
     if (!from)
         return;
-    node->counters.errors++;
+    clients->env->counters.errors++;
     if (error == RPC_OVERLOADED)
-        overload_refused(&node->overload, node->now_us);
-    if (node->now_ms < node->refused_log_ms[error])
+        clients->overloaded_us = clients->env->now_us;
+    if (clients->env->now_ms < clients->refused_log_ms[error])
         return;
-    node->refused_log_ms[error] = node->now_ms + REFUSED_LOG_MS;
+    clients->refused_log_ms[error] = clients->env->now_ms + REFUSED_LOG_MS;
     address_text(&from->address, address);
-    effects_log(node->effects, LOG_INFO, "request-refused code=%s client=%s reason=\"%s\"",
+    effects_log(clients->env->effects, LOG_INFO, "request-refused code=%s client=%s reason=\"%s\"",
                 rpc_error_text(error), address, effects_quote(message).text);
 }
 
-void requests_client_open(struct node *node, const struct event *event)
+void clients_opened(struct clients *clients, const struct event *event)
 {
     struct client *client = mem_alloc(sizeof(*client));
 
@@ -79,31 +82,38 @@ void requests_client_open(struct node *node, const struct event *event)
     client->expected[false] = EXPECTED_BYTES;
     client->expected[true] = EXPECTED_BLIND_BYTES;
     client->token = -1;
-    map_set(&node->clients, client->id, client);
-    authorize_tell(node, client);
+    map_set(&clients->connections, client->id, client);
+    tokens_tell_driver(clients, client);
 }
 
-void requests_client_finished(struct node *node, const struct event *event)
+void clients_half_closed(struct clients *clients, const struct event *event)
 {
-    struct client *client = map_get(&node->clients, event->from);
+    struct client *client = map_get(&clients->connections, event->from);
 
     if (!client)
         return;
-    client->finished = true;
-    close_if_finished(node, client);
+    client->half_closed = true;
+    close_if_half_closed(clients, client);
 }
 
-void requests_client_closed(struct node *node, const struct event *event)
+void clients_closed(struct clients *clients, const struct event *event)
 {
-    mem_free(map_remove(&node->clients, event->from));
+    mem_free(map_remove(&clients->connections, event->from));
 }
 
-void requests_close_clients(struct node *node)
+void clients_close_all(struct clients *clients)
 {
     struct map_entry entry;
     unsigned cursor = 0;
 
-    while (map_next(&node->clients, &cursor, &entry))
-        effects_add(node->effects, &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = entry.key},
+    while (map_next(&clients->connections, &cursor, &entry))
+        effects_add(clients->env->effects,
+                    &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = entry.key},
                     bytes_of(NULL, 0));
+}
+
+void clients_fini(struct clients *clients)
+{
+    map_free_values(&clients->connections);
+    auth_fini(&clients->auth);
 }

@@ -2,7 +2,7 @@
  *
  * What a client may do, where client_auth_file is set: which token each connection has shown, and
  * what that token is for. A request that a peer hands on was authorised where it came from. */
-#include "node/machine.h"
+#include "node/clients/clients.h"
 #include "proto/memory.h"
 
 #include <stdio.h>
@@ -13,90 +13,90 @@ enum {
     CHECK_MS = 1000,      /* ... about */
 };
 
-bool authorize_load(struct node *node, struct bytes text)
+bool tokens_load(struct clients *clients, struct bytes text)
 {
     struct auth auth;
     unsigned line;
 
     if (auth_decode(text, &auth, &line) != 0)
         return false;
-    auth_fini(&node->auth);
-    node->auth = auth;
+    auth_fini(&clients->auth);
+    clients->auth = auth;
     return true;
 }
 
 /* Looks up the token that the client showed last. */
-static void find_token(struct node *node, struct client *client)
+static void find_token(struct clients *clients, struct client *client)
 {
-    client->token = auth_find(&node->auth, client->token_digest);
+    client->token = auth_find(&clients->auth, client->token_digest);
     if (client->token < 0)
         return;
-    memcpy(client->token_name, node->auth.at[client->token].name, sizeof(client->token_name));
-    authorize_tell(node, client);
+    memcpy(client->token_name, clients->auth.at[client->token].name, sizeof(client->token_name));
+    tokens_tell_driver(clients, client);
 }
 
 /* Open connections follow the file: when their token is changed, removed or restored. */
-void authorize_reload(struct node *node, struct bytes text)
+void tokens_reload(struct clients *clients, struct bytes text)
 {
     struct map_entry entry;
     unsigned cursor = 0;
 
-    if (node->auth.count == 0 || !authorize_load(node, text))
+    if (clients->auth.count == 0 || !tokens_load(clients, text))
         return;
-    node->tokens_error[0] = '\0';
-    while (map_next(&node->clients, &cursor, &entry)) {
+    clients->tokens_error[0] = '\0';
+    while (map_next(&clients->connections, &cursor, &entry)) {
         struct client *client = entry.value;
 
         if (client->showed_token)
-            find_token(node, client);
+            find_token(clients, client);
     }
-    if (node->store) /* else the control hears of it when the store opens */
-        membership_tell(node);
-    effects_log(node->effects, LOG_INFO, "tokens-changed tokens=%u", node->auth.count);
+    clients->env->facts_changed = true;
+    effects_log(clients->env->effects, LOG_INFO, "tokens-changed tokens=%u", clients->auth.count);
 }
 
-void authorize_tell(struct node *node, const struct client *client)
+void tokens_tell_driver(struct clients *clients, const struct client *client)
 {
-    if (node->auth.count == 0 || client->token >= 0)
-        effects_add(node->effects, &(struct effect){.kind = EFFECT_CLIENT_KNOWN, .to = client->id},
+    if (clients->auth.count == 0 || client->token >= 0)
+        effects_add(clients->env->effects,
+                    &(struct effect){.kind = EFFECT_CLIENT_KNOWN, .to = client->id},
                     bytes_of(NULL, 0));
 }
 
-static void show_out(struct node *node, const struct client *client)
+static void show_out(struct clients *clients, const struct client *client)
 {
     char address[ADDRESS_TEXT_SIZE];
 
     address_text(&client->address, address);
-    effects_log(node->effects, LOG_INFO,
+    effects_log(clients->env->effects, LOG_INFO,
                 "client-refused code=no_token client=%s reason=\"it showed no token within 10 s\"",
                 address);
-    effects_add(node->effects, &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
-                bytes_of(NULL, 0));
+    effects_add(clients->env->effects,
+                &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id}, bytes_of(NULL, 0));
 }
 
-void authorize_tick(struct node *node)
+void tokens_tick(struct clients *clients)
 {
     struct map_entry entry;
     unsigned cursor = 0;
 
-    if (node->auth.count == 0 || node->now_ms < node->tokens_checked_ms + CHECK_MS)
+    if (clients->auth.count == 0 || clients->env->now_ms < clients->tokens_checked_ms + CHECK_MS)
         return;
-    node->tokens_checked_ms = node->now_ms;
-    while (map_next(&node->clients, &cursor, &entry)) {
+    clients->tokens_checked_ms = clients->env->now_ms;
+    while (map_next(&clients->connections, &cursor, &entry)) {
         struct client *client = entry.value;
 
         if (client->token >= 0)
             client->tokenless_ms = 0;
         else if (client->tokenless_ms == 0)
-            client->tokenless_ms = node->now_ms;
-        else if (node->now_ms >= client->tokenless_ms + TOKENLESS_MS)
-            show_out(node, client);
+            client->tokenless_ms = clients->env->now_ms;
+        else if (clients->env->now_ms >= client->tokenless_ms + TOKENLESS_MS)
+            show_out(clients, client);
     }
 }
 
-const struct auth_token *authorize_token(const struct node *node, const struct client *client)
+const struct auth_token *client_token(const struct clients *clients, const struct client *client)
 {
-    return client->token < 0 ? NULL : &node->auth.at[client->token];
+    return client->token < 0 ? NULL : &clients->auth.at[client->token];
 }
 
 static const char *audit_code(const struct client *client, const char *needs)
@@ -110,8 +110,8 @@ static const char *audit_code(const struct client *client, const char *needs)
 
 /* The log limits each code by itself, so clients without a token cannot hide the refusals of
  * others. No part of an unknown token is logged: it may be a secret for something else. */
-static void audit(struct node *node, const struct client *client, const struct rpc_request *request,
-                  const char *needs)
+static void audit(struct clients *clients, const struct client *client,
+                  const struct rpc_request *request, const char *needs)
 {
     CLEANUP(buffer_fini) struct buffer bucket = {0};
     char address[ADDRESS_TEXT_SIZE];
@@ -120,52 +120,49 @@ static void audit(struct node *node, const struct client *client, const struct r
     effects_escape(&bucket, request->bucket);
     buffer_append_u8(&bucket, 0);
     effects_log(
-        node->effects, LOG_WARNING,
+        clients->env->effects, LOG_WARNING,
         "access-denied code=%s client=%s token=%s method=%s bucket=\"%s\"",
         audit_code(client, needs), address, client->token_name[0] ? client->token_name : "-",
         request->method ? rpc_method_text(request->method) : "-", (const char *)bucket.data);
 }
 
 /* Every failed write says whether it may have been done: only an earlier attempt may. */
-static void refuse(struct node *node, const struct client *client,
-                   const struct rpc_request *request, struct buffer *answer, const char *needs,
-                   const char *message)
+static void refuse(struct clients *clients, const struct client *client,
+                   const struct rpc_request *request, const char *needs, const char *message)
 {
     bool writes = request->method == RPC_PUT || request->method == RPC_DELETE;
-    char cluster_id[CLUSTER_ID_SIZE];
+    CLEANUP(buffer_fini) struct buffer answer = {0};
 
-    status_cluster_id(node, cluster_id);
-    rpc_unauthorized_encode(answer, request->id, message, needs,
+    rpc_unauthorized_encode(&answer, request->id, message, needs,
                             writes ? request->options.retry : -1,
-                            request->method == RPC_HELLO ? cluster_id : NULL);
+                            request->method == RPC_HELLO ? clients->env->cluster_id : NULL);
+    clients_send(clients, client->id, &answer, (struct after){0});
     if (request->method == RPC_HELLO && !request->options.token.data)
         return; /* nothing to report: every careful client first asks which cluster this is */
-    audit(node, client, request, needs);
-    client_note_error(node, RPC_UNAUTHORIZED, message, client->id);
-    node->counters.requests[request->method][RPC_UNAUTHORIZED]++;
+    audit(clients, client, request, needs);
+    client_note_error(clients, RPC_UNAUTHORIZED, message, client->id);
+    clients->env->counters.requests[request->method][RPC_UNAUTHORIZED]++;
 }
 
-static bool take_token(struct node *node, struct client *client, const struct rpc_request *request,
-                       struct buffer *answer)
+static bool take_token(struct clients *clients, struct client *client,
+                       const struct rpc_request *request)
 {
     auth_digest(request->options.token, client->token_digest);
     client->showed_token = true;
     client->token_name[0] = '\0';
-    find_token(node, client);
+    find_token(clients, client);
     if (client->token >= 0)
         return true;
     if (++client->wrong_tokens < WRONG_TOKENS_MAX) {
-        refuse(node, client, request, answer, "token",
+        refuse(clients, client, request, "token",
                "no token like this is in this node's client_auth_file");
         return false;
     }
-    refuse(node, client, request, answer, "token",
+    refuse(clients, client, request, "token",
            "no token like this is in this node's client_auth_file; it was the third, and the "
            "connection is closed");
-    client_send(node, client->id, answer, (struct after){0});
-    buffer_clear(answer);
-    effects_add(node->effects, &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
-                bytes_of(NULL, 0));
+    effects_add(clients->env->effects,
+                &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id}, bytes_of(NULL, 0));
     return false;
 }
 
@@ -189,20 +186,20 @@ static enum auth_role role_for(enum rpc_method method)
     return AUTH_ADMIN; /* a request that could not be read to its method has none */
 }
 
-bool authorize_request(struct node *node, struct client *client, const struct rpc_request *request,
-                       struct buffer *answer)
+bool clients_allow(struct clients *clients, struct client *client,
+                   const struct rpc_request *request)
 {
     const struct auth_token *token;
     char message[RPC_MESSAGE_SIZE_MAX];
     enum auth_role role;
 
-    if (node->auth.count == 0)
+    if (clients->auth.count == 0)
         return true;
     if (request->method == RPC_HELLO && request->options.token.data)
-        return take_token(node, client, request, answer);
-    token = authorize_token(node, client);
+        return take_token(clients, client, request);
+    token = client_token(clients, client);
     if (!token) {
-        refuse(node, client, request, answer, "token",
+        refuse(clients, client, request, "token",
                "this node asks for a token: send hello with the option 'token' first");
         return false;
     }
@@ -213,13 +210,13 @@ bool authorize_request(struct node *node, struct client *client, const struct rp
         (void)snprintf(message, sizeof(message), "%s takes a token for %s; '%s' is for %s",
                        rpc_method_text(request->method), auth_role_text(role), token->name,
                        auth_role_text(token->role));
-        refuse(node, client, request, answer, auth_role_text(role), message);
+        refuse(clients, client, request, auth_role_text(role), message);
         return false;
     }
     if (request->bucket.size > 0 && !auth_reaches(token, request->bucket)) {
         (void)snprintf(message, sizeof(message), "the token '%s' is not for this bucket",
                        token->name);
-        refuse(node, client, request, answer, "bucket", message);
+        refuse(clients, client, request, "bucket", message);
         return false;
     }
     return true;

@@ -3,12 +3,6 @@
 
 #include "node/base/loop_message.h"
 
-const char *const member_setting_names[MEMBER_SETTINGS] = {[MEMBER_PARTITIONS] = "partitions",
-                                                           [MEMBER_N_MAX] = "n_max",
-                                                           [MEMBER_BUCKETS] = "bucket",
-                                                           [MEMBER_AUTH_FILE] = "client_auth_file",
-                                                           [MEMBER_TOKENS] = "tokens"};
-
 unsigned member_differs(const struct member_meta *mine, const struct member_meta *theirs)
 {
     unsigned differs = 0;

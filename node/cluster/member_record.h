@@ -5,6 +5,7 @@
 #pragma once
 
 #include "gossip/gossip.h"
+#include "node/metrics/metrics.h"
 #include "proto/auth.h"
 #include "proto/hash.h"
 #include "ring/layout.h"
@@ -21,17 +22,6 @@ enum member_flag {
     MEMBER_CATCHING_UP = 1 << 1, /* some of its partitions do not vote */
     MEMBER_STOPPING = 1 << 2,
 };
-
-/* What must be the same on all nodes. */
-enum member_setting {
-    MEMBER_PARTITIONS,
-    MEMBER_N_MAX,
-    MEMBER_BUCKETS,   /* defaults of requests: only shown */
-    MEMBER_AUTH_FILE, /* one asks clients for tokens, the other does not: only shown */
-    MEMBER_TOKENS,    /* both ask, but their files allow different things: only shown */
-    MEMBER_SETTINGS,
-};
-extern const char *const member_setting_names[MEMBER_SETTINGS];
 
 struct member_meta {
     char name[NODE_NAME_SIZE_MAX + 1];

@@ -10,7 +10,9 @@
  * EFFECT_STOPPED. Besides it takes TICK, DATAGRAM, SEEDS, KEYS and TOLD. Pure, like node/node.h. */
 #pragma once
 
-#include "node/node.h"
+#include "node/env/config.h"
+
+struct metrics;
 
 struct control;
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/node.h"
+#include "node/env/config.h"
+
 #include "proto/memory.h"
 
 enum {

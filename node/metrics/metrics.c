@@ -6,7 +6,12 @@
 #define LABEL(name, value) ((const struct exposition_label[]){{(name), (value)}})
 
 static_assert(sizeof(struct counters) % sizeof(uint64_t) == 0, "summed word by word");
-static_assert(sizeof(struct metrics_load) % sizeof(uint64_t) == 0, "summed word by word");
+
+const char *const member_setting_names[MEMBER_SETTINGS] = {[MEMBER_PARTITIONS] = "partitions",
+                                                           [MEMBER_N_MAX] = "n_max",
+                                                           [MEMBER_BUCKETS] = "bucket",
+                                                           [MEMBER_AUTH_FILE] = "client_auth_file",
+                                                           [MEMBER_TOKENS] = "tokens"};
 
 static void add_words(void *sum, const void *part, size_t size)
 {
@@ -15,6 +20,16 @@ static void add_words(void *sum, const void *part, size_t size)
 
     for (size_t i = 0; i < size / sizeof(uint64_t); i++)
         to[i] += from[i];
+}
+
+void loop_status_add(struct loop_status *sum, const struct loop_status *part)
+{
+    add_words(sum, part, offsetof(struct loop_status, floor));
+    sum->floor = MAX(sum->floor, part->floor);
+    for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)
+        sum->routed_around[i] |= part->routed_around[i];
+    if (!sum->catching_up[0])
+        memcpy(sum->catching_up, part->catching_up, sizeof(sum->catching_up));
 }
 
 /* Both list the layout's members, in its order. */
@@ -33,15 +48,10 @@ static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
 void metrics_add(struct metrics *sum, const struct metrics *part)
 {
     add_words(&sum->counters, &part->counters, sizeof(sum->counters));
-    add_words(&sum->load, &part->load, sizeof(sum->load));
+    loop_status_add(&sum->load, &part->load);
     survey_report_add(&sum->repair, &part->repair);
     sum->ready = sum->ready && part->ready;
-    sum->catching_up = sum->catching_up || part->catching_up;
-    sum->disk_failed = sum->disk_failed || part->disk_failed;
     sum->phase = MIN(sum->phase, part->phase);
-    sum->floor = MAX(sum->floor, part->floor);
-    sum->memory_max += part->memory_max;
-    sum->clients += part->clients;
     for (unsigned i = 0; i < MIN(sum->peer_count, part->peer_count); i++)
         add_peer(&sum->peers[i], &part->peers[i]);
 }
@@ -210,7 +220,7 @@ static void counters_text(const struct counters *c, struct buffer *text)
     numbers_text(text, numbers, ARRAY_SIZE(numbers));
 }
 
-static void load_text(const struct metrics_load *l, struct buffer *text)
+static void load_text(const struct loop_status *l, struct buffer *text)
 {
     const struct number numbers[] = {
         {"shoal_requests_in_flight", EXPOSITION_GAUGE, "Requests under way.", l->requests},
@@ -327,21 +337,23 @@ static void whole_text(const struct metrics *m, struct buffer *text)
     const struct number numbers[] = {
         {"shoal_node_ready", EXPOSITION_GAUGE, "1 if /readyz says so.", m->ready},
         {"shoal_store_catching_up", EXPOSITION_GAUGE,
-         "1 while this node refills partitions that have lost data.", m->catching_up},
+         "1 while this node refills partitions that have lost data.",
+         m->load.catching_up[0] != '\0'},
         {"shoal_disk_failed", EXPOSITION_GAUGE, "1 once the disk failed: no writes any more.",
-         m->disk_failed},
+         m->load.disk_failed > 0},
         {"shoal_tokens_stale", EXPOSITION_GAUGE,
          "1 if the last reload of client_auth_file failed: revoked tokens still work.",
          m->tokens_stale},
         {"shoal_disk_floor", EXPOSITION_GAUGE,
          "Free space of the disk: 0 enough, 1 no puts of clients, 2 nor hints, 3 only what makes "
          "room.",
-         m->floor},
+         m->load.floor},
         {"shoal_layout_version", EXPOSITION_GAUGE, "Version of the layout; 0: none yet.",
          m->layout_version},
         {"shoal_memory_max_bytes", EXPOSITION_GAUGE,
-         "Limit of shoal_memory_bytes, past which new keys are refused; 0: none.", m->memory_max},
-        {"shoal_client_connections", EXPOSITION_GAUGE, "Clients connected.", m->clients},
+         "Limit of shoal_memory_bytes, past which new keys are refused; 0: none.",
+         m->load.memory_max},
+        {"shoal_client_connections", EXPOSITION_GAUGE, "Clients connected.", m->load.clients},
         {"shoal_gossip_sent_datagrams_total", EXPOSITION_COUNTER, "Gossip datagrams sent.",
          m->gossip.sent},
         {"shoal_gossip_received_datagrams_total", EXPOSITION_COUNTER,

@@ -6,56 +6,43 @@
  * the node but a copy, and several parts of one node are summed before they are shown. Pure. */
 #pragma once
 
-#include "node/background/survey.h"
-#include "node/cluster/member_record.h"
+#include "node/metrics/counters.h"
 #include "node/metrics/exposition.h"
-#include "proto/message.h"
-#include "proto/rpc.h"
+#include "node/metrics/survey_report.h"
 #include "ring/layout.h"
 
-enum {
-    METRICS_METHODS = RPC_METHOD_LAST + 1, /* [0]: a method that this node does not know */
-    METRICS_DATA_METHODS = 3,
-    METRICS_UNSEEN = 5, /* behind enum gossip_state: in the layout, but not known from gossip */
-    METRICS_MEMBER_STATES,
+/* What must be the same on all nodes. */
+enum member_setting {
+    MEMBER_PARTITIONS,
+    MEMBER_N_MAX,
+    MEMBER_BUCKETS,   /* defaults of requests: only shown */
+    MEMBER_AUTH_FILE, /* one asks clients for tokens, the other does not: only shown */
+    MEMBER_TOKENS,    /* both ask, but their files allow different things: only shown */
+    MEMBER_SETTINGS,
 };
+extern const char *const member_setting_names[MEMBER_SETTINGS];
 
-/* What peers ask. */
-enum metrics_operation { METRICS_READ = 0, METRICS_APPLY, METRICS_FORWARD, METRICS_OPERATIONS };
-
-/* [METRICS_DATA_METHODS]: get, put, delete. */
-static inline unsigned metrics_data_method(enum rpc_method method)
-{
-    assert(method == RPC_GET || method == RPC_PUT || method == RPC_DELETE);
-    return (unsigned)method - RPC_GET;
-}
-
-/* Since the start; every field is a uint64_t, so that parts are summed word by word. */
-struct counters {
-    uint64_t gets, puts, deletes, forwarded, errors, hedges, repairs, handed_off;
-    uint64_t evidence; /* times this store was seen to be older than it should be */
-    uint64_t fallback_reads, fallback_writes; /* fallbacks asked, by this coordinator */
-    uint64_t hints_stored, hints_refused;
-    uint64_t repair_records, repair_failures, repair_tree_bytes;
-    uint64_t slow;
-    uint64_t garbage; /* clients cut off because they spoke another protocol */
-    uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT]; /* of clients, answered with this code */
-    uint64_t operations[METRICS_OPERATIONS][MESSAGE_OUTCOME_END]; /* of peers */
-    struct histogram request_us[METRICS_DATA_METHODS];
-    struct histogram operation_us[METRICS_FORWARD]; /* METRICS_READ, METRICS_APPLY */
-    struct histogram siblings[2];                   /* gets, puts */
-    struct histogram get_bytes, put_bytes;          /* an answer; an encoded object */
-};
-
-/* What there is now: summed like the counters. */
-struct metrics_load {
-    uint64_t requests, request_bytes, requests_queued, calls, operation_bytes;
-    uint64_t reads, locked_keys, unwritten, unsynced, memory_bytes;
+/* The present state of one loop, or the sum over a node's loops. `status` and the metrics show it.
+ */
+struct loop_status {
+    /* These add up. */
+    uint64_t gets, puts, deletes, forwarded, errors, hedges, repairs,
+        handed_off; /* of the counters */
+    uint64_t clients, requests, request_bytes, requests_queued, calls, operation_bytes;
+    uint64_t reads, locked_keys, unwritten, unsynced, memory_bytes, memory_max;
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
     uint64_t scrubs, scrub_pending_bytes;
     uint64_t hints, hint_bytes;
+    uint64_t disk_failed, machine_crashed; /* loops */
     struct survey_copies copies;
+    /* These do not. */
+    uint64_t floor;                                  /* enum store_floor */
+    uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
+    char catching_up[96];                            /* why; "": it is not */
+    struct survey_share survey;
 };
+
+void loop_status_add(struct loop_status *sum, const struct loop_status *part);
 
 struct metrics_peer {
     char name[NODE_NAME_SIZE_MAX + 1];
@@ -66,14 +53,12 @@ struct metrics_peer {
 
 struct metrics {
     struct counters counters;
-    struct metrics_load load;
+    struct loop_status load;
     struct survey_report repair;
     /* of the node as a whole, not of its parts */
     unsigned phase; /* enum node_phase */
-    bool ready, catching_up, disk_failed;
-    bool tokens_stale;
-    unsigned floor; /* enum store_floor */
-    uint64_t layout_version, memory_max, clients;
+    bool ready, tokens_stale;
+    uint64_t layout_version;
     uint64_t members[METRICS_MEMBER_STATES];
     uint64_t differing[MEMBER_SETTINGS]; /* running members, by the setting that differs */
     struct {

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests to peers that have no answer yet: their numbers, the bound on what waits for one peer,
- * and who is told of an answer or of its loss. */
-#include "node/machine.h"
+ * Requests to peers that have no answer yet: their ids, and the bound on what waits for one peer.
+ */
+#include "node/peers/private.h"
 #include "proto/memory.h"
-#include "repair/handoff.h"
 
 enum {
     PEER_CALLS_MAX = 1 << 16,
@@ -15,30 +14,30 @@ enum {
     CALL_SLOT_BITS = 20,
 };
 
-static struct call *call_new(struct node *node)
+static struct call *call_new(struct peers *peers)
 {
-    struct call *call = node->free_call;
+    struct call *call = peers->free_call;
 
     if (call) {
-        node->free_call = call->next;
+        peers->free_call = call->next;
         call->id += UINT64_C(1) << CALL_SLOT_BITS;
     } else {
-        if (node->call_count == node->call_capacity) {
-            node->call_capacity = MAX(256U, node->call_capacity * 2);
-            node->calls = mem_resize(node->calls, node->call_capacity, sizeof(struct call *));
+        if (peers->call_count == peers->call_capacity) {
+            peers->call_capacity = MAX(256U, peers->call_capacity * 2);
+            peers->calls = mem_resize(peers->calls, peers->call_capacity, sizeof(struct call *));
         }
         call = mem_alloc(sizeof(*call));
-        call->id = (UINT64_C(1) << CALL_SLOT_BITS) | node->call_count;
-        node->calls[node->call_count++] = call;
+        call->id = (UINT64_C(1) << CALL_SLOT_BITS) | peers->call_count;
+        peers->calls[peers->call_count++] = call;
     }
-    node->calls_open++;
+    peers->calls_open++;
     return call;
 }
 
-struct call *call_find(const struct node *node, uint64_t id)
+struct call *call_find(const struct peers *peers, uint64_t id)
 {
     uint64_t slot = id & ((UINT64_C(1) << CALL_SLOT_BITS) - 1);
-    struct call *call = slot < node->call_count ? node->calls[slot] : NULL;
+    struct call *call = slot < peers->call_count ? peers->calls[slot] : NULL;
 
     return call && call->kind != CALL_FREE && call->id == id ? call : NULL;
 }
@@ -52,26 +51,26 @@ static bool queue_is_full(const struct lane *lane, enum call_kind kind, uint64_t
            (lane->outstanding > 0 && lane->outstanding_bytes + bytes > bytes_max);
 }
 
-struct call *lane_call(struct node *node, struct lane *lane, struct call_for what,
+struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for what,
                        struct message *message, struct after after)
 {
     uint64_t bytes = CALL_OVERHEAD + message->bucket.size + message->key.size +
                      message->object.size + message->payload.size;
     struct call *call;
 
-    if (!lane->greeted || node->calls_open >= CALLS_MAX ||
+    if (!lane->greeted || peers->calls_open >= CALLS_MAX ||
         (what.kind != CALL_PING && queue_is_full(lane, what.kind, bytes)))
         return NULL;
-    call = call_new(node);
+    call = call_new(peers);
     call->kind = what.kind;
     call->bytes = bytes;
     call->lane = lane;
     call->owner = what.owner;
     call->target = what.target;
-    call->sent_awake_ms = node->awake_ms;
-    call->sent_us = node->now_us;
-    call->late_awake_ms =
-        node->awake_ms + handoff_timeout_ms(lane->outstanding_bytes + call->bytes);
+    call->sent_awake_ms = peers->awake_ms;
+    call->sent_us = peers->env->now_us;
+    call->late_awake_ms = peers->awake_ms + CALL_TIMEOUT_MS +
+                          (lane->outstanding_bytes + bytes) / SLOWEST_BYTES_PER_MS;
     call->next = NULL;
     call->previous = lane->last_call;
     if (lane->last_call)
@@ -82,35 +81,36 @@ struct call *lane_call(struct node *node, struct lane *lane, struct call_for wha
     lane->outstanding++;
     lane->outstanding_bytes += bytes;
     message->id = call->id;
-    link_send(node, lane->link, message, after);
+    peers_send(peers, lane->link, message, after);
     return call;
 }
 
 /* Background work has a link of its own, so that requests and pings never wait behind it. */
-struct call *peer_call(struct node *node, struct peer *peer, struct call_for what,
-                       struct message *message, struct after after)
+struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
+                        struct message *message, struct after after)
 {
     bool bulk = what.kind == CALL_HANDOFF || what.kind == CALL_REPAIR || what.kind == CALL_EXCHANGE;
 
     if (!peer)
         return NULL;
-    return lane_call(node, bulk ? &peer->bulk : &peer->interactive, what, message, after);
+    return lane_call(peers, bulk ? &peer->bulk : &peer->interactive, what, message, after);
 }
 
-uint64_t peer_latency_us(const struct node *node, const struct peer *peer)
+uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer)
 {
-    uint64_t owed_us =
-        peer->interactive.first_call ? node->now_us - peer->interactive.first_call->sent_us : 0;
+    uint64_t owed_us = peer->interactive.first_call
+                           ? peers->env->now_us - peer->interactive.first_call->sent_us
+                           : 0;
 
     return MAX(peer->latency.mean_us, owed_us);
 }
 
-uint64_t peer_cost(const struct node *node, const struct peer *peer)
+uint64_t peer_cost(const struct peers *peers, const struct peer *peer)
 {
-    return (peer_latency_us(node, peer) + 1) * (peer->interactive.outstanding + 1);
+    return (peer_latency_us(peers, peer) + 1) * (peer->interactive.outstanding + 1);
 }
 
-void call_end(struct node *node, struct call *call)
+void call_end(struct peers *peers, struct call *call)
 {
     struct lane *lane = call->lane;
 
@@ -126,12 +126,13 @@ void call_end(struct node *node, struct call *call)
     assert(lane->outstanding > 0);
     lane->outstanding--;
     lane->outstanding_bytes -= call->bytes;
+    lane->pinging &= call->kind != CALL_PING;
     call->kind = CALL_FREE;
     call->owner = NULL;
     call->previous = NULL;
-    call->next = node->free_call;
-    node->free_call = call;
-    node->calls_open--;
+    call->next = peers->free_call;
+    peers->free_call = call;
+    peers->calls_open--;
 }
 
 void call_abandon(struct call *call)
@@ -141,23 +142,13 @@ void call_abandon(struct call *call)
     call->owner = NULL;
 }
 
-/* What they do about it may end other calls of the list and begin new ones: so the ids are noted
- * first. */
-void calls_tell_down(struct node *node, struct peer *peer)
+/* The owner of one call may end others before they are taken, so only ids are queued. */
+void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kind kind)
 {
-    CLEANUP(mem_freep) uint64_t *ids = mem_alloc(peer->interactive.outstanding * sizeof(*ids));
-    unsigned count = 0;
-
-    for (const struct call *call = peer->interactive.first_call; call; call = call->next)
-        ids[count++] = call->id;
-    assert(count == peer->interactive.outstanding);
-    for (unsigned i = 0; i < count; i++) {
-        struct call *call = call_find(node, ids[i]);
-
-        if (call &&
-            (call->kind == CALL_GET || call->kind == CALL_PUT || call->kind == CALL_FORWARD))
-            requests_down(node, &(struct call_for){call->kind, call->owner, call->target});
-    }
+    assert(kind == ARRIVAL_LOST || kind == ARRIVAL_DOWN);
+    for (const struct call *call = lane->first_call; call; call = call->next)
+        peers_queue(peers, (struct arrival){
+                               .kind = kind, .call_id = call->id, .outcome = MESSAGE_NOT_READY});
 }
 
 static enum message_kind answer_kind(enum call_kind kind)
@@ -184,50 +175,21 @@ static enum message_kind answer_kind(enum call_kind kind)
     return MESSAGE_KIND_END;
 }
 
-bool call_answered(struct node *node, const struct lane *lane, const struct message *message)
+bool call_answered(struct peers *peers, struct lane *lane, const struct message *message)
 {
-    struct call *call = call_find(node, message->id);
-    struct call_for what;
+    const struct call *call = call_find(peers, message->id);
 
     if (!call || call->lane != lane)
         return true;
     if (call->kind != CALL_ABANDONED && message->kind != answer_kind(call->kind))
         return false;
     if (message->kind == MESSAGE_READ_REPLY) /* late ones too */
-        latency_add(&lane->peer->latency, node->now_us - call->sent_us);
-    switch (call->kind) {
-    case CALL_GET:
-    case CALL_PUT:
-    case CALL_FORWARD:
-        what = (struct call_for){call->kind, call->owner, call->target};
-        call_end(node, call);
-        requests_reply(node, &what, message);
-        break;
-    case CALL_EXCHANGE:
-        repair_driver_answer(node, message);
-        break;
-    case CALL_HANDOFF:
-        handoff_reply(node, call, message);
-        break;
-    case CALL_PING:
-        if (lane == &lane->peer->interactive) {
-            peer_clock_sample(node, lane->peer, message, call->sent_us / 1000);
-            survey_pong(node, lane->peer, message);
-        }
-        call->lane->pinging = false;
-        call_end(node, call);
-        break;
-    case CALL_LAYOUT:
-        call_end(node, call);
-        membership_learned(node, message->payload);
-        break;
-    case CALL_REPAIR:
-    case CALL_ABANDONED:
-        call_end(node, call);
-        break;
-    case CALL_FREE:
-        assert(false);
-        break;
-    }
+        latency_add(&lane->peer->latency, peers->env->now_us - call->sent_us);
+    if (call->kind == CALL_PING && lane == &lane->peer->interactive)
+        peer_clock_sample(peers, lane->peer, message, call->sent_us / 1000);
+    peers_queue(peers, (struct arrival){.kind = ARRIVAL_REPLY,
+                                        .call_id = call->id,
+                                        .link = lane->link,
+                                        .message = message});
     return true;
 }

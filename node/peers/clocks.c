@@ -2,23 +2,24 @@
  *
  * What hellos and pongs tell of a peer's clocks. Its monotonic clock serves for deadlines. Its wall
  * clock is only compared with this node's and reported, because `lww` and expiry depend on both. */
-#include "node/machine.h"
+#include "node/peers/private.h"
 
 #include <inttypes.h>
 
 enum { DIFFERS_MS = 500, AGREES_MS = 250 }; /* apart, so that the warning does not flap */
 
-static void compare_wall(struct node *node, struct peer *peer, uint64_t told_ms, uint64_t took_ms)
+static void compare_wall(struct peers *peers, struct peer *peer, uint64_t told_ms, uint64_t took_ms)
 {
-    const struct known *known = membership_find(node, peer->id);
-    int64_t least_ms = (int64_t)(told_ms - node->wall_ms), most_ms = least_ms + (int64_t)took_ms;
+    const struct cluster_member *known = cluster_find(peers->cluster, peer->id);
+    int64_t least_ms = (int64_t)(told_ms - peers->env->wall_ms),
+            most_ms = least_ms + (int64_t)took_ms;
     /* The estimate moves only as far as the sample demands, so a slow answer changes nothing. */
     int64_t offset_ms = MIN(MAX(peer->wall.offset_ms, least_ms), most_ms);
     bool differs = MAX(offset_ms, -offset_ms) > (peer->wall.differs ? AGREES_MS : DIFFERS_MS);
 
-    if (differs != peer->wall.differs && node->config.loop == 0 && peer->loop == 0) {
+    if (differs != peer->wall.differs && peers->env->config.loop == 0 && peer->loop == 0) {
         effects_log(
-            node->effects, differs ? LOG_WARNING : LOG_INFO,
+            peers->env->effects, differs ? LOG_WARNING : LOG_INFO,
             "%s peer=%016" PRIx64 " name=%s offset_ms=%" PRId64 "%s",
             differs ? "clock-differs" : "clock-agrees", peer->id, known->meta.name, offset_ms,
             differs ? " hint=\"lww and expiry depend on the clocks: check NTP on both\"" : "");
@@ -27,14 +28,14 @@ static void compare_wall(struct node *node, struct peer *peer, uint64_t told_ms,
     peer->wall.differs = differs;
 }
 
-void peer_clock_sample(struct node *node, struct peer *peer, const struct message *answer,
+void peer_clock_sample(struct peers *peers, struct peer *peer, const struct message *answer,
                        uint64_t asked_ms)
 {
     if (answer->clock_ms)
-        remote_clock_sample(&peer->clock, answer->clock_ms, asked_ms, node->now_ms);
+        remote_clock_sample(&peer->clock, answer->clock_ms, asked_ms, peers->env->now_ms);
     peer->wall.known = answer->wall_ms != 0;
     if (peer->wall.known)
-        compare_wall(node, peer, answer->wall_ms, node->now_ms - asked_ms);
+        compare_wall(peers, peer, answer->wall_ms, peers->env->now_ms - asked_ms);
 }
 
 struct peer_wall peer_wall(const struct peer *peer)

@@ -1,33 +1,44 @@
-/* SPDX-License-Identifier: Apache-2.0 */
-#include "node/peers/hello.h"
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What two nodes tell each other first on a link, and why they refuse one another. PROTOCOL.md,
+ * "Hello". */
+#include "node/peers/private.h"
+#include "proto/memory.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-void link_hello(struct node *node, struct link *link, const struct known *greeter)
+/* What a member said in its last hello. */
+struct last_hello {
+    uint64_t incarnation, store_id;
+    bool older; /* that process runs on an older copy of its data directory */
+};
+
+void hello_send(struct peers *peers, struct link *link, uint64_t greeter_id)
 {
+    const struct last_hello *greeter = greeter_id ? map_get(&peers->last_hellos, greeter_id) : NULL;
     struct message hello = {
         .kind = MESSAGE_HELLO,
         .features = MESSAGE_FEATURE_EXCHANGE,
         .flags = greeter && greeter->older ? MESSAGE_OLDER : 0,
         .version_min = LINK_VERSION,
         .version_max = LINK_VERSION,
-        .node_id = node->config.node_id,
-        .incarnation = node->incarnation,
-        .store_id = node->store_id,
-        .name = bytes_of_string(node->config.name),
-        .cluster = bytes_of_string(node->config.cluster_name),
-        .partitions = node->config.partitions,
-        .n_max = node->config.n_max,
-        .layout = node->layout ? node->layout->digest : 0,
-        .expect = buffer_bytes(&node->expect),
-        .loop = node->config.loop,
-        .loops = node->config.loops,
-        .clock_ms = node->now_ms,
-        .wall_ms = node->wall_ms,
+        .node_id = peers->env->config.node_id,
+        .incarnation = peers->env->incarnation,
+        .store_id = peers->env->store_id,
+        .name = bytes_of_string(peers->env->config.name),
+        .cluster = bytes_of_string(peers->env->config.cluster_name),
+        .partitions = peers->env->config.partitions,
+        .n_max = peers->env->config.n_max,
+        .layout = peers->cluster->layout ? peers->cluster->layout->digest : 0,
+        .expect = buffer_bytes(&peers->cluster->expect),
+        .loop = peers->env->config.loop,
+        .loops = peers->env->config.loops,
+        .clock_ms = peers->env->now_ms,
+        .wall_ms = peers->env->wall_ms,
     };
 
-    link_send(node, link->id, &hello, (struct after){0});
+    peers_send(peers, link->id, &hello, (struct after){0});
 }
 
 /* The first line of `a` that is not in `b`; both are sorted lines. Empty: there is none. */
@@ -47,13 +58,13 @@ static struct bytes line_missing(struct bytes a, struct bytes b)
     return bytes_of(NULL, 0);
 }
 
-static bool check_expect(const struct node *node, const struct message *hello, char *ret_why)
+static bool check_expect(const struct peers *peers, const struct message *hello, char *ret_why)
 {
-    struct bytes mine = buffer_bytes(&node->expect);
+    struct bytes mine = buffer_bytes(&peers->cluster->expect);
     struct bytes odd = line_missing(mine, hello->expect);
     const char *side = "only here";
 
-    if (node->layout || hello->layout || bytes_equal(mine, hello->expect))
+    if (peers->cluster->layout || hello->layout || bytes_equal(mine, hello->expect))
         return true;
     if (odd.size == 0) {
         odd = line_missing(hello->expect, mine);
@@ -79,10 +90,10 @@ static bool check_number(const char *field, uint64_t mine, uint64_t theirs, char
 }
 
 /* The layout's member of this name is another node. */
-static bool check_name(const struct node *node, const struct message *hello, char *ret_why)
+static bool check_name(const struct peers *peers, const struct message *hello, char *ret_why)
 {
-    for (unsigned i = 0; node->layout && i < node->layout->member_count; i++) {
-        const struct layout_member *member = &node->layout->members[i];
+    for (unsigned i = 0; peers->cluster->layout && i < peers->cluster->layout->member_count; i++) {
+        const struct layout_member *member = &peers->cluster->layout->members[i];
 
         if (member->removed || member->id == hello->node_id ||
             !bytes_equal(hello->name, bytes_of_string(member->name)))
@@ -98,7 +109,7 @@ static bool check_name(const struct node *node, const struct message *hello, cha
     return true;
 }
 
-static bool check_identity(const struct node *node, const struct link *link,
+static bool check_identity(const struct peers *peers, const struct link *link,
                            const struct message *hello, char *ret_why)
 {
     if (link->proven && link->proven != hello->node_id) {
@@ -107,16 +118,17 @@ static bool check_identity(const struct node *node, const struct link *link,
                        hello->node_id, link->proven);
         return false;
     }
-    if (hello->node_id == node->config.node_id) {
+    if (hello->node_id == peers->env->config.node_id) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "two nodes have the identity %016" PRIx64 "; each needs its own: one data "
                        "directory was copied from the other",
                        hello->node_id);
         return false;
     }
-    if (bytes_equal(hello->name, bytes_of_string(node->config.name))) {
+    if (bytes_equal(hello->name, bytes_of_string(peers->env->config.name))) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "two nodes are called '%s'; give each its own name", node->config.name);
+                       "two nodes are called '%s'; give each its own name",
+                       peers->env->config.name);
         return false;
     }
     if (link->lane && link->lane->peer->id != hello->node_id) {
@@ -143,12 +155,12 @@ static bool check_loop(const struct link *link, const struct message *hello, cha
 }
 
 /* Two processes with one identity: whose link lives is there, the other stays out. */
-static bool check_twin(const struct node *node, const struct link *link,
+static bool check_twin(const struct peers *peers, const struct link *link,
                        const struct message *hello, char *ret_why)
 {
-    const struct peer *peer = peer_of(node, hello->node_id);
+    const struct peer *peer = peer_of(peers, hello->node_id);
 
-    if (node->has_twin) {
+    if (peers->cluster->has_twin) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE, "another process has this node's identity");
         return false;
     }
@@ -161,10 +173,10 @@ static bool check_twin(const struct node *node, const struct link *link,
     return false;
 }
 
-bool link_check_hello(const struct node *node, const struct link *link, const struct message *hello,
-                      char ret_why[static LINK_REFUSAL_SIZE])
+bool hello_check(const struct peers *peers, const struct link *link, const struct message *hello,
+                 char ret_why[static LINK_REFUSAL_SIZE])
 {
-    struct bytes cluster = bytes_of_string(node->config.cluster_name);
+    struct bytes cluster = bytes_of_string(peers->env->config.cluster_name);
 
     if (hello->version_min > LINK_VERSION || hello->version_max < LINK_VERSION) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
@@ -176,22 +188,23 @@ bool link_check_hello(const struct node *node, const struct link *link, const st
     if (!bytes_equal(hello->cluster, cluster)) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "`cluster_name` differs: '%s' here, '%.*s' at the peer",
-                       node->config.cluster_name, (int)MIN(hello->cluster.size, 64U),
+                       peers->env->config.cluster_name, (int)MIN(hello->cluster.size, 64U),
                        (const char *)hello->cluster.data);
         return false;
     }
-    if (!check_number("partitions", node->config.partitions, hello->partitions, ret_why) ||
-        !check_number("n_max", node->config.n_max, hello->n_max, ret_why) ||
-        !check_identity(node, link, hello, ret_why) || !check_name(node, hello, ret_why) ||
-        !check_twin(node, link, hello, ret_why) || !check_expect(node, hello, ret_why) ||
+    if (!check_number("partitions", peers->env->config.partitions, hello->partitions, ret_why) ||
+        !check_number("n_max", peers->env->config.n_max, hello->n_max, ret_why) ||
+        !check_identity(peers, link, hello, ret_why) || !check_name(peers, hello, ret_why) ||
+        !check_twin(peers, link, hello, ret_why) || !check_expect(peers, hello, ret_why) ||
         !check_loop(link, hello, ret_why))
         return false;
-    if (node->layout && hello->layout && node->layout->digest != hello->layout) {
+    if (peers->cluster->layout && hello->layout &&
+        peers->cluster->layout->digest != hello->layout) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "two clusters of one name were formed apart: layout %016" PRIx64
                        " here, %016" PRIx64 " at the peer; merging them is not possible yet: keep "
                        "them apart, or give up what one of them stores",
-                       node->layout->digest, hello->layout);
+                       peers->cluster->layout->digest, hello->layout);
         return false;
     }
     return true;
@@ -199,23 +212,26 @@ bool link_check_hello(const struct node *node, const struct link *link, const st
 
 /* Each run of a node begins a step above those that its data directory knows of. One that does not
  * had its directory put back: it answers as if what it took since had never been. */
-void membership_met(struct node *node, const struct message *hello)
+void hello_remember(struct peers *peers, const struct message *hello)
 {
-    struct known *known = (struct known *)membership_find(node, hello->node_id);
+    const struct cluster_member *known = cluster_find(peers->cluster, hello->node_id);
+    struct last_hello *last = map_get(&peers->last_hellos, hello->node_id);
 
-    if (hello->flags & MESSAGE_OLDER)
-        votes_told_older(node, hello->name);
-    if (!known || known->met == hello->incarnation)
+    if (!known || (last && last->incarnation == hello->incarnation))
         return;
-    known->older = known->met_store_id == hello->store_id &&
-                   hello->incarnation / INCARNATION_STEP <= known->met / INCARNATION_STEP;
-    if (known->older && node->config.loop == 0) {
-        effects_log(node->effects, LOG_ERROR,
+    if (!last) {
+        last = mem_alloc(sizeof(*last));
+        map_set(&peers->last_hellos, hello->node_id, last);
+    }
+    last->older = last->store_id == hello->store_id &&
+                  hello->incarnation / INCARNATION_STEP <= last->incarnation / INCARNATION_STEP;
+    if (last->older && peers->env->config.loop == 0) {
+        effects_log(peers->env->effects, LOG_ERROR,
                     "peer-older peer=%016" PRIx64 " name=%s hint=\"it was started on an older copy "
                     "of its data directory, and lacks writes that it acknowledged: it is told to "
                     "catch up\"",
                     known->id, known->meta.name);
     }
-    known->met = hello->incarnation;
-    known->met_store_id = hello->store_id;
+    last->incarnation = hello->incarnation;
+    last->store_id = hello->store_id;
 }

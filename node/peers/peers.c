@@ -1,52 +1,80 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * Peers: the links to them, and the first of the three verdicts (DESIGN: data path, gossip,
- * operator): believed down, by this node alone, within a second (R-slow). */
-#include "node/machine.h"
-#include "node/peers/hello.h"
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/private.h"
 #include "proto/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The driver hands this number back with the outcome of a dial. */
-bool peer_usable(const struct peer *peer)
+void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster)
 {
-    return peer && peer->interactive.greeted && !peer->interactive.down;
+    *peers = (struct peers){.env = env, .cluster = cluster};
+    siblings_init(peers);
 }
 
-struct effect *link_send(struct node *node, uint64_t link, const struct message *message,
-                         struct after after)
+struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
+                          struct after after)
 {
-    size_t at = node->effects->bytes.size;
+    size_t at = peers->env->effects->bytes.size;
     struct effect effect = {.kind = EFFECT_LINK_SEND, .to = link, .after = after};
-    unsigned loop;
 
-    if (sibling_link(link, &loop)) {
+    if (link & SIBLING_LINK) {
         const struct note note = {.kind = NOTE_FRAME};
 
         effect.kind = EFFECT_TELL;
-        effect.to = MACHINE_LOOP + loop;
-        buffer_append(&node->effects->bytes, &note, sizeof(note));
+        effect.to = MACHINE_LOOP + (link & ~SIBLING_LINK);
+        buffer_append(&peers->env->effects->bytes, &note, sizeof(note));
     }
-    message_encode(message, &node->effects->bytes);
-    return effects_add_appended(node->effects, &effect, at);
+    message_encode(message, &peers->env->effects->bytes);
+    return effects_add_appended(peers->env->effects, &effect, at);
 }
 
-void peers_fini(struct node *node)
+void peers_queue(struct peers *peers, struct arrival arrival)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
+    if (peers->arrival_count == peers->arrival_capacity) {
+        peers->arrival_capacity = MAX(64U, 2 * peers->arrival_capacity);
+        peers->arrivals = mem_resize(peers->arrivals, peers->arrival_capacity, sizeof(arrival));
+    }
+    peers->arrivals[peers->arrival_count++] = arrival;
+}
 
-    while (map_next(&node->peers, &cursor, &entry))
-        peer_free(entry.value);
-    cursor = 0;
-    while (map_next(&node->links, &cursor, &entry))
-        mem_free(entry.value);
-    for (unsigned i = 0; i < node->call_count; i++)
-        mem_free(node->calls[i]);
-    mem_free(node->calls);
-    map_fini(&node->peers);
-    map_fini(&node->links);
+/* False: the call has ended since, or its owner has abandoned it. */
+static bool take_call(struct peers *peers, struct arrival *arrival)
+{
+    struct call *call = call_find(peers, arrival->call_id);
+
+    if (!call)
+        return false;
+    arrival->call = (struct call_for){call->kind, call->owner, call->target};
+    arrival->peer = call->lane->peer;
+    if (arrival->kind != ARRIVAL_DOWN)
+        call_end(peers, call);
+    return arrival->call.kind != CALL_ABANDONED;
+}
+
+bool peers_next(struct peers *peers, struct arrival *ret_arrival)
+{
+    while (peers->arrivals_taken < peers->arrival_count) {
+        *ret_arrival = peers->arrivals[peers->arrivals_taken++];
+        if (peers->arrivals_taken == peers->arrival_count)
+            peers->arrivals_taken = peers->arrival_count = 0;
+        if (ret_arrival->kind == ARRIVAL_FORGOTTEN)
+            mem_free(ret_arrival->peer);
+        else if (!ret_arrival->call_id || take_call(peers, ret_arrival))
+            return true;
+    }
+    return false;
+}
+
+void peers_fini(struct peers *peers)
+{
+    assert(peers->arrival_count == 0);
+    for (unsigned i = 0; i < peers->call_count; i++)
+        mem_free(peers->calls[i]);
+    mem_free(peers->calls);
+    mem_free(peers->arrivals);
+    mem_free(peers->by_member);
+    map_free_values(&peers->table);
+    map_free_values(&peers->links);
+    map_free_values(&peers->last_hellos);
 }

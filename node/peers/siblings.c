@@ -1,56 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The other loops of this node: peers without links, which never fail. What arrives here for a
- * partition of theirs hops to them as a message; and each tells the others its part of the node's
- * status. */
-#include "node/machine.h"
+ * partition of theirs hops to them as a message. */
+#include "node/peers/private.h"
 #include "proto/memory.h"
 
-#define SIBLING_LINK (UINT64_C(1) << 63) /* no driver's number: it is never dialled */
-
-bool sibling_link(uint64_t link, unsigned *ret_loop)
+void siblings_init(struct peers *peers)
 {
-    *ret_loop = (unsigned)(link & ~SIBLING_LINK);
-    return link & SIBLING_LINK;
-}
-
-void siblings_init(struct node *node)
-{
-    for (unsigned i = 0; i < node->config.loops; i++) {
-        struct peer *sibling = &node->siblings[i];
+    for (unsigned i = 0; i < peers->env->config.loops; i++) {
+        struct peer *sibling = &peers->siblings[i];
         struct link *link;
 
-        if (i == node->config.loop)
+        if (i == peers->env->config.loop)
             continue;
         *sibling = (struct peer){
-            .id = node->config.node_id,
+            .id = peers->env->config.node_id,
             .loop = i,
-            .loops = node->config.loops,
+            .loops = peers->env->config.loops,
             .sibling = true,
             .interactive = {.peer = sibling, .link = SIBLING_LINK | i, .greeted = true}};
         link = mem_alloc(sizeof(*link));
         *link = (struct link){
             .id = sibling->interactive.link, .lane = &sibling->interactive, .greeted = true};
-        map_set(&node->links, link->id, link);
+        map_set(&peers->links, link->id, link);
     }
 }
 
-struct peer *sibling_for(struct node *node, unsigned partition)
+struct peer *sibling_for(struct peers *peers, unsigned partition)
 {
-    unsigned loop = partition % node->config.loops;
+    unsigned loop = partition % peers->env->config.loops;
 
-    return loop == node->config.loop ? NULL : &node->siblings[loop];
-}
-
-void siblings_frame(struct node *node, unsigned loop, struct bytes frame)
-{
-    struct link *link = map_get(&node->links, node->siblings[loop].interactive.link);
-    struct message message;
-
-    assert(loop < node->config.loops && loop != node->config.loop);
-    if (!message_decode(frame, &message)) {
-        assert(false); /* this process has encoded it */
-        return;
-    }
-    peers_message(node, link, &message);
+    return loop == peers->env->config.loop ? NULL : &peers->siblings[loop];
 }

@@ -2,83 +2,164 @@
  *
  * Follows what the disk has written and synced. An answer that shows or acknowledges a write waits
  * for that (replica_after). node/store/writer.c emits the writes, and node/io/disk syncs them. */
-#include "node/machine.h"
+#include "node/replica/private.h"
 
 #include <inttypes.h>
 
-struct after node_after(const struct node *node, bool synced)
-{
-    uint64_t done = synced ? node->synced : node->written;
+enum { NOTE_MS = 10000 }; /* between two attempts to write to a disk that failed */
 
-    if (node->disk_failed)
+struct after replica_after(const struct replica *replica, bool synced)
+{
+    uint64_t done = synced ? replica->synced : replica->written;
+
+    if (replica->disk_failed)
         return (struct after){0}; /* what is not written never will be, and nobody was shown it */
-    if (node->disk_stalled && !synced)
+    if (replica->disk_stalled && !synced)
         return (struct after){0}; /* the store shows only what is written */
-    return (struct after){.write = node->appended > done ? node->appended : 0, .synced = synced};
+    return (struct after){.write = replica->appended > done ? replica->appended : 0,
+                          .synced = synced};
 }
 
-void replica_opened(struct node *node)
+static void store_has_opened(struct replica *replica)
 {
     struct store_status status;
 
-    store_status(node->store, &status);
-    if (status.lost_keys && !node->lost_history) {
-        node->lost_history = true;
+    store_status(replica->store, &status);
+    if (status.lost_keys && !replica->lost_history) {
+        replica->lost_history = true;
         effects_log(
-            node->effects, LOG_ERROR,
+            replica->env->effects, LOG_ERROR,
             "store-damaged corrupt-bytes=%" PRIu64 " hint=\"records are unreadable whose "
             "keys are unknown: this node compares all its partitions with their other owners\"",
             status.corrupt_bytes);
-        membership_persist_state(node, false);
+        replica_save_state(replica, false);
     }
-    if (status.torn_bytes && node->machine_crashed) {
-        effects_log(node->effects, LOG_WARNING,
+    if (status.torn_bytes && replica->machine_crashed) {
+        effects_log(replica->env->effects, LOG_WARNING,
                     "writes-lost bytes=%" PRIu64 " hint=\"the machine crashed before they were "
                     "synced\"",
                     status.torn_bytes);
     }
     if (status.unreadable) {
-        effects_log(node->effects, LOG_WARNING,
+        effects_log(replica->env->effects, LOG_WARNING,
                     "store-damaged unreadable-keys=%" PRIu64 " hint=\"their values are damaged; "
                     "peers' copies repair them\"",
                     status.unreadable);
     }
-    node->phase = NODE_JOINING;
-    effects_log(node->effects, LOG_INFO,
+    replica->open = true;
+    effects_log(replica->env->effects, LOG_INFO,
                 "store-open loop=%u keys=%" PRIu64 " kept=%" PRIu64 " bytes=%" PRIu64,
-                node->config.loop, status.keys, status.kept, status.live_bytes);
-    votes_check(node);
-    membership_tell(node);
+                replica->env->config.loop, status.keys, status.kept, status.live_bytes);
+    votes_check(replica);
+    replica->env->facts_changed = true;
+}
+
+/* Takes over what the store reached: written, synced, open, failed. */
+static void follow_store(struct replica *replica)
+{
+    struct store_status status;
+
+    store_status(replica->store, &status);
+    replica->written = status.written;
+    replica->synced = status.synced;
+    replica->disk_stalled = store_stalled(replica->store);
+    if (status.failed && !replica->disk_failed) {
+        replica->disk_failed = true;
+        effects_log(
+            replica->env->effects, LOG_ERROR,
+            "disk-failed hint=\"this node writes nothing any more; remove the cause and start it "
+            "again; if the disk is broken, replace it and start on an empty store\"");
+        if (replica->sync_in_doubt) /* what was acked as written may be gone when it starts again */
+            history_note_lost(replica);
+    }
+    if (status.opened && !replica->open && replica->env->phase == NODE_OPENING)
+        store_has_opened(replica);
+    if (!replica->log_noted && status.log_end.segment > replica->log_end.segment &&
+        replica->env->phase != NODE_STOPPED) {
+        replica->log_noted = true;
+        replica->crash_unnoted = false;
+        replica_save_state(replica, false);
+    }
+}
+
+void replica_disk_event(struct replica *replica, const struct event *event)
+{
+    struct store_result result;
+
+    if (event->kind == EVENT_SYNC_FAILED || event->kind == EVENT_SYNCED)
+        replica->sync_in_doubt = event->kind == EVENT_SYNC_FAILED;
+    if (store_step(replica->store, event, replica->env->effects, &result)) {
+        if (event->took_us > 0)
+            latency_add(&replica->disk_latency, event->took_us);
+        replica_read_done(replica, &result);
+    }
+    if (event->kind != EVENT_DISK_READ ||
+        replica->env->phase == NODE_OPENING) /* a read changes nothing */
+        follow_store(replica);
+}
+
+void replica_open(struct replica *replica, const struct note *note)
+{
+    struct store_options options = replica->env->config.store;
+
+    history_begin(replica, note);
+    options.partitions = replica->env->config.partitions;
+    options.loops = replica->env->config.loops;
+    options.store_id = replica->env->store_id;
+    options.machine_crashed = replica->machine_crashed;
+    options.log_end = replica->log_end;
+    replica->store = store_new(&options, replica->env->config.segments,
+                               replica->env->config.segment_count, replica->env->effects);
+    replica->env->facts_changed = true;
+    if (replica->total_bytes > 0)
+        store_set_space(replica->store, replica->free_bytes, replica->total_bytes);
+    follow_store(replica); /* a store without segments is open at once */
+}
+
+void replica_tick(struct replica *replica)
+{
+    assert(replica->store);
+    store_tick(replica->store, replica->env->now_ms, replica->env->effects);
+    if (replica->disk_failed && replica->lost_history &&
+        replica->env->now_ms >= replica->note_ms + NOTE_MS)
+        history_note_lost(replica);
+}
+
+bool replica_idle(const struct replica *replica)
+{
+    return replica->reads.count == 0 && replica->starting.count == 0 && replica->large.count == 0 &&
+           replica->unsent == 0 && (replica->synced >= replica->appended || replica->disk_failed);
 }
 
 /* All loops share the disk, so the first one logs for them. */
-static void log_space(struct node *node)
+static void log_space(struct replica *replica)
 {
     static const char *const refused[] = {[STORE_FLOOR_CLIENT] = "puts from clients",
                                           [STORE_FLOOR_REPLICA] =
                                               "puts, hints, repair of missing keys",
                                           [STORE_FLOOR_RESERVE] = "all writes except deletes"};
-    const enum store_floor floor = store_floor(node->store);
+    const enum store_floor floor = store_floor(replica->store);
 
-    if (node->config.loop > 0 || floor == node->logged_floor)
+    if (replica->env->config.loop > 0 || floor == replica->logged_floor)
         return;
-    node->logged_floor = floor;
+    replica->logged_floor = floor;
     if (floor == STORE_FLOOR_NONE) {
-        effects_log(node->effects, LOG_INFO, "disk-space-ok free_bytes=%" PRIu64, node->free_bytes);
+        effects_log(replica->env->effects, LOG_INFO, "disk-space-ok free_bytes=%" PRIu64,
+                    replica->free_bytes);
     } else {
-        effects_log(node->effects, LOG_WARNING,
+        effects_log(replica->env->effects, LOG_WARNING,
                     "disk-space-low free_bytes=%" PRIu64 " refuses=\"%s\" hint=\"make room\"",
-                    node->free_bytes, refused[floor]);
+                    replica->free_bytes, refused[floor]);
     }
 }
 
-void replica_disk_space(struct node *node, const struct event *event)
+void replica_disk_space(struct replica *replica, const struct event *event)
 {
-    node->free_bytes = event->free_bytes;
-    node->total_bytes = event->total_bytes;
-    if (!node->store)
+    replica->free_bytes = event->free_bytes;
+    replica->total_bytes = event->total_bytes;
+    if (!replica->store)
         return;
-    store_set_space(node->store, event->free_bytes, event->total_bytes);
-    store_set_allocated(node->store, event->allocated_bytes);
-    log_space(node);
+    store_set_space(replica->store, event->free_bytes, event->total_bytes);
+    store_set_allocated(replica->store, event->allocated_bytes);
+    log_space(replica);
 }

@@ -1,44 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Hints that arrive: an owner gives their senders credit, and a fallback counts them. */
-#include "node/machine.h"
+#include "node/replica/private.h"
 
 #include <inttypes.h>
 
 enum { REFUSED_LOG_MS = 10000 };
 
-void handoff_give_credit(struct node *node, uint64_t link_id, struct bytes object,
-                         struct message *reply)
+void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes object,
+                        struct message *reply)
 {
-    struct link *link = map_get(&node->links, link_id);
+    struct reply_link *link = reply_link_of(replica, link_id);
     struct handoff_credit credit;
 
     if (!link)
         return;
-    credit = handoff_grant(&node->hints.receiver, &link->handoff_period, &node->budget, object.size,
-                           node->now_ms);
+    credit = handoff_grant(&replica->hint_receiver, &link->handoff_period, &replica->env->budget,
+                           object.size, replica->env->now_ms);
     reply->credit = credit.hints;
     reply->pause_ms = credit.pause_ms;
 }
 
-void handoff_count_hint(struct node *node, enum message_outcome outcome)
+void hint_intake_count(struct replica *replica, enum message_outcome outcome)
 {
     const char *why = "kept_bytes_max is reached, or this node is overloaded";
 
-    node->counters.hints_stored += outcome == MESSAGE_DONE;
+    replica->env->counters.hints_stored += outcome == MESSAGE_DONE;
     if (outcome == MESSAGE_DISK_FULL)
         why = "the disk is nearly full";
     else if (outcome == MESSAGE_MEMORY_FULL)
         why = "memory_max is reached";
     else if (outcome != MESSAGE_OVERLOADED)
         return;
-    node->counters.hints_refused++;
-    if (node->now_ms < node->hints.refused_log_ms)
+    replica->env->counters.hints_refused++;
+    if (replica->env->now_ms < replica->hint_log_ms)
         return;
-    node->hints.refused_log_ms = node->now_ms + REFUSED_LOG_MS;
-    effects_log(node->effects, LOG_WARNING,
+    replica->hint_log_ms = replica->env->now_ms + REFUSED_LOG_MS;
+    effects_log(replica->env->effects, LOG_WARNING,
                 "hints-refused total=%" PRIu64
                 " reason=\"%s\" hint=\"owners that are down get these "
                 "writes from the other owners when they return\"",
-                node->counters.hints_refused, why);
+                replica->env->counters.hints_refused, why);
 }

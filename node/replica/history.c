@@ -2,7 +2,7 @@
  *
  * The files beside the log. store/FORMAT says whose store this is, and store/state what has
  * happened to it. */
-#include "node/machine.h"
+#include "node/replica/private.h"
 #include "node/store/state_file.h"
 
 #include <inttypes.h>
@@ -12,57 +12,57 @@ enum {
     FORMAT_SIZE = 256,
 };
 
-void membership_persist_state(struct node *node, bool clean)
+void replica_save_state(struct replica *replica, bool clean)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0};
-    struct store_status status = {.log_end = node->log_end};
-    struct store_file file = {.store_id = node->store_id,
-                              .incarnation = node->incarnation,
-                              .loops = node->config.loops,
-                              .clean = clean && !node->crash_unnoted,
-                              .lost_history = node->lost_history,
-                              .recovered = node->recovered};
+    struct store_status status = {.log_end = replica->log_end};
+    struct store_file file = {.store_id = replica->env->store_id,
+                              .incarnation = replica->env->incarnation,
+                              .loops = replica->env->config.loops,
+                              .clean = clean && !replica->crash_unnoted,
+                              .lost_history = replica->lost_history,
+                              .recovered = replica->recovered};
 
-    if (node->store)
-        store_status(node->store, &status);
+    if (replica->store)
+        store_status(replica->store, &status);
     file.log_end = status.log_end;
-    if (node->has_served && node->layout)
-        layout_encode(node->layout, &layout);
+    if (replica->has_served && replica->cluster->layout)
+        layout_encode(replica->cluster->layout, &layout);
     file.layout = buffer_bytes(&layout);
-    if (!node->crash_unnoted) /* else no boot's: the next start learns of the crash as well */
-        (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", node->config.boot_id);
+    if (!replica->crash_unnoted) /* else no boot's: the next start learns of the crash as well */
+        (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", replica->env->config.boot_id);
     store_file_encode(&file, &buffer);
-    small_file_replace(node->effects, NODE_FILE_STATE, &buffer);
+    small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
 }
 
 /* R-sync: nobody says whether the note was stored, and the disk that failed may have refused it,
  * too: it is repeated for as long as the process lives. */
-void history_note_lost(struct node *node)
+void history_note_lost(struct replica *replica)
 {
-    node->lost_history = true;
-    node->note_ms = node->now_ms;
-    membership_persist_state(node, false);
+    replica->lost_history = true;
+    replica->note_ms = replica->env->now_ms;
+    replica_save_state(replica, false);
 }
 
-static struct bytes format_text(const struct node *node, char ret_text[static FORMAT_SIZE])
+static struct bytes format_text(const struct replica *replica, char ret_text[static FORMAT_SIZE])
 {
     int size = snprintf(ret_text, FORMAT_SIZE,
                         "shoal store %d\ncluster %s\npartitions %u\nnode %016" PRIx64 "\n",
-                        STORE_FORMAT_VERSION, node->config.cluster_name, node->config.partitions,
-                        node->config.node_id);
+                        STORE_FORMAT_VERSION, replica->env->config.cluster_name,
+                        replica->env->config.partitions, replica->env->config.node_id);
 
     assert(size > 0 && size < FORMAT_SIZE);
     return bytes_of(ret_text, (size_t)size);
 }
 
-static void persist_format(struct node *node)
+static void persist_format(struct replica *replica)
 {
     char text[FORMAT_SIZE];
 
-    effects_add(node->effects,
+    effects_add(replica->env->effects,
                 &(struct effect){.kind = EFFECT_FILE_REPLACE, .file = NODE_FILE_FORMAT},
-                format_text(node, text));
+                format_text(replica, text));
 }
 
 /* For a sentence: lines after each other, and nothing that a terminal would obey. */
@@ -81,13 +81,13 @@ static void flatten(struct bytes text, char ret_flat[static FORMAT_SIZE])
     ret_flat[size] = '\0';
 }
 
-static bool load_format(struct node *node, char *ret_error)
+static bool load_format(struct replica *replica, char *ret_error)
 {
-    struct bytes format = node->config.format_file;
+    struct bytes format = replica->env->config.format_file;
     char text[FORMAT_SIZE], flat[FORMAT_SIZE], flat_format[FORMAT_SIZE];
-    struct bytes mine = format_text(node, text);
+    struct bytes mine = format_text(replica, text);
 
-    if (!format.data && node->config.segment_count == 0)
+    if (!format.data && replica->env->config.segment_count == 0)
         return true;
     if (!format.data) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
@@ -106,20 +106,20 @@ static bool load_format(struct node *node, char *ret_error)
     return false;
 }
 
-static bool load_state(struct node *node, char *ret_error)
+static bool load_state(struct replica *replica, char *ret_error)
 {
-    struct bytes state = node->config.state_file;
+    struct bytes state = replica->env->config.state_file;
     struct store_file file;
     char part[16] = "";
     int r;
 
-    node->store_id = node->config.new_store_id;
-    if (!state.data && node->config.segment_count == 0)
+    replica->env->store_id = replica->env->config.new_store_id;
+    if (!state.data && replica->env->config.segment_count == 0)
         return true;
     r = store_file_decode(state, &file);
     if (r != 0) {
-        if (node->config.loops > 1)
-            (void)snprintf(part, sizeof(part), "loop%u/", node->config.loop);
+        if (replica->env->config.loops > 1)
+            (void)snprintf(part, sizeof(part), "loop%u/", replica->env->config.loop);
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "store/%sstate is %s, and the log cannot be read without it: restore it; if "
                        "it is lost, put an empty file in its place, and this node goes on with its "
@@ -130,39 +130,52 @@ static bool load_state(struct node *node, char *ret_error)
                                                : "damaged");
         return false;
     }
-    node->store_id = file.store_id;
-    node->incarnation = file.incarnation;
-    node->lost_history = file.lost_history;
-    node->recovered = file.recovered;
-    node->log_end = file.log_end;
-    node->has_state = true;
-    node->has_served = file.layout.size > 0;
-    node->machine_crashed = !file.clean && strcmp(file.boot_id, node->config.boot_id) != 0;
-    node->crash_unnoted = node->machine_crashed;
+    replica->env->store_id = file.store_id;
+    replica->stored_incarnation = file.incarnation;
+    replica->lost_history = file.lost_history;
+    replica->recovered = file.recovered;
+    replica->log_end = file.log_end;
+    replica->has_state = true;
+    replica->has_served = file.layout.size > 0;
+    replica->machine_crashed =
+        !file.clean && strcmp(file.boot_id, replica->env->config.boot_id) != 0;
+    replica->crash_unnoted = replica->machine_crashed;
     return true;
 }
 
-int membership_load(struct node *node, char *ret_error)
+bool replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE])
 {
-    if (load_format(node, ret_error) && load_state(node, ret_error))
-        return 0;
-    return NODE_E_CONFIG;
+    return load_format(replica, ret_error) && load_state(replica, ret_error);
 }
 
-void membership_begin(struct node *node, const struct note *note)
+void history_begin(struct replica *replica, const struct note *note)
 {
-    if (node->has_state && node->incarnation < note->kept_incarnation)
-        node->lost_history = true; /* an older copy of the store was put back */
-    node->incarnation = note->incarnation;
-    if (!node->has_state && note->store_id)
-        node->store_id = note->store_id;
-    votes_check(node);
-    if (!node->config.format_file.data)
-        persist_format(node);
-    membership_persist_state(node, false);
-    if (node->machine_crashed) {
-        effects_log(node->effects, LOG_WARNING,
+    if (replica->has_state && replica->stored_incarnation < note->kept_incarnation)
+        replica->lost_history = true; /* an older copy of the store was put back */
+    if (!replica->has_state && note->store_id)
+        replica->env->store_id = note->store_id;
+    votes_check(replica);
+    if (!replica->env->config.format_file.data)
+        persist_format(replica);
+    replica_save_state(replica, false);
+    if (replica->machine_crashed) {
+        effects_log(replica->env->effects, LOG_WARNING,
                     "machine-crashed hint=\"writes that were acknowledged before they were synced "
                     "may be missing from this store\"");
+    }
+}
+
+void replica_start_serving(struct replica *replica)
+{
+    assert(replica->cluster->layout && replica->open);
+    if (!replica->has_served) { /* first: what it takes from now on is found under this layout */
+        replica->has_served = true;
+        replica_save_state(replica, false);
+    }
+    if (replica->catching_up) {
+        effects_log(replica->env->effects, LOG_WARNING,
+                    "catching-up reason=\"%s\" loop=%u hint=\"it takes writes, and each "
+                    "partition counts again once it was compared with its other owners\"",
+                    replica->catching_up_why, replica->env->config.loop);
     }
 }

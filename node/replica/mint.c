@@ -1,45 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * R-actor: under which actor this run may name new versions. No dot may ever name two values. */
-#include "node/machine.h"
+#include "node/replica/private.h"
 
-bool replica_may_mint(const struct node *node, const struct store_record *record)
+static bool replica_may_mint(const struct replica *replica, const struct store_record *record)
 {
-    return record && record->mint.e != 0 && record->mint.run == node->run;
+    return record && record->mint.e != 0 && record->mint.run == replica->run;
 }
 
-void replica_new_run(struct node *node)
+static void replica_new_run(struct replica *replica)
 {
-    node->run = prng_next(&node->prng) ^ (node->run * UINT64_C(0x9e3779b97f4a7c15));
-    node->next_e = 0;
+    replica->run = prng_next(&replica->env->prng) ^ (replica->run * UINT64_C(0x9e3779b97f4a7c15));
+    replica->next_e = 0;
 }
 
 /* R-actor: counts on under the record's actor if this run may, else under a new one. */
-struct actor replica_actor_for(struct node *node, const struct store_record *record)
+struct actor replica_actor_for(struct replica *replica, const struct store_record *record)
 {
-    if (replica_may_mint(node, record)) {
+    if (replica_may_mint(replica, record)) {
         assert(record != NULL);
         return record->mint;
     }
-    if (node->next_e == UINT32_MAX)
-        replica_new_run(node);
-    return (struct actor){.run = node->run, .e = ++node->next_e};
+    if (replica->next_e == UINT32_MAX)
+        replica_new_run(replica);
+    return (struct actor){.run = replica->run, .e = ++replica->next_e};
 }
 
 /* R-actor: whoever shows a higher counter of an actor that only this record may count up proves
  * that the store lost history. A new run voids every right at once. */
-void replica_check_evidence(struct node *node, const struct store_record *record,
+void replica_check_evidence(struct replica *replica, const struct store_record *record,
                             const struct object *local, const struct clock *incoming)
 {
-    if (!replica_may_mint(node, record))
+    if (!replica_may_mint(replica, record))
         return;
     if (clock_counter(incoming, record->mint) <= clock_counter(&local->clock, record->mint))
         return;
-    replica_new_run(node);
-    node->counters.evidence++;
-    effects_log(node->effects, LOG_ERROR,
+    replica_new_run(replica);
+    replica->env->counters.evidence++;
+    effects_log(replica->env->effects, LOG_ERROR,
                 "store-lost-history partition=%u hint=\"the data directory is older than it "
                 "should be; this node compares all its partitions with their other owners\"",
                 record->key.partition);
-    votes_lose_all(node);
+    votes_lose_all(replica);
 }

@@ -3,96 +3,130 @@
  * R-vote: whether this loop's answers count as an owner's. repair/ knows that for each partition.
  * store/state only says whether all of them count, so after a restart during a recovery all are
  * compared again; that is cheap where they are equal. */
-#include "node/machine.h"
+#include "node/replica/private.h"
 
 #include <stdio.h>
 
-void votes_check(struct node *node)
+void votes_check(struct replica *replica)
 {
     const struct layout_member *self =
-        node->self_member >= 0 ? &node->layout->members[node->self_member] : NULL;
+        replica->cluster->self_member >= 0
+            ? &replica->cluster->layout->members[replica->cluster->self_member]
+            : NULL;
     const char *why = "";
 
-    if (node->lost_history)
+    if (replica->lost_history)
         why = "the store lost part of its history";
-    else if (self && self->store_id != node->store_id && !node->recovered)
+    else if (self && self->store_id != replica->env->store_id && !replica->recovered)
         why = "the store is new: it was wiped, or it came after the layout";
-    node->catching_up = why[0] != '\0';
-    (void)snprintf(node->catching_up_why, sizeof(node->catching_up_why), "%s", why);
+    replica->catching_up = why[0] != '\0';
+    (void)snprintf(replica->catching_up_why, sizeof(replica->catching_up_why), "%s", why);
 }
 
 /* Hints belong to no own partition: they count when all of these do. */
-bool replica_votes(const struct node *node, const struct store_key *key)
+bool replica_votes(const struct replica *replica, const struct store_key *key)
 {
-    return !node->catching_up ||
-           (node->repair && key->space == STORE_OWN && repair_votes(node->repair, key->partition));
+    return !replica->catching_up || (replica->repair && key->space == STORE_OWN &&
+                                     repair_votes(replica->repair, key->partition));
 }
 
-static void set_lost_history(struct node *node, bool lost)
+struct tree_owner replica_tree_owner(const struct replica *replica)
 {
-    node->lost_history = lost;
-    votes_check(node);
-    membership_persist_state(node, false);
-    membership_tell(node);
+    assert(replica->cluster->self_member >= 0);
+    return (struct tree_owner){(unsigned)replica->cluster->self_member, replica->env->config.loop,
+                               replica->env->config.loops};
 }
 
-static void lose(struct node *node, struct repair_event event)
+void votes_note(struct replica *replica, struct repair_event event)
 {
-    node->recovery_syncs = false;
-    repair_driver_note(node, event);
-    if (!node->lost_history)
-        set_lost_history(node, true);
+    struct repair_effects none;
+
+    assert(event.kind > REPAIR_MERGED);
+    event.now_ms = replica->env->now_ms;
+    if (replica->repair)
+        repair_step(replica->repair, &event, &none);
 }
 
-void votes_lose(struct node *node, unsigned partition)
+void votes_start(struct replica *replica)
 {
-    lose(node, (struct repair_event){.kind = REPAIR_LOST, .partition = partition});
+    const struct repair_config config = {.layout = replica->cluster->layout,
+                                         .self = replica_tree_owner(replica),
+                                         .source = store_tree_source(replica->store),
+                                         .budget = &replica->env->budget,
+                                         .seed = prng_next(&replica->env->prng)};
+
+    replica->repair = repair_new(&config, replica->env->now_ms);
+    if (replica->catching_up)
+        votes_note(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
+    else if (replica->has_state)
+        votes_note(replica, (struct repair_event){.kind = REPAIR_AWAY});
 }
 
-void votes_lose_all(struct node *node)
+static void set_lost_history(struct replica *replica, bool lost)
 {
-    lose(node, (struct repair_event){.kind = REPAIR_LOST_ALL});
+    replica->lost_history = lost;
+    votes_check(replica);
+    replica_save_state(replica, false);
+    replica->env->facts_changed = true;
 }
 
-void votes_told_older(struct node *node, struct bytes peer_name)
+static void lose(struct replica *replica, struct repair_event event)
 {
-    if (node->told_older)
+    replica->recovery_syncs = false;
+    votes_note(replica, event);
+    if (!replica->lost_history)
+        set_lost_history(replica, true);
+}
+
+void votes_lose(struct replica *replica, unsigned partition)
+{
+    lose(replica, (struct repair_event){.kind = REPAIR_LOST, .partition = partition});
+}
+
+void votes_lose_all(struct replica *replica)
+{
+    lose(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
+}
+
+void votes_told_older(struct replica *replica, struct bytes peer_name)
+{
+    if (replica->told_older)
         return;
-    node->told_older = true;
-    node->counters.evidence++;
-    effects_log(node->effects, LOG_ERROR,
+    replica->told_older = true;
+    replica->env->counters.evidence++;
+    effects_log(replica->env->effects, LOG_ERROR,
                 "store-older peer=%.*s hint=\"this peer knew a later state of the data directory; "
                 "this node compares all its partitions with their other owners\"",
                 (int)peer_name.size, (const char *)peer_name.data);
-    votes_lose_all(node);
+    votes_lose_all(replica);
 }
 
-static void votes_whole(struct node *node)
+static void votes_whole(struct replica *replica)
 {
-    node->recovery_syncs = false;
-    node->recovered = true;
-    store_forgive(node->store);
-    set_lost_history(node, false);
-    effects_log(node->effects, LOG_INFO, "caught-up loop=%u", node->config.loop);
+    replica->recovery_syncs = false;
+    replica->recovered = true;
+    store_forgive(replica->store);
+    set_lost_history(replica, false);
+    effects_log(replica->env->effects, LOG_INFO, "caught-up loop=%u", replica->env->config.loop);
 }
 
 static void lose_key(void *context, uint64_t position)
 {
-    struct node *node = context;
+    struct replica *replica = context;
 
-    recent_forget(node->recent, position, node->now_ms);
-    votes_lose(node, layout_partition(node->layout, position));
+    recent_forget(replica->recent, position, replica->env->now_ms);
+    votes_lose(replica, layout_partition(replica->cluster->layout, position));
 }
 
 /* R-sync: what was fetched must survive a power loss before store/state says that it is there. */
-void votes_tick(struct node *node)
+void votes_tick(struct replica *replica)
 {
-    store_drop_lost(node->store, lose_key, node);
-    if (!node->catching_up || !repair_all_vote(node->repair))
+    store_drop_lost(replica->store, lose_key, replica);
+    if (!replica->catching_up || !repair_all_vote(replica->repair))
         return;
-    if (!node->recovery_syncs)
-        node->recovery_write = node->appended;
-    node->recovery_syncs = true;
-    if (node->synced >= node->recovery_write)
-        votes_whole(node);
+    if (!replica->recovery_syncs)
+        replica->recovery_write = replica->appended;
+    replica->recovery_syncs = true;
+    if (replica->synced >= replica->recovery_write)
+        votes_whole(replica);
 }

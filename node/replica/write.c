@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The one way in which records change, and the merge of another node's object into a record. */
-#include "node/machine.h"
+#include "node/replica/private.h"
 
 enum {
     OBJECT_SIZE_MAX = FRAME_SIZE_MAX - (64 << 10), /* encoded; beside it goes bucket, key, head */
 };
 
-int replica_write(struct node *node, const struct store_record *record)
+int replica_write(struct replica *replica, const struct store_record *record)
 {
     const bool delivered = record->key.space == STORE_HINT && record->target_count == 0;
     uint64_t write = 0;
-    int r = delivered ? store_erase(node->store, &record->key, &write)
-                      : store_put(node->store, record, &write);
+    int r = delivered ? store_erase(replica->store, &record->key, &write)
+                      : store_put(replica->store, record, &write);
 
     if (r == 0 && write)
-        node->appended = write;
+        replica->appended = write;
     return r;
 }
 
@@ -27,11 +27,12 @@ bool replica_makes_room(const struct object *object)
     return true;
 }
 
-bool replica_no_room(const struct node *node, const struct store_key *key,
+bool replica_no_room(const struct replica *replica, const struct store_key *key,
                      const struct object *object)
 {
-    return node->config.memory_max > 0 && !replica_makes_room(object) &&
-           replica_memory(node) > node->config.memory_max && store_size(node->store, key) == 0;
+    return replica->env->config.memory_max > 0 && !replica_makes_room(object) &&
+           replica_memory(replica) > replica->env->config.memory_max &&
+           store_size(replica->store, key) == 0;
 }
 
 bool object_fits(const struct object *object)
@@ -39,10 +40,10 @@ bool object_fits(const struct object *object)
     return object_within_limits(object) && object_encoded_size(object) <= OBJECT_SIZE_MAX;
 }
 
-void replica_find_news(struct node *node, const struct store_key *key, struct object *local,
+void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
                        const struct object *incoming)
 {
-    buffer_clear(&node->news);
+    buffer_clear(&replica->news);
     for (unsigned i = 0; i < incoming->version_count; i++) {
         const struct version *version = &incoming->versions[i];
         const struct request_id *id = &version->request_id;
@@ -52,20 +53,21 @@ void replica_find_news(struct node *node, const struct store_key *key, struct ob
             continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
             !object_has_request(local, id, NULL) && key->space == STORE_OWN &&
-            recent_has_put(node->recent, key->position, &put))
+            recent_has_put(replica->recent, key->position, &put))
             object_bury(local, id);
-        recent_expect(node->recent, key->position, &put.id);
-        buffer_append(&node->news, &put, sizeof(put));
+        recent_expect(replica->recent, key->position, &put.id);
+        buffer_append(&replica->news, &put, sizeof(put));
     }
 }
 
-void replica_remember_news(struct node *node, const struct store_key *key, uint64_t since_unix_ms)
+void replica_remember_news(struct replica *replica, const struct store_key *key,
+                           uint64_t since_unix_ms)
 {
-    const struct recent_put *news = (const struct recent_put *)node->news.data;
+    const struct recent_put *news = (const struct recent_put *)replica->news.data;
 
-    for (size_t i = 0; i < node->news.size / sizeof(*news); i++)
+    for (size_t i = 0; i < replica->news.size / sizeof(*news); i++)
         if (since_unix_ms == 0 || request_id_unix_ms(&news[i].id) >= since_unix_ms)
-            recent_add(node->recent, key->position, &news[i], node->now_ms);
+            recent_add(replica->recent, key->position, &news[i], replica->env->now_ms);
 }
 
 /* Adds `target` to those a kept copy is for. True: it was not among them. */
@@ -82,45 +84,48 @@ static bool add_target(struct store_record *record, uint64_t target)
     return true;
 }
 
-/* What the record holds, and what the peer sent for it: node->local, node->incoming. */
-static bool decode_both(struct node *node, const struct store_record *found, struct bytes incoming)
+/* What the record holds, and what the peer sent for it: replica->local, replica->incoming. */
+static bool decode_both(struct replica *replica, const struct store_record *found,
+                        struct bytes incoming)
 {
-    object_clear(&node->local);
-    if (found && !object_decode(&node->local, found->object))
+    object_clear(&replica->local);
+    if (found && !object_decode(&replica->local, found->object))
         return false;
-    return object_decode(&node->incoming, incoming);
+    return object_decode(&replica->incoming, incoming);
 }
 
 /* What the record holds from now on, encoded. Where the peer knows all that was known here, that is
  * what it sent. */
-static struct bytes merged_bytes(struct node *node, enum object_order order, struct bytes incoming)
+static struct bytes merged_bytes(struct replica *replica, enum object_order order,
+                                 struct bytes incoming)
 {
     if (order == OBJECT_OLDER)
         return incoming;
-    buffer_clear(&node->scratch);
-    object_encode(&node->local, &node->scratch);
-    return buffer_bytes(&node->scratch);
+    buffer_clear(&replica->env->scratch);
+    object_encode(&replica->local, &replica->env->scratch);
+    return buffer_bytes(&replica->env->scratch);
 }
 
-int replica_merge(struct node *node, struct replica_merge *merge, const struct store_record *found)
+int replica_merge(struct replica *replica, struct replica_merge *merge,
+                  const struct store_record *found)
 {
-    struct object *local = &node->local, *incoming = &node->incoming;
+    struct object *local = &replica->local, *incoming = &replica->incoming;
     struct store_record record = {.key = *merge->key};
     const struct object *merged;
     enum object_order order;
     bool changed = false;
     int r;
 
-    if (!decode_both(node, found, merge->object))
+    if (!decode_both(replica, found, merge->object))
         return STORE_E_UNREADABLE;
     if (found) {
         record = *found;
         record.key = *merge->key;
     } else {
-        changed = store_hints_targets(node->store, &record); /* it is damaged */
+        changed = store_hints_targets(replica->store, &record); /* it is damaged */
     }
-    replica_check_evidence(node, found, local, &incoming->clock);
-    replica_find_news(node, merge->key, local, incoming);
+    replica_check_evidence(replica, found, local, &incoming->clock);
+    replica_find_news(replica, merge->key, local, incoming);
     order = object_compare(local, incoming);
     changed |= order == OBJECT_OLDER || order == OBJECT_CONCURRENT;
     if (order == OBJECT_CONCURRENT)
@@ -129,13 +134,13 @@ int replica_merge(struct node *node, struct replica_merge *merge, const struct s
     changed |= add_target(&record, merge->target);
     if (!changed)
         return 0;
-    if (replica_no_room(node, &record.key, merged))
+    if (replica_no_room(replica, &record.key, merged))
         return REPLICA_E_MEMORY;
     if (!object_fits(merged))
         return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */
     record.essential = replica_makes_room(merged);
-    record.object = merged_bytes(node, order, merge->object);
-    r = replica_write(node, &record);
+    record.object = merged_bytes(replica, order, merge->object);
+    r = replica_write(replica, &record);
     merge->changed = r == 0;
     return r;
 }
@@ -143,7 +148,8 @@ int replica_merge(struct node *node, struct replica_merge *merge, const struct s
 /* Only an own record speaks: it keeps, in its clock, what it ever took, unless it was damaged and
  * replaced (recent_forget). A copy kept for others goes home and takes with it what an id would
  * stand for. */
-bool replica_took(const struct node *node, const struct store_key *key, const struct request_id *id)
+bool replica_took(const struct replica *replica, const struct store_key *key,
+                  const struct request_id *id)
 {
-    return key->space == STORE_OWN && recent_has(node->recent, key->position, id);
+    return key->space == STORE_OWN && recent_has(replica->recent, key->position, id);
 }

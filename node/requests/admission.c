@@ -22,39 +22,39 @@ static unsigned client_times(const struct client *client)
 }
 
 /* Alone a request may take more: later there would not be more room. */
-static bool is_full(const struct node *node, uint64_t charge)
+static bool is_full(const struct requests *requests, uint64_t charge)
 {
-    return node->inflight_bytes > 0 &&
-           node->inflight_bytes + charge > node->config.inflight_bytes_max;
+    return requests->env->request_bytes > 0 &&
+           requests->env->request_bytes + charge > requests->env->config.inflight_bytes_max;
 }
 
 /* What forbids a data request before it is looked at any closer; RPC_OK: nothing. */
-static enum rpc_error admission(const struct node *node, const struct rpc_request *request,
+static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
                                 uint64_t charge, unsigned times, const char **ret_why)
 {
-    if (node->phase == NODE_STOPPING || node->phase == NODE_STOPPED) {
+    if (requests->env->phase == NODE_STOPPING || requests->env->phase == NODE_STOPPED) {
         *ret_why = "this node is stopping; use another";
         return RPC_NOT_READY;
     }
-    if (node->has_twin) {
-        *ret_why = node->forming;
+    if (requests->cluster->has_twin) {
+        *ret_why = requests->cluster->forming;
         return RPC_REFUSED;
     }
-    if (!node->layout || node->phase != NODE_SERVING) {
-        *ret_why = node->phase == NODE_OPENING ? "this node is still reading its store"
-                                               : "the cluster is not formed yet";
+    if (!requests->cluster->layout || requests->env->phase != NODE_SERVING) {
+        *ret_why = requests->env->phase == NODE_OPENING ? "this node is still reading its store"
+                                                        : "the cluster is not formed yet";
         return RPC_NOT_READY;
     }
-    if (overload_refuses(&node->overload, node->busy_us, times)) {
+    if (overload_refuses(&requests->overload, requests->env->busy_us, times)) {
         *ret_why = "this node has more requests than it can answer soon; try again later or use "
                    "another";
         return RPC_OVERLOADED;
     }
-    if (is_full(node, charge)) {
+    if (is_full(requests, charge)) {
         *ret_why = "this node has too much under way; try again later or use another";
         return RPC_OVERLOADED;
     }
-    if (request->method == RPC_PUT && request->value.size > node->config.value_bytes_max) {
+    if (request->method == RPC_PUT && request->value.size > requests->env->config.value_bytes_max) {
         *ret_why = "the value is larger than value_bytes_max";
         return RPC_TOO_LARGE;
     }
@@ -70,96 +70,99 @@ static int64_t retry_after_ms(enum rpc_error error)
 
 /* Copies the message, and lets the request look into the copy. */
 /* What forbids handing the request to the sibling that has its key. */
-static enum rpc_error hop_admission(const struct node *node, uint64_t charge, const char **ret_why)
+static enum rpc_error hop_admission(const struct requests *requests, uint64_t charge,
+                                    const char **ret_why)
 {
-    if (!is_full(node, charge))
+    if (!is_full(requests, charge))
         return RPC_OK;
     *ret_why = "this node has too much under way; try again later or use another";
     return RPC_OVERLOADED;
 }
 
 /* The sibling that a client's request is for; NULL: this loop, or nobody yet. */
-static struct peer *hop_target(struct node *node, const struct rpc_request *request)
+static struct peer *hop_target(struct requests *requests, const struct rpc_request *request)
 {
-    uint64_t position;
+    struct place place;
 
-    if (node->config.loops == 1 || !node->layout)
+    if (requests->env->config.loops == 1 || !requests->cluster->layout)
         return NULL;
-    position = ring_position(node->layout->parameters.ring_seed, request->bucket, request->key);
-    return sibling_for(node, layout_partition(node->layout, position));
+    cluster_place(requests->cluster, request->bucket, request->key, &place);
+    return sibling_for(requests->peers, place.partition);
 }
 
-static bool has_room(const struct node *node)
+static bool has_room(const struct requests *requests)
 {
-    return node->expected_bytes == 0 ||
-           node->inflight_bytes + node->expected_bytes < node->config.inflight_bytes_max;
+    return requests->expected_bytes == 0 ||
+           requests->env->request_bytes + requests->expected_bytes <
+               requests->env->config.inflight_bytes_max;
 }
 
-void requests_begin_queued(struct node *node)
+void requests_begin_queued(struct requests *requests)
 {
-    while (node->first_queued && has_room(node)) {
-        struct request *request = node->first_queued;
+    while (requests->first_queued && has_room(requests)) {
+        struct request *request = requests->first_queued;
         struct rpc_details details = {-1, -1, request->options.retry, -1};
 
-        request_unqueue(node, request);
-        if (map_get(&node->clients, request->client)) {
-            request_begin(node, request);
+        request_unqueue(requests, request);
+        if (map_get(&requests->clients->connections, request->client)) {
+            request_begin(requests, request);
             continue;
         }
-        request_fail(node, request, RPC_TIMEOUT, &details, "its client is gone");
-        request_release(node, request);
+        request_fail(requests, request, RPC_TIMEOUT, &details, "its client is gone");
+        request_release(requests, request);
     }
 }
 
 /* The sender of `deadline_ms` may have misjudged this node's clock, and still wait: `not_ready`
  * makes it try again. */
-static void refuse_late(struct node *node, struct request *request)
+static void refuse_late(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = {-1, -1, 0, -1};
 
     if (request->forwarded_here) {
-        request_refuse(node, request, MESSAGE_NOT_READY);
+        request_refuse(requests, request, MESSAGE_NOT_READY);
     } else {
-        request_fail(node, request, request->options.deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
+        request_fail(requests, request, request->options.deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
                      &details,
                      "the timeout of this write had passed when the node read it; send it again if "
                      "it is still wanted");
     }
-    request_release(node, request);
+    request_release(requests, request);
 }
 
 /* R-deadline: the time that a write has `waited_ms` unread counts toward its timeout. A late get
  * does no harm. */
-static void start_request(struct node *node, struct request *request, uint32_t timeout_ms,
+static void start_request(struct requests *requests, struct request *request, uint32_t timeout_ms,
                           uint64_t waited_ms)
 {
     const struct rpc_options *options = &request->options;
 
-    request->sent_ms = options->sent_ms ? MIN(options->sent_ms, node->now_ms) : node->now_ms;
-    request->deadline_ms = node->now_ms + timeout_ms;
+    request->sent_ms =
+        options->sent_ms ? MIN(options->sent_ms, requests->env->now_ms) : requests->env->now_ms;
+    request->deadline_ms = requests->env->now_ms + timeout_ms;
     if (options->deadline_ms)
         request->deadline_ms = MIN(request->deadline_ms, options->deadline_ms);
     else if (request->method != RPC_GET)
         request->deadline_ms -= MIN(waited_ms, (uint64_t)timeout_ms);
-    if (request->deadline_ms <= node->now_ms) {
-        refuse_late(node, request);
+    if (request->deadline_ms <= requests->env->now_ms) {
+        refuse_late(requests, request);
         return;
     }
-    request->half_ms = node->now_ms + MAX(1U, request_remaining_ms(node, request) / 2);
+    request->half_ms = requests->env->now_ms + MAX(1U, request_remaining_ms(requests, request) / 2);
     if (request->expected <= MODEST_BYTES || request->first ||
-        (!node->first_queued && has_room(node))) {
-        request_begin(node, request);
+        (!requests->first_queued && has_room(requests))) {
+        request_begin(requests, request);
         return;
     }
     request->queued = true;
-    node->queued_count++;
-    request->queue_previous = node->last_queued;
-    if (node->last_queued)
-        node->last_queued->queue_next = request;
+    requests->queued_count++;
+    request->queue_previous = requests->last_queued;
+    if (requests->last_queued)
+        requests->last_queued->queue_next = request;
     else
-        node->first_queued = request;
-    node->last_queued = request;
-    request_arm(node, request);
+        requests->first_queued = request;
+    requests->last_queued = request;
+    request_arm(requests, request);
 }
 
 static bool is_blind(const struct rpc_request *request)
@@ -171,106 +174,67 @@ static bool is_blind(const struct rpc_request *request)
     return request->method == RPC_PUT || options->lww || options->context.data;
 }
 
-/* Tells the client why its request is not even begun. */
-static void refuse(struct node *node, uint64_t client, const struct rpc_request *request,
-                   enum rpc_error error, const char *why)
+void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
+                     enum rpc_error error, const char *why)
 {
     struct rpc_details details = {-1, -1, request->options.retry, retry_after_ms(error)};
-    struct buffer *answer = answer_buffer(node);
+    struct buffer *answer = answer_buffer(requests);
 
     rpc_error_encode(answer, request->id, error, why, &details);
-    client_note_error(node, error, why, client);
-    node->counters.requests[request->method][error]++;
-    client_send(node, client, answer, (struct after){0});
+    client_note_error(requests->clients, error, why, client);
+    requests->env->counters.requests[request->method][error]++;
+    clients_send(requests->clients, client, answer, (struct after){0});
 }
 
-void requests_client_bytes(struct node *node, const struct event *event)
+void requests_begin(struct requests *requests, struct client *client,
+                    const struct rpc_request *decoded, const struct event *event)
 {
-    struct client *client = map_get(&node->clients, event->from);
-    struct buffer *answer = answer_buffer(node);
     uint64_t charge = event->bytes.size + REQUEST_OVERHEAD_BYTES;
-    char address[ADDRESS_TEXT_SIZE];
-    struct rpc_request decoded;
-    struct rpc_refusal refusal;
+    struct peer *hop = hop_target(requests, decoded);
     const char *why = NULL;
     enum rpc_error error;
     struct request *request;
-    struct peer *hop;
-    int r = rpc_request_decode(event->bytes, &decoded, &refusal);
 
-    if (!client || (r == 0 && decoded.notification))
-        return;
-    if (r == RPC_E_GARBAGE) {
-        node->counters.garbage++;
-        address_text(&client->address, address);
-        effects_log(node->effects, LOG_INFO,
-                    "client-refused client=%s reason=\"not a MessagePack-RPC message\"", address);
-        effects_add(node->effects, &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = event->from},
-                    bytes_of(NULL, 0));
-        return;
-    }
-    if (decoded.options.set & RPC_OPTION_STRING_ERRORS)
-        client->string_errors = decoded.options.string_errors;
-    if (!authorize_request(node, client, &decoded, answer)) {
-        if (answer->size > 0)
-            client_send(node, event->from, answer, (struct after){0});
-        return;
-    }
-    if (r == RPC_E_REFUSED) {
-        refuse(node, event->from, &decoded, refusal.error, refusal.message);
-        return;
-    }
-    if (decoded.method == RPC_RELOAD) {
-        reload_request(node, client, &decoded);
-        return;
-    }
-    if (answer_local(node, client, &decoded, answer)) {
-        node->counters.requests[decoded.method][rpc_answer_code(buffer_bytes(answer))]++;
-        client_send(node, event->from, answer, (struct after){0});
-        return;
-    }
-    hop = hop_target(node, &decoded);
-    error = hop ? hop_admission(node, charge, &why)
-                : admission(node, &decoded, charge, client_times(client), &why);
+    error = hop ? hop_admission(requests, charge, &why)
+                : admission(requests, decoded, charge, client_times(client), &why);
     if (error != RPC_OK) {
-        refuse(node, event->from, &decoded, error, why);
+        requests_refuse(requests, event->from, decoded, error, why);
         return;
     }
-    request = request_new(node, &decoded, event->bytes, charge);
+    request = request_new(requests, decoded, event->bytes, charge);
     request->client = client->id;
     request->hop = hop;
     request->first = !client->known && client->requests == 0;
-    request->blind = is_blind(&decoded);
+    request->blind = is_blind(decoded);
     request->expected = MAX(client->expected[request->blind], event->bytes.size);
     client->requests++;
     client->bytes += charge + request->expected;
-    client_check_limits(node, client);
-    start_request(node, request, request->options.timeout_ms, event->waited_ms);
+    client_check_limits(requests->clients, client);
+    start_request(requests, request, request->options.timeout_ms, event->waited_ms);
 }
 
-/* A get on nobody's behalf, for the repair that follows it. */
-void requests_repair(struct node *node, const struct store_key *key, uint64_t kept_for)
+/* A get without a client, for the read repair that follows it. */
+void requests_heal(struct requests *requests, struct damaged_key damaged)
 {
-    struct rpc_request get = {.method = RPC_GET, .bucket = key->bucket, .key = key->key};
-    CLEANUP(buffer_fini) struct buffer raw = {0};
+    const struct bytes raw = buffer_bytes(&damaged.names);
+    struct rpc_request get = {
+        .method = RPC_GET,
+        .bucket = bytes_of(raw.data, damaged.bucket_size),
+        .key = bytes_of(raw.data + damaged.bucket_size, raw.size - damaged.bucket_size)};
     struct request *request;
 
-    if (node->now_ms < node->self_repair_ms || node->phase != NODE_SERVING ||
-        node->inflight_bytes > node->config.inflight_bytes_max / 2)
+    if (requests->env->now_ms < requests->heal_ms || requests->env->phase != NODE_SERVING ||
+        requests->env->request_bytes > requests->env->config.inflight_bytes_max / 2)
         return;
-    node->self_repair_ms = node->now_ms + SELF_REPAIR_MS;
-    buffer_append(&raw, key->bucket.data, key->bucket.size);
-    buffer_append(&raw, key->key.data, key->key.size);
-    get.bucket.data = raw.data;
-    get.key.data = raw.data + key->bucket.size;
+    requests->heal_ms = requests->env->now_ms + SELF_REPAIR_MS;
     rpc_options_default(&get.options);
-    request = request_new(node, &get, buffer_bytes(&raw), REQUEST_OVERHEAD_BYTES + raw.size);
-    request->kept_for = kept_for;
-    start_request(node, request, TIMEOUT_MS_DEFAULT, 0);
+    request = request_new(requests, &get, raw, REQUEST_OVERHEAD_BYTES + raw.size);
+    request->hint_for = damaged.hint_for;
+    start_request(requests, request, TIMEOUT_MS_DEFAULT, 0);
 }
 
 /* A sibling's client has sent it there: it is answered as if the client were here. */
-static void take_hop(struct node *node, struct link *link, const struct message *message)
+static void take_hop(struct requests *requests, uint64_t link, const struct message *message)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
     struct message reply = {.kind = MESSAGE_FORWARDED, .id = message->id};
@@ -286,20 +250,20 @@ static void take_hop(struct node *node, struct link *link, const struct message 
         assert(false); /* the sibling has decoded the same bytes */
         return;
     }
-    error = admission(node, &decoded, charge, FORWARDED_TIMES, &why);
+    error = admission(requests, &decoded, charge, FORWARDED_TIMES, &why);
     if (error != RPC_OK) {
         struct rpc_details details = {-1, -1, decoded.options.retry, retry_after_ms(error)};
 
         rpc_error_encode(&answer, decoded.id, error, why, &details);
         reply.payload = buffer_bytes(&answer);
-        link_send(node, link->id, &reply, (struct after){0});
+        peers_send(requests->peers, link, &reply, (struct after){0});
         return;
     }
-    request = request_new(node, &decoded, message->payload, charge);
-    request->link = link->id;
+    request = request_new(requests, &decoded, message->payload, charge);
+    request->link = link;
     request->link_call = message->id;
-    start_request(node, request, message->timeout_ms,
-                  node->now_ms - MIN(node->now_ms, message->clock_ms));
+    start_request(requests, request, message->timeout_ms,
+                  requests->env->now_ms - MIN(requests->env->now_ms, message->clock_ms));
 }
 
 /* The size of a value is the business of the node that the client is connected to. */
@@ -311,7 +275,8 @@ static enum message_outcome outcome_of(enum rpc_error error)
 }
 
 /* A request that a peer hands on because this node is an owner, or the first fallback. */
-void requests_forward(struct node *node, struct link *link, const struct message *message)
+void requests_begin_forwarded(struct requests *requests, uint64_t link,
+                              const struct message *message)
 {
     struct message reply = {
         .kind = MESSAGE_FORWARDED, .id = message->id, .outcome = MESSAGE_NOT_READY};
@@ -325,25 +290,26 @@ void requests_forward(struct node *node, struct link *link, const struct message
     bool fits = r == 0 && !decoded.notification &&
                 (decoded.method == RPC_PUT || decoded.method == RPC_DELETE);
 
-    if (message->flags & MESSAGE_HOP && link->lane && link->lane->peer->sibling) {
-        take_hop(node, link, message);
+    if (message->flags & MESSAGE_HOP && link & SIBLING_LINK) {
+        take_hop(requests, link, message);
         return;
     }
-    fits = fits && !hop_target(node, &decoded); /* else it is for another loop */
-    if (fits && node->layout && message->layout != node->layout->digest)
+    fits = fits && !hop_target(requests, &decoded); /* else it is for another loop */
+    if (fits && requests->cluster->layout && message->layout != requests->cluster->layout->digest)
         reply.outcome = MESSAGE_STALE;
     else if (fits)
-        error = admission(node, &decoded, charge, FORWARDED_TIMES, &why);
+        error = admission(requests, &decoded, charge, FORWARDED_TIMES, &why);
     if (error != RPC_NOT_READY)
         reply.outcome = outcome_of(error);
     if (reply.outcome != MESSAGE_DONE) {
-        node->counters.operations[METRICS_FORWARD][reply.outcome]++;
-        link_send(node, link->id, &reply, (struct after){0});
+        requests->env->counters.operations[METRICS_FORWARD][reply.outcome]++;
+        peers_send(requests->peers, link, &reply, (struct after){0});
         return;
     }
-    request = request_new(node, &decoded, message->payload, charge);
-    request->link = link->id;
+    request = request_new(requests, &decoded, message->payload, charge);
+    request->link = link;
     request->link_call = message->id;
     request->forwarded_here = true;
-    start_request(node, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)), 0);
+    start_request(requests, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)),
+                  0);
 }

@@ -25,9 +25,10 @@ static uint64_t expect(uint64_t expected, uint64_t taken, bool done)
     return MAX(taken, expected / 2);
 }
 
-static void discharge(struct node *node, struct request *request, size_t answer_size, bool done)
+static void discharge(struct requests *requests, struct request *request, size_t answer_size,
+                      bool done)
 {
-    struct client *client = map_get(&node->clients, request->client);
+    struct client *client = map_get(&requests->clients->connections, request->client);
     uint64_t taken = request->held - request->charged + answer_size;
 
     if (client) {
@@ -35,32 +36,32 @@ static void discharge(struct node *node, struct request *request, size_t answer_
         assert(client->bytes >= request->charged + request->expected);
         client->bytes -= request->charged + request->expected;
         client->expected[request->blind] = expect(client->expected[request->blind], taken, done);
-        client_answered(node, client);
+        client_answered(requests->clients, client);
     }
-    overload_answered(&node->overload, done, node->now_us);
-    assert(!request->begun || node->expected_bytes >= request->expected);
-    node->expected_bytes -= request->begun ? request->expected : 0;
+    overload_answered(&requests->overload, done, requests->env->now_us);
+    assert(!request->begun || requests->expected_bytes >= request->expected);
+    requests->expected_bytes -= request->begun ? request->expected : 0;
     request->charged = request->expected = 0;
 }
 
-struct buffer *answer_buffer(struct node *node)
+struct buffer *answer_buffer(struct requests *requests)
 {
-    if (node->answer.capacity > ANSWER_KEPT_MAX)
-        buffer_fini(&node->answer);
-    buffer_clear(&node->answer);
-    return &node->answer;
+    if (requests->answer.capacity > ANSWER_KEPT_MAX)
+        buffer_fini(&requests->answer);
+    buffer_clear(&requests->answer);
+    return &requests->answer;
 }
 
-struct buffer *request_answer_begin(struct node *node, const struct request *request)
+static struct buffer *request_answer_begin(struct requests *requests, const struct request *request)
 {
-    struct buffer *answer = answer_buffer(node);
+    struct buffer *answer = answer_buffer(requests);
 
     rpc_answer_begin(answer, request->id);
     return answer;
 }
 
-static void send_answer(struct node *node, struct request *request, const struct buffer *buffer,
-                        bool done, struct after after)
+static void send_answer(struct requests *requests, struct request *request,
+                        const struct buffer *buffer, bool done, struct after after)
 {
     struct message reply = {
         .kind = MESSAGE_FORWARDED, .id = request->link_call, .payload = buffer_bytes(buffer)};
@@ -68,24 +69,24 @@ static void send_answer(struct node *node, struct request *request, const struct
     assert(!request->answered);
     request->answered = true;
     if (request->link)
-        link_send(node, request->link, &reply, after);
+        peers_send(requests->peers, request->link, &reply, after);
     else
-        client_send(node, request->client, buffer, after);
-    discharge(node, request, buffer->size, done);
+        clients_send(requests->clients, request->client, buffer, after);
+    discharge(requests, request, buffer->size, done);
 }
 
 /* A write was done, and only what it would show does not fit. */
-static void fail_oversized(struct node *node, struct request *request)
+static void fail_oversized(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = {-1, -1, 1, -1};
 
-    request_fail(node, request, RPC_TOO_LARGE, &details,
+    request_fail(requests, request, RPC_TOO_LARGE, &details,
                  "the values of this key are together larger than an answer may be; a get with "
                  "`head` gives the context with which one value replaces them all");
 }
 
 /* What the coordinator, another node or loop, said to this node's client. */
-static enum rpc_error note_answer(struct node *node, const struct request *request,
+static enum rpc_error note_answer(struct requests *requests, const struct request *request,
                                   struct bytes answer)
 {
     enum rpc_error error = rpc_answer_code(answer);
@@ -95,23 +96,23 @@ static enum rpc_error note_answer(struct node *node, const struct request *reque
     if (error != RPC_OK && rpc_response_decode(answer, &response) == 0) {
         (void)snprintf(message, sizeof(message), "%.*s", (int)response.message.size,
                        (const char *)response.message.data);
-        client_note_error(node, error, message, request->client);
+        client_note_error(requests->clients, error, message, request->client);
     }
     return error;
 }
 
-void request_answer(struct node *node, struct request *request, const struct buffer *buffer)
+void request_answer(struct requests *requests, struct request *request, const struct buffer *buffer)
 {
     enum rpc_error error = RPC_OK;
 
     if (buffer->size > ANSWER_SIZE_MAX) {
-        fail_oversized(node, request);
+        fail_oversized(requests, request);
         return;
     }
     if (request->stage == REQUEST_FORWARDED)
-        error = note_answer(node, request, buffer_bytes(buffer));
-    request_note_end(node, request, error);
-    send_answer(node, request, buffer, true, node_after(node, false));
+        error = note_answer(requests, request, buffer_bytes(buffer));
+    slow_log_request_end(requests, request, error);
+    send_answer(requests, request, buffer, true, replica_after(requests->replica, false));
 }
 
 /* Whatever is wrong with this attempt, an earlier one may have been carried out, or will be. */
@@ -128,8 +129,9 @@ static struct rpc_details tell_of_attempts(const struct request *request,
     return told;
 }
 
-enum request_next request_fail(struct node *node, struct request *request, enum rpc_error error,
-                               const struct rpc_details *details, const char *format, ...)
+enum request_next request_fail(struct requests *requests, struct request *request,
+                               enum rpc_error error, const struct rpc_details *details,
+                               const char *format, ...)
 {
     struct rpc_details told = tell_of_attempts(request, details);
     CLEANUP(buffer_fini) struct buffer answer = {0};
@@ -139,17 +141,18 @@ enum request_next request_fail(struct node *node, struct request *request, enum 
     va_start(arguments, format);
     (void)vsnprintf(message, sizeof(message), format, arguments);
     va_end(arguments);
-    if (error == RPC_UNAVAILABLE && node->alone)
+    if (error == RPC_UNAVAILABLE && requests->peers->alone)
         (void)snprintf(message + strlen(message), sizeof(message) - strlen(message),
                        "; this node is probably cut off from all others: use another");
     rpc_error_encode(&answer, request->id, error, message, &told);
-    client_note_error(node, error, message, request->client);
-    request_note_end(node, request, error);
-    send_answer(node, request, &answer, false, (struct after){0}); /* no state: waits for no disk */
+    client_note_error(requests->clients, error, message, request->client);
+    slow_log_request_end(requests, request, error);
+    send_answer(requests, request, &answer, false,
+                (struct after){0}); /* no state: waits for no disk */
     return REQUEST_ENDS;
 }
 
-enum request_next request_refuse(struct node *node, struct request *request,
+enum request_next request_refuse(struct requests *requests, struct request *request,
                                  enum message_outcome outcome)
 {
     struct message reply = {
@@ -157,16 +160,16 @@ enum request_next request_refuse(struct node *node, struct request *request,
 
     assert(request->forwarded_here && !request->answered);
     request->answered = true;
-    node->counters.operations[METRICS_FORWARD][outcome]++;
-    link_send(node, request->link, &reply, (struct after){0});
-    discharge(node, request, 0, false);
+    requests->env->counters.operations[METRICS_FORWARD][outcome]++;
+    peers_send(requests->peers, request->link, &reply, (struct after){0});
+    discharge(requests, request, 0, false);
     return REQUEST_ENDS;
 }
 
 /* --- gets --- */
 
-void request_pack_values(struct node *node, const struct request *request,
-                         const struct object *object, struct buffer *buffer)
+static void request_pack_values(struct requests *requests, const struct request *request,
+                                const struct object *object, struct buffer *buffer)
 {
     const struct version *few[REQUEST_FEW_VERSIONS], **shown = few;
     CLEANUP(mem_freep) const struct version **more = NULL;
@@ -177,7 +180,7 @@ void request_pack_values(struct node *node, const struct request *request,
         more = mem_alloc(object->version_count * sizeof(struct version *));
         shown = more;
     }
-    count = object_shown(object, node->wall_ms, request->options.lww, shown);
+    count = object_shown(object, requests->env->wall_ms, request->options.lww, shown);
     if (head) {
         pack_str(buffer, "siblings");
         pack_uint(buffer, count);
@@ -192,10 +195,10 @@ void request_pack_values(struct node *node, const struct request *request,
     }
 }
 
-void request_pack_context(struct node *node, const struct request *request,
-                          const struct object *object, struct buffer *buffer)
+static void request_pack_context(struct requests *requests, const struct request *request,
+                                 const struct object *object, struct buffer *buffer)
 {
-    struct context *context = &node->shown;
+    struct context *context = &requests->shown;
 
     if (object_empty(object) || !object_within_limits(object)) {
         pack_nil(buffer);
@@ -203,20 +206,20 @@ void request_pack_context(struct node *node, const struct request *request,
     }
     context_of(context, object);
     pack_bin_head(buffer, token_size(context));
-    token_seal(&node->keys, request->bucket, request->key, context, buffer);
+    token_seal(&requests->env->keys, request->bucket, request->key, context, buffer);
     context_clear(context);
 }
 
-void answer_get(struct node *node, struct request *request)
+void answer_get(struct requests *requests, struct request *request)
 {
-    struct buffer *answer = request_answer_begin(node, request);
+    struct buffer *answer = request_answer_begin(requests, request);
     const struct get_coordinator *get = &request->get;
     bool head = request->options.head;
 
     pack_map(answer, 4U + head + request->options.explain);
-    request_pack_values(node, request, &get->merged, answer);
+    request_pack_values(requests, request, &get->merged, answer);
     pack_str(answer, "context");
-    request_pack_context(node, request, &get->merged, answer);
+    request_pack_context(requests, request, &get->merged, answer);
     pack_str(answer, "answers");
     pack_map(answer, 3);
     pack_str(answer, "owners");
@@ -226,17 +229,18 @@ void answer_get(struct node *node, struct request *request)
     pack_str(answer, "unknown");
     pack_uint(answer, get->answers.unknown);
     pack_str(answer, "layout");
-    pack_uint(answer, node->layout->digest);
+    pack_uint(answer, requests->cluster->layout->digest);
     if (request->options.explain)
-        request_explain_get(node, request, answer);
-    histogram_add(&node->counters.siblings[0], &histogram_count, get->merged.version_count);
-    histogram_add(&node->counters.get_bytes, &histogram_bytes, answer->size);
-    request_answer(node, request, answer);
+        explain_get(requests, request, answer);
+    histogram_add(&requests->env->counters.siblings[0], &histogram_count,
+                  get->merged.version_count);
+    histogram_add(&requests->env->counters.get_bytes, &histogram_bytes, answer->size);
+    request_answer(requests, request, answer);
 }
 
 /* Where r was met, pr was not; or the values are lacking that a digest told of. */
-static void fail_quorum(struct node *node, struct request *request, struct rpc_details *details,
-                        const char *lacking)
+static void fail_quorum(struct requests *requests, struct request *request,
+                        struct rpc_details *details, const char *lacking)
 {
     const bool late = request->get.outcome == GET_E_TIMEOUT;
     const bool owners = details->got >= details->needed;
@@ -246,25 +250,24 @@ static void fail_quorum(struct node *node, struct request *request, struct rpc_d
         details->got = (int)get_coordinator_owners(&request->get);
     }
     if (details->got >= details->needed) {
-        request_fail(node, request, RPC_TIMEOUT, details, "the values did not arrive in time%s",
+        request_fail(requests, request, RPC_TIMEOUT, details, "the values did not arrive in time%s",
                      lacking);
         return;
     }
-    request_fail(node, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, details,
+    request_fail(requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, details,
                  "%s=%d %s; %s that answered: %d%s", owners ? "pr" : "r", details->needed,
                  late ? "was not met in time" : "cannot be met", owners ? "owners" : "nodes",
                  details->got, lacking);
 }
 
 /* An operator should not have to guess why nodes that answer are not enough (R-vote). */
-static void name_catching_up(const struct node *node, const struct request *request,
-                             struct buffer *ret_words)
+static void name_catching_up(const struct request *request, struct buffer *ret_words)
 {
     const char *before = "; catching up, so that they do not count as owners: ";
 
     for (unsigned i = 0; i < request->get.count; i++) {
         const struct get_target *target = &request->get.targets[i];
-        const char *name = node->layout->members[request->list.member[i]].name;
+        const char *name = place_member(&request->place, i)->name;
 
         if (!target->owner || target->caught_up || target->state <= GET_ASKED ||
             target->state == GET_REFUSED)
@@ -276,7 +279,7 @@ static void name_catching_up(const struct node *node, const struct request *requ
     buffer_append_u8(ret_words, 0);
 }
 
-void answer_get_failed(struct node *node, struct request *request)
+void answer_get_failed(struct requests *requests, struct request *request)
 {
     CLEANUP(buffer_fini) struct buffer words = {0};
     struct rpc_details details = {(int)request->r, (int)get_coordinator_counted(&request->get), -1,
@@ -284,7 +287,7 @@ void answer_get_failed(struct node *node, struct request *request)
     const struct rpc_details nothing_done = {-1, -1, 0, -1};
     const char *lacking;
 
-    name_catching_up(node, request, &words);
+    name_catching_up(request, &words);
     lacking = (const char *)words.data;
     switch (request->get.outcome) {
     case GET_OK:
@@ -292,20 +295,20 @@ void answer_get_failed(struct node *node, struct request *request)
         break;
     case GET_E_UNAVAILABLE:
     case GET_E_TIMEOUT:
-        fail_quorum(node, request, &details, lacking);
+        fail_quorum(requests, request, &details, lacking);
         break;
     case GET_E_INCOMPLETE:
         details.got = (int)get_coordinator_owners(&request->get);
-        request_fail(node, request, RPC_INCOMPLETE, &details,
+        request_fail(requests, request, RPC_INCOMPLETE, &details,
                      "nothing was found, but fewer than r=%u owners could say so%s", request->r,
                      lacking);
         break;
     case GET_E_STALE:
-        request_fail(node, request, RPC_STALE, &details,
+        request_fail(requests, request, RPC_STALE, &details,
                      "no owner that can be reached has what the given context covers");
         break;
     case GET_E_TOO_LARGE:
-        request_fail(node, request, RPC_TOO_LARGE, &nothing_done,
+        request_fail(requests, request, RPC_TOO_LARGE, &nothing_done,
                      "the replicas together have more of this key than an object may hold; resolve "
                      "its siblings: get with r=1, put one value with the context, and again until "
                      "all can be read");
@@ -315,14 +318,14 @@ void answer_get_failed(struct node *node, struct request *request)
 
 /* --- puts and deletes --- */
 
-void answer_put(struct node *node, struct request *request)
+void answer_put(struct requests *requests, struct request *request)
 {
-    struct buffer *answer = request_answer_begin(node, request);
+    struct buffer *answer = request_answer_begin(requests, request);
 
     pack_map(answer,
              4U + request->options.return_body + request->options.lww + request->options.explain);
     pack_str(answer, "layout");
-    pack_uint(answer, node->layout->digest);
+    pack_uint(answer, requests->cluster->layout->digest);
     pack_str(answer, "siblings");
     pack_uint(answer, request->siblings);
     pack_str(answer, "acks");
@@ -335,11 +338,11 @@ void answer_put(struct node *node, struct request *request)
     pack_uint(answer, request->put.acks.durable);
     pack_raw(answer, buffer_bytes(&request->body));
     if (request->options.explain)
-        request_explain_put(node, request, answer);
-    request_answer(node, request, answer);
+        explain_put(requests, request, answer);
+    request_answer(requests, request, answer);
 }
 
-void answer_put_failed(struct node *node, struct request *request)
+void answer_put_failed(struct requests *requests, struct request *request)
 {
     static const struct {
         const char *option, *who;
@@ -350,14 +353,14 @@ void answer_put_failed(struct node *node, struct request *request)
     struct rpc_details details = {(int)put->needed, (int)put->got, 1, RETRY_LATER_MS};
     const bool late = put->outcome == PUT_E_TIMEOUT;
 
-    request_fail(node, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
+    request_fail(requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
                  "%s=%u %s; %s that %s it: %u", lacks[put->lacks].option, put->needed,
                  late ? "was not met in time" : "cannot be met", lacks[put->lacks].who,
                  late ? "took" : "can take", put->got);
 }
 
 /* What a get would show: expired versions, and those that say deleted, are none. */
-static uint32_t count_siblings(const struct node *node, const struct object *object)
+static uint32_t count_siblings(const struct requests *requests, const struct object *object)
 {
     const struct version *few[REQUEST_FEW_VERSIONS], **shown = few;
     CLEANUP(mem_freep) const struct version **more = NULL;
@@ -366,30 +369,31 @@ static uint32_t count_siblings(const struct node *node, const struct object *obj
         more = mem_alloc(object->version_count * sizeof(struct version *));
         shown = more;
     }
-    return object_shown(object, node->wall_ms, false, shown);
+    return object_shown(object, requests->env->wall_ms, false, shown);
 }
 
 /* Packs what the answer says about the object while it is at hand. R-context: a context only when
  * the client knows everything that it covers; a retry may find its version replaced by others. */
-void answer_describe_put(struct node *node, struct request *request, const struct object *object)
+void answer_describe_put(struct requests *requests, struct request *request,
+                         const struct object *object)
 {
     bool alone = object->version_count == 1 &&
                  request_id_same_name(&object->versions[0].request_id, &request->name);
     bool knows = alone || request->options.return_body;
 
-    request->siblings = count_siblings(node, object);
+    request->siblings = count_siblings(requests, object);
     buffer_clear(&request->body);
     pack_str(&request->body, "context");
     if (request->method == RPC_DELETE && request->options.context.data)
         pack_bin(&request->body, request->options.context);
     else if (request->method == RPC_DELETE && !request->was_applied && !request->options.lww)
-        request_pack_context(node, request, &request->get.merged, &request->body);
+        request_pack_context(requests, request, &request->get.merged, &request->body);
     else if (request->method == RPC_PUT && knows)
-        request_pack_context(node, request, object, &request->body);
+        request_pack_context(requests, request, object, &request->body);
     else
         pack_nil(&request->body);
     if (request->options.return_body)
-        request_pack_values(node, request, object, &request->body);
+        request_pack_values(requests, request, object, &request->body);
     if (request->options.lww) {
         pack_str(&request->body, "timestamp_us");
         pack_uint(&request->body, lww_us_of_stamp(object_stamp(object)));

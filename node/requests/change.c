@@ -11,19 +11,19 @@ static bool is_named(const struct request *request)
     return request->options.set & RPC_OPTION_REQUEST_ID;
 }
 
-void request_name(struct node *node, struct request *request)
+void request_name(struct requests *requests, struct request *request)
 {
     uint64_t content = UINT64_MAX; /* of a delete */
 
     if (!is_named(request)) {
-        request_draw_id(node, request);
+        request_draw_id(requests, request);
         request->name = request->options.request_id;
         return;
     }
     if (request->method == RPC_PUT) /* no CRC: values that end in their own would all be equal */
         content = tree_hash(0, request->value);
-    request->name =
-        request_id_derive(&request->options.request_id, node->layout->parameters.tree_key, content);
+    request->name = request_id_derive(&request->options.request_id,
+                                      requests->cluster->layout->parameters.tree_key, content);
 }
 
 /* The client read the key after a retry of this name, so it uses the id for a new write. */
@@ -46,10 +46,10 @@ bool request_was_applied(const struct request *request, const struct object *obj
 }
 
 /* An older node stores a put under the client's own id. */
-static bool took_attempt(const struct node *node, const struct request *request)
+static bool took_attempt(const struct requests *requests, const struct request *request)
 {
-    return replica_took(node, &request->write_op.key, &request->name) ||
-           replica_took(node, &request->write_op.key, &request->options.request_id);
+    return replica_took(requests->replica, &request->write_op.key, &request->name) ||
+           replica_took(requests->replica, &request->write_op.key, &request->options.request_id);
 }
 
 /* Attempts that replace different things get different ids. Otherwise two overwrites could each
@@ -68,18 +68,19 @@ static uint16_t variant_of(const struct context *replaced)
 }
 
 /* Adds the request's version in place of what `replaced` (may be NULL) covers. */
-static void mint(struct node *node, struct request *request, struct object *object,
+static void mint(struct requests *requests, struct request *request, struct object *object,
                  const struct context *replaced, struct version *version)
 {
     struct recent_put put;
 
-    recent_expect(node->recent, request->position, &request->name);
+    recent_expect(requests->replica->recent, request->place.position, &request->name);
     /* Once a kept copy went home, only its object still says that the request was done. */
     if (request->options.retry || request->write_op.key.space == STORE_HINT)
         version->flags |= VERSION_RETRY;
     if (request->method == RPC_PUT) {
         version->value = request->value;
-        version->expires_ms = request->options.ttl_ms ? node->wall_ms + request->options.ttl_ms : 0;
+        version->expires_ms =
+            request->options.ttl_ms ? requests->env->wall_ms + request->options.ttl_ms : 0;
     }
     version->dot.counter = object_next_counter(object, replaced, version->dot.actor);
     while (!object_put(object, replaced,
@@ -87,31 +88,31 @@ static void mint(struct node *node, struct request *request, struct object *obje
         request_id_set_variant(&version->request_id,
                                (uint16_t)(request_id_variant(&version->request_id) + 1));
     put = recent_put_of(version);
-    buffer_append(&node->news, &put, sizeof(put));
+    buffer_append(&requests->replica->news, &put, sizeof(put));
 }
 
-/* R-lww: the version replaces all that is known of the key (node->replaced), and gets a higher
+/* R-lww: the version replaces all that is known of the key (requests->replaced), and gets a higher
  * timestamp. False: a newer write has replaced it already. */
-static bool make_last_write(struct node *node, const struct request *request,
+static bool make_last_write(struct requests *requests, const struct request *request,
                             const struct object *object, struct version *version)
 {
-    struct lww_write write = {.now_us = node->wall_us,
-                              .age_us = (node->now_ms - request->sent_ms) * 1000,
+    struct lww_write write = {.now_us = requests->env->wall_us,
+                              .age_us = (requests->env->now_ms - request->sent_ms) * 1000,
                               .after_us = request->options.after_us};
 
-    context_of(&node->replaced, object);
+    context_of(&requests->replaced, object);
     if (request->has_context)
-        context_join(&node->replaced, &request->context);
+        context_join(&requests->replaced, &request->context);
     /* The client has read these values, so even a late attempt is newer. */
     if (request->options.context.data)
         write.after_us = MAX(write.after_us, lww_us_of_stamp(request->context.stamp));
-    write.key_us = lww_us_of_stamp(node->replaced.stamp);
+    write.key_us = lww_us_of_stamp(requests->replaced.stamp);
     version->stamp = lww_stamp_of_us(lww_timestamp_us(&write));
     version->flags = VERSION_LWW | (request->method == RPC_DELETE ? VERSION_DELETED : 0);
     return version->stamp != 0;
 }
 
-static void put_version(struct node *node, struct request *request,
+static void put_version(struct requests *requests, struct request *request,
                         const struct store_record *record, struct object *object,
                         struct actor *ret_mint)
 {
@@ -119,16 +120,16 @@ static void put_version(struct node *node, struct request *request,
     struct version version = {.request_id = request->name};
 
     if (request->options.lww) {
-        if (!make_last_write(node, request, object, &version))
+        if (!make_last_write(requests, request, object, &version))
             return;
-        replaced = &node->replaced;
+        replaced = &requests->replaced;
     }
     if (is_named(request)) {
         version.flags |= VERSION_NAMED;
         request_id_set_variant(&version.request_id, variant_of(replaced));
     }
-    version.dot.actor = *ret_mint = replica_actor_for(node, record);
-    mint(node, request, object, replaced, &version);
+    version.dot.actor = *ret_mint = replica_actor_for(requests->replica, record);
+    mint(requests, request, object, replaced, &version);
 }
 
 /* A delete without a context leaves its id, so that its other attempts remove nothing newer. */
@@ -140,31 +141,32 @@ static void delete_found(struct request *request, struct object *object)
     object_delete(object, &request->context);
 }
 
-void request_change(struct node *node, struct request *request, const struct store_record *record,
-                    struct object *object, struct actor *ret_mint)
+void request_change(struct requests *requests, struct request *request,
+                    const struct store_record *record, struct object *object,
+                    struct actor *ret_mint)
 {
     const struct store_key *key = &request->write_op.key;
 
-    buffer_clear(&node->news);
+    buffer_clear(&requests->replica->news);
     if (request->has_context)
-        replica_check_evidence(node, record, object, &request->context.clock);
+        replica_check_evidence(requests->replica, record, object, &request->context.clock);
     if (request->get_started)
-        replica_check_evidence(node, record, object, &request->get.merged.clock);
+        replica_check_evidence(requests->replica, record, object, &request->get.merged.clock);
     if (!request_mints(request) && request->options.context.data) {
         object_delete(object, &request->context);
         return;
     }
     /* Another attempt may have arrived since the others were asked. */
     request->was_applied |= request_was_applied(request, object) ||
-                            (request->options.retry && record && took_attempt(node, request));
+                            (request->options.retry && record && took_attempt(requests, request));
     if (request->get_started && (request->was_applied || request->options.lww)) {
-        replica_find_news(node, key, object, &request->get.merged);
+        replica_find_news(requests->replica, key, object, &request->get.merged);
         object_join(object, &request->get.merged);
     }
     if (request->was_applied)
         return;
     if (request_mints(request))
-        put_version(node, request, record, object, ret_mint);
+        put_version(requests, request, record, object, ret_mint);
     else
         delete_found(request, object);
 }

@@ -8,10 +8,10 @@
 #include <stdio.h>
 
 /* A refusal, or a link that broke: which of both, the peer's state tells. */
-static const char *failure(struct node *node, const struct request *request, unsigned target,
-                           bool no_answer)
+static const char *failure(struct requests *requests, const struct request *request,
+                           unsigned target, bool no_answer)
 {
-    if (request_target_down(node, request, target))
+    if (request_target_down(requests, request, target))
         return "down";
     return no_answer ? "no_answer" : "refused";
 }
@@ -25,7 +25,7 @@ static bool is_behind(const struct get_coordinator *get, const struct get_target
     return target->digest.low != get->digest.low || target->digest.high != get->digest.high;
 }
 
-static const char *get_verdict(struct node *node, const struct request *request, unsigned i,
+static const char *get_verdict(struct requests *requests, const struct request *request, unsigned i,
                                struct bytes merged)
 {
     const struct get_target *target = &request->get.targets[i];
@@ -47,10 +47,10 @@ static const char *get_verdict(struct node *node, const struct request *request,
     case GET_REFUSED:
         break;
     }
-    return target->down ? "down" : failure(node, request, i, target->outcome == MESSAGE_DONE);
+    return target->down ? "down" : failure(requests, request, i, target->outcome == MESSAGE_DONE);
 }
 
-static const char *put_verdict(struct node *node, const struct request *request, unsigned i)
+static const char *put_verdict(struct requests *requests, const struct request *request, unsigned i)
 {
     const struct put_target *target = &request->put.targets[i];
 
@@ -64,17 +64,17 @@ static const char *put_verdict(struct node *node, const struct request *request,
     case PUT_REFUSED:
         break;
     }
-    return target->down ? "down" : failure(node, request, i, target->outcome == MESSAGE_DONE);
+    return target->down ? "down" : failure(requests, request, i, target->outcome == MESSAGE_DONE);
 }
 
-static void pack_line(struct node *node, const struct request *request, unsigned target,
-                      const char *verdict, struct buffer *buffer)
+static void pack_line(const struct request *request, unsigned target, const char *verdict,
+                      struct buffer *buffer)
 {
     pack_map(buffer, 4);
     pack_str(buffer, "node");
-    pack_text(buffer, node->layout->members[request->list.member[target]].name);
+    pack_text(buffer, place_member(&request->place, target)->name);
     pack_str(buffer, "role");
-    pack_str(buffer, target < request->list.owner_count ? "owner" : "fallback");
+    pack_str(buffer, target < request->place.list.owner_count ? "owner" : "fallback");
     pack_str(buffer, "verdict");
     pack_str(buffer, verdict);
     pack_str(buffer, "us");
@@ -85,7 +85,7 @@ static void pack_us(uint64_t asked_us, uint64_t answered_us, struct buffer *buff
     pack_uint(buffer, answered_us > asked_us ? answered_us - asked_us : 0);
 }
 
-void request_explain_get(struct node *node, const struct request *request, struct buffer *buffer)
+void explain_get(struct requests *requests, const struct request *request, struct buffer *buffer)
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
 
@@ -96,24 +96,24 @@ void request_explain_get(struct node *node, const struct request *request, struc
     for (unsigned i = 0; i < request->get.count; i++) {
         const struct get_target *target = &request->get.targets[i];
 
-        pack_line(node, request, i, get_verdict(node, request, i, buffer_bytes(&merged)), buffer);
+        pack_line(request, i, get_verdict(requests, request, i, buffer_bytes(&merged)), buffer);
         pack_us(target->asked_us, target->answered_us, buffer);
     }
 }
 
-void request_explain_put(struct node *node, const struct request *request, struct buffer *buffer)
+void explain_put(struct requests *requests, const struct request *request, struct buffer *buffer)
 {
     pack_str(buffer, "explain");
     pack_array(buffer, request->put.count);
     for (unsigned i = 0; i < request->put.count; i++) {
         const struct put_target *target = &request->put.targets[i];
 
-        pack_line(node, request, i, put_verdict(node, request, i), buffer);
+        pack_line(request, i, put_verdict(requests, request, i), buffer);
         pack_us(target->asked_us, target->answered_us, buffer);
     }
 }
 
-void request_explain_text(struct node *node, const struct request *request, struct buffer *text)
+void explain_text(struct requests *requests, const struct request *request, struct buffer *text)
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
     bool put = request->put_started;
@@ -123,20 +123,20 @@ void request_explain_text(struct node *node, const struct request *request, stru
     if (!put && request->get_started && request->get.has_merged)
         object_encode(&request->get.merged, &merged);
     for (unsigned i = 0; i < count; i++) {
-        const char *verdict = put ? put_verdict(node, request, i)
-                                  : get_verdict(node, request, i, buffer_bytes(&merged));
+        const char *verdict = put ? put_verdict(requests, request, i)
+                                  : get_verdict(requests, request, i, buffer_bytes(&merged));
         uint64_t asked_us =
             put ? request->put.targets[i].asked_us : request->get.targets[i].asked_us;
         uint64_t answered_us =
             put ? request->put.targets[i].answered_us : request->get.targets[i].answered_us;
-        uint64_t until_us = answered_us ? answered_us : node->now_us;
+        uint64_t until_us = answered_us ? answered_us : requests->env->now_us;
         int size;
 
         if (strcmp(verdict, "not_asked") == 0)
             continue;
         size = snprintf(line, sizeof(line), "%s%s:%s:%s:%" PRIu64, text->size ? " " : "",
-                        node->layout->members[request->list.member[i]].name,
-                        i < request->list.owner_count ? "owner" : "fallback", verdict,
+                        place_member(&request->place, i)->name,
+                        i < request->place.list.owner_count ? "owner" : "fallback", verdict,
                         asked_us ? MAX(until_us, asked_us) - asked_us : 0);
         buffer_append(text, line, (size_t)size);
     }

@@ -13,31 +13,33 @@ enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20 };
 /* Checks one of n, r, w, pr, pw, dw against the layout; false: the request was failed. What the
  * request does not say itself is a default, and gives way to n. */
 /* The best owner to hand the request to, or -1. */
-static int best_owner(const struct node *node, const struct request *request)
+static int best_owner(const struct requests *requests, const struct request *request)
 {
     int best = -1;
 
-    for (unsigned i = 0; i < request->list.owner_count; i++) {
-        const struct peer *peer = request_peer(node, request, i);
+    for (unsigned i = 0; i < request->place.list.owner_count; i++) {
+        const struct peer *peer = request_peer(requests, request, i);
         bool tried = request->forward_tried & (1U << i);
 
         if (tried || !peer_usable(peer))
             continue;
         if (best < 0 ||
-            peer_cost(node, peer) < peer_cost(node, request_peer(node, request, (unsigned)best)))
+            peer_cost(requests->peers, peer) <
+                peer_cost(requests->peers, request_peer(requests, request, (unsigned)best)))
             best = (int)i;
     }
     return best;
 }
 
-static int first_fallback(const struct node *node, const struct request *request)
+static int first_fallback(const struct requests *requests, const struct request *request)
 {
     if (request->forwarded_here)
-        return request->self;
-    for (unsigned i = request->list.owner_count; i < request->list.count; i++) {
+        return request->place.self;
+    for (unsigned i = request->place.list.owner_count; i < request->place.list.count; i++) {
         bool tried = request->forward_tried & (1U << i);
 
-        if ((int)i == request->self || (!tried && peer_usable(request_peer(node, request, i))))
+        if ((int)i == request->place.self ||
+            (!tried && peer_usable(request_peer(requests, request, i))))
             return (int)i;
     }
     return -1;
@@ -60,7 +62,7 @@ static void translate_times(const struct request *request, const struct remote_c
 
 /* R-retry: an overwrite goes on with the context of the read that was done here, so that all its
  * attempts replace the same values. After an incomplete read the owner may see more. */
-static void fix_overwrite(const struct node *node, const struct request *request,
+static void fix_overwrite(const struct requests *requests, const struct request *request,
                           struct buffer *token, struct rpc_options *onward)
 {
     if (!onward->overwrite || onward->lww || !request->has_context || request->was_applied ||
@@ -68,12 +70,12 @@ static void fix_overwrite(const struct node *node, const struct request *request
         return;
     onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
     onward->set |= RPC_OPTION_CONTEXT;
-    token_seal(&node->keys, request->bucket, request->key, &request->context, token);
+    token_seal(&requests->env->keys, request->bucket, request->key, &request->context, token);
     onward->context = buffer_bytes(token);
 }
 
 /* The request as it is handed on: with a request id, so that it can be tried again elsewhere. */
-static void encode_for_owner(struct node *node, struct request *request, unsigned target,
+static void encode_for_owner(struct requests *requests, struct request *request, unsigned target,
                              struct buffer *ret_raw)
 {
     CLEANUP(buffer_fini) struct buffer token = {0};
@@ -84,16 +86,16 @@ static void encode_for_owner(struct node *node, struct request *request, unsigne
                                  .value = request->value};
 
     if (request_repeatable(request) && !(request->options.set & RPC_OPTION_REQUEST_ID)) {
-        request_draw_id(node, request);
+        request_draw_id(requests, request);
         request->options.set |= RPC_OPTION_REQUEST_ID;
     }
     onward.options = request->options;
-    translate_times(request, &request_peer(node, request, target)->clock, &onward.options);
-    fix_overwrite(node, request, &token, &onward.options);
+    translate_times(request, &request_peer(requests, request, target)->clock, &onward.options);
+    fix_overwrite(requests, request, &token, &onward.options);
     rpc_request_encode(&onward, ret_raw);
 }
 
-static enum request_next fail_unreachable(struct node *node, struct request *request)
+static enum request_next fail_unreachable(struct requests *requests, struct request *request)
 {
     struct rpc_details details = {(int)request->w, 0, 0, RETRY_LATER_MS};
     enum rpc_error error = RPC_UNAVAILABLE;
@@ -116,7 +118,7 @@ static enum request_next fail_unreachable(struct node *node, struct request *req
     } else if (request->refusal == MESSAGE_UNREADABLE) {
         why = "the nodes that may coordinate this write cannot read what they have of this key";
     }
-    return request_fail(node, request, error, &details, "%s", why);
+    return request_fail(requests, request, error, &details, "%s", why);
 }
 
 /* R-retry: the first attempt may surface later, so the second must be known as one. And whoever
@@ -131,24 +133,24 @@ static void mark_repeated(struct request *request)
 }
 
 /* False: there was no way to send it. */
-static bool forward_to(struct node *node, struct request *request, unsigned target)
+static bool forward_to(struct requests *requests, struct request *request, unsigned target)
 {
     CLEANUP(buffer_fini) struct buffer raw = {0};
     struct message message = {.kind = MESSAGE_FORWARD,
-                              .layout = node->layout->digest,
-                              .timeout_ms = request_remaining_ms(node, request)};
+                              .layout = requests->cluster->layout->digest,
+                              .timeout_ms = request_remaining_ms(requests, request)};
 
     /* The coordinator's own answer, with its counts, should be here in time. */
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)FORWARD_MARGIN_MS);
     request->stage = REQUEST_FORWARDED;
     request->forward_tried |= 1U << target;
-    encode_for_owner(node, request, target, &raw);
+    encode_for_owner(requests, request, target, &raw);
     message.payload = buffer_bytes(&raw);
     request->forward_call =
-        peer_call(node, request_peer(node, request, target),
-                  (struct call_for){CALL_FORWARD, request, target}, &message, (struct after){0});
-    request->forwarded_us[target] = request->forward_call ? node->now_us : 0;
-    node->counters.forwarded += request->forward_call != NULL;
+        peers_call(requests->peers, request_peer(requests, request, target),
+                   (struct call_for){CALL_FORWARD, request, target}, &message, (struct after){0});
+    request->forwarded_us[target] = request->forward_call ? requests->env->now_us : 0;
+    requests->env->counters.forwarded += request->forward_call != NULL;
     return request->forward_call != NULL;
 }
 
@@ -162,77 +164,77 @@ static bool gives_up(const struct request *request)
  * copies would only come home to them. */
 static bool nobody_has_room(const struct request *request)
 {
-    const uint32_t owners = (UINT32_C(1) << request->list.owner_count) - 1;
+    const uint32_t owners = (UINT32_C(1) << request->place.list.owner_count) - 1;
     bool full = request->refusal == MESSAGE_DISK_FULL || request->refusal == MESSAGE_MEMORY_FULL;
 
     return full && (request->forward_tried & owners) == owners;
 }
 
-enum request_next request_forward(struct node *node, struct request *request)
+enum request_next forwarding_start(struct requests *requests, struct request *request)
 {
     int target;
 
     mark_repeated(request);
     do {
-        target = gives_up(request) ? -1 : best_owner(node, request);
+        target = gives_up(request) ? -1 : best_owner(requests, request);
         if (target < 0 && request->options.sloppy && request->refusal != MESSAGE_OVERLOADED &&
             !nobody_has_room(request))
-            target = first_fallback(node, request);
-        if (target >= 0 && target == request->self)
+            target = first_fallback(requests, request);
+        if (target >= 0 && target == request->place.self)
             return REQUEST_WRITES;
         if (target < 0)
-            return fail_unreachable(node, request);
-    } while (!forward_to(node, request, (unsigned)target));
-    request_arm(node, request);
+            return fail_unreachable(requests, request);
+    } while (!forward_to(requests, request, (unsigned)target));
+    request_arm(requests, request);
     return REQUEST_WAITS;
 }
 
-enum request_next request_forward_on(struct node *node, struct request *request)
+enum request_next forwarding_decline(struct requests *requests, struct request *request)
 {
     assert(request->refusal != MESSAGE_DONE);
     /* A refusal says that nothing was done. That is not known if this node lost a forward. */
     if (request->forwarded_here && request->forward_lost)
-        return fail_unreachable(node, request);
+        return fail_unreachable(requests, request);
     if (request->forwarded_here)
-        return request_refuse(node, request, request->refusal);
-    if (request->self >= 0) {
-        request->forward_tried |= 1U << request->self;
-        request->forwarded_us[request->self] = 0;
+        return request_refuse(requests, request, request->refusal);
+    if (request->place.self >= 0) {
+        request->forward_tried |= 1U << request->place.self;
+        request->forwarded_us[request->place.self] = 0;
     }
-    request->self = -1;
+    request->place.self = -1;
     return REQUEST_FORWARDS;
 }
 
-bool forwarding_finds_owner(const struct node *node, const struct request *request)
+bool forwarding_finds_owner(const struct requests *requests, const struct request *request)
 {
-    return best_owner(node, request) >= 0;
+    return best_owner(requests, request) >= 0;
 }
 
-enum request_next request_hop(struct node *node, struct request *request)
+enum request_next forwarding_hop(struct requests *requests, struct request *request)
 {
     struct message message = {.kind = MESSAGE_FORWARD,
                               .flags = MESSAGE_HOP,
-                              .clock_ms = node->now_ms,
-                              .layout = node->layout->digest,
+                              .clock_ms = requests->env->now_ms,
+                              .layout = requests->cluster->layout->digest,
                               .payload = buffer_bytes(&request->block),
-                              .timeout_ms = request_remaining_ms(node, request)};
+                              .timeout_ms = request_remaining_ms(requests, request)};
 
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)HOP_MARGIN_MS);
     request->stage = REQUEST_FORWARDED;
     request->forward_call =
-        peer_call(node, request->hop, (struct call_for){CALL_FORWARD, request, 0}, &message,
-                  (struct after){0});
+        peers_call(requests->peers, request->hop, (struct call_for){CALL_FORWARD, request, 0},
+                   &message, (struct after){0});
     if (!request->forward_call) {
-        return request_fail(node, request, RPC_OVERLOADED,
+        return request_fail(requests, request, RPC_OVERLOADED,
                             &(struct rpc_details){-1, -1, request->options.retry, RETRY_SOON_MS},
                             "the loop that has this key has too much under way");
     }
-    request_arm(node, request);
+    request_arm(requests, request);
     return REQUEST_WAITS;
 }
 
-enum request_next request_forward_reply(struct node *node, struct request *request,
-                                        const struct message *message)
+enum request_next forwarding_reply(struct requests *requests, struct request *request,
+                                   const struct message *message)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
@@ -242,19 +244,19 @@ enum request_next request_forward_reply(struct node *node, struct request *reque
         return REQUEST_FORWARDS; /* it did nothing: another may */
     }
     buffer_append(&answer, message->payload.data, message->payload.size);
-    request_answer(node, request, &answer);
+    request_answer(requests, request, &answer);
     return REQUEST_ENDS;
 }
 
-enum request_next request_forward_lost(struct node *node, struct request *request)
+enum request_next forwarding_lost(struct requests *requests, struct request *request)
 {
     struct rpc_details details = {-1, -1, 1, -1};
 
     request->forward_lost = true;
-    if (request_repeatable(request) && node->now_ms < request->deadline_ms)
+    if (request_repeatable(request) && requests->env->now_ms < request->deadline_ms)
         return REQUEST_FORWARDS;
     return request_fail(
-        node, request, RPC_UNKNOWN, &details,
+        requests, request, RPC_UNKNOWN, &details,
         "the owner that coordinates this request was lost before it answered; it may "
         "have been done");
 }

@@ -5,12 +5,12 @@
 #include "node/requests/request.h"
 #include "proto/token.h"
 
-void options_apply_defaults(const struct node *node, struct request *request)
+void options_apply_defaults(const struct requests *requests, struct request *request)
 {
     struct rpc_options *options = &request->options;
 
-    for (unsigned i = 0; i < node->config.bucket_count; i++) {
-        const struct node_bucket *bucket = &node->config.buckets[i];
+    for (unsigned i = 0; i < requests->env->config.bucket_count; i++) {
+        const struct node_bucket *bucket = &requests->env->config.buckets[i];
         const struct rpc_options *d = &bucket->options;
         uint32_t from = d->set & ~options->set;
 
@@ -45,8 +45,9 @@ static int32_t resolve(int32_t value, unsigned n)
     }
 }
 
-static bool resolve_option(struct node *node, struct request *request, enum rpc_option option,
-                           const char *name, int32_t value, unsigned *ret_value)
+static bool resolve_option(struct requests *requests, struct request *request,
+                           enum rpc_option option, const char *name, int32_t value,
+                           unsigned *ret_value)
 {
     int32_t least = name[0] == 'p' || name[0] == 'd' ? 0 : 1;
     int32_t resolved = resolve(value, request->n);
@@ -56,7 +57,7 @@ static bool resolve_option(struct node *node, struct request *request, enum rpc_
     if (resolved < least || resolved > (int32_t)request->n) {
         struct rpc_details details = {-1, -1, 0, -1};
 
-        request_fail(node, request, RPC_BAD_REQUEST, &details,
+        request_fail(requests, request, RPC_BAD_REQUEST, &details,
                      "`%s` is %d; it must be %d to %u, the number of copies of the key (n)", name,
                      resolved, least, request->n);
         return false;
@@ -65,37 +66,37 @@ static bool resolve_option(struct node *node, struct request *request, enum rpc_
     return true;
 }
 
-bool options_resolve(struct node *node, struct request *request)
+bool options_resolve(struct requests *requests, struct request *request)
 {
     const struct rpc_options *options = &request->options;
-    unsigned owners = request->list.owner_count;
+    unsigned owners = request->place.list.owner_count;
 
     request->n = owners;
     if (options->n != 0 &&
-        !resolve_option(node, request, RPC_OPTION_N, "n", options->n, &request->n))
+        !resolve_option(requests, request, RPC_OPTION_N, "n", options->n, &request->n))
         return false;
-    return resolve_option(node, request, RPC_OPTION_R, "r", options->r, &request->r) &&
-           resolve_option(node, request, RPC_OPTION_W, "w", options->w, &request->w) &&
-           resolve_option(node, request, RPC_OPTION_PR, "pr", options->pr, &request->pr) &&
-           resolve_option(node, request, RPC_OPTION_PW, "pw", options->pw, &request->pw) &&
-           resolve_option(node, request, RPC_OPTION_DW, "dw", options->dw, &request->dw);
+    return resolve_option(requests, request, RPC_OPTION_R, "r", options->r, &request->r) &&
+           resolve_option(requests, request, RPC_OPTION_W, "w", options->w, &request->w) &&
+           resolve_option(requests, request, RPC_OPTION_PR, "pr", options->pr, &request->pr) &&
+           resolve_option(requests, request, RPC_OPTION_PW, "pw", options->pw, &request->pw) &&
+           resolve_option(requests, request, RPC_OPTION_DW, "dw", options->dw, &request->dw);
 }
 
-bool request_open_context(struct node *node, struct request *request)
+bool options_open_context(struct requests *requests, struct request *request)
 {
     struct rpc_details details = {-1, -1, 0, -1};
     int r;
 
     if (!request->options.context.data)
         return true;
-    r = token_open(&node->keys, request->bucket, request->key, request->options.context,
+    r = token_open(&requests->env->keys, request->bucket, request->key, request->options.context,
                    &request->context);
     request->has_context = r == 0;
     if (r == TOKEN_E_EXPIRED) {
-        request_fail(node, request, RPC_CONTEXT_EXPIRED, &details,
+        request_fail(requests, request, RPC_CONTEXT_EXPIRED, &details,
                      "the context was made under a key that is gone; read again");
     } else if (r != 0) {
-        request_fail(node, request, RPC_BAD_REQUEST, &details,
+        request_fail(requests, request, RPC_BAD_REQUEST, &details,
                      "`context` is not one that this cluster gave out for this bucket and key");
     }
     return r == 0;

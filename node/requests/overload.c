@@ -27,12 +27,7 @@ bool overload_refuses(const struct overload *overload, uint64_t busy_us, unsigne
     return busy_us >= OVERLOAD_BUSY_US && overload->under_way >= allowed * times;
 }
 
-void overload_refused(struct overload *overload, uint64_t now_us)
+bool overload_refused_lately(uint64_t refused_us, uint64_t now_us)
 {
-    overload->refused_us = now_us;
-}
-
-bool overload_refused_lately(const struct overload *overload, uint64_t now_us)
-{
-    return overload->refused_us > 0 && now_us < overload->refused_us + OVERLOAD_WINDOW_US;
+    return refused_us > 0 && now_us < refused_us + OVERLOAD_WINDOW_US;
 }

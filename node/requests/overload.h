@@ -19,12 +19,11 @@ enum overload_limits {
 
 /* All zeroes, but for `least`, is ready. */
 struct overload {
-    unsigned least;      /* so many may be under way however slow the node is */
-    unsigned under_way;  /* begun and not answered */
-    unsigned answered;   /* in this window */
-    uint64_t window_us;  /* when it began */
-    uint64_t per_s;      /* answers, smoothed */
-    uint64_t refused_us; /* when somebody was refused last; 0: never */
+    unsigned least;     /* so many may be under way however slow the node is */
+    unsigned under_way; /* begun and not answered */
+    unsigned answered;  /* in this window */
+    uint64_t window_us; /* when it began */
+    uint64_t per_s;     /* answers, smoothed */
 };
 
 void overload_began(struct overload *overload);
@@ -34,6 +33,5 @@ void overload_answered(struct overload *overload, bool done, uint64_t now_us);
 /* `busy_us`: how long the driver has had no rest. `times`: what others have begun already gets more
  * room than what is new. */
 bool overload_refuses(const struct overload *overload, uint64_t busy_us, unsigned times);
-/* A client was told `overloaded`; whether one was, within OVERLOAD_WINDOW_US. */
-void overload_refused(struct overload *overload, uint64_t now_us);
-bool overload_refused_lately(const struct overload *overload, uint64_t now_us);
+/* `refused_us`: when a client was last told `overloaded`; 0: never. */
+bool overload_refused_lately(uint64_t refused_us, uint64_t now_us);

@@ -5,53 +5,51 @@
 
 /* What this node keeps for an owner is damaged. What the owners have takes its place, be it
  * nothing, once as many answered as know every write that a majority took. */
-static void renew_hint(struct node *node, const struct request *request)
+static void renew_hint(struct requests *requests, const struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,
-                              .layout = node->layout->digest,
-                              .target = request->kept_for,
+                              .layout = requests->cluster->layout->digest,
+                              .target = request->hint_for,
                               .bucket = request->bucket,
                               .key = request->key};
     CLEANUP(buffer_fini) struct buffer encoded = {0};
-    struct link nowhere = {0};
-    unsigned owners = request->list.owner_count;
+    unsigned owners = request->place.list.owner_count;
 
     if (get_coordinator_owners(&request->get) < owners - owners / 2)
         return;
     object_encode(&request->get.merged, &encoded);
     message.object = buffer_bytes(&encoded);
-    replica_on_message(node, &nowhere, &message);
+    replica_serve(requests->replica, 0, &message);
 }
 
-void read_repair(struct node *node, struct request *request)
+void read_repair(struct requests *requests, struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,
                               .flags = MESSAGE_REPAIR,
-                              .layout = node->layout->digest,
+                              .layout = requests->cluster->layout->digest,
                               .bucket = request->bucket,
                               .key = request->key,
                               .timeout_ms = TIMEOUT_MS_DEFAULT};
-    struct link nowhere = {0};
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     unsigned targets[PREFLIST_MAX];
     unsigned count;
 
     if (!object_fits(&request->get.merged) ||
-        node->inflight_bytes - request->held > node->config.inflight_bytes_max / 2)
+        requests->env->request_bytes - request->held > requests->env->config.inflight_bytes_max / 2)
         return;
-    if (request->kept_for)
-        renew_hint(node, request);
+    if (request->hint_for)
+        renew_hint(requests, request);
     if (!request->get.has_merged)
         return;
     message.object = get_coordinator_bytes(&request->get, &encoded);
     count = get_coordinator_behind(&request->get, message.object, targets);
     for (unsigned i = 0; i < count; i++) {
-        node->counters.repairs++;
+        requests->env->counters.repairs++;
         message.id = 0;
-        if ((int)targets[i] == request->self)
-            replica_on_message(node, &nowhere, &message);
+        if ((int)targets[i] == request->place.self)
+            replica_serve(requests->replica, 0, &message);
         else
-            (void)peer_call(node, request_peer(node, request, targets[i]),
-                            (struct call_for){.kind = CALL_REPAIR}, &message, (struct after){0});
+            (void)peers_call(requests->peers, request_peer(requests, request, targets[i]),
+                             (struct call_for){.kind = CALL_REPAIR}, &message, (struct after){0});
     }
 }

@@ -9,66 +9,62 @@
 #include <stdio.h>
 
 enum {
-    HEDGE_COST = 1000,          /* of node->hedge_credit */
+    HEDGE_COST = 1000,          /* of requests->hedge_credit */
     HEDGE_CREDIT_PER_READ = 30, /* so 3 % of them may ask one more */
     HEDGE_CREDIT_MAX = 20000,
     BEHIND_COST = 1 << 30,  /* an owner that may have missed writes is asked last */
     LARGE_BYTES = 64 << 10, /* smaller gets are never given up for their size */
 };
 
-static void read_here(struct node *node, struct request *request, unsigned target)
+static void read_here(struct requests *requests, struct request *request, unsigned target)
 {
     struct local_read *read = &request->read;
-    bool owner = target < request->list.owner_count;
 
     assert(!read->op.key.key.data); /* what it answered needs no second look */
     read->target = target;
-    read->op.key = (struct store_key){.space = owner ? STORE_OWN : STORE_HINT,
-                                      .partition = request->partition,
-                                      .position = request->position,
-                                      .bucket = request->bucket,
-                                      .key = request->key};
+    read->op.key = replica_key(&request->place, request->bucket, request->key);
     request->busy++;
-    replica_begin(node, &read->op);
+    replica_begin(requests->replica, &read->op);
 }
 
-static bool read_there(struct node *node, struct request *request, unsigned target, bool digest)
+static bool read_there(struct requests *requests, struct request *request, unsigned target,
+                       bool digest)
 {
     struct message message = {.kind = MESSAGE_READ,
-                              .layout = node->layout->digest,
+                              .layout = requests->cluster->layout->digest,
                               .bucket = request->bucket,
                               .key = request->key,
                               .flags = digest ? MESSAGE_DIGEST : 0,
-                              .timeout_ms = request_remaining_ms(node, request)};
+                              .timeout_ms = request_remaining_ms(requests, request)};
 
     if (request->options.retry) {
         message.flags |= MESSAGE_REQUEST_ID;
         message.request_id = request->name;
     }
     request->get_calls[target] =
-        peer_call(node, request_peer(node, request, target),
-                  (struct call_for){CALL_GET, request, target}, &message, (struct after){0});
+        peers_call(requests->peers, request_peer(requests, request, target),
+                   (struct call_for){CALL_GET, request, target}, &message, (struct after){0});
     return request->get_calls[target] != NULL;
 }
 
 /* Whoever answered with less than the merged object gets it, if the node has room to spare. */
 /* A client's first request begins before it is known what it takes, and most take little. One that
  * takes more than there is beside others is given up, so that they are not. */
-static bool outgrows(const struct node *node, const struct request *request)
+static bool outgrows(const struct requests *requests, const struct request *request)
 {
-    uint64_t max = node->config.inflight_bytes_max;
+    uint64_t max = requests->env->config.inflight_bytes_max;
 
-    return request->method == RPC_GET && node->inflight_bytes > max &&
-           node->inflight_bytes - request->held > max / 2 &&
+    return request->method == RPC_GET && requests->env->request_bytes > max &&
+           requests->env->request_bytes - request->held > max / 2 &&
            request->held > request->charged + MAX(request->expected, (uint64_t)LARGE_BYTES);
 }
 
-static enum request_next give_up(struct node *node, struct request *request)
+static enum request_next give_up(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = {-1, -1, -1, RETRY_SOON_MS};
 
     if (!request->answered) { /* else it only waits for others, to repair them */
-        request_fail(node, request, RPC_OVERLOADED, &details,
+        request_fail(requests, request, RPC_OVERLOADED, &details,
                      "this node has too much under way for a value of this size; try again later "
                      "or use another");
     }
@@ -76,47 +72,47 @@ static enum request_next give_up(struct node *node, struct request *request)
 }
 
 /* One step of the machine. Adds the targets that cannot be asked to `failed`, by bit. */
-static enum request_next get_step(struct node *node, struct request *request,
+static enum request_next get_step(struct requests *requests, struct request *request,
                                   struct get_event *event, uint32_t *failed)
 {
     struct get_effects effects;
 
-    if (event->kind == GET_HEDGE && node->hedge_credit < HEDGE_COST)
+    if (event->kind == GET_HEDGE && requests->hedge_credit < HEDGE_COST)
         return REQUEST_WAITS;
-    event->now_us = node->now_us;
-    request_charge(node, request, event->object.size); /* it is kept */
-    if (outgrows(node, request))
-        return give_up(node, request);
+    event->now_us = requests->env->now_us;
+    request_charge(requests, request, event->object.size); /* it is kept */
+    if (outgrows(requests, request))
+        return give_up(requests, request);
     get_coordinator_step(&request->get, event, &effects);
     if (event->kind == GET_HEDGE && effects.ask_count > 0) {
-        node->hedge_credit -= HEDGE_COST;
-        node->counters.hedges++;
+        requests->hedge_credit -= HEDGE_COST;
+        requests->env->counters.hedges++;
     }
     for (unsigned i = 0; i < effects.ask_count; i++) {
         unsigned target = effects.asks[i].target;
 
-        node->counters.fallback_reads += target >= request->list.owner_count;
-        if ((int)target == request->self)
-            read_here(node, request, target);
-        else if (!read_there(node, request, target, effects.asks[i].digest))
+        requests->env->counters.fallback_reads += target >= request->place.list.owner_count;
+        if ((int)target == request->place.self)
+            read_here(requests, request, target);
+        else if (!read_there(requests, request, target, effects.asks[i].digest))
             *failed |= UINT32_C(1) << target;
     }
     if (event->kind == GET_START)
-        request_arm(node, request); /* only now is it known whose p95 a hedge waits for */
+        request_arm(requests, request); /* only now is it known whose p95 a hedge waits for */
     if (effects.answer && request->method != RPC_GET && request->get.outcome != GET_E_TOO_LARGE)
         return REQUEST_HAS_READ;
     if (effects.answer && request->get.outcome == GET_OK)
-        answer_get(node, request);
+        answer_get(requests, request);
     else if (effects.answer)
-        answer_get_failed(node, request);
+        answer_get_failed(requests, request);
     if (!request->get.finished)
         return REQUEST_WAITS;
-    read_repair(node, request);
+    read_repair(requests, request);
     return REQUEST_ENDS;
 }
 
-enum request_next request_get_event(struct node *node, struct request *request,
-                                    struct get_event *event)
+enum request_next reading_step(struct requests *requests, struct request *request,
+                               struct get_event *event)
 {
     uint32_t failed = 0;
     enum request_next next;
@@ -124,42 +120,42 @@ enum request_next request_get_event(struct node *node, struct request *request,
     assert(request->get_started && !request->done);
     if (request->stage != REQUEST_READING)
         return REQUEST_WAITS; /* a late answer to the read before a write */
-    next = get_step(node, request, event, &failed);
+    next = get_step(requests, request, event, &failed);
     while (failed && next == REQUEST_WAITS) {
         struct get_event refused = {.kind = GET_FAILED,
                                     .target = (unsigned)__builtin_ctz(failed),
                                     .outcome = MESSAGE_NOT_READY};
 
         failed &= failed - 1;
-        next = get_step(node, request, &refused, &failed);
+        next = get_step(requests, request, &refused, &failed);
     }
     return next;
 }
 
-enum request_next reading_own_copy(struct node *node, struct request *request, int outcome,
+enum request_next reading_own_copy(struct requests *requests, struct request *request, int outcome,
                                    const struct store_record *record)
 {
     const struct store_key *key = &request->read.op.key;
     struct get_event event = {.kind = GET_REPLY,
                               .target = request->read.target,
                               .absent = outcome == STORE_E_ABSENT,
-                              .caught_up = replica_votes(node, key)};
+                              .caught_up = replica_votes(requests->replica, key)};
 
-    if (node->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
+    if (requests->replica->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
         event = (struct get_event){.kind = GET_FAILED,
                                    .target = request->read.target,
-                                   .outcome = node->disk_failed ? MESSAGE_DISK_FAILED
-                                                                : MESSAGE_UNREADABLE};
+                                   .outcome = requests->replica->disk_failed ? MESSAGE_DISK_FAILED
+                                                                             : MESSAGE_UNREADABLE};
     } else if (outcome == 0) {
         event.object = record->object;
     }
     if (request->options.retry)
-        event.applied = replica_took(node, key, &request->name);
-    return request_get_event(node, request, &event);
+        event.applied = replica_took(requests->replica, key, &request->name);
+    return reading_step(requests, request, &event);
 }
 
-enum request_next request_get_reply(struct node *node, struct request *request, unsigned target,
-                                    const struct message *message)
+enum request_next reading_reply(struct requests *requests, struct request *request, unsigned target,
+                                const struct message *message)
 {
     struct get_event event = {.kind = GET_REPLY,
                               .target = target,
@@ -174,53 +170,56 @@ enum request_next request_get_reply(struct node *node, struct request *request, 
     if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT)
         event =
             (struct get_event){.kind = GET_FAILED, .target = target, .outcome = message->outcome};
-    return request_get_event(node, request, &event);
+    return reading_step(requests, request, &event);
 }
 
-enum request_next request_get_start(struct node *node, struct request *request)
+enum request_next reading_start(struct requests *requests, struct request *request)
 {
     struct get_options options = {.bucket = request->bucket,
                                   .key = request->key,
-                                  .tree_key = node->layout->parameters.tree_key,
+                                  .tree_key = requests->cluster->layout->parameters.tree_key,
                                   .n = request->n,
                                   .r = request->r,
                                   .pr = MIN(request->pr, request->n),
                                   .sloppy = request->options.sloppy,
                                   .notfound_ok = request->options.notfound_ok,
                                   .lww = request->options.lww,
-                                  .wall_ms = node->wall_ms};
+                                  .wall_ms = requests->env->wall_ms};
     struct get_event start = {.kind = GET_START};
     bool down[PREFLIST_MAX];
     uint32_t costs[PREFLIST_MAX];
 
-    node->hedge_credit =
-        MIN(node->hedge_credit + HEDGE_CREDIT_PER_READ, (uint64_t)HEDGE_CREDIT_MAX);
+    requests->hedge_credit =
+        MIN(requests->hedge_credit + HEDGE_CREDIT_PER_READ, (uint64_t)HEDGE_CREDIT_MAX);
     if (request->method == RPC_GET) {
         options.context = request->has_context ? &request->context : NULL;
-        options.ask_all = prng_chance(&node->prng, node->config.read_repair_per_million);
-        if (request->kept_for) { /* all that anybody has */
+        options.ask_all =
+            prng_chance(&requests->env->prng, requests->env->config.read_repair_per_million);
+        if (request->hint_for) { /* all that anybody has */
             options.want_full = options.ask_all = true;
-            options.n = request->list.owner_count;
+            options.n = request->place.list.owner_count;
         }
     } else {
         options.want_full = true;
         options.ask_all = request->options.retry;
         if (options.ask_all) /* anyone may have it (R-retry) */
-            options.n = request->list.owner_count;
+            options.n = request->place.list.owner_count;
         options.notfound_ok = request_mints(request);
     }
-    for (unsigned i = 0; i < request->list.count; i++) {
-        const struct peer *peer = request_peer(node, request, i);
+    for (unsigned i = 0; i < request->place.list.count; i++) {
+        const struct peer *peer = request_peer(requests, request, i);
         uint64_t cost =
-            peer ? peer_cost(node, peer) : node->disk_latency.mean_us * node->reads.count;
-        bool behind =
-            peer ? peer->behind : node->repair && repair_behind(node->repair, request->partition);
+            peer ? peer_cost(requests->peers, peer)
+                 : requests->replica->disk_latency.mean_us * requests->replica->reads.count;
+        bool behind = peer ? peer->behind
+                           : requests->replica->repair &&
+                                 repair_behind(requests->replica->repair, request->place.partition);
 
-        down[i] = request_target_down(node, request, i);
+        down[i] = request_target_down(requests, request, i);
         costs[i] = (uint32_t)MIN(cost, (uint64_t)BEHIND_COST - 1) + (behind ? BEHIND_COST : 0);
     }
-    get_coordinator_init(&request->get, &options, &request->list, down, costs);
+    get_coordinator_init(&request->get, &options, &request->place.list, down, costs);
     request->stage = REQUEST_READING;
     request->get_started = true;
-    return request_get_event(node, request, &start);
+    return reading_step(requests, request, &start);
 }

@@ -32,14 +32,14 @@ static void own_message(struct request *request, const struct rpc_request *decod
 }
 
 /* `message` is what the request was decoded from. */
-struct request *request_new(struct node *node, const struct rpc_request *decoded,
+struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
                             struct bytes message, uint64_t charge)
 {
-    struct request *request = node->spare_request;
+    struct request *request = requests->free_request;
 
     if (request) {
-        node->spare_request = request->next;
-        node->spare_count--;
+        requests->free_request = request->next;
+        requests->free_count--;
         memset(request, 0, offsetof(struct request, context));
     } else {
         request = mem_alloc(sizeof(*request));
@@ -48,43 +48,43 @@ struct request *request_new(struct node *node, const struct rpc_request *decoded
     request->method = decoded->method;
     request->options = decoded->options;
     own_message(request, decoded, message);
-    request->self = -1;
+    request->place.self = -1;
     request->charged = charge;
-    request->begun_us = node->now_us;
-    request_charge(node, request, charge);
-    request->next = node->first_request;
-    if (node->first_request)
-        node->first_request->previous = request;
-    node->first_request = request;
-    node->request_count++;
-    overload_began(&node->overload);
-    options_apply_defaults(node, request);
+    request->begun_us = requests->env->now_us;
+    request_charge(requests, request, charge);
+    request->next = requests->first;
+    if (requests->first)
+        requests->first->previous = request;
+    requests->first = request;
+    requests->count++;
+    overload_began(&requests->overload);
+    options_apply_defaults(requests, request);
     return request;
 }
 
-void request_unqueue(struct node *node, struct request *request)
+void request_unqueue(struct requests *requests, struct request *request)
 {
     if (!request->queued)
         return;
     request->queued = false;
-    node->queued_count--;
+    requests->queued_count--;
     if (request->queue_previous)
         request->queue_previous->queue_next = request->queue_next;
     else
-        node->first_queued = request->queue_next;
+        requests->first_queued = request->queue_next;
     if (request->queue_next)
         request->queue_next->queue_previous = request->queue_previous;
     else
-        node->last_queued = request->queue_previous;
+        requests->last_queued = request->queue_previous;
 }
 
-void request_wait_for_disk(struct node *node, struct request *request, bool synced)
+void request_wait_for_disk(struct requests *requests, struct request *request, bool synced)
 {
-    struct request **first = synced ? &node->first_synced : &node->first_written;
-    struct request **last = synced ? &node->last_synced : &node->last_written;
+    struct request **first = synced ? &requests->first_synced : &requests->first_written;
+    struct request **last = synced ? &requests->last_synced : &requests->last_written;
 
     if (synced) {
-        effects_add(node->effects,
+        effects_add(requests->env->effects,
                     &(struct effect){.kind = EFFECT_DISK_SYNC,
                                      .after = {.write = request->written, .synced = true}},
                     bytes_of(NULL, 0));
@@ -100,10 +100,12 @@ void request_wait_for_disk(struct node *node, struct request *request, bool sync
     *last = request;
 }
 
-void request_put_wait_end(struct node *node, struct request *request)
+void request_stop_waiting(struct requests *requests, struct request *request)
 {
-    struct request **first = request->waits_synced ? &node->first_synced : &node->first_written;
-    struct request **last = request->waits_synced ? &node->last_synced : &node->last_written;
+    struct request **first =
+        request->waits_synced ? &requests->first_synced : &requests->first_written;
+    struct request **last =
+        request->waits_synced ? &requests->last_synced : &requests->last_written;
 
     if (!request->waits_synced && !request->waits_written)
         return;
@@ -118,15 +120,15 @@ void request_put_wait_end(struct node *node, struct request *request)
     request->waits_written = request->waits_synced = false;
 }
 
-void request_charge(struct node *node, struct request *request, uint64_t bytes)
+void request_charge(struct requests *requests, struct request *request, uint64_t bytes)
 {
-    node->inflight_bytes += bytes;
+    requests->env->request_bytes += bytes;
     request->held += bytes;
 }
 
 static void abandon_calls(struct request *request)
 {
-    for (unsigned i = 0; i < request->list.count; i++) {
+    for (unsigned i = 0; i < request->place.list.count; i++) {
         if (request->get_calls[i])
             call_abandon(TAKE(request->get_calls[i]));
         if (request->put_calls[i])
@@ -154,19 +156,19 @@ void request_memory_free(struct request *request)
     mem_free(request);
 }
 
-static void request_free(struct node *node, struct request *request)
+static void request_free(struct requests *requests, struct request *request)
 {
     assert(request->answered && request->busy == 0);
     if (request->previous)
         request->previous->next = request->next;
     else
-        node->first_request = request->next;
+        requests->first = request->next;
     if (request->next)
         request->next->previous = request->previous;
-    node->request_count--;
-    assert(node->inflight_bytes >= request->held);
-    node->inflight_bytes -= request->held;
-    if (node->spare_count == SPARE_MAX) {
+    requests->count--;
+    assert(requests->env->request_bytes >= request->held);
+    requests->env->request_bytes -= request->held;
+    if (requests->free_count == SPARE_MAX) {
         request_memory_free(request);
         return;
     }
@@ -175,68 +177,70 @@ static void request_free(struct node *node, struct request *request)
     spare_buffer(&request->block);
     spare_buffer(&request->object);
     spare_buffer(&request->body);
-    request->next = node->spare_request;
-    node->spare_request = request;
-    node->spare_count++;
+    request->next = requests->free_request;
+    requests->free_request = request;
+    requests->free_count++;
 }
 
-void request_release(struct node *node, struct request *request)
+void request_release(struct requests *requests, struct request *request)
 {
     assert(request->answered);
     request->done = true;
-    timers_cancel(&node->timers, &request->timer);
-    request_unqueue(node, request);
-    request_put_wait_end(node, request);
+    timers_cancel(&requests->timers, &request->timer);
+    request_unqueue(requests, request);
+    request_stop_waiting(requests, request);
     abandon_calls(request);
     if (request->busy == 0)
-        request_free(node, request);
+        request_free(requests, request);
 }
 
-uint32_t request_remaining_ms(const struct node *node, const struct request *request)
+uint32_t request_remaining_ms(const struct requests *requests, const struct request *request)
 {
     uint64_t deadline = request->deadline_ms;
 
-    return deadline > node->now_ms ? (uint32_t)(deadline - node->now_ms) : 1;
+    return deadline > requests->env->now_ms ? (uint32_t)(deadline - requests->env->now_ms) : 1;
 }
 
-struct peer *request_peer(const struct node *node, const struct request *request, unsigned target)
+struct peer *request_peer(const struct requests *requests, const struct request *request,
+                          unsigned target)
 {
-    const struct member_peers *peers = &node->member_peers[request->list.member[target]];
-
-    assert(target < request->list.count);
-    return peers->at[request->partition % peers->loops];
+    assert(target < request->place.list.count);
+    return peer_for_partition(requests->peers, request->place.list.member[target],
+                              request->place.partition);
 }
 
-bool request_target_down(const struct node *node, const struct request *request, unsigned target)
+bool request_target_down(const struct requests *requests, const struct request *request,
+                         unsigned target)
 {
-    return (int)target != request->self && !peer_usable(request_peer(node, request, target));
+    return (int)target != request->place.self &&
+           !peer_usable(request_peer(requests, request, target));
 }
 
 /* When the request must be looked at next: to hedge, at half of its time, at its deadline. */
-void request_arm(struct node *node, struct request *request)
+void request_arm(struct requests *requests, struct request *request)
 {
     uint64_t at_ms = request->half_told ? request->deadline_ms : request->half_ms;
 
     if (request->stage == REQUEST_READING && !request->hedged) {
         uint64_t p95_us = 0;
 
-        for (unsigned i = 0; i < request->list.count; i++)
+        for (unsigned i = 0; i < request->place.list.count; i++)
             if (request->get_calls[i])
                 p95_us = MAX(p95_us, request->get_calls[i]->lane->peer->latency.p95_us);
-        at_ms = MIN(at_ms, node->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1));
+        at_ms = MIN(at_ms, requests->env->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1));
     }
-    if (at_ms <= node->now_ms)
-        at_ms = node->now_ms + LATE_MS;
-    timers_set(&node->timers, &request->timer, at_ms);
+    if (at_ms <= requests->env->now_ms)
+        at_ms = requests->env->now_ms + LATE_MS;
+    timers_set(&requests->timers, &request->timer, at_ms);
 }
 
-void request_draw_id(struct node *node, struct request *request)
+void request_draw_id(struct requests *requests, struct request *request)
 {
-    const uint64_t drawn[] = {prng_next(&node->prng), prng_next(&node->prng)};
+    const uint64_t drawn[] = {prng_next(&requests->env->prng), prng_next(&requests->env->prng)};
 
     static_assert(sizeof(drawn) == REQUEST_ID_SIZE, "two draws make an id");
     memcpy(request->options.request_id.bytes, drawn, sizeof(drawn));
-    request_id_stamp(&request->options.request_id, node->wall_ms);
+    request_id_stamp(&request->options.request_id, requests->env->wall_ms);
 }
 
 bool request_mints(const struct request *request)

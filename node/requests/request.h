@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One request that this node coordinates or hands on, from its arrival until nothing is
- * outstanding for it any more. Shared by requests.c and the files request_*.c. */
+ * One request, from its arrival until nothing is outstanding for it. Only this folder sees it. */
 #pragma once
 
-#include "node/machine.h"
 #include "node/requests/get_coordinator.h"
 #include "node/requests/put_coordinator.h"
+#include "node/requests/requests.h"
 
 /* When it is worth another try: after an overload; after a node was lost. */
 enum { RETRY_SOON_MS = 100, RETRY_LATER_MS = 1000 };
@@ -46,20 +45,17 @@ struct request {
     uint64_t expected;  /* counted there besides */
     bool first;         /* of its client: large requests of others do not keep it waiting */
     bool blind;         /* a write that reads nothing first and shows nothing */
-    bool queued, begun; /* queued: in node->first_queued */
+    bool queued, begun; /* queued: in requests->first_queued */
     struct request *queue_next, *queue_previous;
-    uint64_t held; /* counted in node->inflight_bytes, objects too, until it is freed */
+    uint64_t held; /* counted in env->request_bytes, objects too, until it is freed */
 
     enum rpc_method method;
     struct rpc_options options;
     struct bytes bucket, key, value; /* in `block`, like the context of the options */
     bool forwarded_here;             /* it may not be handed on again */
-    uint64_t kept_for;               /* it renews a damaged copy for this owner; 0: it does not */
+    uint64_t hint_for;               /* it renews a damaged hint for this owner; 0: it does not */
     unsigned n, r, w, pr, pw, dw;
-    uint64_t position;
-    unsigned partition;
-    struct preflist list;
-    int self; /* this node's place in the list, or -1 */
+    struct place place;
     uint64_t begun_us, deadline_ms, half_ms;
     uint64_t sent_ms; /* the client sent its first attempt at this time or before */
 
@@ -101,88 +97,98 @@ struct request {
     uint64_t forwarded_us[PREFLIST_MAX]; /* those in `forward_tried`; 0: it was not even sent */
 };
 
-void request_charge(struct node *node, struct request *request, uint64_t bytes);
-struct buffer *answer_buffer(struct node *node); /* empty: the next answer is made in it */
-/* The same, begun: pack one value, then request_answer. */
-struct buffer *request_answer_begin(struct node *node, const struct request *request);
-void request_release(struct node *node, struct request *request); /* frees it, now or when idle */
-void request_arm(struct node *node, struct request *request);
-uint32_t request_remaining_ms(const struct node *node, const struct request *request);
-struct peer *request_peer(const struct node *node, const struct request *request,
-                          unsigned target); /* NULL: this node, or one that is not known */
-bool request_target_down(const struct node *node, const struct request *request, unsigned target);
+/* requests.c */
+void request_begin(struct requests *requests, struct request *request);
 
-/* request_route.c */
-/* Opens the context token; false: the request was failed and released. */
-MUST_CHECK bool request_open_context(struct node *node, struct request *request);
-void request_draw_id(struct node *node, struct request *request);
-void request_unqueue(struct node *node, struct request *request);
-/* Whether it adds a version, which its request id names: a put, or a delete as last write. */
+/* request.c */
+struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
+                            struct bytes message, uint64_t charge);
+/* Ends an answered request. It is freed as soon as the store has no operation of it. */
+void request_release(struct requests *requests, struct request *request);
+void request_memory_free(struct request *request);
+void request_charge(struct requests *requests, struct request *request, uint64_t bytes);
+void request_arm(struct requests *requests, struct request *request);
+void request_unqueue(struct requests *requests, struct request *request);
+void request_wait_for_disk(struct requests *requests, struct request *request, bool synced);
+void request_stop_waiting(struct requests *requests, struct request *request);
+uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
+/* NULL: the target is this node, or is not known. */
+struct peer *request_peer(const struct requests *requests, const struct request *request,
+                          unsigned target);
+bool request_target_down(const struct requests *requests, const struct request *request,
+                         unsigned target);
+void request_draw_id(struct requests *requests, struct request *request);
+/* Whether it adds a version, which its request id names: a put, or a delete with `lww`. */
 bool request_mints(const struct request *request);
 /* Whether a second coordinator may be asked while the first may still do it (R-retry). */
 bool request_repeatable(const struct request *request);
 
-void request_pack_values(struct node *node, const struct request *request,
-                         const struct object *object, struct buffer *buffer);
-void request_pack_context(struct node *node, const struct request *request,
-                          const struct object *object, struct buffer *buffer);
+/* options.c. False: the request was answered with an error. */
+void options_apply_defaults(const struct requests *requests, struct request *request);
+MUST_CHECK bool options_resolve(struct requests *requests, struct request *request);
+MUST_CHECK bool options_open_context(struct requests *requests, struct request *request);
 
-/* request_explain.c: a key and its value for the answer's map */
-void request_explain_get(struct node *node, const struct request *request, struct buffer *buffer);
-void request_explain_put(struct node *node, const struct request *request, struct buffer *buffer);
-/* The same as text, for the log: name:role:verdict:us, with spaces between; nodes not asked are
- * left out. */
-void request_explain_text(struct node *node, const struct request *request, struct buffer *text);
+/* forwarding.c */
+enum request_next forwarding_start(struct requests *requests, struct request *request);
+enum request_next forwarding_decline(struct requests *requests, struct request *request);
+enum request_next forwarding_hop(struct requests *requests, struct request *request);
+enum request_next forwarding_reply(struct requests *requests, struct request *request,
+                                   const struct message *message);
+enum request_next forwarding_lost(struct requests *requests, struct request *request);
+bool forwarding_finds_owner(const struct requests *requests, const struct request *request);
 
-/* request_note.c: counts it, and logs it if it was slow; when its answer is there */
-void request_note_end(struct node *node, const struct request *request, enum rpc_error code);
+/* reading.c, read_repair.c */
+enum request_next reading_start(struct requests *requests, struct request *request);
+enum request_next reading_step(struct requests *requests, struct request *request,
+                               struct get_event *event);
+enum request_next reading_reply(struct requests *requests, struct request *request, unsigned target,
+                                const struct message *message);
+enum request_next reading_own_copy(struct requests *requests, struct request *request, int outcome,
+                                   const struct store_record *record);
+void read_repair(struct requests *requests, struct request *request);
 
-/* request_change.c */
-void request_name(struct node *node, struct request *request); /* sets request->name */
+/* writing.c */
+enum request_next writing_start(struct requests *requests, struct request *request);
+enum request_next writing_after_read(struct requests *requests, struct request *request);
+enum request_next writing_own_copy(struct requests *requests, struct request *request, int outcome,
+                                   const struct store_record *record);
+enum request_next writing_step(struct requests *requests, struct request *request,
+                               struct put_event *event);
+
+/* change.c */
+void request_name(struct requests *requests, struct request *request); /* sets request->name */
 /* Whether the object shows that another attempt of this write was applied. */
 bool request_was_applied(const struct request *request, const struct object *object);
-/* Applies the write to `object`, which `record` (NULL: none) holds, and fills node->news. Sets
+/* Applies the write to `object`, which `record` (NULL: none) holds, and fills replica->news. Sets
  * `ret_mint` if it adds a version. */
-void request_change(struct node *node, struct request *request, const struct store_record *record,
-                    struct object *object, struct actor *ret_mint);
+void request_change(struct requests *requests, struct request *request,
+                    const struct store_record *record, struct object *object,
+                    struct actor *ret_mint);
 
-void request_put_wait_end(struct node *node, struct request *request);
-struct request *request_new(struct node *node, const struct rpc_request *decoded,
-                            struct bytes message, uint64_t charge);
-void request_wait_for_disk(struct node *node, struct request *request, bool synced);
-void request_memory_free(struct request *request);
-void options_apply_defaults(const struct node *node, struct request *request);
-bool options_resolve(struct node *node, struct request *request);
-void answer_describe_put(struct node *node, struct request *request, const struct object *object);
-void read_repair(struct node *node, struct request *request);
-enum request_next request_fail(struct node *node, struct request *request, enum rpc_error error,
-                               const struct rpc_details *details, const char *format, ...)
-    __attribute__((format(printf, 5, 6)));
-enum request_next request_forward(struct node *node, struct request *request);
-enum request_next request_forward_on(struct node *node, struct request *request);
-bool forwarding_finds_owner(const struct node *node, const struct request *request);
-enum request_next request_hop(struct node *node, struct request *request);
-enum request_next request_forward_reply(struct node *node, struct request *request,
-                                        const struct message *message);
-enum request_next request_forward_lost(struct node *node, struct request *request);
-void request_begin(struct node *node, struct request *request);
-enum request_next request_get_event(struct node *node, struct request *request,
-                                    struct get_event *event);
-enum request_next reading_own_copy(struct node *node, struct request *request, int outcome,
-                                   const struct store_record *record);
-enum request_next request_get_reply(struct node *node, struct request *request, unsigned target,
-                                    const struct message *message);
-enum request_next request_get_start(struct node *node, struct request *request);
-void request_answer(struct node *node, struct request *request, const struct buffer *buffer);
-enum request_next request_refuse(struct node *node, struct request *request,
+/* answer.c */
+struct buffer *answer_buffer(struct requests *requests); /* empty, for the next answer */
+void answer_get(struct requests *requests, struct request *request);
+void answer_get_failed(struct requests *requests, struct request *request);
+void answer_describe_put(struct requests *requests, struct request *request,
+                         const struct object *object);
+void answer_put(struct requests *requests, struct request *request);
+void answer_put_failed(struct requests *requests, struct request *request);
+void request_answer(struct requests *requests, struct request *request,
+                    const struct buffer *buffer);
+/* Answers with an error. Like the next function, it returns REQUEST_ENDS. */
+__attribute__((format(printf, 5, 6))) enum request_next
+request_fail(struct requests *requests, struct request *request, enum rpc_error error,
+             const struct rpc_details *details, const char *format, ...);
+/* Tells the peer that forwarded it that nothing was done here, so that it may ask another node. */
+enum request_next request_refuse(struct requests *requests, struct request *request,
                                  enum message_outcome outcome);
-void answer_get(struct node *node, struct request *request);
-void answer_get_failed(struct node *node, struct request *request);
-void answer_put(struct node *node, struct request *request);
-void answer_put_failed(struct node *node, struct request *request);
-enum request_next writing_own_copy(struct node *node, struct request *request, int outcome,
-                                   const struct store_record *record);
-enum request_next request_put_start(struct node *node, struct request *request);
-enum request_next request_put_read(struct node *node, struct request *request);
-enum request_next request_put_event(struct node *node, struct request *request,
-                                    struct put_event *event);
+
+/* explain.c: an entry for the answer's map */
+void explain_get(struct requests *requests, const struct request *request, struct buffer *buffer);
+void explain_put(struct requests *requests, const struct request *request, struct buffer *buffer);
+/* The same for the log: name:role:verdict:us of each node that was asked. */
+void explain_text(struct requests *requests, const struct request *request, struct buffer *text);
+
+/* slow_log.c: counts an answered request, and logs it if it was slow */
+void slow_log_request_end(struct requests *requests, const struct request *request,
+                          enum rpc_error code);

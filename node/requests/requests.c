@@ -4,29 +4,29 @@
 #include "node/requests/request.h"
 #include "proto/memory.h"
 
-static void advance(struct node *node, struct request *request, enum request_next next)
+static void advance(struct requests *requests, struct request *request, enum request_next next)
 {
     for (;;) {
         switch (next) {
         case REQUEST_WAITS:
             return;
         case REQUEST_READS:
-            next = request_get_start(node, request);
+            next = reading_start(requests, request);
             break;
         case REQUEST_HAS_READ:
-            next = request_put_read(node, request);
+            next = writing_after_read(requests, request);
             break;
         case REQUEST_WRITES:
-            next = request_put_start(node, request);
+            next = writing_start(requests, request);
             break;
         case REQUEST_FORWARDS:
-            next = request_forward(node, request);
+            next = forwarding_start(requests, request);
             break;
         case REQUEST_DECLINES:
-            next = request_forward_on(node, request);
+            next = forwarding_decline(requests, request);
             break;
         case REQUEST_ENDS:
-            request_release(node, request);
+            request_release(requests, request);
             return;
         }
     }
@@ -34,100 +34,100 @@ static void advance(struct node *node, struct request *request, enum request_nex
 
 /* --- the own store --- */
 
-static void own_read_run(struct node *node, struct replica_op *op, int outcome,
+static void own_read_run(void *owner, struct replica_op *op, int outcome,
                          const struct store_record *record)
 {
+    struct requests *requests = owner;
     struct request *request = CONTAINER_OF(op, struct request, read.op);
 
     assert(request->busy > 0);
     request->busy--;
-    advance(node, request,
-            request->done ? REQUEST_ENDS : reading_own_copy(node, request, outcome, record));
+    advance(requests, request,
+            request->done ? REQUEST_ENDS : reading_own_copy(requests, request, outcome, record));
 }
 
-static void own_write_run(struct node *node, struct replica_op *op, int outcome,
+static void own_write_run(void *owner, struct replica_op *op, int outcome,
                           const struct store_record *record)
 {
+    struct requests *requests = owner;
     struct request *request = CONTAINER_OF(op, struct request, write_op);
 
     assert(request->busy > 0);
     request->busy--;
-    advance(node, request,
-            request->done ? REQUEST_ENDS : writing_own_copy(node, request, outcome, record));
+    advance(requests, request,
+            request->done ? REQUEST_ENDS : writing_own_copy(requests, request, outcome, record));
 }
 
-static void own_copy_is_there(struct node *node, struct request *request, bool failed)
+static void own_copy_is_there(struct requests *requests, struct request *request, bool failed)
 {
     struct put_event event = {.kind = failed ? PUT_FAILED : PUT_ACK,
-                              .target = (unsigned)request->self,
+                              .target = (unsigned)request->place.self,
                               .durable = request->waits_synced,
                               .outcome = MESSAGE_DISK_FAILED};
 
-    request_put_wait_end(node, request);
-    advance(node, request, request_put_event(node, request, &event));
+    request_stop_waiting(requests, request);
+    advance(requests, request, writing_step(requests, request, &event));
 }
 
-void requests_durable(struct node *node)
+void requests_durable(struct requests *requests)
 {
-    bool failed = node->disk_failed;
+    bool failed = requests->replica->disk_failed;
 
-    while (node->first_written && (failed || node->first_written->written <= node->written))
-        own_copy_is_there(node, node->first_written, failed);
-    while (node->first_synced && (failed || node->first_synced->written <= node->synced))
-        own_copy_is_there(node, node->first_synced, failed);
+    while (requests->first_written &&
+           (failed || requests->first_written->written <= requests->replica->written))
+        own_copy_is_there(requests, requests->first_written, failed);
+    while (requests->first_synced &&
+           (failed || requests->first_synced->written <= requests->replica->synced))
+        own_copy_is_there(requests, requests->first_synced, failed);
 }
 
 /* --- the beginning --- */
 
 /* R-coordinator: a get is coordinated where it arrives, a write at an owner. */
-static enum request_next route(struct node *node, struct request *request)
+static enum request_next route(struct requests *requests, struct request *request)
 {
-    request->position =
-        ring_position(node->layout->parameters.ring_seed, request->bucket, request->key);
-    request->partition = layout_partition(node->layout, request->position);
-    layout_preflist(node->layout, request->partition, &request->list);
-    for (unsigned i = 0; i < request->list.count; i++) {
-        if ((int)request->list.member[i] == node->self_member)
-            request->self = (int)i;
+    cluster_place(requests->cluster, request->bucket, request->key, &request->place);
+    for (unsigned i = 0; i < request->place.list.count; i++)
         request->get_calls[i] = request->put_calls[i] = NULL;
-    }
-    if (!options_resolve(node, request))
+    if (!options_resolve(requests, request))
         return REQUEST_ENDS;
     if (request->method == RPC_GET)
-        return request_open_context(node, request) ? REQUEST_READS : REQUEST_ENDS;
-    request_arm(node, request);
-    if (request->self >= 0 && request->self < (int)request->list.owner_count)
+        return options_open_context(requests, request) ? REQUEST_READS : REQUEST_ENDS;
+    request_arm(requests, request);
+    if (place_is_own(&request->place))
         return REQUEST_WRITES;
     if (!request->options.overwrite || request->options.lww)
         return REQUEST_FORWARDS;
     request->reads_for_owner = true;
-    request_name(node, request);
+    request_name(requests, request);
     return REQUEST_READS;
 }
 
-void request_begin(struct node *node, struct request *request)
+void request_begin(struct requests *requests, struct request *request)
 {
     assert(!request->begun && !request->queued);
     request->begun = true;
-    node->expected_bytes += request->expected;
+    requests->expected_bytes += request->expected;
     if (request->hop) {
-        advance(node, request, request_hop(node, request));
+        advance(requests, request, forwarding_hop(requests, request));
         return;
     }
     if (request->method == RPC_GET)
-        node->counters.gets++;
+        requests->env->counters.gets++;
     else if (request->method == RPC_PUT)
-        node->counters.puts++;
+        requests->env->counters.puts++;
     else
-        node->counters.deletes++;
+        requests->env->counters.deletes++;
+    request->read.op.owner = request->write_op.owner = requests;
     request->read.op.run = own_read_run;
     request->write_op.run = own_write_run;
-    advance(node, request, route(node, request));
+    advance(requests, request, route(requests, request));
 }
 
 /* --- peers --- */
 
-void requests_reply(struct node *node, const struct call_for *call, const struct message *message)
+void requests_reply(struct requests *requests, const struct call_for *call,
+                    const struct message *message)
 {
     struct request *request = call->owner;
     enum request_next next;
@@ -135,10 +135,10 @@ void requests_reply(struct node *node, const struct call_for *call, const struct
     assert(!request->done);
     if (call->kind == CALL_FORWARD) {
         request->forward_call = NULL;
-        next = request_forward_reply(node, request, message);
+        next = forwarding_reply(requests, request, message);
     } else if (call->kind == CALL_GET) {
         request->get_calls[call->target] = NULL;
-        next = request_get_reply(node, request, call->target, message);
+        next = reading_reply(requests, request, call->target, message);
     } else {
         struct put_event event = {.kind = message->outcome == MESSAGE_DONE ? PUT_ACK : PUT_FAILED,
                                   .target = call->target,
@@ -146,73 +146,74 @@ void requests_reply(struct node *node, const struct call_for *call, const struct
                                   .outcome = message->outcome};
 
         request->put_calls[call->target] = NULL;
-        next = request_put_event(node, request, &event);
+        next = writing_step(requests, request, &event);
     }
-    advance(node, request, next);
+    advance(requests, request, next);
 }
 
 /* For a read or a copy that is the same as a refusal. A lost coordinator may have done the write.
  */
-void requests_failed(struct node *node, const struct call_for *call, unsigned outcome)
+void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome)
 {
     struct request *request = call->owner;
 
     assert(outcome != MESSAGE_DONE);
     if (call->kind != CALL_FORWARD) {
-        requests_reply(node, call, &(struct message){.outcome = outcome});
+        requests_reply(requests, call, &(struct message){.outcome = outcome});
         return;
     }
     request->forward_call = NULL;
-    advance(node, request, request_forward_lost(node, request));
+    advance(requests, request, forwarding_lost(requests, request));
 }
 
-void requests_down(struct node *node, const struct call_for *call)
+void requests_down(struct requests *requests, const struct call_for *call)
 {
     struct request *request = call->owner;
     enum request_next next = REQUEST_WAITS;
 
     assert(!request->done);
     if (call->kind == CALL_GET) {
-        next = request_get_event(node, request,
-                                 &(struct get_event){.kind = GET_DOWN, .target = call->target});
+        next = reading_step(requests, request,
+                            &(struct get_event){.kind = GET_DOWN, .target = call->target});
     } else if (call->kind == CALL_PUT) {
-        next = request_put_event(node, request,
-                                 &(struct put_event){.kind = PUT_DOWN, .target = call->target});
+        next = writing_step(requests, request,
+                            &(struct put_event){.kind = PUT_DOWN, .target = call->target});
     } else if (request_repeatable(request)) {
         call_abandon(TAKE(request->forward_call));
-        next = request_forward_lost(node, request);
+        next = forwarding_lost(requests, request);
     }
-    advance(node, request, next);
+    advance(requests, request, next);
 }
 
 /* --- time (R-deadline) --- */
 
 /* For a request that no coordinator machine watches. */
-static enum request_next fail_late(struct node *node, struct request *request)
+static enum request_next fail_late(struct requests *requests, struct request *request)
 {
     struct rpc_details details = {-1, -1, 0, -1};
 
     if (request->queued) {
         details.retry_after_ms = RETRY_SOON_MS;
-        return request_fail(node, request, RPC_OVERLOADED, &details,
+        return request_fail(requests, request, RPC_OVERLOADED, &details,
                             "this node has too much under way to begin this in its time; try again "
                             "later or use another");
     }
     if (request->stage != REQUEST_FORWARDED) {
-        return request_fail(node, request, RPC_TIMEOUT, &details,
+        return request_fail(requests, request, RPC_TIMEOUT, &details,
                             "this node's disk did not answer in time");
     }
     if (request->method == RPC_GET) {
-        return request_fail(node, request, RPC_TIMEOUT, &details,
+        return request_fail(requests, request, RPC_TIMEOUT, &details,
                             "the loop that has this key did not answer in time");
     }
     details.may_apply = 1;
     return request_fail(
-        node, request, RPC_UNKNOWN, &details,
+        requests, request, RPC_UNKNOWN, &details,
         "the owner that coordinates this request did not answer in time; it may have been done");
 }
 
-static enum request_next get_timer(struct node *node, struct request *request, bool over, bool half)
+static enum request_next get_timer(struct requests *requests, struct request *request, bool over,
+                                   bool half)
 {
     struct get_event event = {.kind = over ? GET_DEADLINE : half ? GET_HALF : GET_HEDGE};
     bool before_write = request->method != RPC_GET; /* must leave time for the write */
@@ -220,60 +221,71 @@ static enum request_next get_timer(struct node *node, struct request *request, b
     request->hedged |= event.kind == GET_HEDGE;
     if (event.kind == GET_HALF && before_write)
         event.kind = GET_DEADLINE;
-    request_arm(node, request);
-    return request_get_event(node, request, &event);
+    request_arm(requests, request);
+    return reading_step(requests, request, &event);
 }
 
-static enum request_next on_timer(struct node *node, struct request *request)
+static enum request_next on_timer(struct requests *requests, struct request *request)
 {
-    bool over = node->now_ms >= request->deadline_ms;
-    bool half = node->now_ms >= request->half_ms && !request->half_told;
+    bool over = requests->env->now_ms >= request->deadline_ms;
+    bool half = requests->env->now_ms >= request->half_ms && !request->half_told;
 
     assert(!request->done);
     request->half_told |= half;
     if (request->stage == REQUEST_READING)
-        return get_timer(node, request, over, half);
-    request_arm(node, request);
+        return get_timer(requests, request, over, half);
+    request_arm(requests, request);
     if (request->put_started) {
-        return request_put_event(node, request,
-                                 &(struct put_event){.kind = over ? PUT_DEADLINE : PUT_HALF});
+        return writing_step(requests, request,
+                            &(struct put_event){.kind = over ? PUT_DEADLINE : PUT_HALF});
     }
     if (over)
-        return fail_late(node, request);
-    if (!half || request->stage != REQUEST_WRITING || !forwarding_finds_owner(node, request))
+        return fail_late(requests, request);
+    if (!half || request->stage != REQUEST_WRITING || !forwarding_finds_owner(requests, request))
         return REQUEST_WAITS;
     request->refusal = MESSAGE_OVERLOADED; /* R-slow: the own disk has not read the record yet */
     return REQUEST_DECLINES;
 }
 
-void requests_wake(struct node *node)
+void requests_wake(struct requests *requests)
 {
     struct timer *timer;
 
-    while ((timer = timers_pop(&node->timers, node->now_ms))) {
+    while ((timer = timers_pop(&requests->timers, requests->env->now_ms))) {
         struct request *request = CONTAINER_OF(timer, struct request, timer);
 
-        advance(node, request, on_timer(node, request));
+        advance(requests, request, on_timer(requests, request));
     }
 }
 
-void requests_fini(struct node *node)
+void requests_init(struct requests *requests, struct replica *replica, struct clients *clients)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
+    *requests = (struct requests){.env = replica->env,
+                                  .cluster = replica->cluster,
+                                  .peers = replica->peers,
+                                  .replica = replica,
+                                  .clients = clients};
+    /* Room for all requests of one client, and for some of others. */
+    requests->overload.least = replica->env->config.client_requests_max * 5 / 4;
+}
 
-    while (node->first_request) {
-        node->first_request->answered = true;
-        node->first_request->busy = 0;
-        request_release(node, node->first_request);
+void requests_fini(struct requests *requests)
+{
+
+    while (requests->first) {
+        requests->first->answered = true;
+        requests->first->busy = 0;
+        request_release(requests, requests->first);
     }
-    while (node->spare_request) {
-        struct request *spare = node->spare_request;
+    while (requests->free_request) {
+        struct request *spare = requests->free_request;
 
-        node->spare_request = spare->next;
+        requests->free_request = spare->next;
         request_memory_free(spare);
     }
-    while (map_next(&node->clients, &cursor, &entry))
-        mem_free(entry.value);
-    map_fini(&node->clients);
+    timers_fini(&requests->timers);
+    buffer_fini(&requests->answer);
+    object_fini(&requests->changed);
+    context_fini(&requests->shown);
+    context_fini(&requests->replaced);
 }

@@ -29,15 +29,14 @@ static const char *stage_text(const struct request *request)
 }
 
 /* The nodes that were asked to coordinate; the last one answered, or was waited for. */
-static void append_coordinators(const struct node *node, const struct request *request,
-                                struct buffer *text)
+static void append_coordinators(const struct request *request, struct buffer *text)
 {
-    for (unsigned i = 0; i < request->list.count; i++) {
+    for (unsigned i = 0; i < request->place.list.count; i++) {
         const char *name;
 
         if (!(request->forward_tried & (1U << i)))
             continue;
-        name = node->layout->members[request->list.member[i]].name;
+        name = place_member(&request->place, i)->name;
         if (text->size > 0)
             buffer_append(text, " ", 1);
         buffer_append(text, name, strlen(name));
@@ -58,30 +57,30 @@ static void consider(struct held_up *longest, const char *name, uint64_t from_us
 }
 
 /* When the next one was asked to coordinate, or now. */
-static uint64_t next_forward_us(const struct node *node, const struct request *request,
+static uint64_t next_forward_us(const struct requests *requests, const struct request *request,
                                 uint64_t after_us)
 {
-    uint64_t next_us = node->now_us;
+    uint64_t next_us = requests->env->now_us;
 
-    for (unsigned i = 0; i < request->list.count; i++)
+    for (unsigned i = 0; i < request->place.list.count; i++)
         if (request->forward_tried & (1U << i) && request->forwarded_us[i] > after_us)
             next_us = MIN(next_us, request->forwarded_us[i]);
     return next_us;
 }
 
 /* Who is asked together is waited for together, so whoever takes longest is it. */
-static struct held_up find_held_up(const struct node *node, const struct request *request)
+static struct held_up find_held_up(const struct requests *requests, const struct request *request)
 {
-    const uint64_t read_us = request->write_us ? request->write_us : node->now_us;
-    struct held_up longest = {node->config.name, 0};
+    const uint64_t read_us = request->write_us ? request->write_us : requests->env->now_us;
+    struct held_up longest = {requests->env->config.name, 0};
 
     if (!request->begun || request->hop)
-        longest.us = node->now_us - request->begun_us;
-    consider(&longest, node->config.name, request->write_us,
-             request->put_started ? request->put.targets[request->self].asked_us
-                                  : next_forward_us(node, request, request->write_us));
-    for (unsigned i = 0; i < request->list.count; i++) {
-        const char *name = node->layout->members[request->list.member[i]].name;
+        longest.us = requests->env->now_us - request->begun_us;
+    consider(&longest, requests->env->config.name, request->write_us,
+             request->put_started ? request->put.targets[request->place.self].asked_us
+                                  : next_forward_us(requests, request, request->write_us));
+    for (unsigned i = 0; i < request->place.list.count; i++) {
+        const char *name = place_member(&request->place, i)->name;
         const struct get_target *get = &request->get.targets[i];
         const struct put_target *put = &request->put.targets[i];
 
@@ -89,27 +88,27 @@ static struct held_up find_held_up(const struct node *node, const struct request
             consider(&longest, name, get->asked_us, get->answered_us ? get->answered_us : read_us);
         if (request->put_started)
             consider(&longest, name, put->asked_us,
-                     put->answered_us ? put->answered_us : node->now_us);
+                     put->answered_us ? put->answered_us : requests->env->now_us);
         if (request->forward_tried & (1U << i))
             consider(&longest, name, request->forwarded_us[i],
-                     next_forward_us(node, request, request->forwarded_us[i]));
+                     next_forward_us(requests, request, request->forwarded_us[i]));
     }
     return longest;
 }
 
-static void log_slow(struct node *node, const struct request *request, enum rpc_error code,
+static void log_slow(struct requests *requests, const struct request *request, enum rpc_error code,
                      uint64_t took_us)
 {
     CLEANUP(buffer_fini) struct buffer bucket = {0}, key = {0}, asked = {0};
-    const struct held_up held_up = find_held_up(node, request);
+    const struct held_up held_up = find_held_up(requests, request);
 
     effects_escape(&bucket, request->bucket);
     effects_escape(&key, request->key);
     if (request->begun && request->stage == REQUEST_FORWARDED)
-        append_coordinators(node, request, &asked);
+        append_coordinators(request, &asked);
     else if (request->begun)
-        request_explain_text(node, request, &asked);
-    effects_log(node->effects, LOG_WARNING,
+        explain_text(requests, request, &asked);
+    effects_log(requests->env->effects, LOG_WARNING,
                 "request-slow method=%s bucket=\"%.*s\" key=\"%.*s\" ms=%" PRIu64
                 " outcome=%s for=%s stage=%s held_up_by=%s held_up_ms=%" PRIu64
                 " asked=\"%.*s\" unlogged=%" PRIu64,
@@ -117,38 +116,39 @@ static void log_slow(struct node *node, const struct request *request, enum rpc_
                 (int)key.size, (const char *)key.data, took_us / 1000, rpc_error_text(code),
                 request->client ? "client" : "peer", stage_text(request), held_up.name,
                 held_up.us / 1000, (int)MIN(asked.size, (size_t)ASKED_SIZE_MAX),
-                (const char *)asked.data, node->slow_unlogged);
+                (const char *)asked.data, requests->slow_unlogged);
 }
 
-static void note_slow(struct node *node, const struct request *request, enum rpc_error code,
+static void note_slow(struct requests *requests, const struct request *request, enum rpc_error code,
                       uint64_t took_us)
 {
-    node->counters.slow++;
-    if (node->now_ms >= node->slow_window_ms + SLOW_WINDOW_MS) {
-        node->slow_window_ms = node->now_ms;
-        node->slow_lines = 0;
+    requests->env->counters.slow++;
+    if (requests->env->now_ms >= requests->slow_window_ms + SLOW_WINDOW_MS) {
+        requests->slow_window_ms = requests->env->now_ms;
+        requests->slow_lines = 0;
     }
-    if (node->slow_lines == SLOW_LINES_MAX) {
-        node->slow_unlogged++;
+    if (requests->slow_lines == SLOW_LINES_MAX) {
+        requests->slow_unlogged++;
         return;
     }
-    node->slow_lines++;
-    log_slow(node, request, code, took_us);
-    node->slow_unlogged = 0;
+    requests->slow_lines++;
+    log_slow(requests, request, code, took_us);
+    requests->slow_unlogged = 0;
 }
 
-void request_note_end(struct node *node, const struct request *request, enum rpc_error code)
+void slow_log_request_end(struct requests *requests, const struct request *request,
+                          enum rpc_error code)
 {
-    uint64_t took_us = node->now_us - request->begun_us;
-    uint64_t slow_us = node->config.slow_request_ms * UINT64_C(1000);
+    uint64_t took_us = requests->env->now_us - request->begun_us;
+    uint64_t slow_us = requests->env->config.slow_request_ms * UINT64_C(1000);
 
     if (request->client) {
-        node->counters.requests[request->method][code]++;
-        histogram_add(&node->counters.request_us[metrics_data_method(request->method)],
+        requests->env->counters.requests[request->method][code]++;
+        histogram_add(&requests->env->counters.request_us[metrics_data_method(request->method)],
                       &histogram_time, took_us);
     } else if (request->forwarded_here) {
-        node->counters.operations[METRICS_FORWARD][MESSAGE_DONE]++;
+        requests->env->counters.operations[METRICS_FORWARD][MESSAGE_DONE]++;
     }
     if (slow_us > 0 && took_us >= slow_us)
-        note_slow(node, request, code, took_us);
+        note_slow(requests, request, code, took_us);
 }

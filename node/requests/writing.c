@@ -19,47 +19,49 @@ static enum request_next decline(struct request *request, enum message_outcome w
     return REQUEST_DECLINES;
 }
 
-static enum request_next fail_local(struct node *node, struct request *request,
+static enum request_next fail_local(struct requests *requests, struct request *request,
                                     enum rpc_error error, const char *why)
 {
     struct rpc_details details = {-1, -1, 0, error == RPC_OVERLOADED ? RETRY_SOON_MS : -1};
 
-    return request_fail(node, request, error, &details, "%s", why);
+    return request_fail(requests, request, error, &details, "%s", why);
 }
 
 /* Changes the object as the request says. False: the request was failed. */
-static bool change(struct node *node, struct request *request, const struct store_record *record,
-                   struct object *object, struct actor *ret_mint)
+static bool change(struct requests *requests, struct request *request,
+                   const struct store_record *record, struct object *object, struct actor *ret_mint)
 {
     size_t bytes_before = object_value_bytes(object);
     unsigned count_before = object->version_count;
 
-    request_change(node, request, record, object, ret_mint);
+    request_change(requests, request, record, object, ret_mint);
     if (request->was_applied && !request->options.retry && !request_mints(request)) {
         /* A late first attempt has no client any more. A new delete must not seem to succeed. */
         request_fail(
-            node, request, RPC_BAD_REQUEST, &(struct rpc_details){-1, -1, 1, -1},
+            requests, request, RPC_BAD_REQUEST, &(struct rpc_details){-1, -1, 1, -1},
             "a delete with this 'request_id' was applied before; give each write its own id");
         return false;
     }
-    (void)object_expire(object, node->wall_ms - MIN(node->wall_ms, (uint64_t)EXPIRED_MS));
+    (void)object_expire(object,
+                        requests->env->wall_ms - MIN(requests->env->wall_ms, (uint64_t)EXPIRED_MS));
     if (!object_fits(object)) {
-        fail_local(node, request, RPC_TOO_LARGE,
+        fail_local(requests, request, RPC_TOO_LARGE,
                    "what is known of the key would pass the limits of an object; resolve its "
                    "siblings");
         return false;
     }
     if (request->was_applied)
         return true;
-    if (object->version_count > node->config.siblings_max && object->version_count > count_before) {
-        fail_local(node, request, RPC_TOO_MANY_SIBLINGS,
+    if (object->version_count > requests->env->config.siblings_max &&
+        object->version_count > count_before) {
+        fail_local(requests, request, RPC_TOO_MANY_SIBLINGS,
                    "the key has as many siblings as are allowed; read it and put one value with "
                    "the context");
         return false;
     }
-    if (object_value_bytes(object) > node->config.object_bytes_max &&
+    if (object_value_bytes(object) > requests->env->config.object_bytes_max &&
         object_value_bytes(object) > bytes_before) {
-        fail_local(node, request, RPC_TOO_LARGE,
+        fail_local(requests, request, RPC_TOO_LARGE,
                    "the key's values together would pass object_bytes_max; resolve its siblings");
         return false;
     }
@@ -67,19 +69,19 @@ static bool change(struct node *node, struct request *request, const struct stor
 }
 
 /* The store did not take the write. Another node may, but overload must not create load. */
-static enum request_next fail_store(struct node *node, struct request *request, int outcome)
+static enum request_next fail_store(struct requests *requests, struct request *request, int outcome)
 {
-    enum message_outcome why = replica_outcome(node, outcome);
+    enum message_outcome why = replica_outcome(requests->replica, outcome);
 
     if (request->forwarded_here || why != MESSAGE_OVERLOADED)
         return decline(request, why);
     return fail_local(
-        node, request, RPC_OVERLOADED,
+        requests, request, RPC_OVERLOADED,
         "this node holds as much as it may for its disk, or for owners that are down; "
         "try again later");
 }
 
-static int store_object(struct node *node, struct request *request,
+static int store_object(struct requests *requests, struct request *request,
                         const struct store_record *found, const struct object *object,
                         struct actor minted)
 {
@@ -92,52 +94,54 @@ static int store_object(struct node *node, struct request *request,
     }
     if (minted.e)
         record.mint = minted;
-    for (unsigned i = 0; record.key.space == STORE_HINT && i < request->list.owner_count; i++)
-        record.targets[i] = node->layout->members[request->list.member[i]].id;
+    for (unsigned i = 0; record.key.space == STORE_HINT && i < request->place.list.owner_count; i++)
+        record.targets[i] = place_member(&request->place, i)->id;
     if (record.key.space == STORE_HINT)
-        record.target_count = request->list.owner_count;
+        record.target_count = request->place.list.owner_count;
     buffer_clear(&request->object);
     object_encode(object, &request->object);
-    request_charge(node, request, request->object.size);
-    histogram_add(&node->counters.siblings[1], &histogram_count, request->siblings);
-    histogram_add(&node->counters.put_bytes, &histogram_bytes, request->object.size);
+    request_charge(requests, request, request->object.size);
+    histogram_add(&requests->env->counters.siblings[1], &histogram_count, request->siblings);
+    histogram_add(&requests->env->counters.put_bytes, &histogram_bytes, request->object.size);
     record.object = buffer_bytes(&request->object);
     record.essential = replica_makes_room(object);
-    if (found && !node->disk_stalled && found->target_count == record.target_count &&
+    if (found && !requests->replica->disk_stalled && found->target_count == record.target_count &&
         bytes_equal(found->object, record.object)) {
-        request->written = node->appended; /* nothing new: but the record may not be written yet */
+        request->written =
+            requests->replica->appended; /* nothing new: but the record may not be written yet */
         return 0;
     }
-    r = replica_write(node, &record);
+    r = replica_write(requests->replica, &record);
     if (record.key.space == STORE_HINT)
-        handoff_count_hint(node, replica_outcome(node, r));
+        hint_intake_count(requests->replica, replica_outcome(requests->replica, r));
     if (r == 0)
-        replica_remember_news(node, &record.key, 0);
-    request->written = node->appended;
+        replica_remember_news(requests->replica, &record.key, 0);
+    request->written = requests->replica->appended;
     return r;
 }
 
-static enum request_next answer_nothing_to_delete(struct node *node, struct request *request)
+static enum request_next answer_nothing_to_delete(struct requests *requests,
+                                                  struct request *request)
 {
     request->put = (struct put_coordinator){0};
     request->put.acks.owners = request->get.answers.owners;
     request->put.acks.fallbacks = request->get.answers.fallbacks;
-    answer_put(node, request);
+    answer_put(requests, request);
     return REQUEST_ENDS;
 }
 
 /* R-lww: no clock orders the writes of a key whose timestamp lies in the future. A read does. */
-static bool must_read_timestamps(const struct node *node, const struct request *request,
+static bool must_read_timestamps(const struct requests *requests, const struct request *request,
                                  const struct object *object)
 {
     return request->options.lww && !request->get_started &&
-           lww_us_of_stamp(object_stamp(object)) > node->wall_us + LWW_SKEW_US;
+           lww_us_of_stamp(object_stamp(object)) > requests->env->wall_us + LWW_SKEW_US;
 }
 
-static enum request_next write_local(struct node *node, struct request *request,
+static enum request_next write_local(struct requests *requests, struct request *request,
                                      const struct store_record *record)
 {
-    struct object *object = &node->changed;
+    struct object *object = &requests->changed;
     struct put_event start = {.kind = PUT_START};
     struct actor minted = {0};
     struct put_options options = {
@@ -148,86 +152,81 @@ static enum request_next write_local(struct node *node, struct request *request,
     object_clear(object);
     if (record && !object_decode(object, record->object))
         return decline(request, MESSAGE_UNREADABLE);
-    if (must_read_timestamps(node, request, object))
+    if (must_read_timestamps(requests, request, object))
         return REQUEST_READS;
-    if (!change(node, request, record, object, &minted))
+    if (!change(requests, request, record, object, &minted))
         return REQUEST_ENDS;
-    if (replica_no_room(node, &request->write_op.key, object))
-        return fail_store(node, request, REPLICA_E_MEMORY);
-    answer_describe_put(node, request, object);
+    if (replica_no_room(requests->replica, &request->write_op.key, object))
+        return fail_store(requests, request, REPLICA_E_MEMORY);
+    answer_describe_put(requests, request, object);
     if (object_empty(object) && request_mints(request)) {
-        return fail_local(node, request, RPC_UNAVAILABLE,
+        return fail_local(requests, request, RPC_UNAVAILABLE,
                           "this put was applied before, and no node that can be reached has it");
     }
     if (object_empty(object))
-        return answer_nothing_to_delete(node, request);
-    r = store_object(node, request, record, object, minted);
+        return answer_nothing_to_delete(requests, request);
+    r = store_object(requests, request, record, object, minted);
     if (r != 0)
-        return fail_store(node, request, r);
-    for (unsigned i = 0; i < request->list.count; i++)
-        down[i] = request_target_down(node, request, i);
-    put_coordinator_init(&request->put, &options, &request->list, (unsigned)request->self, down);
+        return fail_store(requests, request, r);
+    for (unsigned i = 0; i < request->place.list.count; i++)
+        down[i] = request_target_down(requests, request, i);
+    put_coordinator_init(&request->put, &options, &request->place.list,
+                         (unsigned)request->place.self, down);
     request->put_started = true;
-    request_wait_for_disk(node, request, request->dw > 0);
-    return request_put_event(node, request, &start);
+    request_wait_for_disk(requests, request, request->dw > 0);
+    return writing_step(requests, request, &start);
 }
 
-enum request_next writing_own_copy(struct node *node, struct request *request, int outcome,
+enum request_next writing_own_copy(struct requests *requests, struct request *request, int outcome,
                                    const struct store_record *record)
 {
     if (request->stage != REQUEST_WRITING)
-        return REQUEST_WAITS;                 /* another owner got it before the disk answered */
-    if (node->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
-        return fail_local(node, request, RPC_TIMEOUT,
+        return REQUEST_WAITS; /* another owner got it before the disk answered */
+    if (requests->env->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
+        return fail_local(requests, request, RPC_TIMEOUT,
                           "the timeout passed before this node could write");
     if (outcome == 0 || outcome == STORE_E_ABSENT ||
         (outcome == STORE_E_UNREADABLE && request->write_op.key.space == STORE_HINT))
-        return write_local(node, request, record);
+        return write_local(requests, request, record);
     return decline(request, MESSAGE_UNREADABLE);
 }
 
-static enum request_next begin_write(struct node *node, struct request *request)
+static enum request_next begin_write(struct requests *requests, struct request *request)
 {
-    bool owner = request->self < (int)request->list.owner_count;
-
-    assert(request->self >= 0);
+    assert(request->place.self >= 0);
     request->stage = REQUEST_WRITING;
-    request->write_us = node->now_us;
-    request->write_op.key = (struct store_key){.space = owner ? STORE_OWN : STORE_HINT,
-                                               .partition = request->partition,
-                                               .position = request->position,
-                                               .bucket = request->bucket,
-                                               .key = request->key};
+    request->write_us = requests->env->now_us;
+    request->write_op.key = replica_key(&request->place, request->bucket, request->key);
     request->write_op.exclusive = true;
     if (request->half_told) { /* the read took the first half: R-slow needs half of what is left */
         request->half_told = false;
-        request->half_ms = node->now_ms + request_remaining_ms(node, request) / 2;
-        request_arm(node, request);
+        request->half_ms = requests->env->now_ms + request_remaining_ms(requests, request) / 2;
+        request_arm(requests, request);
     }
     request->busy++;
-    replica_begin(node, &request->write_op);
+    replica_begin(requests->replica, &request->write_op);
     return REQUEST_WAITS;
 }
 
 /* --- steps ----------------------------------------------------------------------------------- */
 
-enum request_next request_put_start(struct node *node, struct request *request)
+enum request_next writing_start(struct requests *requests, struct request *request)
 {
     struct rpc_options *options = &request->options;
     bool blind_delete = !request_mints(request) && !options->context.data;
     bool reads = (options->retry && request_mints(request)) || options->overwrite || blind_delete;
 
-    if (node->disk_failed)
+    if (requests->replica->disk_failed)
         return decline(request, MESSAGE_DISK_FAILED);
-    if (request->method == RPC_PUT && store_floor(node->store) >= STORE_FLOOR_CLIENT)
+    if (request->method == RPC_PUT && store_floor(requests->replica->store) >= STORE_FLOOR_CLIENT)
         return decline(request, MESSAGE_DISK_FULL);
-    if (!request_open_context(node, request))
+    if (!options_open_context(requests, request))
         return REQUEST_ENDS;
-    request_name(node, request);
-    return reads && !request->get_started ? REQUEST_READS : begin_write(node, request);
+    request_name(requests, request);
+    return reads && !request->get_started ? REQUEST_READS : begin_write(requests, request);
 }
 
-enum request_next request_put_read(struct node *node, struct request *request)
+enum request_next writing_after_read(struct requests *requests, struct request *request)
 {
     const struct get_coordinator *get = &request->get;
     struct rpc_details details = {(int)request->r, (int)get_coordinator_counted(get), 0, -1};
@@ -235,18 +234,19 @@ enum request_next request_put_read(struct node *node, struct request *request)
     bool forgotten;
 
     if (blind_delete && get->outcome != GET_OK) {
-        return request_fail(node, request, RPC_INCOMPLETE, &details,
+        return request_fail(requests, request, RPC_INCOMPLETE, &details,
                             "a delete without a context reads first, and fewer than r=%u replicas "
                             "answered",
                             request->r);
     }
     request->was_applied = get->applied || request_was_applied(request, &get->merged);
     if (request_mints(request) && request->options.retry) {
-        forgotten = get->forgotten || recent_forgot(node->recent, &request->options.request_id,
-                                                    node->now_ms, node->wall_ms);
+        forgotten =
+            get->forgotten || recent_forgot(requests->replica->recent, &request->options.request_id,
+                                            requests->env->now_ms, requests->env->wall_ms);
         if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */
             return fail_local(
-                node, request, RPC_UNKNOWN,
+                requests, request, RPC_UNKNOWN,
                 "this was first sent too long ago to say whether it was done; read the key, "
                 "and put under a new 'request_id' what is still wanted");
         }
@@ -255,65 +255,69 @@ enum request_next request_put_read(struct node *node, struct request *request)
         context_of(&request->context, &get->merged);
         request->has_context = true;
     }
-    return request->reads_for_owner ? REQUEST_FORWARDS : begin_write(node, request);
+    return request->reads_for_owner ? REQUEST_FORWARDS : begin_write(requests, request);
 }
 
-static bool put_there(struct node *node, struct request *request, unsigned target, int stands_for)
+static bool put_there(struct requests *requests, struct request *request, unsigned target,
+                      int stands_for)
 {
     struct message message = {.kind = MESSAGE_APPLY,
-                              .layout = node->layout->digest,
+                              .layout = requests->cluster->layout->digest,
                               .bucket = request->bucket,
                               .key = request->key,
                               .object = buffer_bytes(&request->object),
                               .flags = request->dw > 0 ? MESSAGE_SYNC : 0,
-                              .timeout_ms = request_remaining_ms(node, request)};
+                              .timeout_ms = request_remaining_ms(requests, request)};
 
     if (stands_for >= 0)
-        message.target = node->layout->members[request->list.member[stands_for]].id;
-    request->put_calls[target] = peer_call(
-        node, request_peer(node, request, target), (struct call_for){CALL_PUT, request, target},
-        &message, (struct after){.write = request->written > node->written ? request->written : 0});
+        message.target = place_member(&request->place, stands_for)->id;
+    request->put_calls[target] = peers_call(
+        requests->peers, request_peer(requests, request, target),
+        (struct call_for){CALL_PUT, request, target}, &message,
+        (struct after){.write =
+                           request->written > requests->replica->written ? request->written : 0});
     return request->put_calls[target] != NULL;
 }
 
 /* One step of the machine; returns the bits of those whom there was no way to ask. */
-static uint32_t put_step(struct node *node, struct request *request, struct put_event *event)
+static uint32_t put_step(struct requests *requests, struct request *request,
+                         struct put_event *event)
 {
     struct put_effects effects;
     uint32_t failed = 0;
 
     if (request->put.finished)
         return 0;
-    event->now_us = node->now_us;
+    event->now_us = requests->env->now_us;
     put_coordinator_step(&request->put, event, &effects);
     for (unsigned i = 0; i < effects.ask_count; i++) {
         unsigned target = effects.asks[i].target;
 
-        node->counters.fallback_writes += effects.asks[i].stands_for >= 0;
-        if (!put_there(node, request, target, effects.asks[i].stands_for))
+        requests->env->counters.fallback_writes += effects.asks[i].stands_for >= 0;
+        if (!put_there(requests, request, target, effects.asks[i].stands_for))
             failed |= UINT32_C(1) << target;
     }
     if (effects.answer && request->put.outcome == PUT_OK)
-        answer_put(node, request);
+        answer_put(requests, request);
     else if (effects.answer)
-        answer_put_failed(node, request);
+        answer_put_failed(requests, request);
     return failed;
 }
 
-enum request_next request_put_event(struct node *node, struct request *request,
-                                    struct put_event *event)
+enum request_next writing_step(struct requests *requests, struct request *request,
+                               struct put_event *event)
 {
     uint32_t failed;
 
     assert(request->put_started && !request->done);
-    failed = put_step(node, request, event);
+    failed = put_step(requests, request, event);
     while (failed) {
         struct put_event refused = {.kind = PUT_FAILED,
                                     .target = (unsigned)__builtin_ctz(failed),
                                     .outcome = MESSAGE_NOT_READY};
 
         failed &= failed - 1;
-        failed |= put_step(node, request, &refused);
+        failed |= put_step(requests, request, &refused);
     }
     return request->put.finished ? REQUEST_ENDS : REQUEST_WAITS;
 }

@@ -2,103 +2,108 @@
  *
  * Each loop gathers its numbers and tells them to the other loops, so that any loop can answer
  * `status` for the whole node. */
-#include "node/machine.h"
+#include "node/status/status.h"
 
 /* The members of which this loop cannot reach a loop that it needs. */
 static void mark_routed_around(const struct node *node, uint64_t *marks)
 {
-    for (unsigned i = 0; node->layout && i < node->layout->member_count; i++) {
-        const struct member_peers *peers = &node->member_peers[i];
+    for (unsigned i = 0; node->cluster.layout && i < node->cluster.layout->member_count; i++) {
+        const struct member_peers *peers = &node->peers.by_member[i];
         bool usable = true, known = false;
 
         for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
             known = known || peers->at[loop];
             usable = usable && (!peers->at[loop] || peer_usable(peers->at[loop]));
         }
-        if ((int)i != node->self_member && (!known || !usable))
+        if ((int)i != node->cluster.self_member && (!known || !usable))
             marks[i / 64] |= UINT64_C(1) << (i % 64);
     }
 }
 
-static void own_share(const struct node *node, struct node_share *share)
+static void observe_store(const struct node *node, struct loop_status *status)
 {
-    struct store_status store = {0};
+    struct store_status store;
 
-    if (node->store)
-        store_status(node->store, &store);
-    *share = (struct node_share){0};
-    share->gets = node->counters.gets;
-    share->puts = node->counters.puts;
-    share->deletes = node->counters.deletes;
-    share->forwarded = node->counters.forwarded;
-    share->errors = node->counters.errors;
-    share->hedges = node->counters.hedges;
-    share->repairs = node->counters.repairs;
-    share->handed_off = node->counters.handed_off;
-    share->keys = store.keys;
-    share->kept = store.kept;
-    share->live_bytes = store.live_bytes;
-    share->log_bytes = store.log_bytes;
-    share->segments = store.segments;
-    share->unreadable = store.unreadable;
-    share->corrupt_bytes = store.corrupt_bytes;
-    share->requests = node->request_count;
-    share->inflight_bytes = node->inflight_bytes;
-    share->memory_bytes = node->store ? replica_memory(node) : 0;
-    mark_routed_around(node, share->routed_around);
-    share->survey = node->survey.own;
-    share->disk_failed = node->disk_failed;
-    share->disk_full = node->store && store_floor(node->store) >= STORE_FLOOR_CLIENT;
-    share->machine_crashed = node->machine_crashed;
-    if (node->catching_up)
-        memcpy(share->catching_up, node->catching_up_why, sizeof(share->catching_up));
-}
-
-static void add_share(struct node_share *sum, const struct node_share *share)
-{
-    const uint64_t *from = (const uint64_t *)(const void *)share;
-    uint64_t *to = (uint64_t *)(void *)sum;
-
-    for (size_t i = 0; i < offsetof(struct node_share, routed_around) / sizeof(*to); i++)
-        to[i] += from[i];
-    for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)
-        sum->routed_around[i] |= share->routed_around[i];
-    sum->disk_failed |= share->disk_failed;
-    sum->disk_full |= share->disk_full;
-    sum->machine_crashed |= share->machine_crashed;
-    if (!sum->catching_up[0])
-        memcpy(sum->catching_up, share->catching_up, sizeof(sum->catching_up));
-}
-
-void siblings_sum(const struct node *node, struct node_share *ret_share)
-{
-    own_share(node, ret_share);
-    for (unsigned i = 0; i < node->config.loops; i++)
-        if (i != node->config.loop)
-            add_share(ret_share, &node->shares[i]);
-}
-
-void siblings_tick(struct node *node)
-{
-    struct node_share *told = &node->shares[node->config.loop];
-    struct node_share share;
-
-    if (node->config.loops == 1)
+    if (!node->replica.store)
         return;
-    own_share(node, &share);
-    if (memcmp(&share, told, sizeof(share)) == 0)
+    store_status(node->replica.store, &store);
+    status->keys = store.keys;
+    status->live_bytes = store.live_bytes;
+    status->log_bytes = store.log_bytes;
+    status->segments = store.segments;
+    status->unreadable_keys = store.unreadable;
+    status->corrupt_bytes = store.corrupt_bytes;
+    status->compactions = store.compactions;
+    status->scrubs = store.scrubs;
+    status->scrub_pending_bytes = store.scrub_pending_bytes;
+    status->hints = store.kept;
+    status->hint_bytes = store.kept_bytes;
+    status->floor = store_floor(node->replica.store);
+    status->memory_bytes = replica_memory(&node->replica);
+}
+
+void loops_own_status(const struct node *node, struct loop_status *status)
+{
+    const struct counters *counters = &node->env.counters;
+
+    *status = (struct loop_status){.gets = counters->gets,
+                                   .puts = counters->puts,
+                                   .deletes = counters->deletes,
+                                   .forwarded = counters->forwarded,
+                                   .errors = counters->errors,
+                                   .hedges = counters->hedges,
+                                   .repairs = counters->repairs,
+                                   .handed_off = counters->handed_off};
+    status->clients = node->clients.connections.count;
+    status->requests = node->requests.count;
+    status->request_bytes = node->env.request_bytes;
+    status->requests_queued = node->requests.queued_count;
+    status->calls = node->peers.calls_open;
+    status->operation_bytes = node->env.peer_bytes;
+    status->reads = node->replica.reads.count;
+    status->locked_keys = node->replica.locks.count;
+    status->unwritten = node->replica.appended - MIN(node->replica.written, node->replica.appended);
+    status->unsynced = node->replica.appended - MIN(node->replica.synced, node->replica.appended);
+    status->copies = node->background.survey.own.copies;
+    status->survey = node->background.survey.own;
+    status->memory_max = node->env.config.memory_max;
+    status->disk_failed = node->replica.disk_failed;
+    status->machine_crashed = node->replica.machine_crashed;
+    memcpy(status->catching_up, node->replica.catching_up_why, sizeof(status->catching_up));
+    mark_routed_around(node, status->routed_around);
+    observe_store(node, status);
+}
+
+void loops_sum(const struct node *node, struct loop_status *ret_sum)
+{
+    loops_own_status(node, ret_sum);
+    for (unsigned i = 0; i < node->env.config.loops; i++)
+        if (i != node->env.config.loop)
+            loop_status_add(ret_sum, &node->loops[i]);
+}
+
+void loops_tick(struct node *node)
+{
+    struct loop_status *told = &node->loops[node->env.config.loop];
+    struct loop_status status;
+
+    if (node->env.config.loops == 1)
         return;
-    *told = share;
-    for (unsigned i = 0; i < node->config.loops; i++) {
-        if (i != node->config.loop) {
-            note_tell(node->effects, MACHINE_LOOP + i, &(struct note){.kind = NOTE_SHARE},
-                      bytes_of(&share, sizeof(share)), (struct after){0});
+    loops_own_status(node, &status);
+    status.scrubs = status.scrub_pending_bytes = 0; /* they would wake idle loops for nothing */
+    if (memcmp(&status, told, sizeof(status)) == 0)
+        return;
+    *told = status;
+    for (unsigned i = 0; i < node->env.config.loops; i++) {
+        if (i != node->env.config.loop) {
+            note_tell(node->env.effects, MACHINE_LOOP + i, &(struct note){.kind = NOTE_SHARE},
+                      bytes_of(&status, sizeof(status)), (struct after){0});
         }
     }
 }
 
-void siblings_share(struct node *node, unsigned loop, struct bytes share)
+void loops_take_status(struct node *node, unsigned loop, struct bytes told)
 {
-    assert(loop < node->config.loops && share.size == sizeof(node->shares[loop]));
-    memcpy(&node->shares[loop], share.data, share.size);
+    assert(loop < node->env.config.loops && told.size == sizeof(node->loops[loop]));
+    memcpy(&node->loops[loop], told.data, told.size);
 }

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What a node says about itself, its cluster and its layout. PROTOCOL.md, "Answers". */
+#include "node/status/status.h"
+
 #include "gossip/datagram.h"
-#include "node/machine.h"
 #include "proto/token.h"
 
 #include <inttypes.h>
@@ -61,15 +62,15 @@ static void pack_limits(const struct node *node, struct buffer *buffer)
     } limits[] = {
         {"bucket_bytes", BUCKET_SIZE_MAX},
         {"key_bytes", KEY_SIZE_MAX},
-        {"value_bytes", node->config.value_bytes_max},
-        {"object_bytes", node->config.object_bytes_max},
-        {"siblings", node->config.siblings_max},
+        {"value_bytes", node->env.config.value_bytes_max},
+        {"object_bytes", node->env.config.object_bytes_max},
+        {"siblings", node->env.config.siblings_max},
         {"request_bytes", scan_request.size_max},
         {"context_bytes", TOKEN_SIZE_MAX},
         {"timeout_ms", TIMEOUT_MS_MAX},
         {"ttl_ms", TTL_MS_MAX},
-        {"connection_requests", node->config.client_requests_max},
-        {"connection_bytes", node->config.client_bytes_max},
+        {"connection_requests", node->env.config.client_requests_max},
+        {"connection_bytes", node->env.config.client_bytes_max},
     };
 
     pack_str(buffer, "limits");
@@ -147,11 +148,11 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
     pack_str(buffer, "options");
     pack_options(&options, shown, buffer);
     pack_str(buffer, "buckets");
-    for (unsigned i = 0; i < node->config.bucket_count; i++)
-        visible += may_see(token, &node->config.buckets[i]);
+    for (unsigned i = 0; i < node->env.config.bucket_count; i++)
+        visible += may_see(token, &node->env.config.buckets[i]);
     pack_map(buffer, visible);
-    for (unsigned i = 0; i < node->config.bucket_count; i++) {
-        const struct node_bucket *bucket = &node->config.buckets[i];
+    for (unsigned i = 0; i < node->env.config.bucket_count; i++) {
+        const struct node_bucket *bucket = &node->env.config.buckets[i];
 
         if (!may_see(token, bucket))
             continue;
@@ -176,20 +177,10 @@ static void pack_client(const struct auth_token *token, struct buffer *buffer)
         pack_str(buffer, token->prefixes[i]);
 }
 
-void status_cluster_id(const struct node *node, char ret_id[static CLUSTER_ID_SIZE])
-{
-    ret_id[0] = '\0';
-    if (node->layout)
-        (void)snprintf(ret_id, CLUSTER_ID_SIZE, "%016" PRIx64, node->layout->digest);
-}
-
 static void pack_cluster(const struct node *node, struct buffer *buffer)
 {
-    char id[CLUSTER_ID_SIZE];
-
-    status_cluster_id(node, id);
-    pack_entry_str(buffer, "cluster", node->config.cluster_name);
-    pack_entry_text(buffer, "cluster_id", id);
+    pack_entry_str(buffer, "cluster", node->env.config.cluster_name);
+    pack_entry_text(buffer, "cluster_id", node->env.cluster_id);
 }
 
 void status_pack_hello(struct node *node, const struct client *client, struct buffer *buffer)
@@ -199,38 +190,38 @@ void status_pack_hello(struct node *node, const struct client *client, struct bu
 
     pack_map(buffer, 15);
     pack_entry_str(buffer, "server", "shoal");
-    pack_entry_uint(buffer, "clock_ms", node->now_ms);
+    pack_entry_uint(buffer, "clock_ms", node->env.now_ms);
     pack_entry_str(buffer, "version", SHOAL_VERSION);
     pack_entry_uint(buffer, "protocol_min", RPC_PROTOCOL_VERSION);
     pack_entry_uint(buffer, "protocol_max", RPC_PROTOCOL_VERSION);
-    pack_entry_str(buffer, "node", node->config.name);
-    pack_entry_str(buffer, "zone", node->config.zone);
+    pack_entry_str(buffer, "node", node->env.config.name);
+    pack_entry_str(buffer, "zone", node->env.config.zone);
     pack_cluster(node, buffer);
-    pack_entry_uint(buffer, "id", node->config.node_id);
+    pack_entry_uint(buffer, "id", node->env.config.node_id);
     pack_str(buffer, "methods");
     pack_array(buffer, ARRAY_SIZE(methods));
     for (size_t i = 0; i < ARRAY_SIZE(methods); i++)
         pack_str(buffer, methods[i]);
     pack_str(buffer, "features");
     pack_array(buffer, 0);
-    pack_client(authorize_token(node, client), buffer);
+    pack_client(client_token(&node->clients, client), buffer);
     pack_limits(node, buffer);
-    pack_defaults(node, authorize_token(node, client), buffer);
+    pack_defaults(node, client_token(&node->clients, client), buffer);
 }
 
 static const char *state_of(const struct node *node, uint64_t id)
 {
     static const char *const states[] = {"alive", "suspect", "dead", "left", "removed"};
-    const struct known *known = membership_find(node, id);
+    const struct cluster_member *known = cluster_find(&node->cluster, id);
 
-    if (id == node->config.node_id)
+    if (id == node->env.config.node_id)
         return states[GOSSIP_ALIVE];
     return known ? states[known->state] : "unseen";
 }
 
 static const char *client_address(const struct node *node, uint64_t id)
 {
-    const struct known *known = membership_find(node, id);
+    const struct cluster_member *known = cluster_find(&node->cluster, id);
 
     return known ? known->meta.client : "";
 }
@@ -239,7 +230,7 @@ static const char *client_address(const struct node *node, uint64_t id)
 static void pack_loop_address(const struct node *node, uint64_t id, unsigned partition,
                               struct buffer *buffer)
 {
-    const struct known *known = membership_find(node, id);
+    const struct cluster_member *known = cluster_find(&node->cluster, id);
     const char *colon = known ? strrchr(known->meta.client, ':') : NULL;
     char address[MEMBER_CLIENT_SIZE_MAX + 8];
     uint64_t port;
@@ -255,18 +246,18 @@ static void pack_loop_address(const struct node *node, uint64_t id, unsigned par
     pack_entry_str(buffer, "address", address);
 }
 
-static void pack_locations(const struct node *node, const struct preflist *list, unsigned partition,
-                           unsigned from, unsigned to, struct buffer *buffer)
+static void pack_locations(const struct node *node, const struct place *place, unsigned from,
+                           unsigned to, struct buffer *buffer)
 {
     pack_array(buffer, to - from);
     for (unsigned i = from; i < to; i++) {
-        const struct layout_member *member = &node->layout->members[list->member[i]];
+        const struct layout_member *member = place_member(place, i);
 
         pack_map(buffer, 5);
         pack_entry_uint(buffer, "id", member->id);
         pack_entry_str(buffer, "name", member->name);
         pack_entry_str(buffer, "zone", member->zone);
-        pack_loop_address(node, member->id, partition, buffer);
+        pack_loop_address(node, member->id, place->partition, buffer);
         pack_entry_str(buffer, "state", state_of(node, member->id));
     }
 }
@@ -274,19 +265,17 @@ static void pack_locations(const struct node *node, const struct preflist *list,
 void status_pack_locate(struct node *node, struct bytes bucket, struct bytes key,
                         struct buffer *buffer)
 {
-    uint64_t position = ring_position(node->layout->parameters.ring_seed, bucket, key);
-    unsigned partition = layout_partition(node->layout, position);
-    struct preflist list;
+    struct place place;
 
-    layout_preflist(node->layout, partition, &list);
+    cluster_place(&node->cluster, bucket, key, &place);
     pack_map(buffer, 5);
-    pack_entry_uint(buffer, "partition", partition);
-    pack_entry_uint(buffer, "position", position);
+    pack_entry_uint(buffer, "partition", place.partition);
+    pack_entry_uint(buffer, "position", place.position);
     pack_str(buffer, "owners");
-    pack_locations(node, &list, partition, 0, list.owner_count, buffer);
+    pack_locations(node, &place, 0, place.list.owner_count, buffer);
     pack_str(buffer, "fallbacks");
-    pack_locations(node, &list, partition, list.owner_count, list.count, buffer);
-    pack_entry_uint(buffer, "layout", node->layout->digest);
+    pack_locations(node, &place, place.list.owner_count, place.list.count, buffer);
+    pack_entry_uint(buffer, "layout", node->cluster.layout->digest);
 }
 
 static void pack_owner_table(const struct layout *layout, struct buffer *buffer)
@@ -304,7 +293,7 @@ static void pack_owner_table(const struct layout *layout, struct buffer *buffer)
 /* The port of each loop: partition p is the business of loop p modulo their number. */
 static void pack_loops(const struct node *node, uint64_t id, struct buffer *buffer)
 {
-    const struct known *known = membership_find(node, id);
+    const struct cluster_member *known = cluster_find(&node->cluster, id);
     const char *colon = known ? strrchr(known->meta.client, ':') : NULL;
     uint64_t port = colon ? strtoul(colon + 1, NULL, 10) : 0;
 
@@ -316,7 +305,7 @@ static void pack_loops(const struct node *node, uint64_t id, struct buffer *buff
 
 void status_pack_layout(struct node *node, struct buffer *buffer)
 {
-    const struct layout *layout = node->layout;
+    const struct layout *layout = node->cluster.layout;
 
     pack_map(buffer, 8);
     pack_entry_uint(buffer, "version", layout->version);
@@ -344,15 +333,15 @@ void status_pack_layout(struct node *node, struct buffer *buffer)
     pack_owner_table(layout, buffer);
 }
 
-static bool routed_around(const struct node *node, const struct node_share *share, uint64_t id)
+static bool routed_around(const struct node *node, const struct loop_status *sum, uint64_t id)
 {
-    int index = node->layout ? layout_find(node->layout, id) : -1;
+    int index = node->cluster.layout ? layout_find(node->cluster.layout, id) : -1;
 
-    if (id == node->config.node_id)
+    if (id == node->env.config.node_id)
         return false;
     if (index < 0)
-        return !peer_usable(peer_of(node, id));
-    return share->routed_around[index / 64] & UINT64_C(1) << (index % 64);
+        return !peer_usable(peer_of(&node->peers, id));
+    return sum->routed_around[index / 64] & UINT64_C(1) << (index % 64);
 }
 
 static void pack_wall(struct peer_wall wall, struct buffer *buffer)
@@ -365,12 +354,12 @@ static void pack_wall(struct peer_wall wall, struct buffer *buffer)
     pack_entry_bool(buffer, "clock_differs", wall.differs);
 }
 
-static void pack_member(const struct node *node, const struct node_share *share,
-                        const struct known *member, struct buffer *buffer)
+static void pack_member(const struct node *node, const struct loop_status *sum,
+                        const struct cluster_member *member, struct buffer *buffer)
 {
     const struct member_meta *meta = &member->meta;
-    const struct peer *peer = peer_of(node, member->id);
-    const struct known *self = membership_find(node, node->config.node_id);
+    const struct peer *peer = peer_of(&node->peers, member->id);
+    const struct cluster_member *self = cluster_find(&node->cluster, node->env.config.node_id);
     char address[ADDRESS_TEXT_SIZE] = "";
 
     if (member->address.port != 0)
@@ -384,14 +373,14 @@ static void pack_member(const struct node *node, const struct node_share *share,
     pack_entry_str(buffer, "address", meta->client);
     pack_entry_str(buffer, "node_address", address);
     pack_entry_str(buffer, "state", state_of(node, member->id));
-    pack_entry_bool(buffer, "stray", membership_is_stray(node, member->id));
+    pack_entry_bool(buffer, "stray", cluster_is_stray(&node->cluster, member->id));
     pack_entry_uint(buffer, "incarnation", member->incarnation);
-    pack_entry_bool(buffer, "routed_around", routed_around(node, share, member->id));
-    pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(node, peer) : 0);
+    pack_entry_bool(buffer, "routed_around", routed_around(node, sum, member->id));
+    pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(&node->peers, peer) : 0);
     pack_wall(peer_wall(peer), buffer); /* 2 */
     pack_entry_uint(buffer, "layout", meta->layout_digest);
     pack_entry_bool(buffer, "catching_up", meta->flags & MEMBER_CATCHING_UP);
-    survey_pack_member(node, member->id, buffer); /* 2 */
+    survey_pack_member(&node->background, member->id, buffer); /* 2 */
     pack_differs(self && member->has_meta ? member_differs(&self->meta, meta) : 0, buffer);
     status_pack_keys(meta->key_ids, meta->key_count, buffer);
     pack_entry_str(buffer, "refusal", peer ? peer->interactive.refusal : "");
@@ -400,40 +389,42 @@ static void pack_member(const struct node *node, const struct node_share *share,
 /* Of the layout, but not heard of since this node started: who is down is a member all the same. */
 static bool is_unseen(const struct node *node, const struct layout_member *member)
 {
-    return !member->removed && member->id != node->config.node_id &&
-           !membership_find(node, member->id);
+    return !member->removed && member->id != node->env.config.node_id &&
+           !cluster_find(&node->cluster, member->id);
 }
 
 /* Who was not heard of, or has not said who it is, is called what the layout calls it. */
-static void pack_known(const struct node *node, const struct node_share *share, struct known known,
-                       struct buffer *buffer)
+static void pack_known(const struct node *node, const struct loop_status *sum,
+                       struct cluster_member known, struct buffer *buffer)
 {
-    int at = node->layout ? layout_find(node->layout, known.id) : -1;
+    int at = node->cluster.layout ? layout_find(node->cluster.layout, known.id) : -1;
 
     if (!known.has_meta && at >= 0) {
-        const struct layout_member *member = &node->layout->members[at];
+        const struct layout_member *member = &node->cluster.layout->members[at];
 
         known.meta.weight = member->weight;
         memcpy(known.meta.name, member->name, sizeof(known.meta.name));
         memcpy(known.meta.zone, member->zone, sizeof(known.meta.zone));
     }
-    pack_member(node, share, &known, buffer);
+    pack_member(node, sum, &known, buffer);
 }
 
-static void pack_members(const struct node *node, const struct node_share *share,
+static void pack_members(const struct node *node, const struct loop_status *sum,
                          struct buffer *buffer)
 {
-    unsigned layout_count = node->layout ? node->layout->member_count : 0, unseen = 0;
+    unsigned layout_count = node->cluster.layout ? node->cluster.layout->member_count : 0,
+             unseen = 0;
 
     for (unsigned i = 0; i < layout_count; i++)
-        unseen += is_unseen(node, &node->layout->members[i]);
+        unseen += is_unseen(node, &node->cluster.layout->members[i]);
     pack_str(buffer, "members");
-    pack_array(buffer, node->known_count + unseen);
-    for (unsigned i = 0; i < node->known_count; i++)
-        pack_known(node, share, node->known[i], buffer);
+    pack_array(buffer, node->cluster.member_count + unseen);
+    for (unsigned i = 0; i < node->cluster.member_count; i++)
+        pack_known(node, sum, node->cluster.members[i], buffer);
     for (unsigned i = 0; i < layout_count; i++)
-        if (is_unseen(node, &node->layout->members[i]))
-            pack_known(node, share, (struct known){.id = node->layout->members[i].id}, buffer);
+        if (is_unseen(node, &node->cluster.layout->members[i]))
+            pack_known(node, sum,
+                       (struct cluster_member){.id = node->cluster.layout->members[i].id}, buffer);
 }
 
 static void pack_refused(const struct node *node, struct buffer *buffer)
@@ -445,14 +436,14 @@ static void pack_refused(const struct node *node, struct buffer *buffer)
         pack_nil(buffer);
         return;
     }
-    address_text(&node->refused.address, address);
+    address_text(&node->cluster.refused.address, address);
     pack_map(buffer, 3);
     pack_entry_str(buffer, "address", address);
-    pack_entry_str(buffer, "reason", node->refused.why);
-    pack_entry_uint(buffer, "ago_ms", node->now_ms - node->refused.at_ms);
+    pack_entry_str(buffer, "reason", node->cluster.refused.why);
+    pack_entry_uint(buffer, "ago_ms", node->env.now_ms - node->cluster.refused.at_ms);
 }
 
-static void pack_counters(const struct node_share *c, struct buffer *buffer)
+static void pack_counters(const struct loop_status *c, struct buffer *buffer)
 {
     const struct {
         const char *name;
@@ -468,30 +459,30 @@ static void pack_counters(const struct node_share *c, struct buffer *buffer)
         pack_entry_uint(buffer, counters[i].name, counters[i].value);
 }
 
-static void pack_store(const struct node_share *share, struct buffer *buffer)
+static void pack_store(const struct loop_status *sum, struct buffer *buffer)
 {
-    pack_entry_uint(buffer, "keys", share->keys);
-    pack_entry_uint(buffer, "bytes", share->live_bytes);
-    pack_entry_uint(buffer, "hints_pending", share->kept);
-    pack_entry_uint(buffer, "log_bytes", share->log_bytes);
-    pack_entry_uint(buffer, "segments", share->segments);
-    pack_entry_uint(buffer, "unreadable_keys", share->unreadable);
-    pack_entry_uint(buffer, "corrupt_bytes", share->corrupt_bytes);
+    pack_entry_uint(buffer, "keys", sum->keys);
+    pack_entry_uint(buffer, "bytes", sum->live_bytes);
+    pack_entry_uint(buffer, "hints_pending", sum->hints);
+    pack_entry_uint(buffer, "log_bytes", sum->log_bytes);
+    pack_entry_uint(buffer, "segments", sum->segments);
+    pack_entry_uint(buffer, "unreadable_keys", sum->unreadable_keys);
+    pack_entry_uint(buffer, "corrupt_bytes", sum->corrupt_bytes);
 }
 
 static void pack_layout_summary(const struct node *node, struct buffer *buffer)
 {
     pack_str(buffer, "layout");
-    if (!node->layout) {
+    if (!node->cluster.layout) {
         pack_nil(buffer);
         return;
     }
     pack_map(buffer, 5);
-    pack_entry_uint(buffer, "version", node->layout->version);
-    pack_entry_uint(buffer, "digest", node->layout->digest);
-    pack_entry_uint(buffer, "partitions", node->layout->parameters.partitions);
-    pack_entry_uint(buffer, "n_max", node->layout->parameters.n_max);
-    pack_entry_bool(buffer, "zones_shared", node->layout->zones_shared);
+    pack_entry_uint(buffer, "version", node->cluster.layout->version);
+    pack_entry_uint(buffer, "digest", node->cluster.layout->digest);
+    pack_entry_uint(buffer, "partitions", node->cluster.layout->parameters.partitions);
+    pack_entry_uint(buffer, "n_max", node->cluster.layout->parameters.n_max);
+    pack_entry_bool(buffer, "zones_shared", node->cluster.layout->zones_shared);
 }
 
 /* What must fit when nodes of two versions meet. */
@@ -509,44 +500,43 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
 {
     static const char *const phases[] = {"opening", "joining", "serving", "stopping", "stopping"};
     char waiting[NODE_ERROR_SIZE];
-    const struct survey_copies copies = survey_copies(node);
-    struct node_share share;
+    struct loop_status sum;
 
-    siblings_sum(node, &share);
+    loops_sum(node, &sum);
     observe_waiting(node, waiting);
     pack_map(buffer, 39);
-    pack_entry_str(buffer, "node", node->config.name);
-    pack_entry_str(buffer, "zone", node->config.zone);
-    pack_entry_uint(buffer, "id", node->config.node_id);
+    pack_entry_str(buffer, "node", node->env.config.name);
+    pack_entry_str(buffer, "zone", node->env.config.zone);
+    pack_entry_uint(buffer, "id", node->env.config.node_id);
     pack_cluster(node, buffer);
     pack_entry_str(buffer, "version", SHOAL_VERSION);
     pack_versions(buffer);
-    pack_entry_str(buffer, "state", phases[node->phase]);
+    pack_entry_str(buffer, "state", phases[node->env.phase]);
     pack_entry_text(buffer, "waiting_for", waiting);
-    pack_entry_bool(buffer, "alone", node->alone);
+    pack_entry_bool(buffer, "alone", node->peers.alone);
     pack_refused(node, buffer);
-    pack_entry_uint(buffer, "uptime_ms", node->now_ms - node->started_ms);
-    pack_entry_uint(buffer, "incarnation", node->incarnation);
+    pack_entry_uint(buffer, "uptime_ms", node->env.now_ms - node->env.started_ms);
+    pack_entry_uint(buffer, "incarnation", node->env.incarnation);
     /* Its digest: the id itself seeds checksums that clients must not be able to forge. */
     pack_entry_uint(buffer, "store_id",
-                    digest64(bytes_of(&node->store_id, sizeof(node->store_id))));
-    pack_entry_bool(buffer, "insecure", node->config.cluster_key == NULL);
-    pack_entry_text(buffer, "tokens_error", node->tokens_error);
-    pack_store(&share, buffer); /* 7 */
-    pack_entry_text(buffer, "catching_up", share.catching_up);
-    pack_entry_uint(buffer, "partitions_degraded", copies.partitions_degraded);
-    pack_entry_uint(buffer, "partitions_below_quorum", copies.partitions_below_quorum);
-    pack_entry_bool(buffer, "disk_failed", share.disk_failed);
-    pack_entry_bool(buffer, "disk_full", share.disk_full);
-    pack_entry_uint(buffer, "requests", share.requests);
-    pack_entry_uint(buffer, "inflight_bytes", share.inflight_bytes);
-    pack_entry_uint(buffer, "memory_bytes", share.memory_bytes);
-    pack_entry_uint(buffer, "memory_max", node->config.memory_max * node->config.loops);
-    pack_entry_uint(buffer, "loops", node->config.loops);
-    pack_counters(&share, buffer);
+                    digest64(bytes_of(&node->env.store_id, sizeof(node->env.store_id))));
+    pack_entry_bool(buffer, "insecure", node->env.config.cluster_key == NULL);
+    pack_entry_text(buffer, "tokens_error", node->clients.tokens_error);
+    pack_store(&sum, buffer); /* 7 */
+    pack_entry_text(buffer, "catching_up", sum.catching_up);
+    pack_entry_uint(buffer, "partitions_degraded", sum.copies.partitions_degraded);
+    pack_entry_uint(buffer, "partitions_below_quorum", sum.copies.partitions_below_quorum);
+    pack_entry_bool(buffer, "disk_failed", sum.disk_failed);
+    pack_entry_bool(buffer, "disk_full", sum.floor >= STORE_FLOOR_CLIENT);
+    pack_entry_uint(buffer, "requests", sum.requests);
+    pack_entry_uint(buffer, "inflight_bytes", sum.request_bytes);
+    pack_entry_uint(buffer, "memory_bytes", sum.memory_bytes);
+    pack_entry_uint(buffer, "memory_max", node->env.config.memory_max * node->env.config.loops);
+    pack_entry_uint(buffer, "loops", node->env.config.loops);
+    pack_counters(&sum, buffer);
     pack_layout_summary(node, buffer);
-    pack_entry_bool(buffer, "machine_crashed", share.machine_crashed);
-    pack_members(node, &share, buffer);
+    pack_entry_bool(buffer, "machine_crashed", sum.machine_crashed);
+    pack_members(node, &sum, buffer);
     pack_limits(node, buffer);
     pack_defaults(node, token, buffer);
 }

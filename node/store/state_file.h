@@ -4,7 +4,7 @@
 #pragma once
 
 #include "node/base/small_file.h"
-#include "node/node.h"
+#include "node/store/store.h"
 
 enum { STORE_BOOT_SIZE = 64 };
 #define STORE_STATE_MAGIC UINT64_C(0x3165746174737331) /* "1sstate1" */

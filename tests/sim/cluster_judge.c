@@ -37,9 +37,9 @@ static struct tree_sum partition_sum(const struct sim_cluster *cluster, const st
 static struct tree_sum running_sum(const struct sim_cluster *cluster, unsigned node,
                                    unsigned partition)
 {
-    return partition_sum(cluster,
-                         driver_part_of(&cluster->driver.machines[node], partition)->node->store,
-                         partition);
+    return partition_sum(
+        cluster, driver_part_of(&cluster->driver.machines[node], partition)->node->replica.store,
+        partition);
 }
 
 /* --- healing -------------------------------------------------------------------------------- */
@@ -49,7 +49,7 @@ static uint64_t key_hash(const struct sim_cluster *cluster, unsigned node, unsig
 {
     const struct store_key at = store_key_of(cluster, key);
     const struct driver_part *part = driver_part_of(&cluster->driver.machines[node], at.partition);
-    const struct tree_source source = store_tree_source(part->node->store);
+    const struct tree_source source = store_tree_source(part->node->replica.store);
 
     return source.sum(source.context, (struct tree_range){at.position, 64}).hash;
 }
@@ -80,14 +80,14 @@ static bool owners_agree(const struct sim_cluster *cluster, unsigned key)
 static bool catching_up(const struct machine *machine)
 {
     for (unsigned loop = 0; loop < machine->loops; loop++)
-        if (machine->parts[MACHINE_LOOP + loop].node->catching_up)
+        if (machine->parts[MACHINE_LOOP + loop].node->replica.catching_up)
             return true;
     return false;
 }
 
 static bool connected(const struct machine *from, const struct machine *to)
 {
-    return from == to || peer_usable(peer_find(from->parts[MACHINE_LOOP].node, to->id, 0));
+    return from == to || peer_usable(peer_find(&from->parts[MACHINE_LOOP].node->peers, to->id, 0));
 }
 
 /* What the faults have left undone, apart from the data; NULL: nothing. */

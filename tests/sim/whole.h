@@ -7,6 +7,7 @@
 
 #include "node/base/loop_message.h"
 #include "node/control/control.h"
+#include "node/node.h"
 
 struct whole {
     struct control *control; /* NULL: with another loop */

@@ -2,6 +2,7 @@
  *
  * The two links that a node dials to each peer: large copies come home on a slow network, and
  * nobody else waits for them. */
+#include "node/peers/peers.h"
 #include "repair/handoff.h"
 #include "tests/sim/node_fixture.h"
 
@@ -292,7 +293,7 @@ static void test_a_link_lives_as_long_as_what_it_carries_may_take(void **state)
     node_rig_run(&f->rig, 100);
     put_siblings(f, keys[0], 8);
     put_siblings(f, keys[1], 3);
-    f->rig.bytes_per_ms = HANDOFF_BYTES_PER_MS;
+    f->rig.bytes_per_ms = SLOWEST_BYTES_PER_MS;
     node_rig_start(&f->rig, AWAY);
     node_rig_run(&f->rig, 5000);
     bulk = find_link(f, 1);

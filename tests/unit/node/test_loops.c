@@ -359,7 +359,7 @@ static void test_a_loop_that_is_not_ready_says_so(void **state)
 static void test_a_peers_request_never_hops(void **state)
 {
     struct fixture *f = *state;
-    struct link link = {.id = 5, .greeted = true};
+    const uint64_t link = 5;
     struct rpc_request request = {
         .method = RPC_PUT, .bucket = bytes_of_string("b"), .value = bytes_of_string("v")};
     char key[16];
@@ -381,9 +381,9 @@ static void test_a_peers_request_never_hops(void **state)
         rpc_request_encode(&request, &bytes);
         message.payload = buffer_bytes(&bytes);
         f->forwarded = MESSAGE_OVERLOADED;
-        f->nodes[loop]->effects = &effects;
-        requests_forward(f->nodes[loop], &link, &message);
-        f->nodes[loop]->effects = NULL;
+        f->nodes[loop]->env.effects = &effects;
+        requests_begin_forwarded(&f->nodes[loop]->requests, link, &message);
+        f->nodes[loop]->env.effects = NULL;
         take_effects(f, MACHINE_LOOP + loop, &effects);
         run(f, 20);
         assert_int_equal(f->forwarded, loop == 1 ? MESSAGE_DONE : MESSAGE_NOT_READY);
@@ -417,7 +417,7 @@ static void test_every_loop_tells_the_sum_of_all(void **state)
     told = f->shares;
     run(f, 1000); /* nothing new, nothing told */
     assert_int_equal(f->shares, told);
-    f->nodes[2]->machine_crashed = true;
+    f->nodes[2]->replica.machine_crashed = true;
     run(f, 100);
     assert_int_equal(f->shares, told + LOOPS - 1);
 }
@@ -439,7 +439,7 @@ static void test_no_link_before_the_incarnation_is_known(void **state)
     settle(f);
     assert_true(f->begun_incarnation > UINT64_C(9) << 20);
     for (unsigned i = 0; i < LOOPS; i++) {
-        assert_int_equal(f->nodes[i]->incarnation, f->begun_incarnation);
+        assert_int_equal(f->nodes[i]->env.incarnation, f->begun_incarnation);
         step(f, MACHINE_LOOP + i, &up);
     }
     assert_int_equal(f->link_closes, LOOPS);

@@ -241,10 +241,10 @@ static void test_names_that_cannot_be_read_break_nothing_that_is_shown(void **st
 
     form(f, 3, 3);
     node = f->rig.machines[0].node;
-    memcpy(node->layout->members[1].name, "b\xff", 3);
-    memcpy(node->layout->members[2].name, "b\xfe", 3);
+    memcpy(node->cluster.layout->members[1].name, "b\xff", 3);
+    memcpy(node->cluster.layout->members[2].name, "b\xfe", 3);
     check(f, 0, "shoal_peer_routed_around{peer=\"b?\"}", 0);
-    memcpy(node->known[1].meta.name, "b\xff", 3);
+    memcpy(node->cluster.members[1].meta.name, "b\xff", 3);
     request = node_rig_status(&f->rig, 0);
     assert_string_equal(code(f, request), "");
     status = buffer_bytes(&f->rig.answers[request].bytes);

@@ -65,7 +65,7 @@ static void test_a_node_that_lost_all_learns_its_layout(void **state)
     f->rig.cut[1][2] = false;
     node_rig_run(&f->rig, FORM_MS);
     assert_true(node_serving(f->rig.machines[1].node));
-    assert_int_equal(f->rig.machines[1].node->layout->member_count, 3);
+    assert_int_equal(f->rig.machines[1].node->cluster.layout->member_count, 3);
 }
 
 /* Before it has asked for the layout it cannot know whether that leaves it out. */
@@ -93,7 +93,7 @@ static void test_a_store_is_served_under_the_layout_that_filled_it(void **state)
     node_rig_start(&f->rig, 0);
     node_rig_run(&f->rig, FORM_MS);
     assert_true(node_serving(f->rig.machines[0].node));
-    assert_int_equal(f->rig.machines[0].node->layout->member_count, 3);
+    assert_int_equal(f->rig.machines[0].node->cluster.layout->member_count, 3);
 }
 
 /* A peer of a later version may have said it. */

@@ -16,7 +16,7 @@ static struct node *node_of(struct fixture *f, unsigned machine)
 
 static struct tree_sum root_of(struct fixture *f, unsigned machine)
 {
-    const struct tree_source source = store_tree_source(node_of(f, machine)->store);
+    const struct tree_source source = store_tree_source(node_of(f, machine)->replica.store);
 
     return source.sum(source.context, (struct tree_range){0});
 }
@@ -64,7 +64,7 @@ static void wipe_node(struct fixture *f, unsigned machine)
 
 static void assert_whole(struct fixture *f, unsigned machine)
 {
-    assert_false(node_of(f, machine)->catching_up);
+    assert_false(node_of(f, machine)->replica.catching_up);
     assert_int_equal(root_of(f, machine).hash, root_of(f, 0).hash);
 }
 
@@ -76,8 +76,8 @@ static void test_a_returning_node_gets_the_deletes_that_it_missed(void **state)
     write_all(f, NULL);
     start_node(f, 2);
     assert_whole(f, 2);
-    assert_int_equal(node_of(f, 2)->counters.repair_records, KEYS);
-    assert_int_equal(node_of(f, 0)->counters.repair_records, 0);
+    assert_int_equal(node_of(f, 2)->env.counters.repair_records, KEYS);
+    assert_int_equal(node_of(f, 0)->env.counters.repair_records, 0);
 }
 
 static void test_a_returning_node_votes_and_is_asked_last(void **state)
@@ -91,7 +91,7 @@ static void test_a_returning_node_votes_and_is_asked_last(void **state)
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, "k1", NULL)), "");
     set_quorum(f, RPC_OPTION_R, 1);
     assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 1, "k1", &f->options)), 0);
-    assert_int_equal(node_of(f, 1)->counters.operations[METRICS_READ][MESSAGE_DONE], 0);
+    assert_int_equal(node_of(f, 1)->env.counters.operations[METRICS_READ][MESSAGE_DONE], 0);
     set_quorum(f, RPC_OPTION_PR, 3);
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, "k1", &f->options)), "");
 }
@@ -105,14 +105,14 @@ static void test_a_wiped_node_gets_its_own_partitions_and_stays_whole(void **sta
     wipe_node(f, 2);
     assert_in_range(before.count, 1, KEYS - 1);
     assert_int_equal(root_of(f, 2).hash, before.hash);
-    tree_bytes = node_of(f, 2)->counters.repair_tree_bytes;
+    tree_bytes = node_of(f, 2)->env.counters.repair_tree_bytes;
     node_rig_run(&f->rig, REPAIR_INTERVAL_MS);
-    assert_in_range(node_of(f, 2)->counters.repair_tree_bytes - tree_bytes, 1,
+    assert_in_range(node_of(f, 2)->env.counters.repair_tree_bytes - tree_bytes, 1,
                     100); /* roots only */
     kill_node(f, 2);
     f->rig.no_exchange = true;
     start_node(f, 2);
-    assert_false(node_of(f, 2)->catching_up);
+    assert_false(node_of(f, 2)->replica.catching_up);
 }
 
 static void test_partitions_vote_that_do_not_need_a_dead_owner(void **state)
@@ -168,7 +168,8 @@ static void test_a_recovery_is_persisted_only_when_its_records_are(void **state)
 
     f->rig.machines[2].writes_stall = true;
     wipe_node(f, 2);
-    assert_true(repair_all_vote(node_of(f, 2)->repair) && node_of(f, 2)->catching_up);
+    assert_true(repair_all_vote(node_of(f, 2)->replica.repair) &&
+                node_of(f, 2)->replica.catching_up);
     f->rig.machines[2].writes_stall = false;
     node_rig_release(&f->rig);
     node_rig_run(&f->rig, 500);
@@ -182,7 +183,7 @@ static void test_an_owner_whose_disk_refuses_to_read_is_not_counted_as_compared(
     f->rig.machines[0].reads_fail = f->rig.machines[1].reads_fail = true;
     wipe_node(f, 2);
     node_rig_run(&f->rig, 60000);
-    assert_true(node_of(f, 2)->catching_up);
+    assert_true(node_of(f, 2)->replica.catching_up);
 }
 
 static void test_a_node_on_an_old_copy_of_its_data_directory_loses_its_votes(void **state)
@@ -202,7 +203,7 @@ static void test_a_node_on_an_old_copy_of_its_data_directory_loses_its_votes(voi
     f->rig.machines[2].disk = *old;
     f->rig.no_exchange = true;
     start_node(f, 2);
-    assert_true(node_of(f, 2)->catching_up);
+    assert_true(node_of(f, 2)->replica.catching_up);
     f->rig.no_exchange = false;
     node_rig_run(&f->rig, 20000);
     assert_whole(f, 2);
@@ -227,7 +228,7 @@ static void test_damaged_records_are_replaced_once_all_owners_answer(void **stat
     struct fixture *f = damaged_twice(state);
 
     start_node(f, 1);
-    assert_false(node_of(f, 1)->catching_up);
+    assert_false(node_of(f, 1)->replica.catching_up);
     assert_int_equal(node_rig_number(&f->rig, node_rig_status(&f->rig, 1), "unreadable_keys", NULL),
                      1);
     start_node(f, 2);
@@ -253,7 +254,7 @@ test_a_replaced_record_costs_its_partition_the_vote_until_all_were_compared(void
     start_node(f, 2);
     start_node(f, 1);
     node_rig_run(&f->rig, 20000);
-    repair_status(node_of(f, 1)->repair, &status);
+    repair_status(node_of(f, 1)->replica.repair, &status);
     assert_int_equal(status.recovering, 1);
     assert_int_equal(root_of(f, 1).hash, root_of(f, 0).hash);
 }

@@ -192,7 +192,7 @@ static void remember_chosen_id(struct fixture *f, const char *mine, const char *
     struct recent_put put = {0}; /* as an older coordinator stores it */
 
     memcpy(put.id.bytes, &low, sizeof(low));
-    recent_add(f->rig.machines[0].node->recent, from, &put, f->rig.now_ms);
+    recent_add(f->rig.machines[0].node->replica.recent, from, &put, f->rig.now_ms);
 }
 
 static void test_no_request_id_makes_a_node_forget_the_puts_of_another_key(void **state)
@@ -209,7 +209,7 @@ static void test_no_request_id_makes_a_node_forget_the_puts_of_another_key(void 
 /* As two minutes and many other puts do. */
 static void forget_recent_puts(struct fixture *f, unsigned machine)
 {
-    struct recent *recent = f->rig.machines[machine].node->recent;
+    struct recent *recent = f->rig.machines[machine].node->replica.recent;
 
     for (uint32_t i = 0; i < 2 * RECENT_TABLE_IDS; i++)
         recent_add(recent, i, &(struct recent_put){.id = f->options.request_id},
@@ -450,7 +450,7 @@ static void test_an_owner_vouches_for_no_put_that_its_answer_lacks(void **state)
     node_rig_run(&f->rig, 500); /* it is on disk only */
     f->rig.machines[1].reads_stall = true;
     say(f, 0, 1, &read);
-    recent_add(f->rig.machines[1].node->recent,
+    recent_add(f->rig.machines[1].node->replica.recent,
                ring_position(layout->parameters.ring_seed, read.bucket, read.key),
                &(struct recent_put){.id = read.request_id}, f->rig.now_ms);
     f->rig.machines[1].reads_stall = false;

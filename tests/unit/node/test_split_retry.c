@@ -235,7 +235,7 @@ static void test_a_retry_does_not_revive_a_put_that_an_older_node_stored(void **
     struct request_id id;
 
     write_at(f, 0, "milk", 0, 0);
-    id = f->rig.machines[0].node->changed.versions[0].request_id;
+    id = f->rig.machines[0].node->requests.changed.versions[0].request_id;
     write_at(f, 1, NULL, 0, 0);
     choose(f, 1, RETRY);
     f->options.request_id = id;

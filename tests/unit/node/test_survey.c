@@ -22,7 +22,7 @@ static int64_t shown(struct fixture *f, unsigned machine, const char *key)
     const msgpack_object *report;
 
     pack_map(&packed, 2);
-    survey_pack_member(node_of(f, 0), node_rig_id(machine), &packed);
+    survey_pack_member(&node_of(f, 0)->background, node_rig_id(machine), &packed);
     assert_true(unpack(&unpacked, buffer_bytes(&packed), &scan_answer));
     report = unpack_find(&unpacked.root, "repair");
     return report->type == MSGPACK_OBJECT_NIL ? -1 : (int64_t)unpack_find(report, key)->via.u64;
@@ -62,8 +62,8 @@ static void assert_keys(struct fixture *f, uint64_t degraded, uint64_t below_quo
 {
     for (unsigned i = 0; i < f->rig.count; i++) {
         if (node_of(f, i)) {
-            degraded -= survey_copies(node_of(f, i)).keys_degraded;
-            below_quorum -= survey_copies(node_of(f, i)).keys_below_quorum;
+            degraded -= node_of(f, i)->background.survey.own.copies.keys_degraded;
+            below_quorum -= node_of(f, i)->background.survey.own.copies.keys_below_quorum;
         }
     }
     assert_int_equal(degraded, 0);
@@ -96,11 +96,12 @@ static void test_copies_are_counted_by_partition(void **state)
     restart(f, 2, true); /* it recovers the partitions that machine 3 does not own */
     node_rig_run(&f->rig, SOON_MS);
     assert_in_range(shown(f, 2, "behind"), 1, shown(f, 2, "partitions") - 1);
-    assert_int_equal(survey_copies(node_of(f, 0)).partitions_degraded, owned);
-    assert_int_equal(survey_copies(node_of(f, 0)).partitions_below_quorum, shown(f, 2, "behind"));
+    assert_int_equal(node_of(f, 0)->background.survey.own.copies.partitions_degraded, owned);
+    assert_int_equal(node_of(f, 0)->background.survey.own.copies.partitions_below_quorum,
+                     shown(f, 2, "behind"));
     node_rig_start(&f->rig, 3);
     node_rig_run(&f->rig, SOON_MS + 2000);
-    assert_int_equal(survey_copies(node_of(f, 0)).partitions_degraded, 0);
+    assert_int_equal(node_of(f, 0)->background.survey.own.copies.partitions_degraded, 0);
 }
 
 static void test_a_disk_too_full_for_copies_degrades_its_partitions(void **state)
@@ -108,11 +109,11 @@ static void test_a_disk_too_full_for_copies_degrades_its_partitions(void **state
     struct fixture *f = filled(state, 3, 3);
     const uint64_t percent = UINT64_C(1) << 30;
 
-    store_set_space(node_of(f, 2)->store, 0, 100 * percent);
+    store_set_space(node_of(f, 2)->replica.store, 0, 100 * percent);
     node_rig_run(&f->rig, 10000 + SOON_MS); /* members report every 10 s */
     assert_int_equal(shown(f, 2, "stalled_loops"), 1);
     assert_keys(f, KEYS, 0);
-    store_set_space(node_of(f, 2)->store, 4 * percent, 100 * percent);
+    store_set_space(node_of(f, 2)->replica.store, 4 * percent, 100 * percent);
     node_rig_run(&f->rig, SOON_MS);
     assert_int_equal(shown(f, 2, "stalled_loops"), 0);
     assert_keys(f, 0, 0);
@@ -125,14 +126,14 @@ static void test_the_degraded_count_follows_a_report_at_once(void **state)
     for (unsigned phase_ms = 0; phase_ms < 1000; phase_ms += 250) {
         node_rig_kill(&f->rig, 2);
         node_rig_run(&f->rig, SOON_MS + phase_ms);
-        assert_true(survey_copies(node_of(f, 0)).partitions_degraded > 0);
+        assert_true(node_of(f, 0)->background.survey.own.copies.partitions_degraded > 0);
         node_rig_start(&f->rig, 2);
         for (unsigned ms = 0; shown(f, 2, "behind") != 0; ms += 10) {
             assert_true(ms < 2 * SOON_MS);
             node_rig_run(&f->rig, 10);
         }
         node_rig_run(&f->rig, 60); /* one tick */
-        assert_int_equal(survey_copies(node_of(f, 0)).partitions_degraded, 0);
+        assert_int_equal(node_of(f, 0)->background.survey.own.copies.partitions_degraded, 0);
     }
 }
 
@@ -185,7 +186,7 @@ static void test_a_peer_without_shared_partitions_is_not_asked_last_for_ever(voi
     struct fixture *f = filled(state, 2, 1);
 
     restart(f, 1, false);
-    assert_false(peer_of(node_of(f, 0), node_rig_id(1))->behind);
+    assert_false(peer_of(&node_of(f, 0)->peers, node_rig_id(1))->behind);
 }
 
 static void test_a_report_may_have_later_fields_but_not_be_cut(void **state)

@@ -68,13 +68,10 @@ static void test_a_slow_node_takes_the_least_and_failures_are_no_service(void **
 
 static void test_a_refusal_is_remembered_for_a_window(void **state)
 {
-    struct overload overload = {.least = LEAST};
-
     (void)state;
-    assert_false(overload_refused_lately(&overload, 1));
-    overload_refused(&overload, 1000 * MS);
-    assert_true(overload_refused_lately(&overload, 1000 * MS + OVERLOAD_WINDOW_US - 1));
-    assert_false(overload_refused_lately(&overload, 1000 * MS + OVERLOAD_WINDOW_US));
+    assert_false(overload_refused_lately(0, 1));
+    assert_true(overload_refused_lately(1000 * MS, 1000 * MS + OVERLOAD_WINDOW_US - 1));
+    assert_false(overload_refused_lately(1000 * MS, 1000 * MS + OVERLOAD_WINDOW_US));
 }
 
 int main(void)

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The small parts of a node: timers, map, recent request ids. */
+ * The small parts of a node: timers, map, latencies. */
 #include "node/base/latency.h"
 #include "node/base/map.h"
 #include "node/base/timers.h"
-#include "node/replica/recent.h"
 #include "proto/prng.h"
 
 #include <setjmp.h>
@@ -76,46 +75,6 @@ static void test_map_agrees_with_an_array(void **state)
     map_fini(&map);
 }
 
-static struct request_id numbered(uint32_t number)
-{
-    struct request_id id = {{0}};
-
-    memcpy(id.bytes, &number, sizeof(number));
-    id.bytes[15] = 9;
-    return id;
-}
-
-static void add_recent(struct recent *recent, uint32_t from, uint32_t to, uint64_t now_ms)
-{
-    for (uint32_t i = from; i < to; i++) {
-        struct recent_put put = {.id = numbered(i)};
-
-        recent_add(recent, i, &put, now_ms);
-    }
-}
-
-static void test_recent_ids_reach_back_for_a_minute_at_70000_a_second(void **state)
-{
-    struct recent *recent = recent_new((uint8_t[HASH_KEY_SIZE]){1});
-    struct request_id first = numbered(0);
-    uint32_t added = 0;
-    uint64_t memory;
-
-    (void)state;
-    for (uint64_t ms = 0; ms < 60000; ms += 100, added += 7000)
-        add_recent(recent, added, added + 7000, ms);
-    assert_true(recent_has(recent, 0, &first));
-    assert_false(recent_has(recent, 1, &first)); /* of another key */
-    memory = recent_memory(recent);
-    assert_true(memory >= (uint64_t)added * sizeof(uint64_t));
-    add_recent(recent, added, added + 2 * RECENT_TABLE_IDS, 60000 + RECENT_MS);
-    assert_false(recent_has(recent, 0, &first)); /* and its memory was given back */
-    assert_true(recent_memory(recent) < memory / 8);
-    first = numbered(added - 1);
-    assert_true(recent_has(recent, added - 1, &first));
-    recent_free(recent);
-}
-
 static void test_p95_settles_where_one_sample_in_twenty_is_above(void **state)
 {
     struct latency latency = {0};
@@ -140,7 +99,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_timers_fire_in_order_whatever_was_moved_or_cancelled),
         cmocka_unit_test(test_map_agrees_with_an_array),
-        cmocka_unit_test(test_recent_ids_reach_back_for_a_minute_at_70000_a_second),
         cmocka_unit_test(test_p95_settles_where_one_sample_in_twenty_is_above),
     };
 

@@ -27,6 +27,21 @@ struct survey_report {
     uint64_t of[SURVEY_FIELDS];
 };
 
+/* A good copy is on an owner that answers and is not behind in that partition. */
+struct survey_copies {
+    uint64_t partitions_degraded, partitions_below_quorum; /* of the whole cluster */
+    uint64_t keys_degraded, keys_below_quorum; /* one owner counts the keys of each partition */
+};
+
+/* The last survey of one loop. */
+struct survey_share {
+    struct survey_report report;           /* without the ages, so that it rarely changes */
+    uint64_t behind_since_ms, compared_ms; /* as in struct repair_status */
+    struct survey_copies copies;
+    uint64_t demanded_ms; /* the last `repair` that this loop has begun */
+    uint64_t valid;       /* 0: the loop does not serve yet */
+};
+
 void survey_report_add(struct survey_report *sum, const struct survey_report *part);
 void survey_report_age(struct survey_report *report, uint64_t passed_ms);
 

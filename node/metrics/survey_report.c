@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/background/survey_report.h"
+#include "node/metrics/survey_report.h"
 
 static_assert(SURVEY_FIELDS <= 16, "a bit of the mask for each");
 

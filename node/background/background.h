@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Work that no client waits for: delivering hints, comparing with other owners, scrubbing the log
+ * and surveying the copies. The pure machines in repair/ decide what to do and how fast. This
+ * module owns the reads and calls that carry it out. node/node.c and receive_peer.c call it. */
+#pragma once
+
+#include "node/replica/replica.h"
+
+struct handoff_item;
+
+struct survey {
+    struct survey_share own;
+    struct buffer behind; /* a bit for each partition without a good copy here */
+    struct map told;      /* link: what the peer said in its last pong */
+    uint64_t taken_ms;
+    bool outdated;                          /* a peer has reported a change since */
+    uint64_t demanded_ms;                   /* the last `repair` that came to this loop */
+    uint64_t fetched_before, failed_before; /* the counters when it began */
+    uint64_t fetched_settled;               /* the counter before the present catch-up */
+    uint64_t settles_ms;
+};
+
+/* A `repair` that this loop passes on to another member. */
+struct survey_demand {
+    enum { SURVEY_DONE, SURVEY_WANTED, SURVEY_SENT, SURVEY_RUNNING } stage;
+    uint64_t link; /* on which it was sent */
+};
+
+/* Another member of the layout. */
+struct partner {
+    uint64_t links[LOOPS_MAX]; /* to those of its loops that repair/ knows to be up */
+    uint64_t hints_since_ms;   /* 0: no hints wait for it */
+    struct survey_demand demand;
+};
+
+struct background {
+    struct env *env;
+    const struct cluster *cluster;
+    struct peers *peers;
+    struct replica *replica;
+    const struct loop_status *loops; /* what the node's other loops said last */
+    struct partner *partners;        /* by index in the layout */
+    struct call *exchange_call;
+    struct repair_batch *batches;
+    struct map handoffs;    /* peer_key: struct handoff */
+    uint64_t hints_wake_ms; /* when a batch may be due; 0: none is */
+    uint64_t scrub_ms;      /* the scrub pauses until then */
+    struct survey survey;
+};
+
+void background_init(struct background *background, struct replica *replica,
+                     const struct loop_status *loops);
+void background_tick(struct background *background, uint64_t gap_ms); /* since the last tick */
+uint64_t background_wake_ms(const struct background *background);
+void background_wake(struct background *background);
+void background_fini(struct background *background);
+
+/* Messages of peers. A reply is NULL if its call was lost. */
+void anti_entropy_question(struct background *background, uint64_t link,
+                           const struct message *message);
+void anti_entropy_answer(struct background *background, struct peer *peer,
+                         const struct message *message);
+void hint_delivery_reply(struct background *background, struct handoff_item *item,
+                         const struct message *message);
+/* The payload for the pong, in env->scratch. */
+struct bytes survey_answer(struct background *background, const struct message *ping);
+void survey_pong(struct background *background, struct peer *peer, const struct message *pong);
+void survey_link_gone(struct background *background, uint64_t link);
+
+void survey_demand_all(struct background *background); /* the method `repair`; needs a layout */
+struct survey_report survey_of_loop(const struct background *background);
+/* Appends two entries to a member's map in `status`. */
+void survey_pack_member(const struct background *background, uint64_t id, struct buffer *buffer);

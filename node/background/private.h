@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the files of this folder share. */
+#pragma once
+
+#include "node/background/background.h"
+
+void anti_entropy_tick(struct background *background, uint64_t gap_ms);
+uint64_t anti_entropy_wake_ms(const struct background *background);
+void anti_entropy_wake(struct background *background);
+bool anti_entropy_reaches(const struct background *background, unsigned member, unsigned partition);
+void anti_entropy_fini(struct background *background);
+
+void hint_delivery_tick(struct background *background);
+uint64_t hint_delivery_wake_ms(const struct background *background);
+void hint_delivery_wake(struct background *background);
+void hint_delivery_fini(struct background *background);
+
+void survey_tick(struct background *background);
+void survey_fini(struct background *background);

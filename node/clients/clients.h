@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The clients of a loop. This module owns their connections, the limits of each, and the tokens
+ * that say what they may do. node/receive_client.c and node/requests call it. */
+#pragma once
+
+#include "node/base/map.h"
+#include "node/env/env.h"
+#include "proto/auth.h"
+
+struct client {
+    uint64_t id;
+    struct address address;
+    unsigned requests; /* unanswered */
+    uint64_t bytes;    /* of those requests, and what they are expected to take besides */
+    /* What the next one may take besides: objects, its answer. [1]: if it is blind (request.h). */
+    uint64_t expected[2];
+    bool known;         /* one was answered: `expected` is more than a guess */
+    bool string_errors; /* as its hello asked */
+    bool paused;
+    bool half_closed; /* by the client: it is closed when all is answered */
+    int token;        /* index in clients->auth; -1: it has shown none */
+    unsigned wrong_tokens;
+    uint64_t tokenless_ms; /* since when it was seen without a token; 0: it was not */
+    uint8_t token_digest[AUTH_DIGEST_SIZE];
+    bool showed_token;                       /* token_digest is set */
+    char token_name[AUTH_NAME_SIZE_MAX + 1]; /* stays when it is revoked; "": it was never valid */
+};
+
+struct clients {
+    struct env *env;
+    struct map connections; /* the driver's number: struct client */
+    struct auth auth;       /* empty: clients need no token */
+    uint64_t tokens_checked_ms;
+    char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
+    uint64_t reload_ms;                 /* the next `reload` not before */
+    uint64_t overloaded_us;             /* when a client was last told so; 0: never */
+    uint64_t refused_log_ms[RPC_UNAUTHORIZED + 1]; /* by error: not before */
+};
+
+/* False: the client's token does not allow the request, and the client was told. The request's
+ * method is 0 if it could not be decoded. */
+MUST_CHECK bool clients_allow(struct clients *clients, struct client *client,
+                              const struct rpc_request *request);
+/* NULL: the client has shown no valid token. */
+const struct auth_token *client_token(const struct clients *clients, const struct client *client);
+void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
+                  struct after after);
+void client_check_limits(struct clients *clients, struct client *client); /* pauses or resumes it */
+void client_answered(struct clients *clients, struct client *client); /* one of its `requests` */
+/* Counts the error, and logs each kind now and then. */
+void client_note_error(struct clients *clients, enum rpc_error error, const char *message,
+                       uint64_t client);
+
+void clients_opened(struct clients *clients, const struct event *event);
+void clients_half_closed(struct clients *clients, const struct event *event);
+void clients_closed(struct clients *clients, const struct event *event);
+/* After a disk failure: answers that waited for the disk are dropped, so their clients must know.
+ */
+void clients_close_all(struct clients *clients);
+void clients_fini(struct clients *clients);
+
+/* Takes the content of client_auth_file. False: it cannot be used, and nothing changed. */
+MUST_CHECK bool tokens_load(struct clients *clients, struct bytes text);
+void tokens_reload(struct clients *clients, struct bytes text);
+void tokens_tick(struct clients *clients); /* closes connections that show no token */
+/* If the client is allowed in, the driver no longer closes it to make room for others. */
+void tokens_tell_driver(struct clients *clients, const struct client *client);

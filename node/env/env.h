@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What all modules of a loop may see: its settings, its identity, and the time of the present
+ * event. node/node.c sets these. The modules add effects, count, and book memory and budget. */
+#pragma once
+
+#include "node/env/config.h"
+#include "node/metrics/counters.h"
+#include "proto/prng.h"
+#include "repair/budget.h"
+
+enum node_phase { NODE_OPENING, NODE_JOINING, NODE_SERVING, NODE_STOPPING, NODE_STOPPED };
+
+enum { CLUSTER_ID_SIZE = 17 };
+
+struct env {
+    enum node_phase phase;
+    uint64_t now_ms, now_us, wall_ms, wall_us, busy_us, started_ms;
+    uint64_t store_id, incarnation; /* incarnation 0: not known yet */
+    struct node_config config;      /* with its own copies of what it points to */
+    struct cluster_keys keys;
+    uint32_t key_ids[CLUSTER_KEYS_MAX]; /* the primary first; none if insecure */
+    unsigned key_count;
+    char cluster_id[CLUSTER_ID_SIZE]; /* for clients: the first layout's digest in hexadecimal; "":
+                                         none yet */
+
+    /* Any module may change these. */
+    struct effects *effects; /* of the present step */
+    bool facts_changed;      /* the control gets a NOTE_FACTS when the step ends */
+    struct prng prng;
+    uint64_t request_bytes; /* held by requests */
+    uint64_t peer_bytes;    /* held by peers' operations that wait for the disk or a key */
+    struct budget budget;   /* of background work */
+    struct buffer scratch;  /* for bytes that are used at once */
+    struct counters counters;
+};
+
+void env_init(struct env *env, const struct node_config *config);
+void env_fini(struct env *env);

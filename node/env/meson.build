@@ -1,0 +1,6 @@
+# SPDX-License-Identifier: Apache-2.0
+env_lib = static_library('env',
+  'config.c',
+  'env.c',
+  dependencies: [store_dep, metrics_dep])
+env_dep = declare_dependency(link_with: env_lib, dependencies: [store_dep, metrics_dep])

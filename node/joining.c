@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A node that has no layout yet fetches it from a peer that serves, and hands it to the control. */
+#include "node/machine.h"
+
+enum { LAYOUT_ASK_MS = 500 };
+
+/* Each in turn: the first may serve in a cluster that leaves this node out. */
+static void ask_for_layout(struct node *node)
+{
+    struct message ask = {.kind = MESSAGE_LAYOUT_GET};
+
+    if (node->env.now_ms < node->joining.asked_ms + LAYOUT_ASK_MS)
+        return;
+    for (unsigned i = 0; i < node->cluster.member_count; i++) {
+        const struct cluster_member *known =
+            &node->cluster.members[node->joining.turn++ % node->cluster.member_count];
+        struct peer *peer = peer_of(&node->peers, known->id);
+
+        if (!(known->meta.flags & MEMBER_SERVING) || !known->meta.layout_digest ||
+            !peer_usable(peer))
+            continue;
+        node->joining.asked_ms = node->env.now_ms;
+        (void)peers_call(&node->peers, peer, (struct call_for){.kind = CALL_LAYOUT}, &ask,
+                         (struct after){0});
+        return;
+    }
+}
+
+void joining_tick(struct node *node)
+{
+    if (node->env.phase == NODE_JOINING && !node->cluster.layout && !node->cluster.has_twin &&
+        node->env.config.loop == 0)
+        ask_for_layout(node);
+}
+
+void joining_learned(struct node *node, struct bytes encoded)
+{
+    if (!node->cluster.layout && encoded.size > 0)
+        note_tell(node->env.effects, MACHINE_CONTROL, &(struct note){.kind = NOTE_LEARNED}, encoded,
+                  (struct after){0});
+}
+
+void joining_answer(struct node *node, uint64_t link, const struct message *question)
+{
+    struct message reply = {.kind = MESSAGE_LAYOUT, .id = question->id};
+
+    buffer_clear(&node->env.scratch);
+    if (node->cluster.layout)
+        layout_encode(node->cluster.layout, &node->env.scratch);
+    reply.payload = buffer_bytes(&node->env.scratch);
+    peers_send(&node->peers, link, &reply, (struct after){0});
+}

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a loop counts. Modules add to it where things happen. */
+#pragma once
+
+#include "node/metrics/histogram.h"
+#include "proto/message.h"
+#include "proto/rpc.h"
+
+enum {
+    METRICS_METHODS = RPC_METHOD_LAST + 1, /* [0]: a method that this node does not know */
+    METRICS_DATA_METHODS = 3,
+    METRICS_UNSEEN = 5, /* behind enum gossip_state: in the layout, but not known from gossip */
+    METRICS_MEMBER_STATES,
+};
+
+/* What peers ask. */
+enum metrics_operation { METRICS_READ = 0, METRICS_APPLY, METRICS_FORWARD, METRICS_OPERATIONS };
+
+/* [METRICS_DATA_METHODS]: get, put, delete. */
+static inline unsigned metrics_data_method(enum rpc_method method)
+{
+    assert(method == RPC_GET || method == RPC_PUT || method == RPC_DELETE);
+    return (unsigned)method - RPC_GET;
+}
+
+/* Since the start; every field is a uint64_t, so that parts are summed word by word. */
+struct counters {
+    uint64_t gets, puts, deletes, forwarded, errors, hedges, repairs, handed_off;
+    uint64_t evidence; /* times this store was seen to be older than it should be */
+    uint64_t fallback_reads, fallback_writes; /* fallbacks asked, by this coordinator */
+    uint64_t hints_stored, hints_refused;
+    uint64_t repair_records, repair_failures, repair_tree_bytes;
+    uint64_t slow;
+    uint64_t garbage; /* clients cut off because they spoke another protocol */
+    uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT]; /* of clients, answered with this code */
+    uint64_t operations[METRICS_OPERATIONS][MESSAGE_OUTCOME_END]; /* of peers */
+    struct histogram request_us[METRICS_DATA_METHODS];
+    struct histogram operation_us[METRICS_FORWARD]; /* METRICS_READ, METRICS_APPLY */
+    struct histogram siblings[2];                   /* gets, puts */
+    struct histogram get_bytes, put_bytes;          /* an answer; an encoded object */
+};

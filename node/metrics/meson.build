@@ -1,0 +1,7 @@
+# SPDX-License-Identifier: Apache-2.0
+metrics_lib = static_library('metrics',
+  'exposition.c',
+  'metrics.c',
+  'survey_report.c',
+  dependencies: [ring_dep])
+metrics_dep = declare_dependency(link_with: metrics_lib, dependencies: [ring_dep])

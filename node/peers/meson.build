@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: Apache-2.0
+peers_lib = static_library('peers',
+  'calls.c',
+  'clocks.c',
+  'hello.c',
+  'links.c',
+  'liveness.c',
+  'peers.c',
+  'siblings.c',
+  'table.c',
+  dependencies: [cluster_dep])
+peers_dep = declare_dependency(link_with: peers_lib, dependencies: [cluster_dep])

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A loop's view of other nodes. This module owns the links to them and the calls that wait for a
+ * reply, and decides which peers are down. Replica, requests and background work send through it.
+ * It calls none of them: node/receive_peer.c takes what has arrived with peers_next. */
+#pragma once
+
+#include "node/base/latency.h"
+#include "node/base/map.h"
+#include "node/cluster/cluster.h"
+#include "proto/remote_clock.h"
+
+#define SIBLING_LINK                                                                               \
+    (UINT64_C(1) << 63) /* plus the loop's number; no driver uses such a number                    \
+                         */
+
+/* A call on a bulk link times out so long after the slowest network would have sent it. */
+enum { CALL_TIMEOUT_MS = 5000, SLOWEST_BYTES_PER_MS = 128 };
+
+/* A peer's wall clock, compared with this node's. */
+struct peer_wall {
+    int64_t offset_ms; /* positive: the peer's is ahead */
+    bool known;
+    bool differs; /* so much that an operator should act */
+};
+
+/* One of the two links that this loop dials to a peer, and the calls that are under way on it. */
+struct lane {
+    struct peer *peer;
+    uint64_t link;          /* 0: none */
+    bool dialling, greeted; /* greeted: the peer's hello fits ours */
+    bool down;              /* believed down by this node, until the next byte (R-slow) */
+    bool pinging;
+    unsigned dial_failures;
+    uint64_t dial_ms, ping_ms;           /* not before */
+    uint64_t incarnation;                /* of the process that said hello */
+    uint64_t heard_awake_ms;             /* of the last byte */
+    struct call *first_call, *last_call; /* oldest first */
+    unsigned outstanding;
+    uint64_t outstanding_bytes;
+    char refusal[256]; /* why either side refused the link; "": neither did */
+};
+
+/* One loop of another node, or a sibling: another loop of this node. */
+struct peer {
+    uint64_t id;
+    unsigned loop, loops; /* which of the node's loops this is, and how many it has */
+    bool needed;          /* it has partitions that this loop has, too */
+    bool sibling;         /* needs no connection, and is never down */
+    bool gone;            /* gossip says dead, left or removed */
+    bool behind;          /* it may have missed writes, and has not compared since */
+    struct address address;
+    uint64_t features; /* of its hello */
+    struct latency latency;
+    struct lane interactive;    /* for calls that a client waits for */
+    struct lane bulk;           /* for hints, read repair and anti-entropy */
+    uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
+    struct remote_clock clock;
+    struct peer_wall wall;
+};
+
+enum call_kind {
+    CALL_FREE = 0,
+    CALL_PING,
+    CALL_GET,
+    CALL_PUT,
+    CALL_REPAIR,
+    CALL_FORWARD,
+    CALL_HANDOFF,
+    CALL_LAYOUT,
+    CALL_EXCHANGE,
+    CALL_ABANDONED, /* its owner has given up; its bytes may still be queued */
+};
+
+/* What a call is for, and who is told of its answer. */
+struct call_for {
+    enum call_kind kind;
+    void *owner;     /* struct request, struct handoff_item; NULL: nobody */
+    unsigned target; /* index in the owner's preference list */
+};
+
+/* A request to a peer that has no answer yet. `id` names it on the wire: slot and generation. */
+struct call {
+    uint64_t id;
+    enum call_kind kind;
+    struct lane *lane;
+    void *owner;     /* struct request, struct handoff_item */
+    unsigned target; /* index in the owner's preference list */
+    uint64_t bytes;  /* about, of the frame */
+    uint64_t sent_awake_ms, sent_us;
+    uint64_t late_awake_ms;       /* on a bulk link: its timeout */
+    struct call *next, *previous; /* of the same lane */
+};
+
+enum arrival_kind {
+    ARRIVAL_REQUEST = 1, /* link, message */
+    ARRIVAL_REPLY,       /* link, message, peer, call: the call has ended */
+    ARRIVAL_LOST,        /* peer, call, outcome: the call has ended without a reply */
+    ARRIVAL_DOWN,        /* peer, call: the peer is believed down, but may still reply */
+    ARRIVAL_GREETED,     /* link, message: a hello was accepted */
+    ARRIVAL_LINK_GONE,   /* link */
+    ARRIVAL_FORGOTTEN,   /* peer: never returned; frees it after its lost calls were taken */
+};
+
+struct arrival {
+    enum arrival_kind kind;
+    unsigned outcome;
+    uint64_t link, call_id;
+    const struct message *message; /* lives until the step ends */
+    struct peer *peer;
+    struct call_for call;
+};
+
+struct member_peers {
+    unsigned loops;
+    struct peer *at[LOOPS_MAX]; /* NULL: not needed here, or this node */
+};
+
+struct peers {
+    struct env *env;
+    const struct cluster *cluster;
+    struct map table;               /* peer_key: struct peer */
+    struct member_peers *by_member; /* by index in the layout */
+    struct map links;               /* the driver's number: struct link */
+    struct map last_hellos;         /* by node id */
+    uint64_t link_refused_log_ms;   /* not before */
+
+    struct call **calls; /* by slot */
+    unsigned call_count, call_capacity, calls_open;
+    struct call *free_call;
+
+    struct arrival *arrivals;
+    unsigned arrival_count, arrival_capacity, arrivals_taken;
+    struct message message; /* of the present event */
+
+    uint64_t ticked_ms;
+    uint64_t awake_ms; /* time in which this loop was not stalled: silence is measured in it */
+    uint64_t heard_awake_ms; /* when some peer was last usable */
+    bool reached;            /* some other node, since this one started */
+    bool alone;              /* for a while no peer was usable, of two or more */
+    bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
+    struct peer siblings[LOOPS_MAX];
+};
+
+/* --- finding peers --- */
+
+uint64_t peer_key(uint64_t id, unsigned loop);
+struct peer *peer_find(const struct peers *peers, uint64_t id, unsigned loop);
+/* Any loop of that node that this one talks to; NULL: none. */
+struct peer *peer_of(const struct peers *peers, uint64_t id);
+/* The sibling that has this partition; NULL: this loop has it. */
+struct peer *sibling_for(struct peers *peers, unsigned partition);
+
+/* The loop of a member of the layout that has this partition; NULL: this node, or unknown. */
+static inline struct peer *peer_for_partition(const struct peers *peers, unsigned member,
+                                              unsigned partition)
+{
+    const struct member_peers *loops = &peers->by_member[member];
+
+    return loops->at[partition % loops->loops];
+}
+
+static inline bool peer_usable(const struct peer *peer)
+{
+    return peer && peer->interactive.greeted && !peer->interactive.down;
+}
+
+/* What its reads took lately, or the age of its oldest call if that is more; 0: not known. */
+uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
+uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */
+struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */
+
+/* --- sending --- */
+
+/* Sends `message` with a fresh id. NULL: there is no link, or too much waits for the peer. */
+struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
+                        struct message *message, struct after after);
+/* The owner is told nothing more. Until the reply comes, the call still counts as outstanding. */
+void call_abandon(struct call *call);
+/* Sends a reply. The returned effect lives until the next one is added. */
+struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
+                          struct after after);
+/* False: the last ping is too recent or unanswered, or there is no link. */
+bool lane_ping(struct peers *peers, struct lane *lane, uint32_t flags);
+
+/* --- for the files at the top of node/ --- */
+
+/* False: nothing more has arrived. All must be taken before the step ends. */
+bool peers_next(struct peers *peers, struct arrival *ret_arrival);
+void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster);
+void peers_member(struct peers *peers, const struct cluster_member *known);
+void peers_forget(struct peers *peers, uint64_t id); /* of a node outside the layout */
+void peers_follow_layout(struct peers *peers);
+void peers_link_up(struct peers *peers, const struct event *event);
+void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame);
+void peers_link_down(struct peers *peers, const struct event *event);
+void peers_close(struct peers *peers);     /* the links that this loop has dialled */
+void peers_close_all(struct peers *peers); /* accepted ones too */
+void peers_tick(struct peers *peers);
+uint64_t peers_wake_ms(const struct peers *peers);
+void peers_fini(struct peers *peers);

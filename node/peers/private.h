@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the files of this folder share. */
+#pragma once
+
+#include "node/peers/peers.h"
+
+enum { LINK_REFUSAL_SIZE = 256 };
+
+struct link {
+    uint64_t id;
+    struct lane *lane; /* NULL: the other side has dialled */
+    bool greeted;
+    uint64_t proven; /* the id that the other side's key proves; 0: nothing does */
+    uint64_t opened_ms;
+    struct address address;
+};
+
+/* peers.c, siblings.c */
+void peers_queue(struct peers *peers, struct arrival arrival);
+void siblings_init(struct peers *peers);
+
+/* calls.c */
+struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for what,
+                       struct message *message, struct after after);
+struct call *call_find(const struct peers *peers, uint64_t id); /* NULL: it has ended */
+void call_end(struct peers *peers, struct call *call);
+void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kind kind);
+/* False: the reply is of the wrong kind. */
+MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
+                              const struct message *message);
+
+/* links.c */
+const char *peer_name(const struct peers *peers, const struct peer *peer);
+void lane_dial(struct peers *peers, struct lane *lane);
+void lane_close(struct peers *peers, struct lane *lane); /* its calls are lost */
+void links_check_hellos(struct peers *peers);
+
+/* hello.c. `greeter_id`: the node whose hello this answers, or 0. */
+void hello_send(struct peers *peers, struct link *link, uint64_t greeter_id);
+/* False: `ret_why` names the field that differs, and both values. */
+MUST_CHECK bool hello_check(const struct peers *peers, const struct link *link,
+                            const struct message *hello, char ret_why[static LINK_REFUSAL_SIZE]);
+void hello_remember(struct peers *peers, const struct message *hello);
+
+/* clocks.c. `answer`: a hello or pong, to a message that was sent at `asked_ms`. */
+void peer_clock_sample(struct peers *peers, struct peer *peer, const struct message *answer,
+                       uint64_t asked_ms);

@@ -1,0 +1,16 @@
+# SPDX-License-Identifier: Apache-2.0
+replica_lib = static_library('replica',
+  'durability.c',
+  'hint_intake.c',
+  'history.c',
+  'large_replies.c',
+  'mint.c',
+  'recent.c',
+  'records.c',
+  'replica.c',
+  'serve.c',
+  'votes.c',
+  'write.c',
+  dependencies: [peers_dep])
+replica_dep = declare_dependency(link_with: replica_lib, dependencies: [peers_dep])
+unit_tests += {'node/replica/recent': replica_dep}

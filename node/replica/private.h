@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the files of this folder share. */
+#pragma once
+
+#include "node/replica/replica.h"
+
+/* What the replica keeps for a link on which a peer asks. */
+struct reply_link {
+    uint64_t unsent; /* bytes of large records that were read for it and have not left */
+    struct replica_list waiting; /* reads of large records that it has no room for */
+    uint64_t handoff_period;     /* for handoff_grant */
+};
+
+/* records.c */
+void replica_list_add(struct replica_list *list, struct replica_op *op);
+struct replica_op *replica_list_take(struct replica_list *list);            /* the first */
+void replica_list_move(struct replica_list *to, struct replica_list *from); /* all, behind `to` */
+void replica_read_done(struct replica *replica, const struct store_result *result);
+
+/* large_replies.c. NULL: the link is gone, or leads to a sibling. */
+struct reply_link *reply_link_of(struct replica *replica, uint64_t id);
+/* True: the operation now waits until its link has room for a large record. */
+bool replica_waits_for_link(struct replica *replica, struct replica_op *op);
+void replica_count_unsent(struct replica *replica, struct replica_op *op, uint64_t size);
+
+/* serve.c: frees those of the chain that are peers' operations. */
+void serve_free_ops(struct replica_op *op);
+
+/* hint_intake.c: a hint arrived on this link; adds the sender's credit to the reply. */
+void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes object,
+                        struct message *reply);
+
+/* history.c */
+void history_begin(struct replica *replica, const struct note *note);
+void history_note_lost(struct replica *replica);

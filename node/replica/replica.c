@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replica/private.h"
+
+void replica_init(struct replica *replica, struct env *env, const struct cluster *cluster,
+                  struct peers *peers)
+{
+    *replica = (struct replica){.env = env,
+                                .cluster = cluster,
+                                .peers = peers,
+                                .run = env->config.run,
+                                .recent = recent_new(env->keys.tree_key)};
+}
+
+uint64_t replica_memory(const struct replica *replica)
+{
+    return (replica->store ? store_memory(replica->store) : 0) + recent_memory(replica->recent) +
+           replica->env->request_bytes + replica->env->peer_bytes;
+}
+
+uint32_t replica_outcome(const struct replica *replica, int outcome)
+{
+    switch (outcome) {
+    case 0:
+        return MESSAGE_DONE;
+    case STORE_E_ABSENT:
+        return MESSAGE_ABSENT;
+    case STORE_E_FULL:
+        return store_floor(replica->store) == STORE_FLOOR_RESERVE ? MESSAGE_DISK_FULL
+                                                                  : MESSAGE_OVERLOADED;
+    case STORE_E_FAILED:
+        return MESSAGE_DISK_FAILED;
+    case REPLICA_E_OVERLOADED:
+        return MESSAGE_OVERLOADED;
+    case REPLICA_E_MEMORY:
+        return MESSAGE_MEMORY_FULL;
+    default:
+        return MESSAGE_UNREADABLE;
+    }
+}
+
+void replica_report_damaged(struct replica *replica, const struct store_key *key, uint64_t hint_for)
+{
+    struct damaged_key *damaged = &replica->damaged;
+
+    assert(key->bucket.size > 0);
+    if (damaged->bucket_size > 0)
+        return; /* the next write or delivery of this key reports it again */
+    buffer_clear(&damaged->names);
+    buffer_append(&damaged->names, key->bucket.data, key->bucket.size);
+    buffer_append(&damaged->names, key->key.data, key->key.size);
+    damaged->bucket_size = key->bucket.size;
+    damaged->hint_for = hint_for;
+}
+
+struct damaged_key replica_take_damaged(struct replica *replica)
+{
+    const struct damaged_key damaged = replica->damaged;
+
+    assert(damaged.bucket_size > 0);
+    replica->damaged.bucket_size = 0;
+    return damaged;
+}
+
+void replica_fini(struct replica *replica)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(&replica->reply_links, &cursor, &entry))
+        replica_list_move(&replica->starting, &((struct reply_link *)entry.value)->waiting);
+    replica_list_move(&replica->starting, &replica->large);
+    cursor = 0;
+    while (map_next(&replica->reads, &cursor, &entry))
+        serve_free_ops(entry.value);
+    while (replica->starting.first)
+        serve_free_ops(replica_list_take(&replica->starting));
+    serve_free_ops(TAKE(replica->free_op));
+    map_fini(&replica->reads);
+    map_fini(&replica->locks);
+    map_free_values(&replica->reply_links);
+    repair_free(replica->repair);
+    store_free(replica->store);
+    recent_free(replica->recent);
+    buffer_fini(&replica->news);
+    buffer_fini(&replica->damaged.names);
+    object_fini(&replica->local);
+    object_fini(&replica->incoming);
+}

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A loop's copy of the data. This module owns the store, the key locks, the recent request ids,
+ * the right to mint, and the knowledge of which partitions vote. Requests, background work and
+ * node/receive_peer.c call it. It reports back through `run` of an operation. */
+#pragma once
+
+#include "node/peers/peers.h"
+#include "node/replica/recent.h"
+#include "node/store/store.h"
+#include "repair/handoff.h"
+#include "repair/repair.h"
+
+/* A read, or a read-modify-write, of one record through the store. `run` is called exactly once,
+ * when the turn ends or later. The key's views must live until then. */
+struct replica_op {
+    struct store_key key;
+    bool exclusive;
+    void (*run)(void *owner, struct replica_op *op, int outcome, const struct store_record *record);
+    void *owner; /* the module that began it */
+    uint64_t token;
+    uint64_t link;             /* a peer's read: where the record goes */
+    uint64_t deadline_ms;      /* the same: when the peer stops waiting; 0: none */
+    uint64_t large;            /* counted in the link's `unsent` */
+    struct replica_op *next;   /* waiting for the same key */
+    struct replica_op *last;   /* of those that wait, for the one that has the key; or itself */
+    struct replica_op *behind; /* in the list of those to start */
+};
+
+struct replica_list {
+    struct replica_op *first, *last;
+    unsigned count;
+};
+
+/* Beside enum store_outcome. */
+enum replica_outcome { REPLICA_E_OVERLOADED = 100, REPLICA_E_MEMORY };
+
+/* A record that cannot be read, and that a read of the other owners should replace. */
+struct damaged_key {
+    struct buffer names; /* bucket, then key */
+    size_t bucket_size;  /* 0: there is none */
+    uint64_t hint_for;   /* the record is a hint for this owner; 0: an own record */
+};
+
+struct replica {
+    struct env *env;
+    const struct cluster *cluster;
+    struct peers *peers;
+
+    /* durability.c */
+    struct store *store;                /* NULL until the control has told the incarnation */
+    bool open;                          /* the store has read its log */
+    uint64_t appended, written, synced; /* write numbers */
+    bool disk_failed;
+    bool disk_stalled;                /* store_stalled: no answer may wait for the disk */
+    bool sync_in_doubt;               /* a sync failed, and none has succeeded since */
+    uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
+    enum store_floor logged_floor;
+
+    /* records.c */
+    struct map locks;             /* position and space: the operation that has the key */
+    struct replica_list starting; /* begun, and not looked up yet */
+    struct replica_list large;    /* for the next turn: others come first */
+    struct map reads;             /* token: an operation that waits for the disk */
+    uint64_t next_token;
+    struct latency disk_latency;
+    struct damaged_key damaged;
+
+    /* write.c, mint.c */
+    struct recent *recent;
+    struct buffer news;            /* struct recent_put: what the present write brings */
+    struct object local, incoming; /* a record, and what a peer sent for it */
+    uint64_t run;
+    uint32_t next_e; /* R-actor: the next actor of this run */
+
+    /* serve.c, large_replies.c, hint_intake.c */
+    struct replica_op *free_op; /* chained by `next` */
+    unsigned free_op_count;
+    uint64_t peer_requests; /* since the start, without background work */
+    struct map reply_links; /* link: struct reply_link */
+    uint64_t unsent;        /* bytes of large replies on all links */
+    struct handoff_receiver hint_receiver;
+    uint64_t hint_log_ms; /* not before */
+
+    /* votes.c */
+    struct repair *repair; /* NULL until the node serves; anti_entropy.c carries out its effects */
+    bool catching_up;      /* some partition does not vote (R-vote) */
+    char catching_up_why[96];
+    bool told_older;     /* by a peer, in this run */
+    bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */
+    uint64_t recovery_write;
+
+    /* history.c: what store/state says */
+    bool has_state;              /* the store is not new */
+    bool has_served;             /* store/state has the layout */
+    bool recovered;              /* the store has caught up once */
+    bool lost_history;           /* records are gone that peers may know */
+    bool machine_crashed;        /* the boot id changed without a clean stop */
+    bool crash_unnoted;          /* and the log does not say yet what that took (store_options) */
+    bool log_noted;              /* store/state names a segment of this run */
+    uint64_t note_ms;            /* when store/state was last told that history is lost */
+    uint64_t stored_incarnation; /* at the start, like the next */
+    struct store_log_end log_end;
+};
+
+/* --- reading and writing --- */
+
+/* An owner has a record of its own. Any other node can only have a hint. */
+static inline struct store_key replica_key(const struct place *place, struct bytes bucket,
+                                           struct bytes key)
+{
+    return (struct store_key){.space = place_is_own(place) ? STORE_OWN : STORE_HINT,
+                              .partition = place->partition,
+                              .position = place->position,
+                              .bucket = bucket,
+                              .key = key};
+}
+
+void replica_begin(struct replica *replica, struct replica_op *op);
+/* The only way in which a record changes. A hint without targets is removed. */
+MUST_CHECK int replica_write(struct replica *replica, const struct store_record *record);
+
+struct replica_merge {
+    const struct store_key *key;
+    struct bytes object; /* encoded */
+    uint64_t target;     /* a hint for this owner; 0: none */
+    bool changed;        /* set if the record was written */
+};
+
+/* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. */
+MUST_CHECK int replica_merge(struct replica *replica, struct replica_merge *merge,
+                             const struct store_record *found);
+/* A READ or APPLY. Link 0: it is this node's own repair, and gets no reply. */
+void replica_serve(struct replica *replica, uint64_t link, const struct message *message);
+/* What a message must wait for if it shows or acknowledges what was appended up to now. */
+struct after replica_after(const struct replica *replica, bool synced);
+/* Turns an outcome of the store or the replica into an enum message_outcome. */
+uint32_t replica_outcome(const struct replica *replica, int outcome);
+void replica_report_damaged(struct replica *replica, const struct store_key *key,
+                            uint64_t hint_for);
+/* This node was asked to keep a hint: counts the outcome, and logs a refusal now and then. */
+void hint_intake_count(struct replica *replica, enum message_outcome outcome);
+
+/* --- limits --- */
+
+uint64_t replica_memory(const struct replica *replica); /* index, ids and buffers, about */
+bool replica_makes_room(const struct object *object);   /* it has no live value */
+/* Whether memory_max forbids this object. Tombstones and keys that exist are always let in. */
+bool replica_no_room(const struct replica *replica, const struct store_key *key,
+                     const struct object *object);
+bool object_fits(const struct object *object); /* in a frame, so that it may be stored and sent */
+
+/* --- minting (R-actor) and request ids (R-retry) --- */
+
+struct actor replica_actor_for(struct replica *replica, const struct store_record *record);
+void replica_check_evidence(struct replica *replica, const struct store_record *record,
+                            const struct object *local, const struct clock *incoming);
+/* Whether the record took the request lately. That counts only together with the record. */
+bool replica_took(const struct replica *replica, const struct store_key *key,
+                  const struct request_id *id);
+/* Fills replica->news with the ids of the versions that `local` has not seen. If the record took
+ * such a request under another dot and has replaced it since, the id becomes a dead one. */
+void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
+                       const struct object *incoming);
+/* Call it only after the write was accepted: a retry must not take a refused write for done. */
+void replica_remember_news(struct replica *replica, const struct store_key *key,
+                           uint64_t since_unix_ms);
+
+/* --- votes (R-vote) --- */
+
+bool replica_votes(const struct replica *replica, const struct store_key *key);
+struct tree_owner replica_tree_owner(const struct replica *replica);
+void votes_check(struct replica *replica); /* sets `catching_up`, and why */
+void votes_start(struct replica *replica); /* makes replica->repair */
+void votes_note(struct replica *replica, struct repair_event event); /* an event without effects */
+void votes_lose(struct replica *replica, unsigned partition);        /* the store has lost data */
+void votes_lose_all(struct replica *replica);
+void votes_told_older(struct replica *replica, struct bytes peer_name);
+void votes_tick(struct replica *replica);
+
+/* --- for the files at the top of node/ --- */
+
+void replica_init(struct replica *replica, struct env *env, const struct cluster *cluster,
+                  struct peers *peers);
+/* Reads store/FORMAT and store/state. False: they do not fit this node. */
+MUST_CHECK bool replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE]);
+void replica_open(struct replica *replica, const struct note *note);
+void replica_start_serving(struct replica *replica);
+void replica_save_state(struct replica *replica, bool clean);
+void replica_turn_begin(struct replica *replica);
+/* Looks up what was begun: `all` of it, or only full batches. */
+void replica_start(struct replica *replica, bool all);
+struct damaged_key replica_take_damaged(struct replica *replica); /* borrowed */
+void replica_disk_event(struct replica *replica, const struct event *event);
+void replica_disk_space(struct replica *replica, const struct event *event);
+void replica_link_sent(struct replica *replica, const struct event *event);
+void replica_link_gone(struct replica *replica, uint64_t id);
+void replica_tick(struct replica *replica);
+bool replica_idle(const struct replica *replica);
+void replica_fini(struct replica *replica);

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The gets, puts and deletes that a loop coordinates or forwards. This module owns them, their
+ * timers and their queue. Only the files at the top of node/ call it.
+ *
+ * admission.c lets a request in. requests.c takes it through forwarding.c, reading.c and
+ * writing.c, and answer.c answers it. */
+#pragma once
+
+#include "node/base/timers.h"
+#include "node/clients/clients.h"
+#include "node/replica/replica.h"
+#include "node/requests/overload.h"
+
+struct requests {
+    struct env *env;
+    const struct cluster *cluster;
+    struct peers *peers;
+    struct replica *replica;
+    struct clients *clients;
+
+    struct request *first, *free_request; /* both chained by `next` */
+    unsigned count, free_count;
+    struct request *first_queued, *last_queued; /* not begun: others must be answered first */
+    unsigned queued_count;
+    struct request *first_written, *last_written; /* wait until the own copy is written */
+    struct request *first_synced, *last_synced;   /* ... or synced */
+    struct timers timers;
+    struct overload overload;
+    uint64_t expected_bytes; /* what those that have begun may take besides, until their answers */
+    uint64_t hedge_credit;   /* in thousandths of a request */
+    uint64_t heal_ms;        /* the next requests_heal not before */
+    uint64_t slow_window_ms; /* in which `slow_lines` lines told of slow requests */
+    unsigned slow_lines;
+    uint64_t slow_unlogged; /* since the last such line */
+
+    /* Memory that each step uses anew. */
+    struct buffer answer;
+    struct object changed;          /* what a request makes of a record */
+    struct context shown, replaced; /* by an answer; by an `lww` write */
+};
+
+void requests_init(struct requests *requests, struct replica *replica, struct clients *clients);
+void requests_fini(struct requests *requests);
+
+/* A client's get, put or delete, decoded from the event. */
+void requests_begin(struct requests *requests, struct client *client,
+                    const struct rpc_request *decoded, const struct event *event);
+void requests_begin_forwarded(struct requests *requests, uint64_t link,
+                              const struct message *message);
+void requests_begin_queued(struct requests *requests); /* as far as there is room */
+/* Tells the client why its request is not begun. */
+void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
+                     enum rpc_error error, const char *why);
+void requests_heal(struct requests *requests, struct damaged_key damaged);
+
+/* What became of a call: ARRIVAL_REPLY, ARRIVAL_LOST, ARRIVAL_DOWN. */
+void requests_reply(struct requests *requests, const struct call_for *call,
+                    const struct message *message);
+void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome);
+void requests_down(struct requests *requests, const struct call_for *call);
+void requests_durable(struct requests *requests); /* the disk has written or synced more */
+void requests_wake(struct requests *requests);    /* timers are due */
