@@ -132,6 +132,16 @@ size_t object_encoded_size(const struct object *object);
 void object_encode(const struct object *object, struct buffer *buffer);
 MUST_CHECK bool object_decode(struct object *object, struct bytes bytes);
 
+/* What purging can take from an object, and when. Times are Unix times; UINT64_MAX: never. */
+struct object_outlook {
+    bool deleted;       /* it has no value */
+    uint64_t end_ms;    /* all values have expired, and all timestamps have passed */
+    uint64_t expiry_ms; /* object_expire drops the first version */
+    size_t surplus;     /* bytes that object_strip saves */
+};
+/* Reads the heads of an encoded object, and allocates nothing. False: it is no object. */
+MUST_CHECK bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook);
+
 /* The item of the hash tree and the digest of a read: keyed, over the clock, the live dots, dead
  * ids and a checksum of each value; nothing local, nothing time-dependent (R-tree). */
 struct hash128 object_digest(const struct object *object,

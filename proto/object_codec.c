@@ -204,6 +204,55 @@ bool object_decode(struct object *object, struct bytes bytes)
     return false;
 }
 
+/* Returns the index of the version's actor. */
+static unsigned add_to_outlook(struct object_outlook *outlook, struct reader *reader)
+{
+    const unsigned actor = reader_u16(reader);
+    uint64_t expires_ms = UINT64_MAX;
+    uint8_t flags, fields;
+
+    (void)reader_bytes(reader, 8 + REQUEST_ID_SIZE);
+    flags = reader_u8(reader);
+    (void)reader_u8(reader);
+    fields = reader_u8(reader);
+    if (fields & FIELD_STAMP) {
+        const uint64_t passed_ms = (reader_u64(reader) >> 16) + 1;
+
+        outlook->end_ms = MAX(outlook->end_ms, passed_ms);
+    }
+    if (fields & FIELD_EXPIRES)
+        expires_ms = reader_u64(reader);
+    (void)reader_bytes(reader, reader_u32(reader));
+    if (flags & VERSION_DELETED)
+        return actor;
+    outlook->deleted = false;
+    outlook->end_ms = MAX(outlook->end_ms, expires_ms);
+    if (!(flags & VERSION_LWW))
+        outlook->expiry_ms = MIN(outlook->expiry_ms, expires_ms);
+    return actor;
+}
+
+bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
+{
+    struct reader reader = {.rest = bytes};
+    struct object_outlook outlook = {.deleted = true, .expiry_ms = UINT64_MAX};
+    unsigned former = UINT32_MAX;
+
+    if (reader_u8(&reader) != OBJECT_FORMAT)
+        return false;
+    outlook.surplus = reader_bytes(&reader, (size_t)reader_u16(&reader) * DOT_SIZE).size;
+    outlook.surplus += reader_bytes(&reader, (size_t)reader_u16(&reader) * REQUEST_ID_SIZE).size;
+    for (unsigned left = reader_u16(&reader); left > 0 && !reader.failed; left--) {
+        const unsigned actor = add_to_outlook(&outlook, &reader);
+
+        if (actor != former)
+            outlook.surplus -= MIN(outlook.surplus, (size_t)DOT_SIZE);
+        former = actor;
+    }
+    *ret_outlook = outlook;
+    return !reader.failed && reader.rest.size == 0;
+}
+
 struct hash128 object_digest(const struct object *object,
                              const uint8_t tree_key[static HASH_KEY_SIZE], struct bytes bucket,
                              struct bytes key)

@@ -99,7 +99,7 @@ static void encode_entry(uint8_t *at, const struct entry *entry)
     at = put32(at, entry->segment);
     at = put32(at, entry->offset);
     at = put32(at, entry->size);
-    at = put32(at, entry->older);
+    at = put32(at, entry->due_s);
     (void)put64(at, entry->hash);
 }
 
@@ -134,7 +134,7 @@ static void encode_shard(const struct store *store, unsigned number, struct buff
         const struct entry *entry = &shard->at[slot];
         const struct hint *kept;
 
-        if (entry->size == 0 || (entry->flags & (ENTRY_HINT | ENTRY_ERASED)) != ENTRY_HINT)
+        if (entry->size == 0 || !(entry->flags & ENTRY_HINT))
             continue;
         kept = store_hints_find_sequence(&store->kept, entry->position, entry->sequence);
         assert(kept != NULL);
@@ -210,15 +210,6 @@ static void cut(struct store *store, struct effects *effects)
         checkpoint->state = CHECKPOINT_COVER;
 }
 
-static uint8_t flags_of(const struct store *store)
-{
-    unsigned lost = store->lost_keys ? CHECKPOINT_LOST_KEYS : 0;
-    unsigned frozen = store->erasures_frozen ? CHECKPOINT_FROZEN : 0;
-    unsigned inexact = store->inexact ? CHECKPOINT_INEXACT : 0;
-
-    return (uint8_t)(lost | frozen | inexact);
-}
-
 static void encode_segments(const struct store *store, struct buffer *object)
 {
     for (unsigned i = 0; i < store->segments.count; i++) {
@@ -232,6 +223,7 @@ static void encode_segments(const struct store *store, struct buffer *object)
         buffer_append_u64(object, segment->size);
         buffer_append_u32(object, (uint32_t)segment->end);
         buffer_append_u32(object, (uint32_t)segment->loose);
+        buffer_append_u32(object, (uint32_t)MIN(segment->removals, segment->size));
         buffer_append_u8(object, (uint8_t)(damaged | doubtful | stuck | flawed));
     }
 }
@@ -252,11 +244,11 @@ static void close_round(struct store *store)
     buffer_append_u64(object, store->writer.next_batch);
     buffer_append_u64(object, store->writer.next_segment);
     buffer_append_u64(object, store->corrupt_bytes);
-    buffer_append_u8(object, flags_of(store));
+    buffer_append_u8(object, store->lost_keys ? CHECKPOINT_LOST_KEYS : 0);
     encode_segments(store, object);
     append(store, LOG_CLOSE);
     buffer_clear(object);
-    buffer_append_u64(object, CHECKPOINT_WITH_HASHES);
+    buffer_append_u64(object, CHECKPOINT_FORMAT);
     buffer_append_u64(object, checkpoint->offset);
     put(store, LOG_ROOT, 0, &size);
     assert(size <= CHECKPOINT_ROOT_SIZE);
@@ -332,6 +324,7 @@ void store_checkpoint_discard(struct store *store, struct effects *effects)
     checkpoint->state = CHECKPOINT_IDLE;
     checkpoint->base = store->writer.appended;
     checkpoint->outdated = false;
+    checkpoint->former_size = 0; /* no reason for another round */
 }
 
 void store_checkpoint_abandon(struct store *store, struct effects *effects)

@@ -17,18 +17,16 @@ enum {
     CHECKPOINT_ROOT_SIZE = 4096, /* of the file: slices begin behind it */
     CHECKPOINT_ENTRY_SIZE = 44,
     CHECKPOINT_HINT_SIZE = 30, /* beside bucket and key, with three targets */
-    CHECKPOINT_SEGMENT_SIZE = 25,
+    CHECKPOINT_SEGMENT_SIZE = 29,
 };
 
-/* Begins the root. Checkpoints without hashes have their size there, so that each version of the
- * node ignores those of the other. */
-#define CHECKPOINT_WITH_HASHES UINT64_MAX
+/* Begins the root. Older versions have their size or 2^64 - 1 there, so that each version of the
+ * node ignores the checkpoints of the others. */
+#define CHECKPOINT_FORMAT (UINT64_MAX - 1)
 
 /* In a LOG_CLOSE record. */
 enum checkpoint_flag {
     CHECKPOINT_LOST_KEYS = 1 << 0,
-    CHECKPOINT_FROZEN = 1 << 1,  /* no removal may be dropped */
-    CHECKPOINT_INEXACT = 1 << 2, /* some older records are counted that are gone */
 };
 enum checkpoint_segment_flag {
     CHECKPOINT_DAMAGED = 1 << 0,
@@ -49,7 +47,7 @@ struct store_checkpoint {
     uint64_t file;   /* of the round under way, or of the last one */
     uint64_t former; /* the one that counts; 0: none */
     uint64_t former_size;
-    bool outdated;                          /* it tells of damage that has ended */
+    bool outdated;                          /* it tells of damage or of many keys that are gone */
     uint64_t offset;                        /* the end of the file */
     unsigned shard;                         /* the next to cut */
     uint64_t entries;                       /* that were cut */

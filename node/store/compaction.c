@@ -11,7 +11,6 @@ enum {
     REST_MS = 60 * 1000, /* of a segment that the disk refuses to read */
     PACE = 8, /* bytes read or copied for each byte put; 2 would do if no sync took time */
     BUDGET_MAX = 32 << 20,
-    COUNT_COST = 32, /* to look up a dead record, in bytes of the budget */
     COUNT_AHEAD = 8, /* records whose places in the index are fetched meanwhile */
 };
 
@@ -22,7 +21,6 @@ void store_compaction_fini(struct store_compaction *compaction)
     buffer_fini(&compaction->held);
     mem_free(compaction->items);
     mem_free(compaction->sorted);
-    mem_free(compaction->dead);
 }
 
 /* --- The pace --- */
@@ -61,7 +59,7 @@ static void copy_live(struct store *store, const struct log_record *record, bool
     struct log_record copy = *record;
     uint64_t segment, offset;
 
-    if (damaged && !(entry->flags & ENTRY_ERASED)) {
+    if (damaged) {
         store_state_unreadable(store, entry);
         copy.kind = LOG_UNREADABLE;
         copy.record.object = bytes_of(NULL, 0);
@@ -70,23 +68,6 @@ static void copy_live(struct store *store, const struct log_record *record, bool
     }
     append(store, &copy, &segment, &offset);
     store_state_move(store, entry, segment, offset, (uint32_t)log_record_size(&copy.record));
-}
-
-/* Whoever has the key's entry now counts the record, until its segment is gone. */
-static void take_dead(struct store_compaction *compaction, const struct log_record *record,
-                      bool damaged, const struct entry *entry)
-{
-    if (!entry || damaged || record->kind == LOG_ERASE)
-        return;
-    if (compaction->dead_count == compaction->dead_capacity) {
-        compaction->dead_capacity = MAX(1024U, 2 * compaction->dead_capacity);
-        compaction->dead =
-            mem_resize(compaction->dead, compaction->dead_capacity, sizeof(*compaction->dead));
-    }
-    compaction->dead[compaction->dead_count++] =
-        (struct compaction_dead){.position = entry->position,
-                                 .fingerprint = entry->fingerprint,
-                                 .kept = (entry->flags & ENTRY_HINT) != 0};
 }
 
 static bool lies_at(const struct entry *entry, uint64_t segment, uint64_t offset)
@@ -113,12 +94,15 @@ static void copy_item(struct store *store, const struct compaction_item *item)
         r = log_decode_object(bytes, &record);
         assert(r == 0);
     }
+    if (log_is_removal(record.kind)) {
+        if (item->salvaged)
+            store_state_renew_removal(store, &record);
+        else
+            store_state_append_removal(store, &record);
+        return;
+    }
     entry = store_state_find(store, &record.record.key);
-    if (!lies_at(entry, item->segment, item->offset))
-        take_dead(compaction, &record, damaged, entry);
-    else if (store_state_droppable(store, entry))
-        store_state_drop(store, entry);
-    else
+    if (lies_at(entry, item->segment, item->offset))
         copy_live(store, &record, damaged, entry);
 }
 
@@ -154,14 +138,12 @@ static void forget_items(struct store_compaction *compaction)
     buffer_fini(&compaction->held);
     mem_free(compaction->items);
     compaction->items = NULL;
-    compaction->item_count = compaction->item_capacity = 0;
+    compaction->item_count = compaction->item_capacity = compaction->removals = 0;
+    compaction->first_staying = 0;
 }
 
 static void end_compaction(struct store_compaction *compaction)
 {
-    mem_free(compaction->dead);
-    compaction->dead = NULL;
-    compaction->dead_count = compaction->dead_capacity = 0;
     compaction->state = COMPACTION_IDLE;
     compaction->look = true;
 }
@@ -184,30 +166,58 @@ static void mark_lost(struct store *store)
         store_mend_mark_lost(store);
 }
 
+static bool is_victim(const struct store_victims *victims, uint64_t id)
+{
+    for (unsigned i = 0; i < victims->count; i++)
+        if (victims->at[i] == id)
+            return true;
+    return false;
+}
+
 /* Everything that the index shows in the segments was seen and copied, or they stay. */
-static void end_copies(struct store *store, struct effects *effects)
+static void settle_victims(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
+    struct store_victims *victims = &compaction->victims;
     unsigned kept = 0;
 
     mark_lost(store);
-    for (unsigned i = 0; i < compaction->victims.count; i++) {
-        struct segment *segment = store_segments_find(&store->segments, compaction->victims.at[i]);
+    compaction->first_staying = UINT64_MAX;
+    for (unsigned i = 0; i < store->segments.count && compaction->first_staying == UINT64_MAX; i++)
+        if (store->segments.at[i].live > 0 || !is_victim(victims, store->segments.at[i].id))
+            compaction->first_staying = store->segments.at[i].id;
+    for (unsigned i = 0; i < victims->count; i++) {
+        const struct segment *segment = store_segments_find(&store->segments, victims->at[i]);
 
-        if (segment->live == 0) {
-            compaction->victims.at[kept++] = segment->id;
-            continue;
-        }
-        /* What was copied out of it, or is dead, is still there and will not be counted: now no
-         * removal is known to be the last. */
-        store->erasures_frozen = true;
+        if (segment->live == 0 &&
+            (segment->id < compaction->first_staying || !segment_may_lack_removals(segment)))
+            victims->at[kept++] = segment->id;
     }
-    compaction->victims.count = kept;
+    victims->count = kept;
+}
+
+/* R-erase: an older segment may hold a record that the removal hides. So may a newer one, if a
+ * repetition of both was cut off. */
+static void copy_removal(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    const struct compaction_item *item = &compaction->items[compaction->removals - 1];
+
+    compaction->removals = item->next;
+    if (item->segment > compaction->first_staying ||
+        store_segments_find(&store->segments, item->segment)->doubtful)
+        copy_item(store, item);
+}
+
+static void end_copies(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
     forget_items(compaction);
     /* R-sync: what made the other records dead must be synced as well, not the copies alone. */
     compaction->write = store->writer.last_number;
     compaction->state = COMPACTION_COPIED;
-    if (kept == 0)
+    if (compaction->victims.count == 0)
         end_compaction(compaction);
     else
         store_writer_hurry(compaction->write, effects);
@@ -217,13 +227,19 @@ static void copy_on(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
-    while (compaction->bucket < ARRAY_SIZE(compaction->buckets)) {
+    while (compaction->first_staying == 0 || compaction->removals != 0) {
         const uint64_t before = store_writer_unsynced(&store->writer);
 
         if (compaction->budget == 0)
             return;
-        copy_bucket(store, compaction->buckets[compaction->bucket]);
-        compaction->buckets[compaction->bucket++] = 0;
+        if (compaction->bucket < ARRAY_SIZE(compaction->buckets)) {
+            copy_bucket(store, compaction->buckets[compaction->bucket]);
+            compaction->buckets[compaction->bucket++] = 0;
+        } else if (compaction->first_staying == 0) {
+            settle_victims(store);
+        } else {
+            copy_removal(store);
+        }
         spend(compaction, store_writer_unsynced(&store->writer) - before);
     }
     end_copies(store, effects);
@@ -231,11 +247,18 @@ static void copy_on(struct store *store, struct effects *effects)
 
 /* --- Reading --- */
 
+static struct segment *current(const struct store *store)
+{
+    return store_segments_find(&store->segments, store->compaction.scan.segment);
+}
+
 /* What is live waits for the others, to be copied in order. */
 static void hold(struct store_compaction *compaction, const struct scan_item *item)
 {
     uint64_t position = item->record.record.key.position;
-    uint32_t *bucket = &compaction->buckets[position >> (64 - COMPACTION_BUCKET_BITS)];
+    uint32_t *bucket = log_is_removal(item->record.kind)
+                           ? &compaction->removals
+                           : &compaction->buckets[position >> (64 - COMPACTION_BUCKET_BITS)];
     struct bytes bytes = store_scan_bytes(&compaction->scan, item);
 
     if (compaction->item_count == compaction->item_capacity) {
@@ -250,6 +273,7 @@ static void hold(struct store_compaction *compaction, const struct scan_item *it
         .at = (uint32_t)compaction->held.size,
         .next = *bucket,
         .damaged = item->object_damaged,
+        .salvaged = item->whole_to < item->offset,
     };
     *bucket = compaction->item_count;
     buffer_append(&compaction->held, bytes.data,
@@ -259,16 +283,15 @@ static void hold(struct store_compaction *compaction, const struct scan_item *it
 static void take_record(struct store *store, const struct scan_item *item)
 {
     struct store_compaction *compaction = &store->compaction;
-    struct entry *entry = store_state_find(store, &item->record.record.key);
+    const uint64_t position = item->record.record.key.position;
 
     if (item->object_damaged)
         compaction->damaged_at = MIN(compaction->damaged_at, item->offset);
-    if (lies_at(entry, compaction->victims.at[compaction->victim], item->offset))
+    if (log_is_removal(item->record.kind)
+            ? !item->object_damaged
+            : store_index_find_at(&store->index, position, compaction->scan.segment,
+                                  item->offset) != NULL)
         hold(compaction, item);
-    else if (compaction->uncounted || item->whole_to < item->offset)
-        store->inexact = true; /* R-erase: a count may be too high, never too low */
-    else
-        take_dead(compaction, &item->record, item->object_damaged, entry);
 }
 
 /* A segment that the newest list still names is void only as long as the log says so. */
@@ -292,7 +315,6 @@ static void begin_victim(struct store *store)
         store_segments_find(&store->segments, compaction->victims.at[compaction->victim]);
 
     compaction->damaged_at = UINT64_MAX;
-    compaction->uncounted = segment_has_damage(segment);
     store_scan_start(&compaction->scan, store->options.store_id, segment->id, segment->size,
                      SCAN_TURN_SIZE);
 }
@@ -309,7 +331,8 @@ static struct scan_item take_records(struct store *store)
         bool is_key;
 
         store_scan_salvage(&store->compaction.scan, item);
-        is_key = item->kind == SCAN_RECORD && item->record.kind < LOG_SEGMENTS;
+        is_key = item->kind == SCAN_RECORD &&
+                 (item->record.kind < LOG_SEGMENTS || item->record.kind == LOG_PURGE);
         if (is_key)
             store_index_expect(&store->index, item->record.record.key.position);
         if (is_key && ++count < COUNT_AHEAD)
@@ -320,11 +343,6 @@ static struct scan_item take_records(struct store *store)
             return *item;
         count = 0;
     }
-}
-
-static struct segment *current(const struct store *store)
-{
-    return store_segments_find(&store->segments, store->compaction.scan.segment);
 }
 
 /* Takes what was read; at the end of a segment goes on to the next. */
@@ -362,6 +380,7 @@ static void begin_compaction(struct store *store, struct effects *effects)
     if (!compaction->look || store_checkpoint_wanted(store))
         return;
     compaction->look = false;
+    store_victims_plan_sweep(store);
     store_victims_choose(store, debt_of(store), victims);
     compaction->paid += victims->more ? MIN(victims->room, debt_of(store)) : debt_of(store);
     if (compaction->first_passes > 0)
@@ -444,28 +463,7 @@ static void forget_segments(struct store *store)
         store_writer_note_void(&store->writer, compaction->victims.at[i]);
         store->compactions++;
     }
-    compaction->state = COMPACTION_COUNT;
-}
-
-/* R-erase: what a removal hid went with the segments. */
-static void count_on(struct store *store)
-{
-    struct store_compaction *compaction = &store->compaction;
-    unsigned stop = compaction->dead_count -
-                    MIN(compaction->dead_count, (unsigned)(compaction->budget / COUNT_COST));
-
-    while (compaction->dead_count > stop) {
-        const struct compaction_dead *dead = &compaction->dead[--compaction->dead_count];
-        struct entry *entry;
-
-        if (compaction->dead_count >= COUNT_AHEAD)
-            store_index_expect(&store->index, (dead - COUNT_AHEAD)->position);
-        entry = store_index_find(&store->index, dead->position, dead->kept, dead->fingerprint);
-        if (entry)
-            store_state_one_older_less(store, entry);
-    }
-    if (compaction->dead_count == 0)
-        end_compaction(compaction);
+    end_compaction(compaction);
 }
 
 bool store_compaction_has_work(const struct store *store)
@@ -476,8 +474,7 @@ bool store_compaction_has_work(const struct store *store)
         return store->compaction.look && !store_checkpoint_wanted(store);
     if (state == COMPACTION_COPIED)
         return store->compaction.write <= store->writer.synced;
-    return state == COMPACTION_COUNT ||
-           ((state == COMPACTION_READ || state == COMPACTION_COPY) && has_room(store));
+    return (state == COMPACTION_READ || state == COMPACTION_COPY) && has_room(store);
 }
 
 void store_compaction_turn(struct store *store, struct effects *effects)
@@ -494,8 +491,6 @@ void store_compaction_turn(struct store *store, struct effects *effects)
         give_up(store, effects);
     else if (compaction->state == COMPACTION_VOID && synced)
         forget_segments(store);
-    if (compaction->state == COMPACTION_COUNT)
-        count_on(store);
     if (compaction->state == COMPACTION_IDLE)
         begin_compaction(store, effects);
     work_on(store, effects);

@@ -5,8 +5,7 @@
  * with what was put in it, so that compaction keeps up with any rate of writes.
  *
  * R-sync: the copies are synced before the log says that the segments are void, and that is synced
- * before the files go. R-erase: a removal is left out only when no older record of its key is on
- * disk any more; dead records are noted, and count as gone when their segment is.
+ * before the files go. R-erase: a removal is left out only when no older segment stays.
  *
  * A segment that the disk refuses to read stays as it is, and so do the others: nothing was copied
  * yet. It is tried again after a while. Private to node/store*.c. */
@@ -27,23 +26,16 @@ enum compaction_state {
     COMPACTION_COPY,   /* all is read; what is live is being copied */
     COMPACTION_COPIED, /* until `write` is synced: copies, and what made the rest dead */
     COMPACTION_VOID,   /* until `write` is synced: the segments are void */
-    COMPACTION_COUNT,  /* they are gone: so are their dead records */
 };
 
-/* A record that was live when it was read. */
+/* A removal, or a record that was live when it was read. */
 struct compaction_item {
     uint64_t position, segment;
     uint32_t offset;
     uint32_t at;   /* its bytes in `held` */
     uint32_t next; /* item + 1 in its bucket */
     bool damaged;  /* its object: only the header is held */
-};
-
-/* A record that some newer one of its key had replaced. */
-struct compaction_dead {
-    uint64_t position;
-    uint32_t fingerprint;
-    bool kept;
+    bool salvaged; /* it lies behind damage */
 };
 
 struct store_compaction {
@@ -54,10 +46,10 @@ struct store_compaction {
     unsigned first_passes; /* that still go before the next checkpoint; 0: it has caught up */
     uint64_t put_bytes;    /* since the last turn */
     uint64_t budget;       /* bytes that this turn may still read or copy */
+    uint64_t sweep_to;     /* segments up to this one are compacted oldest first */
     uint64_t write;
     uint64_t token;
     uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */
-    bool uncounted;      /* `older` may not count the dead records of the victim being read */
     bool look;           /* something changed since no segment was found worth it */
     struct store_scan scan;
     struct buffer ids; /* the object of a LOG_VOID record */
@@ -68,8 +60,8 @@ struct store_compaction {
     uint32_t buckets[1 << COMPACTION_BUCKET_BITS]; /* item + 1, by the position's first bits */
     struct compaction_item **sorted;               /* the items of one bucket */
     unsigned sorted_capacity;
-    struct compaction_dead *dead;
-    unsigned dead_count, dead_capacity;
+    uint32_t removals;      /* item + 1: a list like a bucket */
+    uint64_t first_staying; /* the oldest segment that this pass leaves; 0: not known yet */
 };
 
 struct store;

@@ -17,8 +17,7 @@ static bool is_live(const struct store_copy *copy, const struct scan_item *item)
 {
     const struct entry *entry = store_state_find(copy->from, &item->record.record.key);
 
-    return entry && entry->segment == copy->segment && entry->offset == item->offset &&
-           item->record.kind != LOG_ERASE;
+    return entry && entry->segment == copy->segment && entry->offset == item->offset;
 }
 
 int store_copy_next(struct store_copy *copy, struct store_record *ret_record, bool *ret_readable)

@@ -201,14 +201,6 @@ static void drop(struct store_hints *kept, struct hint *slot)
         resize(kept, kept->capacity / 2);
 }
 
-void store_hints_remove(struct store_hints *kept, const struct store_key *key)
-{
-    struct hint *slot = store_hints_find(kept, key);
-
-    if (slot)
-        drop(kept, slot);
-}
-
 void store_hints_remove_sequence(struct store_hints *kept, uint64_t position, uint64_t sequence)
 {
     struct hint *slot = store_hints_find_sequence(kept, position, sequence);

@@ -47,7 +47,6 @@ uint64_t store_hints_cost(const struct store_record *record, uint64_t size);
 /* Adds the copy or replaces the one of the same key. `size`: of the record in the log. */
 void store_hints_set(struct store_hints *kept, const struct store_record *record, uint64_t sequence,
                      uint64_t size);
-void store_hints_remove(struct store_hints *kept, const struct store_key *key);
 void store_hints_remove_sequence(struct store_hints *kept, uint64_t position, uint64_t sequence);
 
 uint64_t store_hints_memory(const struct store_hints *kept);               /* about */

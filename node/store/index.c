@@ -8,7 +8,9 @@ enum {
     OVERFLOW_SLOTS = 8, /* behind the last home, at first; grown by a quarter when they fill */
     TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
     TABLE_OVERFLOW_MAX = 32,
-    FULL_PERCENT = 88, /* of a table: 44 bytes an entry are 50 to 57 */
+    SPARSE_MS = 15000,    /* new keys may fill the gaps of removed ones in this time */
+    SHRINK_SLOTS = 65536, /* moved in one call */
+    FULL_PERCENT = 88,    /* of a table: 44 bytes an entry are 50 to 57 */
 };
 
 static struct index_shard *shard_of(const struct store_index *index, uint64_t position)
@@ -300,7 +302,48 @@ void store_index_remove(struct store_index *index, struct entry *entry)
     memmove(&shard->at[slot], &shard->at[slot + 1], (end - slot - 1) * sizeof(*shard->at));
     shard->at[end - 1] = (struct entry){0};
     shard->count--;
+    index->peak = MAX(index->peak, index->count);
     index->count--;
+}
+
+static void fit_apart(struct store_index *index, struct index_shard *shard)
+{
+    if (shard->count > 0) {
+        set_apart(index, shard, MAX((uint32_t)CAPACITY_MIN, shard->count + shard->count / 6),
+                  OVERFLOW_SLOTS);
+        return;
+    }
+    array_free(index, shard);
+    *shard = (struct index_shard){0};
+}
+
+static void begin_shrinking(struct store_index *index)
+{
+    const bool small = index->count < TABLE_FROM;
+
+    index->peak = 0;
+    for (unsigned i = 0; i < INDEX_SHARDS; i++)
+        if (index->shards[i].slots > 0 && (small || index->shards[i].count == 0))
+            fit_apart(index, &index->shards[i]);
+    if (small) {
+        table_free(&index->table, NULL);
+        index->full = 0;
+    } else {
+        begin_table(index);
+    }
+}
+
+void store_index_shrink(struct store_index *index, uint64_t now_ms)
+{
+    if (index->table.at && index->moved < INDEX_SHARDS) {
+        for (uint64_t slots = 0; slots < SHRINK_SLOTS && index->moved < INDEX_SHARDS;
+             move_next(index))
+            slots += index->shards[index->moved].slots;
+    } else if (index->count >= index->peak - index->peak / 32) {
+        index->dense_ms = now_ms;
+    } else if (now_ms >= index->dense_ms + SPARSE_MS) {
+        begin_shrinking(index);
+    }
 }
 
 struct index_cursor store_index_from(const struct store_index *index, uint64_t position)

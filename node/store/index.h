@@ -28,8 +28,12 @@ enum {
 
 enum entry_flag {
     ENTRY_HINT = 1 << 0,       /* STORE_HINT */
-    ENTRY_ERASED = 1 << 1,     /* the newest record is a removal, or marks one */
+    ENTRY_ERASED = 1 << 1,     /* only while the store opens: a removal was read */
     ENTRY_UNREADABLE = 1 << 2, /* the newest record is known to be damaged */
+    ENTRY_DELETED = 1 << 3,    /* a tombstone */
+    ENTRY_SURPLUS = 1 << 4,    /* it has clock entries or retry ids that are worth stripping */
+    ENTRY_ENDS = 1 << 5,       /* at `due_s` the whole key can go, not only some siblings */
+    ENTRY_DUE = 1 << 6,        /* `due_s` has passed */
 };
 
 struct entry {
@@ -39,7 +43,7 @@ struct entry {
     uint64_t flags : 8; /* enum entry_flag */
     uint32_t fingerprint;
     uint32_t segment, offset, size; /* of the record */
-    uint32_t older; /* records of the same key that this one replaced and that are still on disk */
+    uint32_t due_s;                 /* Unix time of an expiry; UINT32_MAX: none */
 } __attribute__((packed, aligned(4)));
 
 static_assert(sizeof(struct entry) == 44, "what a key costs");
@@ -66,7 +70,9 @@ struct store_index { /* all zeroes: empty */
     uint64_t slots; /* of all shards: what they take */
     uint64_t full;  /* with so many entries the table is */
     struct index_table table, former;
-    uint32_t moved; /* shards that have left `former` */
+    uint32_t moved;    /* shards that have left `former` */
+    uint64_t peak;     /* the most entries that a removal found since the index last shrank */
+    uint64_t dense_ms; /* when it last had nearly as many */
     struct index_shard shards[INDEX_SHARDS];
 };
 
@@ -100,6 +106,8 @@ void store_index_reserve(struct store_index *index, unsigned number, uint32_t co
                          uint64_t total);
 
 void store_index_remove(struct store_index *index, struct entry *entry);
+/* Call it now and then: gives back the memory of removed entries, some in each call. */
+void store_index_shrink(struct store_index *index, uint64_t now_ms);
 
 /* From here store_index_next gives the entries at `position` and behind it. */
 struct index_cursor store_index_from(const struct store_index *index, uint64_t position);

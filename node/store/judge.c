@@ -157,8 +157,6 @@ static void drop_superseded(struct store *store, struct effects *effects)
         any |= recovery->files[i].superseded;
     if (!any)
         return;
-    /* What they held beside live records was counted and is gone. */
-    store->inexact = true;
     while ((entry = store_index_next(&store->index, &cursor)) != NULL) {
         if (store_recovery_file(recovery, entry->segment)->superseded) {
             store_state_drop(store, entry);
@@ -285,7 +283,7 @@ static void judge_tails(struct store *store)
     while (any && (entry = store_index_next(&store->index, &cursor)) != NULL) {
         const struct file *file = store_recovery_file(recovery, entry->segment);
 
-        if (!file->listed || entry->offset < file->listed_end || store_state_hides_nothing(entry))
+        if (!file->listed || entry->offset < file->listed_end)
             continue;
         store_segments_find(&store->segments, file->id)->doubtful = true;
         store->lost_keys = true;
@@ -302,20 +300,19 @@ static void judge_entries(struct store *store)
     while (store->lost_keys && (entry = store_index_next(&store->index, &cursor)) != NULL) {
         const struct file *file = store_recovery_file(store->recovery, entry->segment);
 
-        if (!(entry->flags & ENTRY_ERASED) &&
-            (file->absent || (uint64_t)entry->offset + entry->size > file->size))
+        if (file->absent || (uint64_t)entry->offset + entry->size > file->size)
             store_state_unreadable(store, entry);
     }
 }
 
-/* A removal that no older record is left of says nothing. */
+/* All records that removals hide were seen. */
 static void drop_erased(struct store *store)
 {
     struct index_cursor cursor = {0};
     struct entry *entry;
 
     while ((entry = store_index_next(&store->index, &cursor)) != NULL) {
-        if (store_state_droppable(store, entry)) {
+        if (entry->flags & ENTRY_ERASED) {
             store_state_drop(store, entry);
             store_index_step_back(&cursor);
         }
@@ -343,7 +340,7 @@ static void judge_checkpoints(struct store *store, struct effects *effects)
     store->from_checkpoint = true;
     store->corrupt_bytes += load->corrupt_bytes;
     store->lost_keys |= (load->flags & CHECKPOINT_LOST_KEYS) != 0;
-    store->inexact |= (load->flags & CHECKPOINT_INEXACT) != 0;
+    checkpoint->former_size = load->end;
 }
 
 void store_recovery_judge(struct store *store, struct effects *effects)
@@ -361,14 +358,12 @@ void store_recovery_judge(struct store *store, struct effects *effects)
         if (!recovery->files[i].superseded && !recovery->files[i].absent)
             judge_end(store, &recovery->files[i]);
     }
-    judge_entries(store);
     judge_tails(store);
+    drop_erased(store);
+    judge_entries(store);
     judge_checkpoints(store, effects);
     store->lost_keys |= store->refused;
     store->mending |= store->lost_keys || store->corrupt_bytes > 0;
-    store->erasures_frozen = recovery->suspect_count > 0 || store->lost_keys ||
-                             (recovery->load.flags & CHECKPOINT_FROZEN) != 0;
-    drop_erased(store);
     note_voids(store);
     writer->next_sequence = recovery->sequence_max + 1;
     writer->next_batch = recovery->batch_max + 1;

@@ -14,22 +14,18 @@ struct entry *store_state_find(const struct store *store, const struct store_key
                             store_state_fingerprint(store, key));
 }
 
-bool store_state_hides_nothing(const struct entry *entry)
-{
-    return (entry->flags & ENTRY_ERASED) && entry->older == 0;
-}
-
 static void count(struct store *store, const struct entry *entry, bool added)
 {
     uint64_t one = added ? 1 : -UINT64_C(1);
 
-    if (!(entry->flags & (ENTRY_ERASED | ENTRY_HINT)))
+    if (entry->flags & ENTRY_ERASED)
+        return;
+    if (!(entry->flags & ENTRY_HINT))
         store->own += one;
     store_tree_count(&store->tree, entry, added);
     if (entry->flags & ENTRY_UNREADABLE)
         store->unreadable += one;
-    if (store_state_hides_nothing(entry))
-        return;
+    store_census_count(store, entry, added);
     if (added)
         store_segments_live(&store->segments, entry->segment, entry->size);
     else
@@ -54,10 +50,9 @@ bool store_state_recount(struct store *store)
 static uint8_t flags_of(const struct log_record *record)
 {
     unsigned kept = record->record.key.space == STORE_HINT ? ENTRY_HINT : 0;
-    unsigned erased = record->kind == LOG_ERASE ? ENTRY_ERASED : 0;
     unsigned unreadable = record->kind == LOG_UNREADABLE ? ENTRY_UNREADABLE : 0;
 
-    return (uint8_t)(kept | erased | unreadable);
+    return (uint8_t)(kept | unreadable);
 }
 
 void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
@@ -81,18 +76,17 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     assert(record->sequence <= INDEX_SEQUENCE_MAX);
     assert(segment <= UINT32_MAX);
     assert(offset <= UINT32_MAX);
+    assert(!log_is_removal(record->kind));
+    store_census_describe(&set, record->record.object);
     if (entry) {
         assert(entry->sequence <= record->sequence);
         count(store, entry, false);
-        set.older = entry->older + (entry->flags & ENTRY_ERASED ? 0 : 1);
         *entry = set;
     } else {
         store_index_add(&store->index, &set);
     }
     count(store, &set, true);
-    if (key->space == STORE_HINT && record->kind == LOG_ERASE)
-        store_hints_remove(&store->kept, key);
-    else if (key->space == STORE_HINT)
+    if (key->space == STORE_HINT)
         store_hints_set(&store->kept, &record->record, record->sequence, set.size);
 }
 
@@ -109,21 +103,20 @@ void store_state_unreadable(struct store *store, struct entry *entry)
     assert(!(entry->flags & ENTRY_ERASED));
     if (entry->flags & ENTRY_UNREADABLE)
         return;
-    store_tree_count(&store->tree, entry, false);
+    count(store, entry, false);
     entry->flags |= ENTRY_UNREADABLE;
-    store_tree_count(&store->tree, entry, true);
-    store->unreadable++;
+    count(store, entry, true);
 }
 
 void store_state_readable(struct store *store, struct entry *entry, struct bytes object)
 {
     if (!(entry->flags & ENTRY_UNREADABLE))
         return;
-    store_tree_count(&store->tree, entry, false);
+    count(store, entry, false);
     entry->flags &= (uint8_t)~ENTRY_UNREADABLE;
     entry->hash = tree_hash(entry->position, object);
-    store_tree_count(&store->tree, entry, true);
-    store->unreadable--;
+    store_census_describe(entry, object);
+    count(store, entry, true);
     store_segments_find(&store->segments, entry->segment)->stuck = false;
 }
 
@@ -144,40 +137,13 @@ void store_state_move(struct store *store, struct entry *entry, uint64_t segment
     count(store, entry, true);
 }
 
-bool store_state_droppable(const struct store *store, const struct entry *entry)
-{
-    return store_state_hides_nothing(entry) && !store->erasures_frozen;
-}
-
-void store_state_one_older_more(struct store *store, struct entry *entry, enum log_kind kind)
-{
-    if (kind == LOG_ERASE)
-        return;
-    count(store, entry, false);
-    entry->older++;
-    count(store, entry, true);
-}
-
-void store_state_one_older_less(struct store *store, struct entry *entry)
-{
-    if (entry->older == 0)
-        return;
-    count(store, entry, false);
-    entry->older--;
-    count(store, entry, true);
-    if (store_state_droppable(store, entry))
-        store_state_drop(store, entry);
-}
-
-/* What was written first may still be on disk: one more older record. */
 void store_state_follow(struct store *store, const struct log_record *record, struct log_place from,
                         struct log_place to)
 {
     struct entry *entry = store_state_find(store, &record->record.key);
 
-    if (!entry || record->kind >= LOG_SEGMENTS)
-        return;
-    store_state_one_older_more(store, entry, record->kind);
-    if (entry->segment == from.segment && entry->offset == from.offset)
+    if (log_is_removal(record->kind))
+        store_segments_find(&store->segments, to.segment)->removals += record->size;
+    else if (entry && entry->segment == from.segment && entry->offset == from.offset)
         store_state_move(store, entry, to.segment, to.offset, entry->size);
 }

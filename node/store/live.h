@@ -4,6 +4,7 @@
 #pragma once
 
 #include "node/base/map.h"
+#include "node/store/census.h"
 #include "node/store/checkpoint.h"
 #include "node/store/compaction.h"
 #include "node/store/hints.h"
@@ -34,6 +35,7 @@ struct store {
     struct store_options options;
     struct store_index index;
     struct store_tree tree;
+    struct store_census census;
     struct store_segments segments;
     struct store_writer writer;
     struct store_hints kept;
@@ -46,6 +48,8 @@ struct store {
     struct buffer read_buffer; /* what store_read showed last */
     uint64_t next_token;
     uint64_t now_ms;          /* of the last event or tick */
+    uint64_t put_ms;          /* of the last put */
+    uint64_t removal_write;   /* has the last removal */
     bool reads_wait;          /* of some pending read the disk refused */
     uint64_t turn_bytes;      /* of large records that this turn has read */
     uint64_t own, unreadable; /* live keys of STORE_OWN; damaged ones of both spaces */
@@ -61,8 +65,7 @@ struct store {
     bool mending;         /* damage was found, and has not ended yet */
     bool forgiven;        /* peers have made up for the lost keys */
     bool refused;         /* read_only: some could not be read */
-    bool erasures_frozen; /* some older record may be there and not be counted: drop no removal */
-    bool inexact;         /* some older records are counted that are gone */
+    bool idle;            /* nothing was put for a while */
     bool from_checkpoint; /* opened so */
     bool stopping;
     bool failed_once, failed;
@@ -71,7 +74,7 @@ struct store {
 uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key);
 struct entry *store_state_find(const struct store *store, const struct store_key *key);
 
-/* The record, which lies at this place, is the newest of its key. Counts what it replaces. Its
+/* The record, which lies at this place, is the newest of its key. Its
  * `size` is 0 if it was not decoded but made. */
 void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
                      uint64_t offset);
@@ -100,10 +103,7 @@ void store_state_move(struct store *store, struct entry *entry, uint64_t segment
 void store_state_follow(struct store *store, const struct log_record *record, struct log_place from,
                         struct log_place to);
 
-/* R-erase. `older` of an entry counts the records that a removal hides: removals themselves are
- * not counted. A removal that hides nothing any more is not live, and may be dropped if every
- * record on disk was counted. */
-bool store_state_hides_nothing(const struct entry *entry);
-bool store_state_droppable(const struct store *store, const struct entry *entry);
-void store_state_one_older_more(struct store *store, struct entry *entry, enum log_kind kind);
-void store_state_one_older_less(struct store *store, struct entry *entry);
+void store_state_append_removal(struct store *store, struct log_record *record);
+/* For a removal that recovery may have missed, so that its sequence is in use again: appends a new
+ * one for those of its keys that are absent. */
+void store_state_renew_removal(struct store *store, const struct log_record *record);

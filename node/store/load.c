@@ -29,12 +29,13 @@ void store_load_reject(struct store *store, struct store_load *load)
 {
     store_index_fini(&store->index);
     store_tree_reset(&store->tree, store->options.partitions);
+    store_census_reset(&store->census);
     store_hints_fini(&store->kept);
     mem_free(load->segments);
     load->segments = NULL;
     load->segment_count = 0;
     load->shards = 0;
-    load->entries = load->erased = 0;
+    load->entries = 0;
     load->replay_segment = load->replay_offset = 0;
     load->flags = 0;
     load->rooted = load->closed = load->found = load->failed = false;
@@ -75,12 +76,12 @@ static struct entry decode_entry(const uint8_t *at)
     return (struct entry){
         .position = get64(at),
         .sequence = word & INDEX_SEQUENCE_MAX,
-        .flags = (uint8_t)(word >> 56),
+        .flags = (uint8_t)(word >> 56) & (uint8_t)~ENTRY_DUE,
         .fingerprint = get32(at + 16),
         .segment = get32(at + 20),
         .offset = get32(at + 24),
         .size = get32(at + 28),
-        .older = get32(at + 32),
+        .due_s = get32(at + 32),
         .hash = get64(at + 36),
     };
 }
@@ -108,7 +109,7 @@ static void take_hint(struct store *store, const struct entry *entry, struct rea
 
 static bool is_hint(const struct entry *entry)
 {
-    return (entry->flags & (ENTRY_HINT | ENTRY_ERASED)) == ENTRY_HINT;
+    return entry->flags & ENTRY_HINT;
 }
 
 static bool sane(const struct entry *entry, unsigned shard, uint64_t former)
@@ -139,7 +140,6 @@ static void take_shard(struct store *store, struct store_load *load, struct read
         }
         former = entry.position;
         (void)store_index_add(&store->index, &entry);
-        load->erased += (entry.flags & ENTRY_ERASED) != 0;
         kept |= is_hint(&entry);
     }
     for (uint32_t i = 0; kept && i < count && !reader->failed; i++) {
@@ -187,6 +187,7 @@ static void take_segments(struct store_load *load, struct reader *reader)
         segment->size = reader_u64(reader);
         segment->end = reader_u32(reader);
         segment->loose = reader_u32(reader);
+        segment->removals = reader_u32(reader);
         segment->flags = reader_u8(reader);
         if (segment->id <= former || segment->id > UINT32_MAX || segment->size > UINT32_MAX)
             reader->failed = true;
@@ -213,9 +214,6 @@ static void take_close(struct store_load *load, struct bytes object)
     load->closed = true;
     load->failed |= reader.failed || reader.rest.size > 0 || entries != load->entries ||
                     load->shards != INDEX_SHARDS;
-    /* What the counts have drifted to keeps removals for good: better to count again. */
-    load->failed |= (load->flags & (CHECKPOINT_INEXACT | CHECKPOINT_FROZEN)) != 0 &&
-                    load->erased > load->entries / 2;
 }
 
 /* --- Reading --- */
@@ -244,7 +242,7 @@ static void take_root(struct store *store, struct store_load *load)
         record.kind != LOG_ROOT)
         return;
     reader = (struct reader){.rest = record.record.object};
-    if (reader_u64(&reader) != CHECKPOINT_WITH_HASHES)
+    if (reader_u64(&reader) != CHECKPOINT_FORMAT)
         return;
     load->file = current(load)->id;
     load->end = reader_u64(&reader);

@@ -10,7 +10,7 @@
 
 struct load_segment {
     uint64_t id, size;
-    uint32_t end, loose;
+    uint32_t end, loose, removals;
     uint8_t flags; /* enum checkpoint_segment_flag */
 };
 
@@ -28,7 +28,7 @@ struct store_load {              /* all zeroes: nothing to read */
     uint64_t newest; /* of all files */
     struct store_scan scan;
     unsigned shards; /* loaded */
-    uint64_t entries, erased;
+    uint64_t entries;
     uint64_t replay_segment, replay_offset; /* where reading the log has to begin */
     uint64_t cover_segment, cover_offset;   /* the log was synced up to here */
     uint64_t next_sequence, next_batch, next_segment, corrupt_bytes;

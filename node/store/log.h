@@ -15,6 +15,7 @@ enum {
     LOG_RECORD_SIZE = 48, /* the fixed part of a record's header */
     LOG_OBJECT_SIZE_MAX = 64 << 20,
     LOG_LISTED_SIZE = 16, /* one segment in a LOG_SEGMENTS record */
+    LOG_PURGED_SIZE = 12, /* one key in a LOG_PURGE record */
 };
 
 /* Append only: the numbers are on disk. */
@@ -28,7 +29,14 @@ enum log_kind {
     LOG_ROOT,  /* the first: the others are there */
     LOG_SLICE, /* entries of the index */
     LOG_CLOSE, /* the last: all else that the store knew */
+    /* In the log again. */
+    LOG_PURGE, /* R-erase: (position u64, fingerprint u32) of each own key that it removes */
 };
+
+static inline bool log_is_removal(enum log_kind kind)
+{
+    return kind == LOG_ERASE || kind == LOG_PURGE;
+}
 
 enum log_outcome { LOG_E_DAMAGED = 1 };
 

@@ -48,18 +48,12 @@ void store_mend_mark_lost(struct store *store)
 {
     struct index_cursor cursor = {0};
 
-    for (struct entry *entry; (entry = next_stuck(store, &cursor));) {
-        if (!(entry->flags & ENTRY_ERASED)) {
-            store_state_unreadable(store, entry);
-        } else if (store_state_hides_nothing(entry)) {
-            store_state_drop(store, entry);
-            store_index_step_back(&cursor);
-        }
-    }
+    for (struct entry *entry; (entry = next_stuck(store, &cursor));)
+        store_state_unreadable(store, entry);
 }
 
 /* An unreadable entry costs only its key's vote, so it waits for a peer's copy until the next
- * forgiveness. No peer replaces a lost removal. */
+ * forgiveness. */
 void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
                      void *context)
 {
@@ -112,7 +106,6 @@ void store_mend_tick(struct store *store, struct effects *effects)
         store->checkpoint.state != CHECKPOINT_IDLE)
         return;
     store->mending = store->forgiven = store->lost_keys = false;
-    store->erasures_frozen = false;
     store->corrupt_bytes = 0;
     store->checkpoint.outdated = store->checkpoint.former != 0;
     effects_log(effects, LOG_INFO, "store-mended reason=\"no segment with damage is left\"");

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 store_lib = static_library('store',
+  'census.c',
   'check.c',
   'checkpoint.c',
   'compaction.c',
   'copy.c',
   'crc32c.c',
+  'erase.c',
   'hints.c',
   'index.c',
   'judge.c',

@@ -17,6 +17,7 @@ void store_recovery_free(struct store_recovery *recovery)
     for (unsigned i = 0; i < recovery->suspect_count; i++)
         mem_free(recovery->suspects[i].name);
     mem_free(recovery->suspects);
+    map_fini(&recovery->suspect_positions);
     mem_free(recovery->files);
     mem_free(recovery->checkpoints);
     store_load_fini(&recovery->load);
@@ -55,6 +56,8 @@ static void suspect_record(struct store_recovery *recovery, const struct scan_it
         memcpy(added->name, key->bucket.data, key->bucket.size);
     if (key->key.size)
         memcpy(added->name + key->bucket.size, key->key.data, key->key.size);
+    if (!map_get(&recovery->suspect_positions, key->position | 1))
+        map_set(&recovery->suspect_positions, key->position | 1, recovery);
     key->bucket.data = added->name;
     key->key.data = added->name + key->bucket.size;
 }
@@ -112,10 +115,51 @@ static void take_key(struct store *store, const struct scan_item *item)
     if (store_load_covers(&store->recovery->load, record->record.key.position,
                           store->recovery->scan.segment, item->offset))
         return;
-    if (entry && entry->sequence > record->sequence)
-        store_state_one_older_more(store, entry, record->kind);
-    else
+    if (!entry || entry->sequence <= record->sequence)
         store_state_set(store, record, store->recovery->scan.segment, item->offset);
+}
+
+/* R-erase. A removal lies behind the records that it hides. Its entry stays until all is judged: a
+ * repeated write or a damaged record must not bring the key back. */
+static void remove_key(struct store *store, const struct store_key *key,
+                       const struct scan_item *item)
+{
+    struct entry *entry = store_state_find(store, key);
+    const struct entry removal = {
+        .position = key->position,
+        .sequence = item->record.sequence & INDEX_SEQUENCE_MAX,
+        .flags = key->space == STORE_HINT ? ENTRY_ERASED | ENTRY_HINT : ENTRY_ERASED,
+        .fingerprint = store_state_fingerprint(store, key),
+        .segment = (uint32_t)store->recovery->scan.segment,
+        .offset = (uint32_t)item->offset,
+        .size = item->record.size,
+    };
+
+    if (entry && entry->sequence > removal.sequence)
+        return;
+    /* Copies that hide nothing any more may be many. */
+    if (!entry && removal.sequence < store->recovery->sequence_max &&
+        !map_get(&store->recovery->suspect_positions, key->position | 1))
+        return;
+    if (entry)
+        store_state_drop(store, entry);
+    (void)store_index_add(&store->index, &removal);
+}
+
+static void take_removal(struct store *store, const struct scan_item *item)
+{
+    struct reader reader = {.rest = item->record.record.object};
+    struct store_key key = {.nameless = true};
+
+    store->recovery->files[store->recovery->file].last_record = item->offset;
+    store_segments_find(&store->segments, store->recovery->scan.segment)->removals += item->size;
+    if (item->record.kind == LOG_ERASE)
+        remove_key(store, &item->record.record.key, item);
+    while (reader.rest.size >= LOG_PURGED_SIZE) {
+        key.position = reader_u64(&reader);
+        key.fingerprint = reader_u32(&reader);
+        remove_key(store, &key, item);
+    }
 }
 
 /* A note of the log about itself. */
@@ -131,7 +175,8 @@ static void take_record(struct store *store, const struct scan_item *item)
 {
     struct store_recovery *recovery = store->recovery;
     const struct log_record *record = &item->record;
-    bool keyed = record->kind < LOG_SEGMENTS;
+    bool keyed =
+        record->kind < LOG_SEGMENTS || (record->kind == LOG_PURGE && !item->object_damaged);
     bool sane = record->sequence != 0 && record->sequence < INDEX_SEQUENCE_MAX &&
                 record->record.key.partition < store->options.partitions;
 
@@ -150,6 +195,8 @@ static void take_record(struct store *store, const struct scan_item *item)
     recovery->sequence_max = MAX(recovery->sequence_max, record->sequence);
     if (item->object_damaged)
         suspect_record(recovery, item);
+    else if (log_is_removal(record->kind))
+        take_removal(store, item);
     else
         take_key(store, item);
 }
@@ -260,6 +307,7 @@ static void add_segment(struct store *store, const struct file *file,
     struct segment *segment = store_segments_add(&store->segments, file->id, file->size);
 
     segment->end = known && file->absent ? known->end : segment->end;
+    segment->removals = known ? known->removals : 0;
     segment->damaged = known && (known->flags & CHECKPOINT_DAMAGED);
     segment->doubtful = known && (known->flags & CHECKPOINT_DOUBTFUL);
     segment->stuck = known && (known->flags & CHECKPOINT_STUCK);

@@ -40,8 +40,9 @@ struct store_recovery {
     unsigned file_count, file; /* the one being read */
     struct store_scan scan;
     uint64_t token;
-    uint64_t again_ms; /* the disk refused: when to ask again; 0: it did not */
-    uint64_t told_ms;  /* when the log last said so */
+    uint64_t again_ms;            /* the disk refused: when to ask again; 0: it did not */
+    uint64_t told_ms;             /* when the log last said so */
+    struct map suspect_positions; /* of damaged records, with the lowest bit set */
     struct suspect *suspects;
     unsigned suspect_count, suspect_capacity;
     uint64_t lister;              /* the newest segment that says which older ones count */

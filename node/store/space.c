@@ -5,7 +5,11 @@
 
 #include <errno.h>
 
-enum { RETRY_MS = 500 };
+enum {
+    RETRY_MS = 500,
+    IDLE_MS = 10000,       /* without a put */
+    WASTE_MIN = 512 << 10, /* in a file, for an idle store to replace it */
+};
 
 void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes)
 {
@@ -81,20 +85,53 @@ void store_space_written(struct store *store, uint64_t write, struct effects *ef
     effects_log(effects, LOG_INFO, "writes-resumed reason=\"the disk has space again\"");
 }
 
-/* Compaction takes sealed segments only. On a small disk the open ones may hold all that was
- * deleted. */
+/* Well above the list that opens a segment, or sealing would never end. */
+static uint64_t sealed_size_min(const struct store *store)
+{
+    const uint64_t usual = store->writer.segment_bytes / 8;
+
+    return store->idle
+               ? MIN(usual, WASTE_MIN + UINT64_C(2) * LOG_LISTED_SIZE * store->segments.count)
+               : usual;
+}
+
+/* Compaction takes sealed segments only. The open one may hold all that was deleted. A sweep drops
+ * its removals if they outweigh all that lives. */
 static void seal_if_dead(struct store *store)
 {
     const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+    const uint64_t room = store->writer.segment_bytes;
+    uint64_t copied;
 
-    if (open && store_floor(store) != STORE_FLOOR_NONE && open->live < open->size / 3 &&
-        open->size > store->writer.segment_bytes / 8 &&
-        store->free_bytes >= store->options.loops * store->writer.segment_bytes)
+    if (!open || (!store->idle && store_floor(store) == STORE_FLOOR_NONE) ||
+        store->compaction.state != COMPACTION_IDLE)
+        return;
+    copied = open->live + (open->removals > store->segments.live ? 0 : open->removals);
+    if (store->total_bytes > 0 && store->free_bytes / store->options.loops < copied + room / 8)
+        return; /* deletes need the rest of its file */
+    if (copied < open->size / (store->idle ? 2 : 3) && open->size > sealed_size_min(store))
         store_writer_seal(&store->writer);
+}
+
+static void note_idleness(struct store *store)
+{
+    const bool was_idle = store->idle;
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+
+    if (store->put_ms == 0)
+        store->put_ms = store->now_ms;
+    store->idle = store->now_ms >= store->put_ms + IDLE_MS;
+    store->compaction.look |= store->idle && !was_idle;
+    checkpoint->outdated |=
+        store->idle &&
+        checkpoint->former_size > 2 * store_checkpoint_bytes(store) +
+                                      (uint64_t)store->segments.count * CHECKPOINT_SEGMENT_SIZE +
+                                      WASTE_MIN;
 }
 
 void store_space_tick(struct store *store, struct effects *effects)
 {
+    note_idleness(store);
     if (!store_stalled(store))
         seal_if_dead(store);
     else if (store->now_ms >= store->retry_ms)

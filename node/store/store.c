@@ -45,6 +45,7 @@ struct store *store_new(const struct store_options *options, const struct store_
         .announced = true,
     };
     store_tree_reset(&store->tree, options->partitions);
+    store_census_reset(&store->census);
     store_recovery_start(store, segments, segment_count, effects);
     return store;
 }
@@ -79,6 +80,7 @@ void store_free(struct store *store)
     store_hints_fini(&store->kept);
     store_index_fini(&store->index);
     mem_free(store->tree.leaves);
+    store_census_fini(&store->census);
     store_segments_fini(&store->segments);
     buffer_fini(&store->read_buffer);
     mem_free(store->damage);
@@ -176,7 +178,7 @@ static struct pending *pending_new(struct store *store, const struct store_key *
 static int lookup(const struct store *store, const struct store_key *key, struct entry **ret_entry)
 {
     *ret_entry = store_state_find(store, key);
-    return !*ret_entry || ((*ret_entry)->flags & ENTRY_ERASED) ? STORE_E_ABSENT : 0;
+    return *ret_entry ? 0 : STORE_E_ABSENT;
 }
 
 void store_expect(const struct store *store, struct store_key *key)
@@ -400,6 +402,8 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
         store_space_tick(store, effects);
     if (can_write(store) && !store->stopping)
         store_mend_tick(store, effects);
+    if (!store->recovery)
+        store_index_shrink(&store->index, store->now_ms);
     if (!store->reads_wait)
         return;
     store->reads_wait = false;
@@ -469,6 +473,7 @@ int store_put(struct store *store, const struct store_record *record, uint64_t *
         return r;
     *ret_write = store_writer_append(&store->writer, &put, &segment, &offset);
     store_state_set(store, &put, segment, offset);
+    store->put_ms = store->now_ms;
     store->compaction.put_bytes += log_record_size(record);
     return 0;
 }
@@ -486,28 +491,6 @@ int store_put_unreadable(struct store *store, const struct store_record *record,
         return r;
     *ret_write = store_writer_append(&store->writer, &mark, &segment, &offset);
     store_state_set(store, &mark, segment, offset);
-    return 0;
-}
-
-int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_write)
-{
-    struct log_record erase = {.kind = LOG_ERASE, .record = {.key = *key}};
-    struct entry *entry;
-    uint64_t segment, offset;
-
-    assert(!store->recovery);
-    if (store->failed || store->options.read_only)
-        return STORE_E_FAILED;
-    if (store_stalled(store))
-        return STORE_E_FULL;
-    entry = store_state_find(store, key);
-    if (!entry || (entry->flags & ENTRY_ERASED)) {
-        /* A removal that is still under way is worth waiting for. */
-        *ret_write = entry ? store_writer_number(&store->writer, entry->segment, entry->offset) : 0;
-        return 0;
-    }
-    *ret_write = store_writer_append(&store->writer, &erase, &segment, &offset);
-    store_state_set(store, &erase, segment, offset);
     return 0;
 }
 
@@ -539,14 +522,14 @@ uint64_t store_memory(const struct store *store)
 {
     return sizeof(*store) + store->index.slots * sizeof(struct entry) +
            store_hints_memory(&store->kept) + store_writer_unsynced(&store->writer) +
-           store->compaction.held.capacity +
-           store->compaction.dead_capacity * sizeof(struct compaction_dead);
+           store->compaction.held.capacity + (sizeof(struct census_range) << store->census.bits);
 }
 
 void store_status(const struct store *store, struct store_status *ret_status)
 {
     *ret_status = (struct store_status){
         .keys = store->own,
+        .dead_keys = store->census.waiting[PURGE_ERASE],
         .kept = store->kept.count,
         .kept_bytes = store->kept.bytes,
         .live_bytes = store->segments.live,

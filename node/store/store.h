@@ -12,7 +12,7 @@
 #include "node/base/effect.h"
 #include "proto/clock.h"
 #include "proto/object.h"
-#include "repair/tree.h"
+#include "repair/purge_source.h"
 
 enum {
     STORE_TARGETS_MAX = 8,       /* owners one kept copy may be for */
@@ -108,6 +108,7 @@ struct store_damage {
 
 struct store_status {
     uint64_t keys, kept; /* own records, kept records */
+    uint64_t dead_keys;  /* of `keys`: deleted or expired */
     uint64_t kept_bytes;
     uint64_t live_bytes, log_bytes, segments;
     uint64_t unreadable; /* records damaged with a known key */
@@ -165,6 +166,11 @@ MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint
 /* The own records as a hash tree, which follows every change; for as long as the store lives. */
 struct tree_source store_tree_source(const struct store *store);
 
+/* What waits to be purged; for as long as the store lives. */
+struct purge_source store_purge_source(struct store *store);
+/* The Unix time, now and then: the store notes which values have expired, some in each call. */
+void store_expire(struct store *store, uint64_t wall_ms);
+
 /* Lets the scrub read up to `bytes_max` more of the log, unless it rests or waits for the disk.
  * Returns how many bytes it asked for. */
 uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects);
@@ -191,8 +197,17 @@ MUST_CHECK int store_put(struct store *store, const struct store_record *record,
 MUST_CHECK int store_put_unreadable(struct store *store, const struct store_record *record,
                                     uint64_t *ret_write);
 
-/* Appends a logged removal (R-erase). Erasing what is not there does nothing: *ret_write = 0. */
+/* Appends a logged removal (R-erase). Erasing what is not there appends nothing. *ret_write 0:
+ * there is nothing to wait for. */
 MUST_CHECK int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_write);
+/* The same for the own records that still have these items' hashes. It reads nothing, and appends
+ * 12 bytes a key. */
+MUST_CHECK int store_erase_items(struct store *store, const struct tree_item *items, unsigned count,
+                                 uint64_t *ret_write);
+/* The same for the first 1,024 own records of a range that has moved to other owners. *ret_count 0:
+ * the range is empty. */
+MUST_CHECK int store_drop_range(struct store *store, struct tree_range range, unsigned *ret_count,
+                                uint64_t *ret_write);
 
 /* Whom copies are kept for: one of an owner's loops. */
 struct store_target {

@@ -30,16 +30,18 @@ void store_tree_count(struct store_tree *tree, const struct entry *entry, bool a
                      (struct tree_sum){sign * hash_of(entry), sign, sign * entry->size});
 }
 
-/* The next item up to position `last`, or NULL. Unlike store_index_next it visits no shard beyond.
- */
-static const struct entry *next_item(const struct store *store, struct index_cursor *cursor,
-                                     uint64_t last)
+struct tree_item store_tree_item(const struct entry *entry)
+{
+    return (struct tree_item){entry->position, hash_of(entry), entry->size, entry->fingerprint};
+}
+
+struct entry *store_tree_next(const struct store *store, struct index_cursor *cursor, uint64_t last)
 {
     for (; cursor->shard <= last >> (64 - INDEX_SHARD_BITS); cursor->shard++, cursor->slot = 0) {
         const struct index_shard *shard = &store->index.shards[cursor->shard];
 
         while (cursor->slot < shard->slots) {
-            const struct entry *entry = &shard->at[cursor->slot++];
+            struct entry *entry = &shard->at[cursor->slot++];
 
             if (entry->size != 0 && entry->position > last)
                 return NULL;
@@ -55,7 +57,7 @@ static struct tree_sum sum_items(const struct store *store, struct tree_range ra
     struct index_cursor cursor = store_index_from(&store->index, range.first);
     struct tree_sum sum = {0};
 
-    for (const struct entry *entry; (entry = next_item(store, &cursor, tree_last(range)));)
+    for (const struct entry *entry; (entry = store_tree_next(store, &cursor, tree_last(range)));)
         tree_sum_add(&sum, (struct tree_sum){hash_of(entry), 1, entry->size});
     return sum;
 }
@@ -91,9 +93,8 @@ static unsigned list_range(const void *context, struct tree_range range,
     unsigned count = 0;
 
     for (const struct entry *entry;
-         count < max && (entry = next_item(store, &cursor, tree_last(range)));)
-        ret_items[count++] =
-            (struct tree_item){entry->position, hash_of(entry), entry->size, entry->fingerprint};
+         count < max && (entry = store_tree_next(store, &cursor, tree_last(range)));)
+        ret_items[count++] = store_tree_item(entry);
     return count;
 }
 

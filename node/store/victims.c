@@ -9,18 +9,41 @@
 
 enum {
     USUAL_COUNT = 4,
-    ROOM_MAX = 1 << 30, /* of one pass: it remembers each dead record */
+    ROOM_MAX = 1 << 30,   /* of one pass */
+    LIVE_PER_REMOVAL = 8, /* bytes that a sweep copies at most to drop a byte of removals */
 };
 
 struct candidate {
     const struct segment *segment;
     uint64_t room; /* on disk: a segment that was closed early takes its whole file */
+    uint64_t live; /* what would be copied */
     bool urgent;
+    bool swept;
 };
+
+void store_victims_plan_sweep(struct store *store)
+{
+    uint64_t *sweep_to = &store->compaction.sweep_to;
+    uint64_t live = 0, removals = 0;
+
+    for (unsigned i = 0; i < store->segments.count; i++) {
+        const struct segment *segment = &store->segments.at[i];
+
+        if (!store_writer_sealed(&store->writer, segment->id))
+            break;
+        live += segment->live;
+        removals += segment->removals;
+        if (segment_may_lack_removals(segment) ||
+            (segment->removals > 0 && removals * LIVE_PER_REMOVAL > live))
+            *sweep_to = MAX(*sweep_to, segment->id);
+    }
+}
 
 /* Damage waits for space, so that it does not block the passes that make some. */
 static bool is_urgent(const struct store *store, const struct segment *segment)
 {
+    if (segment_may_lack_removals(segment) && segment->live == 0)
+        return false; /* it waits for the sweep */
     return segment->doubtful ||
            (segment_has_damage(segment) && segment->live <= store_space_share(store));
 }
@@ -33,36 +56,43 @@ static bool must_stay(const struct store *store, const struct segment *segment)
 
 /* Whether giving it up is worth the copying: two thirds of it dead. Under uniform overwrites the
  * log then takes 1.65 times what is live, and a write has 0.5 records copied and 1.5 looked at; at
- * a half it would be 1.4 times, and 1 and 2 records.
+ * a half it would be 1.4 times, and 1 and 2 records. An idle store has time for that.
  *
  * Where the disk is short a tenth is enough. But that must be dead records, not an unused end:
  * large records leave the same end unused in the next segment, and compaction would never rest. */
-static bool is_worth_it(const struct candidate *candidate, bool pressed)
+static bool is_worth_it(const struct store *store, const struct candidate *candidate, bool pressed)
 {
     const struct segment *segment = candidate->segment;
 
-    if (candidate->urgent || segment->live < candidate->room / 3)
+    if (segment_may_lack_removals(segment) && segment->live == 0)
+        return candidate->swept;
+    if (candidate->urgent || candidate->swept || candidate->live < candidate->room / 3)
         return true;
-    return pressed && segment->live + candidate->room / 10 < segment->size;
+    if (store->idle && candidate->live < segment->size / 2)
+        return true;
+    return pressed && candidate->live + candidate->room / 10 < segment->size;
 }
 
-/* Urgent ones first, then by their live part. */
+/* Urgent ones first, then those of a sweep by age, then the others by their live part. */
 static int compare_candidates(const void *a, const void *b)
 {
     const struct candidate *left = a, *right = b;
     /* Products of segment sizes fit: 2^32 times 2^31. */
-    uint64_t left_part = left->segment->live * right->room;
-    uint64_t right_part = right->segment->live * left->room;
+    uint64_t left_part = left->live * right->room;
+    uint64_t right_part = right->live * left->room;
 
     if (left->urgent != right->urgent)
         return left->urgent ? -1 : 1;
-    if (left_part != right_part)
+    if (left->swept != right->swept)
+        return left->swept ? -1 : 1;
+    if (left_part != right_part && !left->swept)
         return left_part < right_part ? -1 : 1;
     return (left->segment->id > right->segment->id) - (left->segment->id < right->segment->id);
 }
 
 /* The best first. */
-static unsigned find_candidates(const struct store *store, struct candidate **ret_candidates)
+static unsigned find_candidates(const struct store *store, bool sweep,
+                                struct candidate **ret_candidates)
 {
     const bool pressed = store_floor(store) != STORE_FLOOR_NONE;
     struct candidate *found = NULL;
@@ -70,12 +100,17 @@ static unsigned find_candidates(const struct store *store, struct candidate **re
 
     for (unsigned i = 0; i < store->segments.count; i++) {
         const struct segment *segment = &store->segments.at[i];
-        const struct candidate candidate = {
-            segment, MAX(segment->size, store->options.segment_bytes), is_urgent(store, segment)};
+        struct candidate candidate = {.segment = segment,
+                                      .room = MAX(segment->size, store->options.segment_bytes),
+                                      .live = segment->live + segment->removals,
+                                      .urgent = is_urgent(store, segment)};
 
         if (!store_writer_sealed(&store->writer, segment->id))
             break;
-        if (must_stay(store, segment) || !is_worth_it(&candidate, pressed))
+        sweep &= segment->id <= store->compaction.sweep_to && !must_stay(store, segment) &&
+                 segment->live <= store_space_share(store);
+        candidate.swept = sweep;
+        if (must_stay(store, segment) || !is_worth_it(store, &candidate, pressed))
             continue;
         if (!found)
             found = mem_resize(NULL, store->segments.count - i, sizeof(*found));
@@ -90,11 +125,11 @@ static unsigned find_candidates(const struct store *store, struct candidate **re
 /* Several small rests make one large run in ring order: cold data becomes sequential. A pass waits
  * for two syncs however large it is, so under heavy writes it takes more. */
 static bool has_place(const struct store *store, const struct store_victims *victims, uint64_t debt,
-                      const struct segment *segment)
+                      const struct candidate *candidate)
 {
-    const uint64_t live = victims->live + segment->live, usual = store->options.segment_bytes / 2;
+    const uint64_t live = victims->live + candidate->live, usual = store->options.segment_bytes / 2;
 
-    if (live > store_space_share(store))
+    if (live - (candidate->swept ? candidate->segment->removals : 0) > store_space_share(store))
         return false; /* copies that find no space would hold up deletes */
     if (victims->count == 0 || (victims->count < USUAL_COUNT && live <= usual))
         return true;
@@ -107,14 +142,17 @@ void store_victims_choose(const struct store *store, uint64_t debt,
                           struct store_victims *ret_victims)
 {
     CLEANUP(mem_freep) struct candidate *candidates = NULL;
-    const unsigned count = find_candidates(store, &candidates);
+    const bool pressed = store_floor(store) != STORE_FLOOR_NONE;
+    /* A sweep may take long to free any space. */
+    unsigned count = pressed ? find_candidates(store, false, &candidates) : 0;
 
+    if (count == 0)
+        count = find_candidates(store, true, &candidates);
     ret_victims->count = 0;
     ret_victims->live = ret_victims->room = 0;
-    for (unsigned i = 0; i < count && has_place(store, ret_victims, debt, candidates[i].segment);
-         i++) {
+    for (unsigned i = 0; i < count && has_place(store, ret_victims, debt, &candidates[i]); i++) {
         ret_victims->at[ret_victims->count++] = candidates[i].segment->id;
-        ret_victims->live += candidates[i].segment->live;
+        ret_victims->live += candidates[i].live;
         ret_victims->room += candidates[i].room;
     }
     ret_victims->more = ret_victims->count > 0 && ret_victims->count < count;

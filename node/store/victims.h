@@ -19,3 +19,5 @@ struct store;
 /* `debt`: bytes that the log has grown by, and that compaction has yet to give back. */
 void store_victims_choose(const struct store *store, uint64_t debt,
                           struct store_victims *ret_victims);
+/* R-erase: begins a sweep if removals take too much of the log, or if some may be damaged. */
+void store_victims_plan_sweep(struct store *store);

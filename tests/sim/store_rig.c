@@ -432,7 +432,7 @@ int rig_erase(struct rig *rig, enum store_space space, unsigned key)
 
     if (rig->dead)
         return 0;
-    r = store_erase(rig->store, &store_key, &write);
+    r = rig_remove(rig, &store_key, &write);
     if (r == 0 && write != 0)
         note(rig, space, key, write, 0);
     return r;

@@ -123,3 +123,19 @@ const char *rig_check_opened(struct rig *rig);
 
 /* Of the file: flips one bit of what is seen and what is safe. */
 void rig_flip(struct rig *rig, uint64_t file, uint64_t bit);
+
+/* For rig_erase: half of the own keys are erased as items. */
+static inline int rig_remove(struct rig *rig, struct store_key *key, uint64_t *ret_write)
+{
+    struct tree_item items[RIG_KEYS];
+    unsigned count =
+        store_tree_source(rig->store)
+            .items(rig->store, (struct tree_range){key->position, 64}, items, RIG_KEYS);
+
+    if (key->space == STORE_HINT || key->partition % 2 == 0)
+        return store_erase(rig->store, key, ret_write);
+    store_expect(rig->store, key);
+    while (count > 0 && items[count - 1].fingerprint != key->fingerprint)
+        count--;
+    return store_erase_items(rig->store, &items[count ? count - 1 : 0], count > 0, ret_write);
+}

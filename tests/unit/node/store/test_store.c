@@ -228,7 +228,8 @@ static void test_copies_for_others_take_little_time_and_no_memory_when_they_are_
     assert_false(store_hints_walk(&kept, &other, &cursor, &record));
     assert_true(cursor == 0);
     while (store_hints_walk(&kept, &down, &cursor, &record))
-        store_hints_remove(&kept, &record.key);
+        store_hints_remove_sequence(&kept, record.key.position,
+                                    store_hints_find(&kept, &record.key)->sequence);
     assert_int_equal(store_hints_for(&kept, 0), 1);
     assert_true(store_hints_memory(&kept) < memory + COPIES * sizeof(uint64_t));
     store_hints_fini(&kept);

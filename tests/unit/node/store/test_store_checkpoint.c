@@ -108,6 +108,10 @@ static void test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint(void *
     (void)state;
     init(&rig);
     reopen(&rig);
+    for (unsigned key = 0; key < KEYS; key++)
+        assert_int_equal(rig_put(&rig, STORE_OWN, key, 1000), 0);
+    rig_stop(&rig);
+    reopen(&rig);
     for (unsigned i = 0; i < 8; i++) {
         assert_int_equal(rig_put(&rig, STORE_OWN, i % KEYS, 200), 0);
         assert_int_equal(rig_erase(&rig, STORE_HINT, 3 + 4 * (i % 2)), 0);
@@ -157,42 +161,6 @@ static void test_what_is_lost_or_unreadable_stays_so(void **state)
         assert_int_equal(rig_put(&rig, STORE_OWN, 8, 600), 0);
         rig_stop(&rig);
     }
-    rig_fini(&rig);
-}
-
-/* Where no removal may be dropped, they pile up, until the log is read and counted again. */
-static void test_removals_that_pile_up_have_the_log_read(void **state)
-{
-    struct rig rig;
-
-    (void)state;
-    rig_init(&rig, SEGMENT);
-    rig.key_count = KEYS;
-    rig.options.checkpoint_bytes = UINT64_MAX;
-    rig_open(&rig);
-    for (unsigned key = 0; key < KEYS; key++)
-        assert_int_equal(rig_put(&rig, STORE_OWN, key, 100), 0);
-    rig_settle(&rig, 10);
-    rig_flip(&rig, 1, UINT64_C(8) * 250); /* an object: some older record may be unseen */
-    reopen(&rig);
-    rig.options.checkpoint_bytes = SEGMENT / 4;
-    reopen(&rig);
-    for (unsigned key = 2; key < KEYS / 2; key++)
-        assert_int_equal(rig_erase(&rig, STORE_OWN, key), 0);
-    rig_settle(&rig, 10);
-    rig_stop(&rig);
-    assert_true(status_of(&rig).checkpoints > 0);
-    reopen(&rig);
-    assert_true(status_of(&rig).from_checkpoint);
-    for (unsigned key = KEYS / 2; key < KEYS; key++)
-        assert_int_equal(rig_erase(&rig, STORE_OWN, key), 0);
-    rig_settle(&rig, 10);
-    rig_stop(&rig);
-    reopen(&rig);
-    assert_false(status_of(&rig).from_checkpoint);
-    assert_false(status_of(&rig).lost_keys);
-    assert_int_equal(status_of(&rig).keys, 2);
-    assert_fine(rig_check(&rig), 0);
     rig_fini(&rig);
 }
 
@@ -530,7 +498,6 @@ int main(void)
         cmocka_unit_test(test_a_clean_start_reads_no_log),
         cmocka_unit_test(test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint),
         cmocka_unit_test(test_what_is_lost_or_unreadable_stays_so),
-        cmocka_unit_test(test_removals_that_pile_up_have_the_log_read),
         cmocka_unit_test(test_every_flipped_bit_of_a_checkpoint_costs_no_key),
         cmocka_unit_test(test_a_checkpoint_that_is_cut_or_unreadable_costs_no_key),
         cmocka_unit_test(test_only_the_newest_whole_checkpoint_counts),

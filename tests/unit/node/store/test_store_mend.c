@@ -148,7 +148,6 @@ static bool crash_while_forgiving(bool checkpoints, enum harm harm, unsigned ste
         fetch_from_peers();
         forgive();
     } else {
-        assert_false(rig.store->erasures_frozen);
     }
     assert_int_equal(lost_count, 0);
     assert_whole();
@@ -227,17 +226,26 @@ static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void
     assert_whole();
 }
 
-/* R-erase: key 2 lies behind the damage, so recovery did not count that record. */
-static void test_records_that_damage_hid_are_not_counted_down(void **state)
+/* R-erase: segment 1 is mostly live, and holds the record that the removal hid. */
+static void test_a_damaged_removal_brings_nothing_back(void **state)
 {
     (void)state;
-    open_harmed(false, HARM_HEADER);
-    fetch_from_peers();
-    assert_int_equal(rig_erase(&rig, STORE_OWN, 2), 0);
-    forgive();
-    assert_false(status().lost_keys);
-    assert_int_equal(entry_of(2)->older, 1);
-    assert_whole();
+    for (unsigned run = 0; run < 4; run++) {
+        uint64_t segment, offset;
+
+        init(false);
+        store_writer_end(&rig.store->writer, &segment, &offset);
+        assert_int_equal(rig_erase(&rig, STORE_OWN, run % 2), 0);
+        rig_settle(&rig, 30);
+        rig_flip(&rig, segment, 8 * (offset + LOG_BATCH_SIZE + LOG_RECORD_SIZE));
+        if (run < 2)
+            rig_scrub(&rig, SEGMENT);
+        for (unsigned key = 6; run >= 2 && key < KEYS; key++) /* compaction finds it */
+            assert_int_equal(rig_put(&rig, STORE_OWN, key, 4), 0);
+        store_writer_seal(&rig.store->writer);
+        let_work();
+        assert_whole();
+    }
 }
 
 static void test_the_scrub_finds_damage_that_nobody_reads(void **state)
@@ -338,7 +346,7 @@ int main(void)
         cmocka_unit_test(test_a_damaged_value_needs_no_forgiveness),
         cmocka_unit_test(test_records_of_a_missing_file_differ_before_any_read),
         cmocka_unit_test(test_a_key_that_no_peer_has_is_reported_before_its_segment_goes),
-        cmocka_unit_test(test_records_that_damage_hid_are_not_counted_down),
+        cmocka_unit_test(test_a_damaged_removal_brings_nothing_back),
         cmocka_unit_test(test_the_scrub_finds_damage_that_nobody_reads),
         cmocka_unit_test(test_damage_in_the_open_segment_costs_one_key_at_most),
         cmocka_unit_test(test_the_scrub_corrects_a_hash),

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What purging (purge.h) asks of a store. All of it is answered from memory. */
+#pragma once
+
+#include "repair/tree.h"
+
+enum { PURGE_SHARD_BITS = 12, PURGE_SHARDS = 1 << PURGE_SHARD_BITS };
+
+static inline unsigned purge_shard(uint64_t position)
+{
+    return (unsigned)(position >> (64 - PURGE_SHARD_BITS));
+}
+
+enum purge_kind {
+    PURGE_ERASE, /* a deleted or expired key */
+    PURGE_STRIP, /* a live key's old clock entries, retry ids and expired siblings */
+    PURGE_KINDS,
+};
+
+/* Which records may be purged. */
+struct purge_cut {
+    uint64_t sequence; /* those written before this mark of the log ... */
+    uint64_t wall_ms;  /* ... as they are at this Unix time */
+};
+
+enum purge_match { PURGE_DIFFERENT, PURGE_SAME, PURGE_ABSENT };
+
+struct purge_search {
+    enum purge_kind kind;
+    struct purge_cut cut;
+    uint64_t next, last; /* the positions that are left */
+    bool done;
+    unsigned work; /* entries that may still be visited, about */
+};
+
+struct purge_source {
+    void *context;
+    /* A sequence above those of all records so far. No later record has a lower one. */
+    uint64_t (*mark)(void *context);
+    uint64_t (*waiting)(void *context, enum purge_kind kind); /* keys, whatever their age */
+    /* Continues a search in ring order. Returns how many items it found, `max` at most. */
+    unsigned (*find)(void *context, struct purge_search *search, struct tree_item *ret_items,
+                     unsigned max);
+    /* SAME: a record with the item's position and hash was written before `sequence`; the rest of
+     * the item is filled in. */
+    enum purge_match (*match)(void *context, struct tree_item *item, uint64_t sequence);
+    /* Appends the shards (u16) that had a hint, or a range that was dropped, since the mark. */
+    void (*held)(void *context, uint64_t sequence, struct buffer *shards);
+    struct tree_source tree;
+};

@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The store finds what waits to be purged, and gives back its memory and its space. */
+#include "tests/sim/store_rig.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEGMENT = 1 << 20, NOW_MS = 1000000, HOUR_MS = 3600000, BATCH = 1000 };
+
+static struct rig rig;
+
+static int start(void **state)
+{
+    (void)state;
+    rig_init(&rig, SEGMENT);
+    rig_open(&rig);
+    return 0;
+}
+
+static int stop(void **state)
+{
+    (void)state;
+    rig_fini(&rig);
+    return 0;
+}
+
+static struct store_status status(void)
+{
+    struct store_status now;
+
+    store_status(rig.store, &now);
+    return now;
+}
+
+static uint64_t mark(void)
+{
+    return store_purge_source(rig.store).mark(rig.store);
+}
+
+/* The first of the `actors` has written all versions. */
+static void put(unsigned key, unsigned actors, unsigned count, struct version *versions)
+{
+    struct dot dots[] = {{{1, 1}, 9}, {{1, 2}, 9}};
+    const struct object object = {
+        .clock = {.count = actors, .at = dots}, .version_count = count, .versions = versions};
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    char name[16];
+    struct store_record record = {.key = rig_key(&rig, STORE_OWN, key, name)};
+    uint64_t write;
+
+    for (unsigned i = 0; i < count; i++)
+        versions[i].dot = (struct dot){dots[0].actor, i + 1};
+    object_encode(&object, &bytes);
+    record.object = buffer_bytes(&bytes);
+    assert_int_equal(store_put(rig.store, &record, &write), 0);
+}
+
+static unsigned search(enum purge_kind kind, struct purge_cut cut, bool erase)
+{
+    struct purge_search all = {.kind = kind, .cut = cut, .last = UINT64_MAX};
+    struct tree_item items[BATCH];
+    unsigned total = 0;
+    uint64_t write;
+
+    while (!all.done) {
+        unsigned count;
+
+        all.work = 2 * BATCH;
+        count = store_purge_source(rig.store).find(rig.store, &all, items, BATCH);
+        assert_int_equal(store_erase_items(rig.store, items, erase ? count : 0, &write), 0);
+        total += count;
+    }
+    return total;
+}
+
+static void assert_waiting(uint64_t wall_ms, unsigned dead, unsigned erased, unsigned stripped)
+{
+    const unsigned reads = rig.reads;
+
+    store_expire(rig.store, wall_ms);
+    assert_int_equal(status().dead_keys, dead);
+    assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), wall_ms}, false), erased);
+    assert_int_equal(search(PURGE_STRIP, (struct purge_cut){mark(), wall_ms}, false), stripped);
+    assert_int_equal(rig.reads, reads);
+}
+
+static void test_the_index_knows_what_waits(void **state)
+{
+    static const uint8_t large[SEGMENT / 8];
+    const uint64_t before = mark();
+
+    (void)state;
+    put(0, 1, 1, &(struct version){0});
+    put(1, 2, 1, &(struct version){0});
+    put(2, 2, 1, &(struct version){.value = bytes_of(large, sizeof(large))});
+    put(3, 2, 0, NULL);
+    put(4, 1, 1, &(struct version){.expires_ms = NOW_MS + 1});
+    put(5, 1, 2, (struct version[]){{.expires_ms = NOW_MS + 1}, {.expires_ms = 0}});
+    put(6, 1, 1,
+        &(struct version){.flags = VERSION_LWW | VERSION_DELETED,
+                          .stamp = (uint64_t)HOUR_MS << 16});
+    assert_int_equal(search(PURGE_ERASE, (struct purge_cut){before, NOW_MS}, false), 0);
+    for (unsigned run = 0; run < 3; run++) { /* as written, from the log, from a checkpoint */
+        assert_int_equal(status().from_checkpoint, run == 2);
+        assert_waiting(NOW_MS + 1000, 3, 2, 2);
+        assert_waiting(NOW_MS, 2, 1, 1);
+        assert_waiting(HOUR_MS + 1000, 3, 3, 2);
+        assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), NOW_MS}, false), 1);
+        rig_settle(&rig, 10);
+        if (run == 1)
+            rig_stop(&rig);
+        rig_end(&rig, RIG_KILL);
+        rig_open(&rig);
+    }
+}
+
+static void rest(void)
+{
+    for (unsigned i = 0; i < 8; i++) {
+        rig_pass(&rig, 10000);
+        store_expire(rig.store, NOW_MS);
+        rig_settle(&rig, 1000);
+    }
+}
+
+static void test_erased_keys_leave_memory_and_disk(void **state)
+{
+    enum { KEYS = 100000 };
+    const uint64_t empty = store_memory(rig.store);
+    uint64_t full, write, disk = 0;
+    unsigned count = 1, writes;
+
+    (void)state;
+    for (unsigned key = 0; key < KEYS; key++)
+        put(key, 1, 1, &(struct version){.expires_ms = key % 4 ? 0 : NOW_MS});
+    rest();
+    full = store_memory(rig.store);
+    assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), NOW_MS}, true), KEYS / 4);
+    rest();
+    assert_int_equal(status().compactions, 0);
+    assert_in_range(store_memory(rig.store), 0, full - 1);
+    while (count > 0)
+        assert_int_equal(store_drop_range(rig.store, (struct tree_range){0}, &count, &write), 0);
+    rest();
+    assert_int_equal(store_memory(rig.store), empty);
+    for (unsigned i = 0; i < rig.disk.file_count; i++)
+        disk += rig.disk.files[i].seen.size;
+    assert_in_range(disk, 0, SEGMENT + SEGMENT / 8); /* the open segment is allocated whole */
+    assert_in_range(status().log_bytes, 0, SEGMENT / 8);
+    writes = rig.writes;
+    rest();
+    assert_int_equal(rig.writes, writes);
+}
+
+static void test_cold_data_does_not_keep_removals_for_ever(void **state)
+{
+    (void)state;
+    rig_fini(&rig);
+    rig_init(&rig, 4096);
+    rig_open(&rig);
+    for (unsigned i = 0; i < 1000; i++) {
+        assert_int_equal(rig_put(&rig, STORE_OWN, MIN(i, 10U), 1000), 0);
+        assert_int_equal(rig_erase(&rig, STORE_OWN, 10), 0);
+        rig_settle(&rig, 30);
+        assert_in_range(status().log_bytes, 0, 40000);
+    }
+}
+
+static bool holds(uint64_t since)
+{
+    CLEANUP(buffer_fini) struct buffer shards = {0};
+
+    store_purge_source(rig.store).held(rig.store, since, &shards);
+    return bytes_equal(buffer_bytes(&shards), bytes_of("\0", 2));
+}
+
+static void test_hints_and_dropped_keys_count_as_held(void **state)
+{
+    uint64_t since, write;
+    unsigned count;
+
+    (void)state;
+    assert_int_equal(rig_put(&rig, STORE_HINT, 0, 10), 0);
+    since = mark();
+    assert_true(holds(since));
+    assert_int_equal(rig_erase(&rig, STORE_HINT, 0), 0);
+    assert_true(holds(since));
+    since = mark();
+    assert_int_equal(rig_put(&rig, STORE_OWN, 0, 10), 0);
+    assert_false(holds(since));
+    assert_int_equal(store_drop_range(rig.store, (struct tree_range){0}, &count, &write), 0);
+    assert_true(holds(since));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_the_index_knows_what_waits, start, stop),
+        cmocka_unit_test_setup_teardown(test_erased_keys_leave_memory_and_disk, start, stop),
+        cmocka_unit_test_setup_teardown(test_cold_data_does_not_keep_removals_for_ever, start,
+                                        stop),
+        cmocka_unit_test_setup_teardown(test_hints_and_dropped_keys_count_as_held, start, stop),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
