@@ -44,7 +44,7 @@ def script_checks() -> list[list[str]]:
     files = sorted(path for folder in [*FOLDERS, 'deploy', '.ci']
                    for path in (ROOT / folder).rglob('*')
                    if path.is_file() and 'node_modules' not in path.parts)
-    python = [str(path) for path in files if path.suffix == '.py']
+    python = [str(path) for path in files if path.suffix == '.py' or path.match('deploy/build')]
     shell = [str(path) for path in files
              if path.suffix == '.sh' or re.match(rb'#!.*\b(ba)?sh\b', path.read_bytes())]
     return [['flake8', '--max-line-length=110', *python], ['shellcheck', '--format=gcc', *shell]]

@@ -19,6 +19,7 @@ libdir = get_option('prefix') / get_option('libdir')
 libshoal_a = custom_target('libshoal.a', output: 'libshoal.a',
   input: [proto_lib, client_lib, client_io_lib],
   command: [find_program('prelink.sh'), '@OUTPUT@', '@INPUT@'],
+  env: {'LINK': ' '.join(cc.cmd_array() + (get_option('b_lto') ? ['-flto'] : []))},
   install: true, install_dir: libdir, install_tag: 'devel')
 import('pkgconfig').generate(libshoal, name: 'shoal', filebase: 'shoal',
   description: 'Client of Shoal, a leaderless replicated key-value store',

@@ -95,6 +95,29 @@ def test_man_pages_and_completion_follow_the_help(cluster):
         assert complete(line) == offered, line
 
 
+def test_the_build_trains_once_and_survives_a_failed_training(cluster):
+    tree = cluster.directory / 'small tree'
+    shutil.copytree(ROOT / 'deploy', tree / 'deploy')
+    (tree / 'meson.build').write_text("project('small', 'c')\n")
+    for program in map(pathlib.Path, ('tests/bench/bench_core', 'node/io/shoald', 'proto/client/shoal')):
+        (tree / program.parent).mkdir(parents=True)
+        (tree / program.parent / 'a.c').write_text('int main(void) { return 0; }')
+        (tree / program.parent / 'meson.build').write_text(f"executable('{program.name}', 'a.c')")
+        with open(tree / 'meson.build', 'a') as top:
+            top.write(f"subdir('{program.parent}')\n")
+
+    def optimises(wanted):
+        execute('env', 'CC=clang', f'BUILD_PGO={wanted}', tree / 'deploy/build')
+        commands = execute('ninja', '-C', tree / 'build/release', '-t', 'commands')
+        assert ('-flto' in commands) == ('-fprofile-use' in commands)
+        return '-flto' in commands
+
+    assert not optimises('no') and optimises('yes')
+    assert 'no work to do' in execute('env', 'BUILD_PGO=', tree / 'deploy/build')
+    (tree / 'tests/bench/a.c').write_text('int main(void) { return 1; }')
+    assert not optimises('yes')
+
+
 def test_benchmarks_exclude_rounds_with_a_dropped_page_cache(_):
     undisturbed = runpy.run_path(ROOT / 'tests/bench/rounds.py')['undisturbed']
 
