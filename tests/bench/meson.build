@@ -7,6 +7,7 @@ bench_open = executable('bench_open', 'open.c', dependencies: [io_dep, node_dep]
 # What tests/bench/run compares shoald with.
 executable('floor', 'floor.c', 'floor_answer.c', 'floor_log.c', 'floor_scan.c', 'floor_sync.c',
   dependencies: [node_dep, dep_sodium], kwargs: bench)
+executable('redis_load', 'redis_load.c', dependencies: tool_dep, kwargs: bench)
 if not dep_cmocka.found()
   subdir_done()
 endif

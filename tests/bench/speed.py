@@ -13,11 +13,14 @@ measured window (/proc/PID/task/*/schedstat), divided by the operations answered
 and latencies depend on what else the machine does: the load average stands beside them.
 
     tests/bench/run [--quick] [--markdown] [--keys N] [--seconds S] [--rounds N] [--only ROW,ROW]
-                    [--profile DIRECTORY] [--build DIRECTORY]
+                    [--peers] [--profile DIRECTORY] [--build DIRECTORY]
 
 --quick takes seconds instead of minutes. --profile records the nodes with perf during the rows (perf
 record -g; perf report -i DIRECTORY/ROW.perf shows where the time goes). --build measures what was
-built elsewhere."""
+built elsewhere. --peers adds redis with two replicas and WAIT 1 to the rows "put w=2".
+
+The row "open loop" sends puts at fixed times, at 30 % of the rate that the nodes reached in "put w=2"
+at depth 1. Its latencies count from the time at which a put was due."""
 import argparse
 import json
 import os
@@ -29,16 +32,19 @@ import sys
 import tempfile
 import time
 
+from redis_peer import Redis
 from rounds import undisturbed
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / 'tests' / 'cluster'))
 CONNECTIONS = 17  # to each of three nodes
 VALUE_SIZE = 100
+OPEN_LOAD = 0.3
 # name, flags of the run, depths
 ROWS = [
     ('first insert', '--mode insert', (16, 1)),
     ('put w=2', '--mode update', (1, 16)),
+    ('open loop', '--mode update', (16,)),
     ('get r=2', '--mode get', (1, 16)),
     ('put w=2, lww', '--mode mixed --gets 0 --lww', (1, 16)),
     ('put w=2 dw=2', '--mode update --dw 2', (1, 16)),
@@ -52,6 +58,19 @@ def cpu_s(pids):
         for path in pathlib.Path(f'/proc/{pid}/task').glob('*/schedstat'):
             total += int(path.read_text().split()[0])
     return total / 1e9
+
+
+def figures(result, servers_s, generator_s):
+    return {'cpu': servers_s / result['requests'] * 1e6,
+            'generator': generator_s / result['requests'] * 1e6, 'rate': result['per_second'],
+            **{key: result[f'{key}_us'] for key in ('p50', 'p99', 'p999')}}
+
+
+def run_redis(redis, depth, seconds):
+    pids = [process.pid for process in redis.processes]
+    before, children = cpu_s(pids), sum(os.times()[2:4])
+    result = redis.put(3 * CONNECTIONS, depth, seconds)
+    return figures(result, cpu_s(pids) - before, sum(os.times()[2:4]) - children)
 
 
 class System:
@@ -76,10 +95,7 @@ class System:
         result = json.loads(line)['all']
         if result['errors']:
             print(f'errors: {result["errors"]}', file=sys.stderr)
-        return {'cpu': (after - before) / result['requests'] * 1e6,
-                'generator': (cpu_s([self.generator.pid]) - own) / result['requests'] * 1e6,
-                'rate': result['per_second'], **{key: result[f'{key}_us'] for key in
-                                                 ('p50', 'p99', 'p999')}}
+        return figures(result, after - before, cpu_s([self.generator.pid]) - own)
 
     def end(self):
         self.generator.stdin.close()
@@ -119,7 +135,7 @@ def profiled(arguments, name, pids):
          '-p', ','.join(map(str, pids))], stderr=subprocess.DEVNULL)
 
 
-def measure(arguments, systems):
+def measure(arguments, systems, redis):
     """[(row, depth, {system: [result of each round]})]"""
     inserts = arguments.keys // arguments.rounds
     measured = []
@@ -127,6 +143,10 @@ def measure(arguments, systems):
         insert = name == 'first insert'
         if arguments.only and name not in arguments.only and not insert:
             continue
+        if name == 'open loop':
+            peak = next(middle(results['shoal'], 'rate') for row, _, results in measured
+                        if row.startswith('put w=2'))
+            flags += f' --rate {round(peak * OPEN_LOAD)}'
         for depth in depths:
             # The first of all rows fills the stores.
             fills = insert and depth == 16
@@ -135,11 +155,17 @@ def measure(arguments, systems):
                    f'--value-size {VALUE_SIZE}'
             perf = profiled(arguments, f'{name}-{depth}'.replace(' ', '-'),
                             systems['shoal'].pids)
+
+            def one_round():
+                each = {system: systems[system].run(line) for system in systems}
+                if arguments.peers and name == 'put w=2':
+                    each['redis'] = run_redis(redis, depth, arguments.seconds)
+                return each
+
             # Further inserts would change the number of keys.
-            rounds, note = undisturbed(
-                lambda: {system: systems[system].run(line) for system in systems},
-                arguments.rounds, arguments.rounds * (1 if insert else 3))
-            results = {system: [each[system] for each in rounds] for system in systems}
+            rounds, note = undisturbed(one_round, arguments.rounds,
+                                       arguments.rounds * (1 if insert else 3))
+            results = {system: [each[system] for each in rounds] for system in rounds[0]}
             if perf:
                 perf.terminate()
                 perf.wait()
@@ -157,12 +183,17 @@ def cells(results):
             *(f'{middle(results, key):,.0f}' for key in ('p50', 'p99', 'p999')))
 
 
+def ratio_to(results, other):
+    return f'{middle(results["shoal"], "cpu") / middle(results[other], "cpu"):.2f}'
+
+
 def show(name, depth, results, note):
     for system, rounds in results.items():
         cpu, rate, *latencies = cells(rounds)
         ratio = ''
         if system == 'shoal':
-            ratio = f'  {middle(rounds, "cpu") / middle(results["floor"], "cpu"):.2f} x floor{note}'
+            ratio = ''.join(f'  {ratio_to(results, other)} x {other}' for other in results
+                            if other != system) + note
         spread = '..'.join(f'{edge(r["cpu"] for r in rounds):.1f}' for edge in (min, max))
         print(f'{name:14} depth {depth:2} {system:6} CPU us/op {cpu:>7} ({spread})  {rate:>9}/s  '
               f'p50 {latencies[0]:>7} p99 {latencies[1]:>7} p99.9 {latencies[2]:>7} us  '
@@ -176,9 +207,15 @@ def markdown(measured, conditions):
     for name, depth, results in measured:
         cpu, rate, *latencies = cells(results['shoal'])
         floor = cells(results['floor'])[0]
-        ratio = f'{middle(results["shoal"], "cpu") / float(floor):.2f}'
+        ratio = ratio_to(results, 'floor')
         print(f'| {name} | {depth} | {cpu} | {floor} | {ratio} | {rate} | '
               f'{" | ".join(latencies)} |')
+    peers = [(depth, results) for _, depth, results in measured if 'redis' in results]
+    if peers:
+        print('\n| put w=2, depth | Shoal: CPU us/op | redis | ratio |\n|---|---|---|---|')
+    for depth, results in peers:
+        print(f'| {depth} | {cells(results["shoal"])[0]} | {cells(results["redis"])[0]} | '
+              f'{ratio_to(results, "redis")} |')
 
 
 def arguments_parse():
@@ -186,6 +223,7 @@ def arguments_parse():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--quick', action='store_true')
     parser.add_argument('--markdown', action='store_true')
+    parser.add_argument('--peers', action='store_true')
     parser.add_argument('--keys', type=int)
     parser.add_argument('--seconds', type=int)
     parser.add_argument('--rounds', type=int)
@@ -193,6 +231,8 @@ def arguments_parse():
     parser.add_argument('--profile')
     parser.add_argument('--build', type=pathlib.Path, default=ROOT / 'build' / 'release')
     arguments = parser.parse_args()
+    if 'open loop' in (arguments.only or []):
+        arguments.only.append('put w=2')
     arguments.keys = arguments.keys or (50000 if arguments.quick else 1000000)
     arguments.seconds = arguments.seconds or (1 if arguments.quick else 3)
     arguments.rounds = arguments.rounds or (1 if arguments.quick else 3)
@@ -216,6 +256,7 @@ def main():
     data = pathlib.Path(tempfile.mkdtemp(prefix='shoal-bench-'))
     shoal_cluster = cluster.Cluster(data)
     floor, systems = [], {}
+    redis = Redis(directory / 'tests/bench/redis_load', arguments.keys, VALUE_SIZE)
     begun = time.monotonic()
     load = os.getloadavg()[0]
     try:
@@ -227,7 +268,9 @@ def main():
                                   ['--no-route'])
         systems['shoal'] = System([node.pid for node in nodes], os.environ['SHOAL'],
                                   [node.client_port for node in nodes], [])
-        measured = measure(arguments, systems)
+        if arguments.peers:
+            redis.start(data, cluster)
+        measured = measure(arguments, systems, redis)
         conditions = (
             f'{arguments.keys:,} keys, {VALUE_SIZE}-byte values, {3 * CONNECTIONS} connections, '
             f'median of {arguments.rounds} rounds of {arguments.seconds} s; {os.cpu_count()} cores '
@@ -238,6 +281,7 @@ def main():
         else:
             print(conditions)
     finally:
+        redis.end()
         for system in systems.values():
             system.end()
         for process in floor:

@@ -111,6 +111,16 @@ def test_bench_replaces_what_its_own_puts_stored(cluster):
     tool(DONE, 'bench', '--mode', 'insert', '--requests', '50', '--keys', '1000000000')
 
 
+def test_bench_keeps_a_rate_and_counts_latency_from_the_due_time(cluster):
+    node, = cluster.start('a')
+    lines = ''.join(f'--mode get --depth 1 --requests {count} --rate {rate} --json\n'
+                    for count, rate in ((101, 200), (2000, 10**7)))
+    done = Tool([node])(DONE, 'bench', '--runs', '--node', node.address, stdin=lines)
+    paced, behind = map(json.loads, done.stdout.splitlines())
+    assert paced['seconds'] >= 0.5 and paced['all']['requests'] == 101, paced
+    assert behind['all']['max_us'] > behind['seconds'] * 1e6 / 4, behind
+
+
 def test_errors_are_told_and_end_with_two(cluster):
     nodes = cluster.start('abc')
     tool = Tool(nodes)

@@ -45,7 +45,7 @@ struct arguments {
     bool header;
 
     uint64_t seconds, requests; /* bench: bounds; health, repair: how long to wait */
-    uint64_t connections, depth, keys, value_size, get_percent;
+    uint64_t connections, depth, rate, keys, value_size, get_percent;
     const char *bucket, *mode;
     bool runs, wait;
 };

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * bench: a closed loop. Each place has one request under way all the time; when its reply comes,
- * the next one is sent. With --runs one process does several runs, and remembers from one to the
- * next the contexts that its puts were answered with. */
+ * the next one is sent. With --rate it is an open loop: requests are due at fixed times, and a
+ * latency counts from that time. With --runs one process does several runs, and remembers from one
+ * to the next the contexts that its puts were answered with. */
 #include "proto/client/tool/tally.h"
 #include "proto/client/tool/tool.h"
+#include "proto/client/tool/wait.h"
 #include "proto/memory.h"
 #include "proto/prng.h"
 
@@ -50,7 +52,7 @@ static struct context *context_of(const struct bench *bench, uint64_t key)
 
 static void remember(struct bench *bench, const struct shoal_reply *reply)
 {
-    struct context *context = context_of(bench, reply->tag);
+    struct context *context = context_of(bench, (uint32_t)reply->tag);
 
     if (!context)
         return;
@@ -105,6 +107,22 @@ static void make_update(const struct bench *bench, struct shoal_request *request
     request->options.set |= SHOAL_OPTION_CONTEXT;
 }
 
+/* When the next request is to be sent; 0 in a closed loop. */
+static uint64_t due_us(const struct bench *bench)
+{
+    const uint64_t rate = bench->arguments->rate;
+
+    return rate ? bench->begun_us + bench->sent * 1000000 / rate : 0;
+}
+
+/* Holds the key's number in its low half, and in the high half how late the request is. */
+static uint64_t tag_of(const struct bench *bench, uint64_t key)
+{
+    const uint64_t late_us = bench->arguments->rate ? shoal_now_us() - due_us(bench) : 0;
+
+    return MIN(late_us, (uint64_t)UINT32_MAX) << 32 | MIN(key, (uint64_t)UINT32_MAX);
+}
+
 static int submit(struct bench *bench)
 {
     const struct arguments *arguments = bench->arguments;
@@ -124,6 +142,7 @@ static int submit(struct bench *bench)
         make_get(&request);
     else
         make_put(bench, &request);
+    request.tag = tag_of(bench, request.tag);
     r = shoal_submit(bench->tool->shoal, &request, NULL);
     if (r == 0) {
         bench->sent++;
@@ -137,6 +156,7 @@ static void take_replies(struct bench *bench)
     struct shoal_reply reply;
 
     while (shoal_next(bench->tool->shoal, &reply)) {
+        reply.latency_us += reply.tag >> 32;
         tally_add(reply.method == SHOAL_GET ? &bench->gets : &bench->puts, &reply);
         if (reply.method == SHOAL_GET && !reply.failed) {
             bench->not_found += reply.value_count == 0;
@@ -148,20 +168,41 @@ static void take_replies(struct bench *bench)
     }
 }
 
+static bool has_place(const struct bench *bench)
+{
+    return !over(bench) && shoal_under_way(bench->tool->shoal) < bench->places;
+}
+
+static void wait_until_due(const struct bench *bench)
+{
+    const struct shoal *shoal = bench->tool->shoal;
+    const int wait_ms = shoal_wait_ms(shoal);
+    const uint64_t now_us = shoal_now_us(), us = MAX(due_us(bench), now_us) - now_us;
+
+    if (us > 0 && wait_ms != 0)
+        wait_readable(shoal_fd(shoal), wait_ms < 0 ? us : MIN(us, (uint64_t)wait_ms * 1000));
+}
+
 static int run(struct bench *bench)
 {
     struct shoal *shoal = bench->tool->shoal;
+    const bool paced = bench->arguments->rate > 0;
     int r = 0;
 
     while (r == 0) {
-        while (r == 0 && !over(bench) && shoal_under_way(shoal) < bench->places)
+        bool early;
+
+        while (r == 0 && has_place(bench) && (!paced || due_us(bench) <= shoal_now_us()))
             r = submit(bench);
+        early = r == 0 && has_place(bench);
         if (r == SHOAL_E_FULL && shoal_under_way(shoal) > 0)
             r = 0; /* of large values: the next reply makes room */
-        if (r || shoal_under_way(shoal) == 0)
+        if (r || (!early && shoal_under_way(shoal) == 0))
             break;
-        r = shoal_step(shoal, -1);
+        r = shoal_step(shoal, early ? 0 : -1);
         take_replies(bench);
+        if (early)
+            wait_until_due(bench);
     }
     return r;
 }

@@ -57,6 +57,8 @@ const struct command_text help_commands[] = {
         {"bench", "", 0, 0, "measures gets and puts",
          "Each of NODES x CONNECTIONS x DEPTH places has one request under way all the\n"
          "time (closed loop), on random keys. Ends after --seconds or --requests.\n"
+         "With --rate, requests are due at fixed times (open loop). A latency counts from\n"
+         "that time, also if the request had to wait for a place.\n"
          "Modes: mixed, gets and puts that overwrite; get; insert, keys one after\n"
          "the other that are new; update, each put with the context of the key's\n"
          "previous one (which a get fetches if it is not known).\n"},
@@ -158,6 +160,8 @@ const struct flag help_flags[] = {
     {"wait", FLAG_ON, C_REPAIR, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress, then a report"},
     {"requests", FLAG_NUMBER, C_BENCH, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",
      "how many"},
+    {"rate", FLAG_NUMBER, C_BENCH, ARGUMENT(rate), 0, 1, 10000000, "NUMBER",
+     "requests per second (as many as are answered)"},
     {"keys", FLAG_NUMBER, C_BENCH, ARGUMENT(keys), 0, 1, UINT64_C(1000000000), "NUMBER",
      "of how many keys (100000)"},
     {"value-size", FLAG_NUMBER, C_BENCH, ARGUMENT(value_size), 0, 0, 1 << 20, "BYTES",
