@@ -239,6 +239,11 @@ static int take_record(struct channel *channel, struct bytes record, struct buff
         return take_shake(channel, record, wire);
     if (noise_open(&channel->noise, record, plaintext) != 0)
         return fail(channel, "a record was damaged, lost or repeated on the way");
+    if (record.size > NOISE_TAG_SIZE)
+        return 0;
+    if (!noise_has_aes())
+        return fail(channel, "the peer switches to AES, which this processor lacks");
+    noise_next_aes_key(&channel->noise, false);
     return 0;
 }
 
@@ -304,6 +309,35 @@ bool channel_is_open(const struct channel *channel)
     return !channel->failed && noise_turn(&channel->noise) == NOISE_DONE;
 }
 
+void channel_prefer_aes(struct channel *channel)
+{
+    channel->sends_aes = noise_has_aes();
+}
+
+/* False: the nonces are used up. */
+static bool seal_record(struct channel *channel, struct bytes content, struct buffer *wire)
+{
+    size_t start = record_begin(wire);
+
+    if (noise_seal(&channel->noise, content, wire) != 0)
+        return false;
+    record_end(wire, start);
+    return true;
+}
+
+static bool send_record(struct channel *channel, struct bytes content, struct buffer *wire)
+{
+    assert(content.size > 0);
+    if (channel->sends_aes && channel->aes_records_left == 0) {
+        if (!seal_record(channel, bytes_of(content.data, 0), wire))
+            return false;
+        noise_next_aes_key(&channel->noise, true);
+        channel->aes_records_left = CHANNEL_AES_RECORDS;
+    }
+    channel->aes_records_left -= channel->sends_aes;
+    return seal_record(channel, content, wire);
+}
+
 int channel_send(struct channel *channel, struct bytes plaintext, struct buffer *wire)
 {
     size_t before = wire->size;
@@ -313,13 +347,11 @@ int channel_send(struct channel *channel, struct bytes plaintext, struct buffer 
     assert(channel_is_open(channel));
     for (size_t at = 0; at < plaintext.size;) {
         size_t size = MIN(plaintext.size - at, (size_t)CHANNEL_RECORD_PLAIN_MAX);
-        size_t start = record_begin(wire);
 
-        if (noise_seal(&channel->noise, bytes_of(plaintext.data + at, size), wire) != 0) {
+        if (!send_record(channel, bytes_of(plaintext.data + at, size), wire)) {
             wire->size = before;
             return fail(channel, "this link has sent all that one handshake is good for");
         }
-        record_end(wire, start);
         at += size;
     }
     return 0;

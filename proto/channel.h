@@ -8,6 +8,7 @@
  *     1st     payload: count u8, count x key id u32: what the dialling side has, its primary first
  *     2nd     payload: chosen u8 (index into the above; 255: none), count u8, count x key id u32
  *     3rd     payload: empty. From here on the records are plain bytes of the stream, sealed.
+ *     switch  a sealed record without content: the sender goes on under its next AES key
  *     refusal size 0, reason u8: instead of the second record, in the clear
  *
  * Noise_XXpsk3; the static key is the node's identity, the psk comes from the chosen key, the
@@ -21,6 +22,7 @@
 enum {
     CHANNEL_RECORD_PLAIN_MAX = 16384, /* sent in one record; more is understood */
     CHANNEL_SHAKE_SIZE_MAX = 256,     /* of a handshake message: strangers buffer no more */
+    CHANNEL_AES_RECORDS = 1 << 20,    /* under one key; GCM weakens with the amount of data */
     CHANNEL_HEAD_SIZE = 2,
     CHANNEL_WHY_SIZE = 192,
 };
@@ -40,7 +42,9 @@ struct channel {
     struct noise noise;
     const struct key_ring *keys;
     bool initiator, chosen, failed;
-    uint32_t key_id; /* once it is chosen */
+    bool sends_aes;
+    uint32_t aes_records_left; /* under the present key */
+    uint32_t key_id;           /* once it is chosen */
     uint64_t peer_id;
     struct buffer kept; /* the beginning of a record */
     char why[CHANNEL_WHY_SIZE];
@@ -64,6 +68,9 @@ bool channel_is_open(const struct channel *channel);
 /* Appends `plaintext` to `wire`, sealed, in as few records as it takes. The channel must have been
  * open; `plaintext` is not a view into `wire`. CHANNEL_E_FAILED: nothing is appended. */
 MUST_CHECK int channel_send(struct channel *channel, struct bytes plaintext, struct buffer *wire);
+
+/* The peer can open AES-256-GCM: the next records use it, if this processor can, too. */
+void channel_prefer_aes(struct channel *channel);
 
 /* One sentence for people; empty unless it failed. */
 const char *channel_why(const struct channel *channel);

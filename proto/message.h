@@ -42,7 +42,10 @@ static inline bool message_is_reply(enum message_kind kind)
            kind == MESSAGE_FORWARDED || kind == MESSAGE_LAYOUT || kind == MESSAGE_EXCHANGED;
 }
 
-enum message_feature { MESSAGE_FEATURE_EXCHANGE = 1 << 0 };
+enum message_feature {
+    MESSAGE_FEATURE_EXCHANGE = 1 << 0,
+    MESSAGE_FEATURE_AES = 1 << 1,
+};
 
 enum message_flag {
     MESSAGE_SYNC = 1 << 0,       /* APPLY: answer when synced; APPLIED: it is synced */

@@ -16,6 +16,10 @@ static_assert(NOISE_KEY_SIZE == crypto_scalarmult_BYTES, "X25519 public key");
 static_assert(NOISE_KEY_SIZE == crypto_scalarmult_SCALARBYTES, "X25519 secret key");
 static_assert(NOISE_KEY_SIZE == crypto_aead_chacha20poly1305_ietf_KEYBYTES, "ChaCha20 key");
 static_assert(NOISE_TAG_SIZE == crypto_aead_chacha20poly1305_ietf_ABYTES, "Poly1305 tag");
+static_assert(NOISE_KEY_SIZE == crypto_aead_aes256gcm_KEYBYTES, "AES key");
+static_assert(NOISE_TAG_SIZE == crypto_aead_aes256gcm_ABYTES, "GCM tag");
+static_assert(sizeof((struct noise_cipher){0}.aes_state) == sizeof(crypto_aead_aes256gcm_state),
+              "expanded AES key");
 
 enum word { WORD_END, WORD_E, WORD_S, WORD_EE, WORD_ES, WORD_SE, WORD_PSK };
 
@@ -106,14 +110,14 @@ static void cipher_init(struct noise_cipher *cipher, const uint8_t *key)
     cipher->keyed = true;
 }
 
-/* 32 zero bits, then the counter in little-endian order. */
-static void nonce_encode(uint64_t nonce,
+/* 32 zero bits, then the counter: little-endian for ChaCha20, big-endian for AES. */
+static void nonce_encode(const struct noise_cipher *cipher,
                          uint8_t ret[static crypto_aead_chacha20poly1305_ietf_NPUBBYTES])
 {
     static_assert(crypto_aead_chacha20poly1305_ietf_NPUBBYTES == 12, "32 + 64 bits");
     memset(ret, 0, 4);
     for (unsigned i = 0; i < 8; i++)
-        ret[4 + i] = (uint8_t)(nonce >> (8 * i));
+        ret[cipher->aes ? 11 - i : 4 + i] = (uint8_t)(cipher->nonce >> (8 * i));
 }
 
 static int cipher_seal(struct noise_cipher *cipher, struct bytes associated, struct bytes plaintext,
@@ -126,11 +130,16 @@ static int cipher_seal(struct noise_cipher *cipher, struct bytes associated, str
     assert(cipher->keyed);
     if (cipher->nonce == UINT64_MAX)
         return NOISE_E_EXHAUSTED;
-    nonce_encode(cipher->nonce, nonce);
+    nonce_encode(cipher, nonce);
     buffer_reserve(sealed, plaintext.size + NOISE_TAG_SIZE);
-    r = crypto_aead_chacha20poly1305_ietf_encrypt(sealed->data + sealed->size, &size,
-                                                  plaintext.data, plaintext.size, associated.data,
-                                                  associated.size, NULL, nonce, cipher->key);
+    if (cipher->aes)
+        r = crypto_aead_aes256gcm_encrypt_afternm(
+            sealed->data + sealed->size, &size, plaintext.data, plaintext.size, associated.data,
+            associated.size, NULL, nonce, (const void *)cipher->aes_state);
+    else
+        r = crypto_aead_chacha20poly1305_ietf_encrypt(
+            sealed->data + sealed->size, &size, plaintext.data, plaintext.size, associated.data,
+            associated.size, NULL, nonce, cipher->key);
     assert(r == 0);
     assert(size == plaintext.size + NOISE_TAG_SIZE);
     sealed->size += (size_t)size;
@@ -143,15 +152,22 @@ static int cipher_open(struct noise_cipher *cipher, struct bytes associated, str
                        uint8_t *ret_plaintext)
 {
     uint8_t nonce[crypto_aead_chacha20poly1305_ietf_NPUBBYTES];
+    int r;
 
     assert(cipher->keyed);
     assert(sealed.size >= NOISE_TAG_SIZE);
     if (cipher->nonce == UINT64_MAX)
         return NOISE_E_EXHAUSTED;
-    nonce_encode(cipher->nonce, nonce);
-    if (crypto_aead_chacha20poly1305_ietf_decrypt(ret_plaintext, NULL, NULL, sealed.data,
+    nonce_encode(cipher, nonce);
+    if (cipher->aes)
+        r = crypto_aead_aes256gcm_decrypt_afternm(ret_plaintext, NULL, NULL, sealed.data,
                                                   sealed.size, associated.data, associated.size,
-                                                  nonce, cipher->key) != 0)
+                                                  nonce, (const void *)cipher->aes_state);
+    else
+        r = crypto_aead_chacha20poly1305_ietf_decrypt(ret_plaintext, NULL, NULL, sealed.data,
+                                                      sealed.size, associated.data, associated.size,
+                                                      nonce, cipher->key);
+    if (r != 0)
         return NOISE_E_DAMAGED;
     cipher->nonce++;
     return 0;
@@ -476,6 +492,27 @@ int noise_open(struct noise *noise, struct bytes record, struct buffer *plaintex
     if (r == 0)
         plaintext->size += record.size - NOISE_TAG_SIZE;
     return r;
+}
+
+bool noise_has_aes(void)
+{
+    return crypto_aead_aes256gcm_is_available();
+}
+
+void noise_next_aes_key(struct noise *noise, bool sending)
+{
+    static const uint8_t label[] = "shoal aes"; /* its terminator counts */
+    struct noise_cipher *cipher = sending ? &noise->sending : &noise->receiving;
+    uint8_t key[NOISE_KEY_SIZE];
+    int r;
+
+    assert(noise_turn(noise) == NOISE_DONE && noise_has_aes());
+    r = crypto_generichash(key, sizeof(key), label, sizeof(label), cipher->key, NOISE_KEY_SIZE);
+    r |= crypto_aead_aes256gcm_beforenm((void *)cipher->aes_state, key);
+    assert(r == 0);
+    memcpy(cipher->key, key, sizeof(key));
+    sodium_memzero(key, sizeof(key));
+    cipher->aes = true;
 }
 
 void noise_fini(struct noise *noise)

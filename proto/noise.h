@@ -45,7 +45,8 @@ struct noise_config {
 struct noise_cipher {
     uint8_t key[NOISE_KEY_SIZE];
     uint64_t nonce;
-    bool keyed;
+    bool keyed, aes;
+    uint8_t aes_state[512] __attribute__((aligned(16))); /* libsodium's expanded key */
 };
 
 /* Private. */
@@ -93,6 +94,13 @@ MUST_CHECK int noise_seal(struct noise *noise, struct bytes plaintext, struct bu
 
 /* Appends what the peer's next record holds. DONE or FAILED. On an outcome nothing is appended. */
 MUST_CHECK int noise_open(struct noise *noise, struct bytes record, struct buffer *plaintext);
+
+/* Whether this processor has the instructions for AES-256-GCM. */
+bool noise_has_aes(void);
+
+/* Not part of Noise: the further records of one direction use AES-256-GCM, under a key that is
+ * derived from the present one. Nonces count on. DONE, and noise_has_aes. */
+void noise_next_aes_key(struct noise *noise, bool sending);
 
 /* Wipes everything. */
 void noise_fini(struct noise *noise);

@@ -58,6 +58,7 @@ enum effect_kind {
     EFFECT_LINK_SEND,       /* to = link, bytes, after: one frame's content; size: not 0, LINK_SENT
                                tells of it when it has left, but for a rest */
     EFFECT_LINK_CLOSE,      /* to = link */
+    EFFECT_LINK_AES,        /* to = link: its other end can open AES records */
     EFFECT_DATAGRAM,        /* address, bytes */
     EFFECT_DISK_WRITE,      /* write, file = segment, offset, bytes */
     EFFECT_DISK_READ,       /* to = token, file = segment, offset, size: answer with DISK_READ */

@@ -67,7 +67,8 @@ struct node_config {
     uint64_t new_store_id; /* used if the store is new */
 
     /* what the driver found */
-    char boot_id[64];                                   /* of this machine's boot; "" unknown */
+    bool io_uring, aes; /* it uses io_uring; it can open AES records */
+    char boot_id[64];   /* of this machine's boot; "" unknown */
     struct bytes cluster_file, format_file, state_file; /* data NULL: there is none */
     unsigned segment_count;
     const struct store_segment *segments;

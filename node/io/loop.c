@@ -88,6 +88,9 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
     case EFFECT_LINK_CLOSE:
         links_close(&loop->links, effect->to);
         return;
+    case EFFECT_LINK_AES:
+        links_prefer_aes(&loop->links, effect->to);
+        return;
     case EFFECT_DISK_WRITE:
         disk_write(&loop->disk, effect, bytes);
         return;

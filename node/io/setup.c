@@ -14,6 +14,7 @@
 #include "node/io/net/net.h"
 #include "node/store/state_file.h"
 #include "proto/memory.h"
+#include "proto/noise.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -336,15 +337,19 @@ static void make_rings(struct setup *setup)
         setup->ring_error = -transfer_ring_new(&setup->options.loops[i].loop.ring);
     if (setup->ring_error)
         free_rings(setup);
+    setup->node.io_uring = setup->ring_error == 0;
 }
 
 static void log_sockets(const struct setup *setup)
 {
+    const char *aes = setup->node.aes ? "yes" : "no";
+
     if (setup->ring_error)
-        log_write(LOG_INFO, "network sockets=plain reason=\"io_uring is not available: %s\"",
-                  strerror(setup->ring_error));
+        log_write(LOG_INFO, "network sockets=plain aes=%s reason=\"io_uring is not available: %s\"",
+                  aes, strerror(setup->ring_error));
     else
-        log_write(LOG_INFO, "network sockets=%s", setup->config->io_uring ? "io_uring" : "plain");
+        log_write(LOG_INFO, "network sockets=%s aes=%s",
+                  setup->config->io_uring ? "io_uring" : "plain", aes);
 }
 
 int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
@@ -357,6 +362,7 @@ int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
     for (unsigned i = 0; i < LOOPS_MAX; i++)
         setup->stores[i].data = setup->data;
     copy_settings(setup);
+    setup->node.aes = noise_has_aes();
     boot_id_read(setup->node.boot_id);
     draw(&setup->node);
     r = setup_addresses(setup, ret_error);

@@ -225,6 +225,9 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
     }
     link->greeted = true;
     hello_remember(peers, message);
+    if (message->features & MESSAGE_FEATURE_AES)
+        effects_add(peers->env->effects, &(struct effect){.kind = EFFECT_LINK_AES, .to = link->id},
+                    bytes_of(NULL, 0));
     peers_queue(peers,
                 (struct arrival){.kind = ARRIVAL_GREETED, .link = link->id, .message = message});
     if (!link->lane) {

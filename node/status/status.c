@@ -504,7 +504,7 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
 
     loops_sum(node, &sum);
     observe_waiting(node, waiting);
-    pack_map(buffer, 39);
+    pack_map(buffer, 40);
     pack_entry_str(buffer, "node", node->env.config.name);
     pack_entry_str(buffer, "zone", node->env.config.zone);
     pack_entry_uint(buffer, "id", node->env.config.node_id);
@@ -533,6 +533,7 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
     pack_entry_uint(buffer, "memory_bytes", sum.memory_bytes);
     pack_entry_uint(buffer, "memory_max", node->env.config.memory_max * node->env.config.loops);
     pack_entry_uint(buffer, "loops", node->env.config.loops);
+    pack_entry_str(buffer, "sockets", node->env.config.io_uring ? "io_uring" : "plain");
     pack_counters(&sum, buffer);
     pack_layout_summary(node, buffer);
     pack_entry_bool(buffer, "machine_crashed", sum.machine_crashed);

@@ -12,6 +12,13 @@ FAIL, ALLOW = 0x00050000, 0x7fff0000
 _libc = ctypes.CDLL(None)
 
 
+def allows_io_uring():
+    """With the flags that a node needs."""
+    parameters = ctypes.create_string_buffer(struct.pack('III', 0, 0, 1 << 7 | 1 << 8), 120)
+    ring = _libc.syscall(IO_URING_SETUP, 1, parameters)
+    return ring >= 0 and _libc.close(ring) == 0
+
+
 def forbid(number):
     steps = [(LOAD_NUMBER, 0, 0, 0), (JUMP_IF_EQUAL, 0, 1, number),
              (RETURN, 0, 0, FAIL | errno.EPERM), (RETURN, 0, 0, ALLOW)]

@@ -15,6 +15,7 @@ _sodium = ctypes.CDLL('libsodium.so.23')
 assert _sodium.sodium_init() >= 0
 
 TAG_SIZE = 16
+HAS_AES = bool(_sodium.crypto_aead_aes256gcm_is_available())
 
 
 def _call(name, size, *arguments):
@@ -72,16 +73,21 @@ def digest64(data):
 class Cipher:
     def __init__(self, key):
         self.key, self.nonce = key, 0
+        self.kind, self.order = 'chacha20poly1305_ietf', '<'
+
+    def next_aes_key(self):
+        self.key = hashlib.blake2b(b'shoal aes\0', key=self.key, digest_size=32).digest()
+        self.kind, self.order = 'aes256gcm', '>'
 
     def _next(self):
         self.nonce += 1
-        return bytes(4) + struct.pack('<Q', self.nonce - 1)
+        return bytes(4) + struct.pack(self.order + 'Q', self.nonce - 1)
 
     def seal(self, plaintext, associated=b''):
-        return _seal('chacha20poly1305_ietf', self.key, self._next(), plaintext, associated)
+        return _seal(self.kind, self.key, self._next(), plaintext, associated)
 
     def open(self, sealed, associated=b''):
-        plaintext = _open('chacha20poly1305_ietf', self.key, self._next(), sealed, associated)
+        plaintext = _open(self.kind, self.key, self._next(), sealed, associated)
         assert plaintext is not None, 'it does not open'
         return plaintext
 
@@ -189,9 +195,16 @@ class Link:
         for at in range(0, len(plaintext), 16384):
             self._send(self.sending.seal(plaintext[at:at + 16384]))
 
+    def switch_to_aes(self):
+        self._send(self.sending.seal(b''))
+        self.sending.next_aes_key()
+
     def receive(self, size):
         while len(self.plaintext) < size:
-            self.plaintext += self.receiving.open(self._receive())
+            content = self.receiving.open(self._receive())
+            if not content:
+                self.receiving.next_aes_key()
+            self.plaintext += content
         taken, self.plaintext = self.plaintext[:size], self.plaintext[size:]
         return taken
 

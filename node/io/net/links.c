@@ -435,6 +435,14 @@ void links_tell_sent(struct links *links)
     }
 }
 
+void links_prefer_aes(struct links *links, uint64_t id)
+{
+    struct connection *connection = connection_find(&links->connections, id);
+
+    if (connection)
+        channel_prefer_aes(&link_of(connection)->channel);
+}
+
 void links_close(struct links *links, uint64_t id)
 {
     struct connection *connection = connection_find(&links->connections, id);

@@ -35,6 +35,7 @@ void links_send(struct links *links, uint64_t id, struct bytes content);
 void links_tell(struct links *links, uint64_t id, uint64_t size);
 /* ... here, after a flush. */
 void links_tell_sent(struct links *links);
+void links_prefer_aes(struct links *links, uint64_t id);
 void links_close(struct links *links, uint64_t id); /* after what was sent before */
 
 /* `sealing` has other keys now: ends links whose key is not among them, one after the other, so

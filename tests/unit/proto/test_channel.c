@@ -427,6 +427,30 @@ static void test_an_empty_record_ends_it(void **state)
     assert_says(&fixture->dialler, "without content");
 }
 
+static void test_each_direction_switches_to_aes_and_renews_its_key(void **state)
+{
+    struct fixture *fixture = *state;
+    struct side *dialler = &fixture->dialler, *acceptor = &fixture->acceptor;
+    const struct noise_cipher *opens = &acceptor->channel.noise.receiving;
+
+    open_with_one_key(fixture);
+    channel_prefer_aes(&dialler->channel);
+    for (unsigned i = 0; i < 5; i++) {
+        const struct noise_cipher before = *opens;
+
+        send_text(dialler, acceptor, "there");
+        send_text(acceptor, dialler, "back");
+        assert_int_equal(opens->aes, noise_has_aes());
+        assert_int_equal(memcmp(before.key, opens->key, NOISE_KEY_SIZE) != 0,
+                         opens->aes && i % 2 == 0);
+        dialler->channel.aes_records_left = MIN(dialler->channel.aes_records_left, 1U);
+    }
+    assert_false(dialler->channel.noise.receiving.aes);
+    assert_int_equal(channel_send(&dialler->channel, bytes_of_string("x"), &dialler->wire), 0);
+    dialler->wire.data[CHANNEL_HEAD_SIZE] ^= 1;
+    assert_int_equal(carry(dialler, acceptor, 1), CHANNEL_E_FAILED);
+}
+
 static void test_a_new_handshake_is_due_when_the_nonces_are_used_up(void **state)
 {
     struct fixture *fixture = *state;
@@ -504,6 +528,7 @@ int main(void)
         cmocka_unit_test(test_any_changed_bit_ends_it),
         cmocka_unit_test(test_what_came_before_the_damage_is_handed_on),
         cmocka_unit_test(test_an_empty_record_ends_it),
+        cmocka_unit_test(test_each_direction_switches_to_aes_and_renews_its_key),
         cmocka_unit_test(test_a_new_handshake_is_due_when_the_nonces_are_used_up),
         cmocka_unit_test(test_a_malformed_list_of_keys_is_refused),
     };
