@@ -38,6 +38,7 @@ enum field {
     FIELD_WALL_MS = 29,
     FIELD_CREDIT = 30,
     FIELD_PAUSE_MS = 31,
+    FIELD_PREDECESSOR = 32,
     FIELD_END
 };
 
@@ -93,6 +94,7 @@ static const struct field_rule fields[FIELD_END] = {
     [FIELD_WALL_MS] = {FIELD_U64, AT(wall_ms), 0, UINT64_C(1) << 52},
     [FIELD_CREDIT] = {FIELD_U32, AT(credit), 0, UINT32_MAX},
     [FIELD_PAUSE_MS] = {FIELD_U32, AT(pause_ms), 0, 60000},
+    [FIELD_PREDECESSOR] = {FIELD_U64, AT(predecessor), 0, UINT64_MAX},
 };
 
 #define F(name) (UINT64_C(1) << FIELD_##name)
@@ -109,7 +111,7 @@ static const struct {
     [MESSAGE_PING] = {F(ID), F(FLAGS)},
     [MESSAGE_PONG] = {F(ID), F(PAYLOAD) | F(CLOCK_MS) | F(WALL_MS)},
     [MESSAGE_APPLY] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY) | F(OBJECT),
-                       F(FLAGS) | F(TARGET) | F(TIMEOUT_MS) | F(REQUEST_ID)},
+                       F(FLAGS) | F(TARGET) | F(PREDECESSOR) | F(TIMEOUT_MS) | F(REQUEST_ID)},
     [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID),
                          F(FLAGS) | F(LAYOUT) | F(CREDIT) | F(PAUSE_MS)},
     [MESSAGE_READ] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY),
@@ -225,6 +227,7 @@ static uint64_t fields_set(const struct message *message)
     SET(WALL_MS, message->wall_ms != 0);
     SET(CREDIT, message->credit != 0);
     SET(PAUSE_MS, message->pause_ms != 0);
+    SET(PREDECESSOR, message->predecessor != 0);
 #undef SET
     return set;
 }

@@ -59,6 +59,7 @@ enum message_flag {
     MESSAGE_FORGOTTEN = 1 << 8, /* READ_REPLY: request_id is too old to say whether it was */
     MESSAGE_BEHIND = 1 << 9, /* EXCHANGED: the sender may lack writes; reads should ask it last */
     MESSAGE_OLDER = 1 << 10, /* HELLO: the receiver runs on an older copy of its data directory */
+    MESSAGE_ITEM_HASH = 1 << 11, /* READ: as digest the item hash will do; READ_REPLY: it is that */
 };
 
 /* APPLIED, READ_REPLY, FORWARDED: why not. */
@@ -88,7 +89,8 @@ struct message {
     uint64_t store_id;
     uint32_t credit, pause_ms; /* APPLIED of a hint: struct handoff_credit */
     struct bytes bucket, key;
-    struct bytes object; /* encoded */
+    struct bytes object;  /* encoded */
+    uint64_t predecessor; /* APPLY: item hash of the object that this one was made from; 0: none */
     struct bytes payload;
     struct hash128 digest;
     struct request_id request_id;

@@ -85,6 +85,13 @@ static void start_first(struct replica *replica)
         finish(replica, op, REPLICA_E_OVERLOADED, NULL);
         return;
     }
+    if (op->skips_read) {
+        op->item_hash = store_item_hash(replica->store, &op->key);
+        if (op->item_hash != 0 && op->skips_read(op->owner, op)) {
+            finish(replica, op, REPLICA_UNREAD, NULL);
+            return;
+        }
+    }
     if (replica->unsent > 0 && replica_waits_for_link(replica, op))
         return;
     r = store_read(replica->store, &op->key, op->token, replica->env->effects, &record);

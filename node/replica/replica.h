@@ -17,7 +17,10 @@ struct replica_op {
     struct store_key key;
     bool exclusive;
     void (*run)(void *owner, struct replica_op *op, int outcome, const struct store_record *record);
-    void *owner; /* the module that began it */
+    /* May be NULL. True: `item_hash` tells enough, so `run` follows at once with REPLICA_UNREAD. */
+    bool (*skips_read)(void *owner, struct replica_op *op);
+    uint64_t item_hash; /* set for skips_read */
+    void *owner;        /* the module that began it */
     uint64_t token;
     uint64_t link;             /* a peer's read: where the record goes */
     uint64_t deadline_ms;      /* the same: when the peer stops waiting; 0: none */
@@ -33,7 +36,7 @@ struct replica_list {
 };
 
 /* Beside enum store_outcome. */
-enum replica_outcome { REPLICA_E_OVERLOADED = 100, REPLICA_E_MEMORY };
+enum replica_outcome { REPLICA_E_OVERLOADED = 100, REPLICA_E_MEMORY, REPLICA_UNREAD };
 
 /* A record that cannot be read, and that a read of the other owners should replace. */
 struct damaged_key {
@@ -124,9 +127,12 @@ struct replica_merge {
     const struct store_key *key;
     struct bytes object; /* encoded */
     uint64_t target;     /* a hint for this owner; 0: none */
+    bool replaces;       /* replica_may_replace has just agreed; nothing is `found` */
     bool changed;        /* set if the record was written */
 };
 
+/* Whether a successor of an own record may replace it unread. Decodes it into replica->incoming. */
+bool replica_may_replace(struct replica *replica, struct bytes successor);
 /* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. */
 MUST_CHECK int replica_merge(struct replica *replica, struct replica_merge *merge,
                              const struct store_record *found);

@@ -19,7 +19,7 @@ struct peer_op {
     uint32_t flags;
     size_t size; /* of this, with the block */
     uint64_t begun_us;
-    uint64_t target;
+    uint64_t target, predecessor;
     struct bytes object;
     struct request_id request_id;
     bool took_before; /* that request, before the read began: else the record read may lack it */
@@ -64,6 +64,16 @@ static void note_operation(struct replica *replica, const struct peer_op *op,
                   replica->env->now_us - op->begun_us);
 }
 
+/* DESIGN.md, "Reads that the index saves". */
+static bool hash_is_enough(void *owner, struct replica_op *op)
+{
+    const struct peer_op *asked = CONTAINER_OF(op, struct peer_op, op);
+
+    if (!op->exclusive)
+        return (asked->flags & (MESSAGE_DIGEST | MESSAGE_REQUEST_ID)) == MESSAGE_DIGEST;
+    return op->item_hash == asked->predecessor && replica_may_replace(owner, asked->object);
+}
+
 /* Also when its time is over (R-deadline): the peer waits no more, but perhaps nobody sends it
  * again. */
 static void apply_run(void *owner, struct replica_op *op, int outcome,
@@ -77,14 +87,16 @@ static void apply_run(void *owner, struct replica_op *op, int outcome,
      * the disk refuses to read (STORE_E_REFUSED) is not lost. */
     bool replace = outcome == STORE_E_UNREADABLE &&
                    ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT);
-    struct replica_merge merge = {
-        .key = &op->key, .object = apply->object, .target = apply->target};
+    struct replica_merge merge = {.key = &op->key,
+                                  .object = apply->object,
+                                  .target = apply->target,
+                                  .replaces = outcome == REPLICA_UNREAD};
     int r = outcome;
 
     if (replica->disk_failed ||
         replica->disk_stalled) /* even an unchanged copy may not be written */
         r = replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
-    else if (outcome == 0 || outcome == STORE_E_ABSENT || replace)
+    else if (outcome == 0 || outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD || replace)
         r = replica_merge(replica, &merge, record);
     if (merge.changed)
         replica_remember_news(replica, &op->key, 0);
@@ -125,7 +137,7 @@ static void read_run(void *owner, struct replica_op *op, int outcome,
         outcome = replica->disk_failed ? STORE_E_FAILED : REPLICA_E_OVERLOADED;
     }
     object_clear(object);
-    reply.outcome = replica_outcome(replica, outcome);
+    reply.outcome = outcome == REPLICA_UNREAD ? MESSAGE_DONE : replica_outcome(replica, outcome);
     reply.flags |= read->op.key.space == STORE_OWN ? MESSAGE_OWNER : 0;
     reply.flags |= replica_votes(replica, &op->key) ? MESSAGE_CAUGHT_UP : 0;
     if (record && (digest || ask_request) && !object_decode(object, record->object))
@@ -136,7 +148,10 @@ static void read_run(void *owner, struct replica_op *op, int outcome,
     if (ask_request && recent_forgot(replica->recent, &read->request_id, replica->env->now_ms,
                                      replica->env->wall_ms))
         reply.flags |= MESSAGE_FORGOTTEN;
-    if (digest && reply.outcome == MESSAGE_DONE) {
+    if (outcome == REPLICA_UNREAD) {
+        reply.flags |= MESSAGE_DIGEST | MESSAGE_ITEM_HASH;
+        reply.digest.low = op->item_hash;
+    } else if (digest && reply.outcome == MESSAGE_DONE) {
         reply.flags |= MESSAGE_DIGEST;
         reply.digest = object_digest(object, replica->cluster->layout->parameters.tree_key,
                                      op->key.bucket, op->key.key);
@@ -209,8 +224,11 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
         .size = sizeof(*op) + size,
         .begun_us = replica->env->now_us,
         .target = message->target,
+        .predecessor = message->predecessor,
         .request_id = message->request_id,
     };
+    if (message->predecessor || (message->flags & MESSAGE_ITEM_HASH))
+        op->op.skips_read = hash_is_enough;
     if (!apply) {
         op->op.deadline_ms =
             replica->env->now_ms + (message->timeout_ms ? message->timeout_ms : TIMEOUT_MS_MAX);

@@ -86,12 +86,28 @@ static bool add_target(struct store_record *record, uint64_t target)
 
 /* What the record holds, and what the peer sent for it: replica->local, replica->incoming. */
 static bool decode_both(struct replica *replica, const struct store_record *found,
-                        struct bytes incoming)
+                        const struct replica_merge *merge)
 {
     object_clear(&replica->local);
     if (found && !object_decode(&replica->local, found->object))
         return false;
-    return object_decode(&replica->incoming, incoming);
+    return merge->replaces || object_decode(&replica->incoming, merge->object);
+}
+
+bool replica_may_replace(struct replica *replica, struct bytes successor)
+{
+    struct object *object = &replica->incoming;
+
+    /* R-retry: only the record tells which siblings are new, and whether a retry was replaced. */
+    if (!object_decode(object, successor) || object->version_count > 1)
+        return false;
+    if (object->version_count == 1 && (object->versions[0].flags & VERSION_RETRY))
+        return false;
+    /* R-actor: only the record holds the right to mint, and the counter to check evidence with. */
+    for (unsigned i = 0; i < object->clock.count; i++)
+        if (object->clock.at[i].actor.run == replica->run)
+            return false;
+    return true;
 }
 
 /* What the record holds from now on, encoded. Where the peer knows all that was known here, that is
@@ -116,12 +132,12 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     bool changed = false;
     int r;
 
-    if (!decode_both(replica, found, merge->object))
+    if (!decode_both(replica, found, merge))
         return STORE_E_UNREADABLE;
     if (found) {
         record = *found;
         record.key = *merge->key;
-    } else {
+    } else if (record.key.space == STORE_HINT) {
         changed = store_hints_targets(replica->store, &record); /* it is damaged */
     }
     replica_check_evidence(replica, found, local, &incoming->clock);

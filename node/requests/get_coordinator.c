@@ -3,6 +3,7 @@
 
 #include "proto/memory.h"
 #include "proto/message.h"
+#include "repair/tree.h"
 
 enum { REPLY_KEPT_MAX = 4096 }; /* bytes of which the memory is kept */
 
@@ -231,6 +232,21 @@ static void answer(struct get_coordinator *get, enum get_outcome outcome,
     }
 }
 
+/* Whether the object behind the target's digest is part of `merged`. */
+static bool match_digest(const struct get_coordinator *get, struct get_target *target)
+{
+    assert(get->has_merged);
+    if (!target->is_item_hash)
+        return target->digest.low == get->digest.low && target->digest.high == get->digest.high;
+    for (unsigned i = 0; i < get->reply_count; i++) {
+        if (tree_hash(get->options.position, get->replies[i]) == target->digest.low) {
+            target->reply = get->replies[i];
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Decides about digests as soon as there is an object to compare them with. What differs is fetched
  * after the answer too: it may be newer, and then the others are behind. */
 static void compare_digests(struct get_coordinator *get, uint64_t now_us,
@@ -243,8 +259,7 @@ static void compare_digests(struct get_coordinator *get, uint64_t now_us,
             continue;
         if (!get->has_merged && object_coming(get))
             return;
-        if (get->has_merged && target->digest.low == get->digest.low &&
-            target->digest.high == get->digest.high)
+        if (get->has_merged && match_digest(get, target))
             target->state = GET_MERGED;
         else
             ask(get, i, now_us, effects);
@@ -334,7 +349,8 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
     } else if (event->is_digest) {
         target->digest = event->digest;
         target->state = GET_DIGEST;
-        if (!get->digests) {
+        target->is_item_hash = event->is_item_hash;
+        if (!get->digests && !event->is_item_hash) {
             get->digests = true;
             renew_digest(get);
         }

@@ -36,17 +36,19 @@ struct get_target {
     bool slow;         /* owners: silent for half of the time */
     bool caught_up;    /* its reply says so */
     bool digest_asked; /* a digest would do */
+    bool is_item_hash; /* `digest.low` is the tree_hash of its object */
     uint8_t state;     /* enum get_state */
     uint8_t outcome;   /* GET_REFUSED: enum message_outcome */
     uint32_t cost;     /* owners are asked in this order */
     struct hash128 digest;
-    struct bytes reply; /* GET_MERGED from an object: its bytes, kept by the coordinator */
+    struct bytes reply; /* GET_MERGED from an object or item hash: one of `replies` */
     uint64_t asked_us, answered_us;
 };
 
 struct get_options {
     struct bytes bucket, key; /* outlive the coordinator, as the next one does */
     const uint8_t *tree_key;
+    uint64_t position; /* on the ring */
     unsigned n, r, pr;
     bool sloppy, notfound_ok;
     bool ask_all;   /* everyone within n at once (retries, contexts, read_repair_chance) */
@@ -89,7 +91,7 @@ struct get_event {
         GET_DEADLINE,
     } kind;
     unsigned target;
-    bool absent, is_digest, caught_up, applied, forgotten;
+    bool absent, is_digest, is_item_hash, caught_up, applied, forgotten;
     struct bytes object; /* REPLY: encoded, borrowed */
     struct hash128 digest;
     unsigned outcome;

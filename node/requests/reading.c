@@ -37,6 +37,8 @@ static bool read_there(struct requests *requests, struct request *request, unsig
                               .flags = digest ? MESSAGE_DIGEST : 0,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
+    if (digest && request->r < request->place.list.owner_count) /* `r: all` checks every copy */
+        message.flags |= MESSAGE_ITEM_HASH;
     if (request->options.retry) {
         message.flags |= MESSAGE_REQUEST_ID;
         message.request_id = request->name;
@@ -161,6 +163,7 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                               .target = target,
                               .absent = message->outcome == MESSAGE_ABSENT,
                               .is_digest = message->flags & MESSAGE_DIGEST,
+                              .is_item_hash = message->flags & MESSAGE_ITEM_HASH,
                               .caught_up = message->flags & MESSAGE_CAUGHT_UP,
                               .applied = message->flags & MESSAGE_REQUEST_ID,
                               .forgotten = message->flags & MESSAGE_FORGOTTEN,
@@ -178,6 +181,7 @@ enum request_next reading_start(struct requests *requests, struct request *reque
     struct get_options options = {.bucket = request->bucket,
                                   .key = request->key,
                                   .tree_key = requests->cluster->layout->parameters.tree_key,
+                                  .position = request->place.position,
                                   .n = request->n,
                                   .r = request->r,
                                   .pr = MIN(request->pr, request->n),

@@ -73,10 +73,11 @@ struct request {
     /* the local read and write */
     struct local_read read; /* at most one: this node is asked once */
     struct replica_op write_op;
-    unsigned busy;     /* operations on the own store under way: it may not be freed */
-    bool done;         /* to be freed when no longer busy */
-    uint64_t write_us; /* since when the own record was wanted; 0: it was not */
-    uint64_t written;  /* write number of the local copy */
+    unsigned busy;        /* operations on the own store under way: it may not be freed */
+    bool done;            /* to be freed when no longer busy */
+    uint64_t write_us;    /* since when the own record was wanted; 0: it was not */
+    uint64_t written;     /* write number of the local copy */
+    uint64_t predecessor; /* item hash of the object that the write changed; 0: none */
     bool waits_written, waits_synced;
     struct request *wait_next, *wait_previous;
     uint32_t siblings;      /* live versions after the write */

@@ -111,6 +111,8 @@ static int store_object(struct requests *requests, struct request *request,
             requests->replica->appended; /* nothing new: but the record may not be written yet */
         return 0;
     }
+    if (found && object->version_count <= 1)
+        request->predecessor = tree_hash(record.key.position, found->object);
     r = replica_write(requests->replica, &record);
     if (record.key.space == STORE_HINT)
         hint_intake_count(requests->replica, replica_outcome(requests->replica, r));
@@ -266,6 +268,7 @@ static bool put_there(struct requests *requests, struct request *request, unsign
                               .bucket = request->bucket,
                               .key = request->key,
                               .object = buffer_bytes(&request->object),
+                              .predecessor = request->predecessor,
                               .flags = request->dw > 0 ? MESSAGE_SYNC : 0,
                               .timeout_ms = request_remaining_ms(requests, request)};
 

@@ -363,6 +363,16 @@ bool store_step(struct store *store, const struct event *event, struct effects *
     return false;
 }
 
+uint64_t store_item_hash(const struct store *store, const struct store_key *key)
+{
+    const struct entry *entry = store_state_find(store, key);
+
+    assert(!store->recovery);
+    if (!entry || (entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE)) || store_stalled(store))
+        return 0;
+    return entry->hash;
+}
+
 uint64_t store_size(const struct store *store, const struct store_key *key)
 {
     struct entry *entry;

@@ -184,6 +184,10 @@ void store_forgive(struct store *store);
 void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
                      void *context);
 
+/* The tree_hash of an own record's object, from the index. 0: only store_read can say what is
+ * there. */
+uint64_t store_item_hash(const struct store *store, const struct store_key *key);
+
 /* What the record takes on disk; 0: there is none. */
 uint64_t store_size(const struct store *store, const struct store_key *key);
 
