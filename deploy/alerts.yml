@@ -23,6 +23,17 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} takes no requests; its /readyz says why"
+      - alert: ShoalEpochWaits
+        expr: max by (member, reason) (shoal_epoch_wait_seconds{reason!~"copy|hand_over"}) > 900
+        labels: {severity: ticket}
+        annotations:
+          summary: "Purging and changes of members wait for {{ $labels.member }} ({{ $labels.reason }})"
+      - alert: ShoalChangeStuck
+        expr: shoal_epoch_changes_wanted > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The members have not agreed on a change; `shoal status` says why"
       - alert: ShoalDiskFailed
         expr: shoal_disk_failed == 1
         labels: {severity: page}

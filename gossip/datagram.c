@@ -51,6 +51,10 @@ void datagram_begin(struct buffer *buffer, uint64_t cluster, const struct datagr
         for (unsigned i = 0; i < datagram->asked_count; i++)
             buffer_append_u64(buffer, datagram->asked[i]);
         break;
+    case DATAGRAM_MESSAGE:
+        buffer_append_u64(buffer, datagram->target);
+        buffer_append(buffer, datagram->message.data, datagram->message.size);
+        break;
     case DATAGRAM_GOSSIP:
         break;
     }
@@ -85,6 +89,10 @@ static bool decode_body(struct reader *reader, struct datagram *datagram)
             return false;
         for (unsigned i = 0; i < datagram->asked_count; i++)
             datagram->asked[i] = reader_u64(reader);
+        return true;
+    case DATAGRAM_MESSAGE:
+        datagram->target = reader_u64(reader);
+        datagram->message = reader_bytes(reader, reader->rest.size);
         return true;
     case DATAGRAM_GOSSIP:
         return true;

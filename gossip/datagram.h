@@ -7,6 +7,7 @@
  *             ACK: digest u32 more
  *             DIGEST: DATAGRAM_BUCKETS x u32; SUMMARY: low u64, high u64
  *             ASK: count u8, count x id u64; GOSSIP: nothing
+ *             MESSAGE: target u64, then the caller's bytes until the end
  *     records until the end, each: size u16 of what follows, id u64, flags u8 (state in the low
  *             three bits), incarnation u64, payload_version u64, ip (4 or 16 bytes), port u16;
  *             if suspect: count u8, count x accuser u32; if RECORD_PAYLOAD: size u16, payload;
@@ -47,6 +48,7 @@ enum datagram_kind {
     DATAGRAM_DIGEST,   /* opens a push-pull: a digest of each bucket; SUMMARY where they differ */
     DATAGRAM_SUMMARY,  /* every member in [low, high], without payloads; newer records come back */
     DATAGRAM_ASK,      /* for whole records; answered by GOSSIP */
+    DATAGRAM_MESSAGE,  /* for the caller of gossip at `target` */
 };
 
 struct record {
@@ -65,7 +67,8 @@ struct datagram {
     bool push_pull; /* part of a push-pull: `dead` in its records is hearsay, taken as `suspect` */
     uint32_t sequence;
     uint64_t from;
-    uint64_t target;                    /* PING, PING_REQ, ACK, NACK */
+    uint64_t target;                    /* PING, PING_REQ, ACK, NACK, MESSAGE */
+    struct bytes message;               /* MESSAGE: borrowed */
     uint16_t window_ms;                 /* PING_REQ */
     uint32_t digest;                    /* ACK: of the sender's whole table */
     uint64_t low, high;                 /* SUMMARY */

@@ -310,6 +310,10 @@ static void dispatch(struct gossip *gossip, const struct datagram *datagram,
     case DATAGRAM_ASK:
         push_pull_on_ask(gossip, datagram, from);
         return;
+    case DATAGRAM_MESSAGE:
+        if (datagram->target == gossip->config.self_id && gossip->effects->message != NULL)
+            gossip->effects->message(gossip->effects->context, datagram->from, datagram->message);
+        return;
     case DATAGRAM_GOSSIP:
     case DATAGRAM_SUMMARY:
         return; /* all is in the records */
@@ -507,6 +511,20 @@ void gossip_set_payload(struct gossip *gossip, struct bytes payload)
         return;
     spread(gossip, gossip->self);
     gossip->wake_ms = MIN(gossip->wake_ms, gossip->now_ms);
+}
+
+void gossip_send_message(struct gossip *gossip, uint64_t to, struct bytes message,
+                         const struct gossip_effects *effects)
+{
+    const struct member *member = members_find(&gossip->members, to);
+    struct datagram datagram = {.kind = DATAGRAM_MESSAGE, .target = to, .message = message};
+
+    assert(message.size <= GOSSIP_MESSAGE_SIZE_MAX);
+    if (member == NULL || gossip_is_silent(gossip))
+        return;
+    gossip_begin(gossip, &datagram);
+    gossip->counters.sent++;
+    effects->send(effects->context, &member->is.address, buffer_bytes(&gossip->out));
 }
 
 void gossip_leave(struct gossip *gossip, const struct gossip_effects *effects)

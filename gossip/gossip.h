@@ -15,6 +15,7 @@
 enum {
     GOSSIP_SEAL_SIZE_MAX = 64, /* what a driver that seals may add to a datagram */
     GOSSIP_DATAGRAM_SIZE_MAX = 1400 - GOSSIP_SEAL_SIZE_MAX,
+    GOSSIP_MESSAGE_SIZE_MAX = 1280,
     GOSSIP_PAYLOAD_SIZE_MAX = 640,
     GOSSIP_MEMBERS_MAX = 1024,
     GOSSIP_SEEDS_MAX = 32,
@@ -66,6 +67,8 @@ struct gossip_effects {
      * `forgotten` after GOSSIP_FORGET_MS. */
     bool (*keeps)(void *context, uint64_t id);
     void (*forgotten)(void *context, uint64_t id);
+    /* What a member sent with gossip_send_message, which this effect may call. NULL: dropped. */
+    void (*message)(void *context, uint64_t from, struct bytes message);
 };
 
 struct gossip_counters {
@@ -98,6 +101,10 @@ uint64_t gossip_wake_ms(const struct gossip *gossip);
  * also those that belong to no known member, which joins islands. */
 void gossip_set_seeds(struct gossip *gossip, const struct address *seeds, unsigned count);
 void gossip_set_payload(struct gossip *gossip, struct bytes payload); /* the same: nothing */
+
+/* Sends the caller's own bytes to one known node, once. It must be of a version that takes them. */
+void gossip_send_message(struct gossip *gossip, uint64_t to, struct bytes message,
+                         const struct gossip_effects *effects);
 
 /* Tells peers now that this node stops in good order; it is silent afterwards. */
 void gossip_leave(struct gossip *gossip, const struct gossip_effects *effects);

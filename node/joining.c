@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A node that has no layout yet fetches it from a peer that serves, and hands it to the control. */
+ * Versions without epochs announce nothing. A node that has no layout fetches the first one from
+ * such a peer, and hands it to the control. */
 #include "node/machine.h"
 
 enum { LAYOUT_ASK_MS = 500 };
@@ -17,8 +18,8 @@ static void ask_for_layout(struct node *node)
             &node->cluster.members[node->joining.turn++ % node->cluster.member_count];
         struct peer *peer = peer_of(&node->peers, known->id);
 
-        if (!(known->meta.flags & MEMBER_SERVING) || !known->meta.layout_digest ||
-            !peer_usable(peer))
+        if (!(known->meta.flags & MEMBER_SERVING) || known->meta.flags & MEMBER_EPOCHS ||
+            !known->meta.layout_digest || !peer_usable(peer))
             continue;
         node->joining.asked_ms = node->env.now_ms;
         (void)peers_call(&node->peers, peer, (struct call_for){.kind = CALL_LAYOUT}, &ask,
@@ -29,7 +30,7 @@ static void ask_for_layout(struct node *node)
 
 void joining_tick(struct node *node)
 {
-    if (node->env.phase == NODE_JOINING && !node->cluster.layout && !node->cluster.has_twin &&
+    if (node->env.phase == NODE_JOINING && !node->cluster.layout && !node->cluster.is_out &&
         node->env.config.loop == 0)
         ask_for_layout(node);
 }

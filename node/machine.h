@@ -7,6 +7,7 @@
 #include "node/background/background.h"
 #include "node/node.h"
 #include "node/requests/requests.h"
+#include "ring/progress.h"
 
 struct node {
     struct env env;
@@ -17,6 +18,8 @@ struct node {
     struct requests requests;
     struct background background;
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
+    struct epoch_progress progress;      /* as the control told it last */
+    bool asks_control;                   /* a NOTE_COMMAND has no answer yet */
     struct {
         uint64_t asked_ms;
         unsigned turn; /* who is asked for the layout next */
@@ -33,6 +36,7 @@ void node_drain(struct node *node);
 void node_close_store(struct node *node);
 
 void receive_client(struct node *node, const struct event *event);
+void receive_answer(struct node *node, const struct note *note, struct bytes bytes);
 void receive_client_garbage(struct node *node, const struct address *from, struct bytes why);
 void receive_reload(struct node *node, const struct event *event); /* KEYS, TOKENS, RELOADED */
 void receive_peer(struct node *node);                              /* all that has arrived */

@@ -72,6 +72,41 @@ void receive_reload(struct node *node, const struct event *event)
     }
 }
 
+/* One at a time: a plan takes the time of the control, which must also answer probes. */
+static void ask_control(struct node *node, struct client *client, const struct rpc_request *request,
+                        struct bytes bytes)
+{
+    struct loop_status sum;
+
+    if (node->asks_control) {
+        requests_refuse(&node->requests, client->id, request, RPC_OVERLOADED,
+                        "another change of members is being planned; try again");
+        return;
+    }
+    node->asks_control = true;
+    client->requests++;
+    loops_sum(node, &sum);
+    note_tell(
+        node->env.effects, MACHINE_CONTROL,
+        &(struct note){
+            .kind = NOTE_COMMAND, .id = client->id, .keys = sum.keys, .live_bytes = sum.live_bytes},
+        bytes, (struct after){0});
+}
+
+void receive_answer(struct node *node, const struct note *note, struct bytes bytes)
+{
+    struct client *client = map_get(&node->clients.connections, note->id);
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    assert(node->asks_control);
+    node->asks_control = false;
+    node->env.counters.requests[note->method][rpc_answer_code(bytes)]++;
+    buffer_append(&answer, bytes.data, bytes.size);
+    clients_send(&node->clients, note->id, &answer, (struct after){0});
+    if (client)
+        client_answered(&node->clients, client);
+}
+
 /* hello, ping, status, locate and layout are answered at once, whatever the node's state. */
 static void pack_answer(struct node *node, const struct client *client,
                         const struct rpc_request *request, struct buffer *answer)
@@ -112,6 +147,13 @@ static void pack_answer(struct node *node, const struct client *client,
     case RPC_PUT:
     case RPC_DELETE:
     case RPC_RELOAD:
+    case RPC_ADD:
+    case RPC_REMOVE:
+    case RPC_REPLACE:
+    case RPC_WEIGHT:
+    case RPC_ZONE:
+    case RPC_CANCEL:
+    case RPC_HOLD:
         assert(false);
         break;
     }
@@ -162,6 +204,8 @@ void receive_client(struct node *node, const struct event *event)
         requests_refuse(&node->requests, event->from, &decoded, refusal.error, refusal.message);
     else if (decoded.method == RPC_GET || decoded.method == RPC_PUT || decoded.method == RPC_DELETE)
         requests_begin(&node->requests, client, &decoded, event);
+    else if (rpc_changes_members(decoded.method))
+        ask_control(node, client, &decoded, event->bytes);
     else if (decoded.method == RPC_RELOAD)
         reload_request(node, client, &decoded);
     else

@@ -28,9 +28,10 @@ static void take_state(struct node *node, const struct note *note, struct bytes 
         node->env.phase = NODE_SERVING;
         replica_start_serving(&node->replica);
     }
-    if (!(note->flags & NOTE_TWIN) || node->cluster.has_twin)
+    if (!(note->flags & (NOTE_TWIN | NOTE_OUT)) || node->cluster.is_out)
         return;
-    node->cluster.has_twin = true;
+    node->cluster.is_out = true;
+    node->cluster.has_twin = note->flags & NOTE_TWIN;
     if (node->env.phase == NODE_SERVING)
         node->env.phase = NODE_JOINING;
     peers_close(&node->peers);
@@ -63,6 +64,13 @@ void receive_control(struct node *node, const struct event *event)
         break;
     case NOTE_REFUSED:
         cluster_note_refusal(&node->cluster, &note, bytes);
+        break;
+    case NOTE_PROGRESS:
+        assert(bytes.size <= sizeof(node->progress));
+        memcpy(&node->progress, bytes.data, bytes.size);
+        break;
+    case NOTE_ANSWER:
+        receive_answer(node, &note, bytes);
         break;
     case NOTE_DRAIN:
         node_drain(node);

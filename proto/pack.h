@@ -26,7 +26,26 @@ void pack_array(struct buffer *buffer, uint32_t count);
 void pack_map(struct buffer *buffer, uint32_t count);
 void pack_raw(struct buffer *buffer, struct bytes packed); /* values that are packed already */
 
-/* The same at a place with room for PACK_HEAD_SIZE_MAX bytes, and for the content besides; where
+/* A key of a map, and its value. */
+static inline void pack_entry_uint(struct buffer *buffer, const char *name, uint64_t value)
+{
+    pack_str(buffer, name);
+    pack_uint(buffer, value);
+}
+
+static inline void pack_entry_str(struct buffer *buffer, const char *name, const char *value)
+{
+    pack_str(buffer, name);
+    pack_text(buffer, value);
+}
+
+static inline void pack_entry_bool(struct buffer *buffer, const char *name, bool value)
+{
+    pack_str(buffer, name);
+    pack_bool(buffer, value);
+}
+
+/* Writers at a place with room for PACK_HEAD_SIZE_MAX bytes, and for the content besides; where
  * the next value goes is returned. For messages of many small fields. */
 enum { PACK_HEAD_SIZE_MAX = 9 };
 

@@ -14,10 +14,12 @@ struct method {
 };
 
 static const struct method methods[] = {
-    [RPC_HELLO] = {"hello", 0},   [RPC_PING] = {"ping", 0},     [RPC_GET] = {"get", 2},
-    [RPC_PUT] = {"put", 3},       [RPC_DELETE] = {"delete", 2}, [RPC_STATUS] = {"status", 0},
-    [RPC_LOCATE] = {"locate", 2}, [RPC_LAYOUT] = {"layout", 0}, [RPC_RELOAD] = {"reload", 0},
-    [RPC_REPAIR] = {"repair", 0},
+    [RPC_HELLO] = {"hello", 0},     [RPC_PING] = {"ping", 0},     [RPC_GET] = {"get", 2},
+    [RPC_PUT] = {"put", 3},         [RPC_DELETE] = {"delete", 2}, [RPC_STATUS] = {"status", 0},
+    [RPC_LOCATE] = {"locate", 2},   [RPC_LAYOUT] = {"layout", 0}, [RPC_RELOAD] = {"reload", 0},
+    [RPC_REPAIR] = {"repair", 0},   [RPC_ADD] = {"add", 1},       [RPC_REMOVE] = {"remove", 1},
+    [RPC_REPLACE] = {"replace", 1}, [RPC_WEIGHT] = {"weight", 1}, [RPC_ZONE] = {"zone", 1},
+    [RPC_CANCEL] = {"cancel", 0},   [RPC_HOLD] = {"hold", 1},
 };
 static_assert(ARRAY_SIZE(methods) == RPC_METHOD_LAST + 1, "RPC_METHOD_LAST is the last");
 
@@ -131,11 +133,23 @@ static int decode_name(struct reader *reader, const char *what, size_t size_max,
     return 0;
 }
 
+static int decode_packed(struct reader *reader, struct bytes *ret_value)
+{
+    size_t size;
+
+    if (message_size(reader->rest, &scan_request, &size, NULL) != 0)
+        return RPC_E_GARBAGE;
+    *ret_value = reader_bytes(reader, size);
+    return 0;
+}
+
 static int decode_parameters(struct reader *reader, unsigned count, struct rpc_request *ret_request,
                              struct rpc_refusal *ret_refusal)
 {
     int r = 0;
 
+    if (count == 1 && rpc_changes_members(ret_request->method))
+        return decode_packed(reader, &ret_request->value);
     if (count > 0)
         r = decode_name(reader, "bucket", BUCKET_SIZE_MAX, &ret_request->bucket, ret_refusal);
     if (r == 0 && count > 1)
@@ -166,6 +180,7 @@ static int decode_call(struct reader *reader, struct rpc_request *ret_request,
                           "%s takes %s and a map of options, if any; got %llu parameters",
                           methods[ret_request->method].name,
                           count == 0   ? "no parameters"
+                          : count == 1 ? "one parameter"
                           : count == 2 ? "bucket, key"
                                        : "bucket, key, value",
                           (unsigned long long)given.number);
@@ -225,7 +240,9 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
     pack_uint(buffer, request->id);
     pack_str(buffer, method->name);
     pack_array(buffer, method->parameter_count + options);
-    if (method->parameter_count > 0)
+    if (method->parameter_count == 1 && rpc_changes_members(request->method))
+        pack_raw(buffer, request->value);
+    else if (method->parameter_count > 0)
         pack_bin(buffer, request->bucket);
     if (method->parameter_count > 1)
         pack_bin(buffer, request->key);

@@ -18,8 +18,21 @@ enum rpc_method {
     RPC_LAYOUT,
     RPC_RELOAD,
     RPC_REPAIR,
-    RPC_METHOD_LAST = RPC_REPAIR,
+    RPC_ADD,
+    RPC_REMOVE,
+    RPC_REPLACE,
+    RPC_WEIGHT,
+    RPC_ZONE,
+    RPC_CANCEL,
+    RPC_HOLD,
+    RPC_METHOD_LAST = RPC_HOLD,
 };
+
+/* These methods have one parameter at most. It stays packed, in the request's `value`. */
+static inline bool rpc_changes_members(enum rpc_method method)
+{
+    return method >= RPC_ADD && method <= RPC_HOLD;
+}
 
 enum {
     RPC_PROTOCOL_VERSION = 1,
@@ -59,6 +72,9 @@ enum rpc_option {
     RPC_OPTION_SENT_MS = 1 << 21,
     RPC_OPTION_AFTER_US = 1 << 22,
     RPC_OPTION_STRING_ERRORS = 1 << 23,
+    RPC_OPTION_PLAN = 1 << 24,
+    RPC_OPTION_FORCE = 1 << 25,
+    RPC_OPTION_LOST = 1 << 26,
 };
 
 struct rpc_options {
@@ -74,6 +90,7 @@ struct rpc_options {
     struct bytes token;            /* of a client; data NULL: none */
     bool string_errors;            /* hello: see rpc_with_string_error */
     bool clock;                    /* ping: answer with the node's monotonic clock */
+    bool plan, force, lost;        /* of the methods that change members */
     uint64_t deadline_ms, sent_ms; /* on that clock; 0: not told */
     uint64_t after_us;             /* lww: the timestamp must be higher */
 };

@@ -13,6 +13,7 @@ enum {
     M_DELETE = 1 << RPC_DELETE,
     M_WRITE = M_PUT | M_DELETE,
     M_KEY = M_GET | M_WRITE,
+    M_MEMBERS = (2 << RPC_HOLD) - (1 << RPC_ADD),
     M_ALL = -1,
 };
 
@@ -58,6 +59,9 @@ static const struct option table[] = {
     {NAME("after_us"), RPC_OPTION_AFTER_US, OPTION_TIME, M_WRITE, AT(after_us), 0, RPC_TIME_MAX},
     {NAME("string_errors"), RPC_OPTION_STRING_ERRORS, OPTION_BOOL, M_HELLO, AT(string_errors), 0,
      0},
+    {NAME("plan"), RPC_OPTION_PLAN, OPTION_BOOL, M_MEMBERS, AT(plan), 0, 0},
+    {NAME("force"), RPC_OPTION_FORCE, OPTION_BOOL, M_MEMBERS, AT(force), 0, 0},
+    {NAME("lost"), RPC_OPTION_LOST, OPTION_BOOL, 1 << RPC_REMOVE, AT(lost), 0, 0},
 };
 
 static const struct {

@@ -57,7 +57,8 @@ static uint64_t digest_of(const struct change *change)
 static bool is_valid(const struct change *change)
 {
     if (change->kind == CHANGE_ADD || change->kind == CHANGE_REPLACE)
-        return change->id != 0 && change->value != 0 && change->name[0] != '\0';
+        return change->id != 0 && (change->kind == CHANGE_ADD || change->value != 0) &&
+               change->name[0] != '\0';
     return change->kind >= CHANGE_ADD && change->kind <= CHANGE_HOLD;
 }
 

@@ -7,7 +7,7 @@
 #include "ring/layout.h"
 
 enum change_kind {
-    CHANGE_ADD = 1, /* id, name, zone, weight; value = its place */
+    CHANGE_ADD = 1, /* id, name, zone, weight */
     CHANGE_REPLACE, /* as REMOVE, and the node `value`, called `name`, takes the place */
     CHANGE_WEIGHT,  /* id, weight; a member that was leaving stays */
     CHANGE_ZONE,    /* id, zone */

@@ -2,11 +2,14 @@
 #include "ring/epoch.h"
 
 #include "proto/memory.h"
+#include "ring/progress.h"
 #include "ring/table.h"
 
 enum { EPOCH_FORMAT = 1, GOAL_JOINING = 1, GOAL_LEAVING = 2 };
 
 const char *const epoch_stage_names[EPOCH_STAGES] = {"stable", "copying", "switching"};
+const char *const epoch_wait_names[WAIT_KINDS] = {"",      "away", "old_version", "announce",
+                                                  "agree", "copy", "hand_over"};
 
 static struct epoch *epoch_alloc(void)
 {

@@ -201,11 +201,14 @@ static bool check_served(struct formation *f, const struct formation_input *inpu
 
         if (m->gone || m->id == input->self_id || !m->serving || m->layout_digest == digest)
             continue;
-        return conflict(f,
-                        "%s serves under layout %016llx, which leaves this node out; nodes cannot "
-                        "be added yet. If this one lost its data_dir, give it its `identity` back; "
-                        "if that one formed a cluster alone, see OPERATIONS.md",
-                        m->name, (unsigned long long)m->layout_digest);
+        (void)conflict(f,
+                       "%s serves under layout %016llx, which leaves this node out: run `shoal "
+                       "add` or `shoal replace` at a member, or set `join = true`; "
+                       "if that one formed a cluster alone, see OPERATIONS.md",
+                       m->name, (unsigned long long)m->layout_digest);
+        if (digest == 0) /* that is how every new node begins */
+            f->state = FORMATION_WAITING;
+        return false;
     }
     return true;
 }

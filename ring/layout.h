@@ -12,6 +12,7 @@ enum {
     LAYOUT_OWNERS_MAX = 7,      /* N-max may not be configured higher */
     LAYOUT_PARTITIONS_MIN = 16, /* Q is a power of two within these bounds */
     LAYOUT_PARTITIONS_MAX = 16384,
+    LAYOUT_WEIGHT_MAX = 1000,
     LAYOUT_PARENTS_MAX = 8,
     LAYOUT_PLACEMENT_VERSION = 1, /* of the placement function */
     NODE_NAME_SIZE_MAX = 63,

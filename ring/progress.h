@@ -3,7 +3,7 @@
  * Whom and what the present epoch waits for, as one node sees it. */
 #pragma once
 
-#include "ring/layout.h"
+#include "ring/epoch.h"
 
 enum epoch_wait {
     WAIT_NOTHING,
@@ -15,14 +15,21 @@ enum epoch_wait {
     WAIT_HAND_OVER, /* it is leaving, and still holds data */
     WAIT_KINDS,
 };
+extern const char *const epoch_wait_names[WAIT_KINDS];
 
 struct epoch_progress {
-    uint64_t entered_ms; /* monotonic, as all times here; at the earliest this node's start */
-    unsigned wanted;     /* changes that are not in an epoch yet */
-    bool needs_force;    /* they remove too many members */
+    uint64_t number; /* 0: nothing is known yet */
+    enum epoch_stage stage;
+    uint64_t held_until_ms; /* as in struct epoch */
+    bool changing;          /* a change of members is wanted, queued or under way */
+    unsigned copies;        /* of partitions, that new owners fetch in this change */
+    uint64_t entered_ms;    /* monotonic, as the times below; at the earliest this node's start */
+    unsigned wanted;        /* changes that are not in an epoch yet */
+    bool needs_force;       /* they remove too many members */
     unsigned count;
     struct epoch_waiting {
         uint64_t id, since_ms;
         enum epoch_wait what;
+        char name[NODE_NAME_SIZE_MAX + 1];
     } waiting[LAYOUT_MEMBERS_MAX];
 };

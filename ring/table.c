@@ -50,9 +50,8 @@ static bool place_is_free(const struct table *table, uint64_t place)
 
 static void add(struct table *table, const struct change *change)
 {
-    struct table_row row = {
-        .member = {.id = change->id, .place = change->value, .rev = table->number},
-        .goal = {.weight = change->weight, .joining = true}};
+    struct table_row row = {.member = {.id = change->id, .place = change->id, .rev = table->number},
+                            .goal = {.weight = change->weight, .joining = true}};
 
     if (table->count == LAYOUT_MEMBERS_MAX || !is_new(table, change->id, change->name))
         return;

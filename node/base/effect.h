@@ -69,7 +69,7 @@ enum effect_kind {
     EFFECT_LOG,             /* level in to, bytes = "event key=value ..." */
     EFFECT_RELOAD,          /* to = client, offset = id of its request: read the files of keys and
                                tokens again, feed what changed, then RELOADED */
-    EFFECT_STOPPED,         /* the orderly stop is complete: the process may end */
+    EFFECT_STOPPED,         /* the orderly stop is complete: the process ends; to = 1: restarts */
     EFFECT_TELL, /* to = machine of this node, bytes = note (node/base/loop_message.h), after */
 };
 

@@ -29,9 +29,9 @@ enum note_kind {
      * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE. */
     NOTE_EPOCH_FACTS,
     NOTE_LATER_EPOCH, /* id, epoch: this peer sent a request of a later epoch than the loop's */
-    NOTE_COMMAND,     /* id = client, bytes = its request to change members */
+    NOTE_COMMAND,     /* id = client, bytes = its request to change members; keys, live_bytes */
     /* the control to one loop */
-    NOTE_ANSWER, /* id = client, bytes = the answer to its NOTE_COMMAND */
+    NOTE_ANSWER, /* id = client, method, bytes = the answer to its NOTE_COMMAND */
     /* the control to all loops */
     NOTE_BEGIN,  /* incarnation, kept_incarnation, store_id for a store without state; 0: its own */
     NOTE_MEMBER, /* CHANGED: just now; id, address, state, incarnation, bytes = payload */
@@ -48,7 +48,7 @@ enum note_kind {
     /* serial, bytes = the ids (u64) of all members that this node wants removed. The loop takes no
      * more requests, answers or acks from them, and then confirms the serial. */
     NOTE_IGNORE,
-    NOTE_PROGRESS, /* bytes = struct epoch_progress (ring/progress.h), for status and metrics */
+    NOTE_PROGRESS, /* bytes = struct epoch_progress (ring/progress.h), as far as it is used */
     /* loops to each other */
     NOTE_FRAME, /* bytes = a message, as on a link */
     NOTE_SHARE, /* to the control too; bytes = struct node_share: the loop's part of the status */
@@ -77,6 +77,8 @@ struct note {
     uint32_t flags;
     uint64_t id, store_id, tokens_digest;
     uint64_t epoch, serial;
+    uint64_t keys, live_bytes;              /* of the whole node */
+    unsigned method;                        /* enum rpc_method */
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */
     struct address address;

@@ -179,6 +179,13 @@ static enum auth_role role_for(enum rpc_method method)
     case RPC_PUT:
     case RPC_DELETE:
         return AUTH_WRITE;
+    case RPC_ADD:
+    case RPC_REMOVE:
+    case RPC_REPLACE:
+    case RPC_WEIGHT:
+    case RPC_ZONE:
+    case RPC_CANCEL:
+    case RPC_HOLD:
     case RPC_REPAIR:
     case RPC_RELOAD:
         return AUTH_ADMIN;

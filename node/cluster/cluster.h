@@ -27,7 +27,8 @@ struct cluster {
     int self_member;       /* index in the layout, or -1 */
     struct buffer expect;  /* sorted names of `expect`, each ended by a newline */
     char forming[256];     /* what formation waits for or objects to */
-    bool has_twin;         /* another process had this identity first: this one sends nothing */
+    bool is_out;   /* it has a twin, was removed, or its data is outdated: it sends nothing */
+    bool has_twin; /* another process had this identity first */
     struct {
         uint64_t at_ms; /* 0: never */
         struct address address;

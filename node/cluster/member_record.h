@@ -21,6 +21,8 @@ enum member_flag {
     MEMBER_SERVING = 1 << 0,     /* answers requests */
     MEMBER_CATCHING_UP = 1 << 1, /* some of its partitions do not vote */
     MEMBER_STOPPING = 1 << 2,
+    MEMBER_EPOCHS = 1 << 3, /* it takes announcements */
+    MEMBER_JOIN = 1 << 4,   /* it asks to be added */
 };
 
 struct member_meta {
@@ -31,7 +33,7 @@ struct member_meta {
     uint32_t flags; /* enum member_flag */
     uint64_t store_id;
     uint64_t expect_digest; /* of its `expect` list; 0: none */
-    uint64_t layout_digest; /* the layout it has stored and acks; 0: none */
+    uint64_t layout_digest; /* of the first layout of its cluster; 0: none */
     uint64_t bucket_digest; /* of its bucket defaults: nodes that differ are shown */
     uint64_t purge_round;
     uint32_t partitions, n_max;         /* 0: it does not say */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The control of a node: gossip, the first formation, the layout and the `cluster` file. It has a
+ * The control of a node: gossip, the first formation, epochs and the `cluster` file. It has a
  * driver of its own, so that liveness never waits for data; the loops, which have the data, hear
  * of members and layouts by notes (node/base/loop_message.h), and it hears from them how their
  * stores are.
@@ -25,8 +25,11 @@ uint64_t control_wake_ms(const struct control *control); /* monotonic; UINT64_MA
 
 /* The incarnation in a file `cluster`; 0: none, or it is damaged, which control_new tells. */
 uint64_t control_kept_incarnation(struct bytes cluster_file);
-/* The id of this node's store when the cluster formed; 0: the file does not say. */
+/* The id of this node's store when it became a member; 0: the file does not say. */
 uint64_t control_kept_store_id(struct bytes cluster_file, uint64_t node_id);
+/* Whether the store with this file `state` may hold values whose tombstones are purged. The driver
+ * must set such a store aside before the node starts. */
+bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_file);
 
 /* Whether the cluster's other members let this node take these keys, by their ids, the primary
  * first: none that was removed may lack the primary, where that is a new one or keys are left out.

@@ -7,9 +7,13 @@
 #include "node/base/loop_message.h"
 #include "node/base/map.h"
 #include "node/cluster/member_record.h"
+#include "node/control/announcements.h"
 #include "node/control/control.h"
 #include "proto/prng.h"
 #include "ring/formation.h"
+#include "ring/progress.h"
+
+enum { JOINERS_MS = 1000 }; /* nodes that start together join in one change */
 
 enum control_phase { OPENING, JOINING, SERVING, STOPPING, ENDING, STOPPED };
 
@@ -17,6 +21,8 @@ struct loop_facts {
     bool said_hello;
     uint32_t flags; /* enum note_flag */
     uint64_t incarnation, store_id, tokens_digest;
+    uint64_t epoch, ignore_serial; /* NOTE_EPOCH_FACTS */
+    uint32_t epoch_flags;
 };
 
 struct control {
@@ -26,13 +32,12 @@ struct control {
     unsigned key_count;
     enum control_phase phase;
     struct effects *effects;
-    uint64_t now_ms, started_ms, stopping_until_ms, tick_ms;
+    uint64_t now_ms, wall_ms, started_ms, stopping_until_ms, tick_ms;
     struct prng prng;
     struct loop_facts loops[LOOPS_MAX];
     uint64_t incarnation, kept_incarnation;
     struct gossip *gossip; /* NULL: some loop has not begun */
     struct gate *gate;     /* stands before gossip */
-    struct layout *layout; /* NULL: none yet */
     struct map metas;      /* node id: struct member_meta */
     bool formed;           /* the layout was acked by all its members once */
     bool form_due;         /* gossip brought news: look at the formation after the step */
@@ -43,6 +48,24 @@ struct control {
     uint64_t refused_ms;    /* the loops are told of no refusal before */
     unsigned seed_count;
     struct address seeds[GOSSIP_SEEDS_MAX];
+
+    /* What the cluster file holds of epochs. */
+    struct epoch *epoch;         /* NULL: none yet */
+    const struct layout *layout; /* its `from` */
+    struct changes wanted;
+    uint64_t first_store_id;    /* of the store with which this node became a member */
+    uint64_t store_accepted_in; /* an old store counts as one of this epoch (outdated.c) */
+
+    /* epochs.c */
+    struct agreement agreement;
+    struct announcements announcements;
+    uint64_t epochs_ms; /* when control_run_epochs is due */
+    uint64_t entered_ms, ignore_serial;
+    bool told_all_announced;
+    bool is_out, restarts;          /* outdated.c */
+    struct epoch_progress progress; /* as last told */
+    uint64_t progress_ms;           /* it is not told again before */
+    uint64_t joiners_ms;            /* when to add the nodes that ask to join; 0: none does */
 
     /* identity.c; the first two are kept in the cluster file */
     struct address served_at;     /* where this node last settled; port 0: unknown */
@@ -57,14 +80,38 @@ struct control {
 void control_tell_all(struct control *control, const struct note *note, struct bytes bytes);
 bool control_some_say(const struct control *control, uint32_t flag); /* enum note_flag */
 void control_tell_state(struct control *control);
-void control_tell_layout(struct control *control);
-void control_persist(struct control *control);                     /* the cluster file */
+void control_stop(struct control *control);
 bool control_is_stray(const struct control *control, uint64_t id); /* the layout leaves it out */
 /* The layout's member at `index`, if it is another node and gossip has not shown it since this one
  * started; else NULL. Gossip begins with nobody, and who is down says nothing. */
 const struct layout_member *control_unseen(const struct control *control, unsigned index);
 
+/* cluster_file.c */
+bool control_load(struct control *control, const struct bytes *states, char *ret_error);
+void control_persist(struct control *control);
+
+/* epochs.c */
+void control_epochs_due(struct control *control, uint64_t at_ms);
+void control_run_epochs(struct control *control);
+void control_commit(struct control *control); /* after each call that may change the agreement */
+void control_take_agreed(struct control *control);  /* into `epoch` and `wanted` */
+void control_begin_epochs(struct control *control); /* the agreement has got its first */
+void control_tell_first_epoch(struct control *control);
+
+/* outdated.c */
+void control_stay_out(struct control *control);
+
+/* progress.c */
+void control_tell_progress(struct control *control, const struct announcement *own);
+
+/* commands.c */
+void control_command(struct control *control, unsigned machine, const struct note *note,
+                     struct bytes bytes);
+void control_add_joiners(struct control *control);
+
 /* members.c */
+/* The record of a node that is alive or suspect; else NULL. */
+const struct member_meta *control_running(const struct control *control, uint64_t id);
 void control_start_gossip(struct control *control);
 void control_gossip(struct control *control, const struct gossip_event *event);
 void control_leave(struct control *control);

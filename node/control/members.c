@@ -33,13 +33,14 @@ static void describe(const struct control *control, struct member_meta *meta)
     (void)snprintf(meta->client, sizeof(meta->client), "%s", config->advertise_client);
     (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
     meta->weight = config->weight;
-    meta->flags = (control->phase == SERVING ? MEMBER_SERVING : 0) |
+    meta->flags = MEMBER_EPOCHS | (config->join && !control->epoch ? MEMBER_JOIN : 0) |
+                  (control->phase == SERVING ? MEMBER_SERVING : 0) |
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
                   (control->phase >= STOPPING ? MEMBER_STOPPING : 0);
     meta->store_id = control->loops[0].store_id;
     meta->tokens_digest = control->loops[0].tokens_digest;
     meta->expect_digest = formation_expect_digest(buffer_bytes(&control->expect));
-    meta->layout_digest = control->layout ? control->layout->digest : 0;
+    meta->layout_digest = control->epoch ? control->epoch->cluster : 0;
     meta->bucket_digest = node_config_buckets(config);
     meta->partitions = config->partitions;
     meta->n_max = config->n_max;
@@ -90,32 +91,18 @@ void control_publish(struct control *control)
         return;
     member_meta_encode(meta, &payload);
     gossip_set_payload(control->gossip, buffer_bytes(&payload));
+    control_epochs_due(control, control->now_ms);
     tell_self(control);
 }
 
 /* --- formation ------------------------------------------------------------------------------- */
 
-static bool several_zones(const struct layout *layout)
+static void adopt(struct control *control, struct layout *first)
 {
-    for (unsigned i = 1; i < layout->member_count; i++)
-        if (strcmp(layout->members[i].zone, layout->members[0].zone) != 0)
-            return true;
-    return false;
-}
+    CLEANUP(epoch_freep) struct epoch *epoch = epoch_first(first);
 
-static void adopt(struct control *control, struct layout **take_layout)
-{
-    assert(!control->layout);
-    control->layout = TAKE(*take_layout);
-    effects_log(control->effects, LOG_INFO,
-                "layout version=%" PRIu64 " digest=%016" PRIx64 " members=%u",
-                control->layout->version, control->layout->digest, control->layout->member_count);
-    if (control->layout->zones_shared && several_zones(control->layout))
-        effects_log(control->effects, LOG_WARNING,
-                    "zones-shared hint=\"too few zones: some partitions have two owners in one\"");
-    control_persist(control);
-    control_tell_layout(control);
-    control_publish(control);
+    agreement_resume(&control->agreement, epoch);
+    control_begin_epochs(control);
 }
 
 static unsigned list_members(const struct control *control, struct formation_member *members)
@@ -215,9 +202,11 @@ void control_form(struct control *control)
                                     .formed = control->formed};
     const char *doubt;
 
-    if (control->has_twin || control->phase != JOINING)
+    if (control->has_twin || control->is_out || control->phase != JOINING)
         return;
     doubt = control_identity_doubt(control);
+    if (!control->epoch && control->agreement.epoch)
+        doubt = "this node is a member, and more members must confirm the epoch to it";
     if (doubt) {
         note_forming(control, doubt, false);
         return;
@@ -233,7 +222,7 @@ void control_form(struct control *control)
                       sizeof(formation.why) - strlen(formation.why) - 1);
     note_forming(control, formation.why, formation.state == FORMATION_CONFLICT);
     if (formation.layout)
-        adopt(control, &formation.layout);
+        adopt(control, formation.layout);
     if (formation.state == FORMATION_SERVING)
         set_serving(control);
 }
@@ -255,18 +244,32 @@ void control_tell_unseen(struct control *control)
     }
 }
 
+/* While such a member runs, the cluster is in its first epoch. */
+static bool has_old_version(const struct control *control, const struct layout *layout)
+{
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const struct member_meta *meta = control_running(control, layout->members[i].id);
+
+        if (meta && !(meta->flags & MEMBER_EPOCHS))
+            return true;
+    }
+    return false;
+}
+
 void control_learned(struct control *control, struct bytes encoded)
 {
     CLEANUP(layout_freep) struct layout *layout = NULL;
 
     if (control->layout || layout_decode(encoded, &layout) != 0)
         return;
+    if (layout->version != 1 || !has_old_version(control, layout))
+        return; /* the members announce their epoch */
     if (layout->parameters.partitions != control->config.partitions ||
         layout->parameters.n_max != control->config.n_max ||
         layout_find(layout, control->config.node_id) < 0)
         return;             /* ring/formation.h says what is wrong */
     control->formed = true; /* by those who made it */
-    adopt(control, &layout);
+    adopt(control, layout);
     control_form(control);
 }
 
@@ -307,6 +310,33 @@ const char *control_name_of(const struct control *control, uint64_t id)
     return at >= 0 ? control->layout->members[at].name : NULL;
 }
 
+const struct member_meta *control_running(const struct control *control, uint64_t id)
+{
+    struct gossip_member member;
+
+    if (!control->gossip || !gossip_find(control->gossip, id, &member) ||
+        member.state > GOSSIP_SUSPECT)
+        return NULL;
+    return map_get(&control->metas, id);
+}
+
+/* A node with other `partitions` or `n_max` can share no epoch with this one. */
+static void follow_for_epochs(struct control *control, const struct gossip_member *member)
+{
+    const struct member_meta *meta = map_get(&control->metas, member->id);
+
+    control_epochs_due(control, control->now_ms);
+    if (!meta || member->id == control->config.node_id)
+        return;
+    if (meta->flags & MEMBER_EPOCHS && meta->partitions == control->config.partitions &&
+        meta->n_max == control->config.n_max)
+        announcements_meet(&control->announcements, member->id, member->state <= GOSSIP_SUSPECT);
+    else
+        announcements_forget(&control->announcements, member->id);
+    if (meta->flags & MEMBER_JOIN && !control->joiners_ms)
+        control->joiners_ms = control->now_ms + JOINERS_MS;
+}
+
 /* Called from inside gossip_step: only notes what changed. A member is news once it has a name. */
 static void gossip_tells(void *context, const struct gossip_member *member)
 {
@@ -324,7 +354,24 @@ static void gossip_tells(void *context, const struct gossip_member *member)
         effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=%s",
                     control_name_of(control, member->id), member->id, states[member->state]);
     tell_member(control, member);
+    follow_for_epochs(control, member);
     control->form_due = true;
+}
+
+static void gossip_brings(void *context, uint64_t from, struct bytes message)
+{
+    struct control *control = context;
+
+    announcements_receive(&control->announcements, from, message, control->now_ms);
+    control_epochs_due(control, control->now_ms);
+}
+
+static void send_message(void *context, uint64_t peer, struct bytes message)
+{
+    struct control *control = context;
+    const struct gossip_effects effects = {.context = control, .send = gossip_sends};
+
+    gossip_send_message(control->gossip, peer, message, &effects);
 }
 
 static bool gossip_keeps(void *context, uint64_t id)
@@ -341,6 +388,7 @@ static void gossip_forgets(void *context, uint64_t id)
         effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=forgotten",
                     name, id);
     mem_free(map_remove(&control->metas, id));
+    announcements_forget(&control->announcements, id);
     control_tell_all(control, &(struct note){.kind = NOTE_FORGET, .id = id}, bytes_of(NULL, 0));
 }
 
@@ -349,6 +397,7 @@ static struct gossip_effects gossip_effects(struct control *control)
     return (struct gossip_effects){.context = control,
                                    .send = gossip_sends,
                                    .member = gossip_tells,
+                                   .message = gossip_brings,
                                    .keeps = gossip_keeps,
                                    .forgotten = gossip_forgets};
 }
@@ -388,6 +437,7 @@ void control_gossip(struct control *control, const struct gossip_event *event)
         return;
     before = gossip_counters(control->gossip);
     gate_step(control->gate, event, &effects);
+    control_commit(control);
     after = gossip_counters(control->gossip);
     if (after.wrong_cluster > before.wrong_cluster) {
         refuse_datagram(control, event,
@@ -418,6 +468,11 @@ void control_start_gossip(struct control *control)
     member_meta_encode(meta, &payload);
     control->gossip = gossip_new(&config, buffer_bytes(&payload), control->now_ms);
     control->gate = gate_new(control->gossip, &control->banned);
+    control->announcements = (struct announcements){.agreement = &control->agreement,
+                                                    .prng = {prng_next(&control->prng)},
+                                                    .context = control,
+                                                    .send = send_message};
+    control->announcements.run = prng_next(&control->prng) | 1;
     control->gossip_started_ms = control->now_ms;
     gossip_set_seeds(control->gossip, control->seeds, control->seed_count);
     control->unseen_log_ms = control->now_ms + UNSEEN_MS;

@@ -1,8 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 control_lib = static_library('control',
+  'announcements.c',
+  'cluster_file.c',
+  'command_rpc.c',
+  'commands.c',
   'control.c',
+  'epochs.c',
   'identity.c',
   'keys.c',
   'members.c',
+  'outdated.c',
+  'progress.c',
   dependencies: [cluster_dep])
 control_dep = declare_dependency(link_with: control_lib, dependencies: [cluster_dep])

@@ -8,7 +8,7 @@
 #include "ring/layout.h"
 
 enum {
-    NODE_EXPECT_MAX = 64,
+    NODE_EXPECT_MAX = LAYOUT_MEMBERS_MAX,
     NODE_ADVERTISE_SIZE_MAX = 256,
     NODE_BUCKETS_MAX = 64,
 };

@@ -56,6 +56,8 @@ static void carry_out(struct control_loop *loop, const struct effect *effect, st
         return;
     case EFFECT_STOPPED:
         loop->stopped = true;
+        if (effect->to && loop->exit_code == 0)
+            loop->exit_code = CONTROL_LOOP_RESTART;
         return;
     default:
         assert(false); /* the loops' */

@@ -58,6 +58,8 @@ MUST_CHECK int control_loop_init(struct control_loop *loop,
                                  const struct control_loop_options *options,
                                  char ret_error[static NODE_ERROR_SIZE]);
 
+enum { CONTROL_LOOP_RESTART = 75 }; /* in place of an exit code: start the node again */
+
 /* Runs until the control has stopped, or some loop could not go on; then it has told all loops to
  * end, and returns the process's exit code. */
 int control_loop_run(struct control_loop *loop, struct control *control);

@@ -129,6 +129,7 @@ static int print_config(struct config *config)
 static int act(const struct config_arguments *arguments, struct config *config)
 {
     char error[CONFIG_ERROR_SIZE];
+    int r;
 
     if (!config->core_dumps)
         core_dump_forbid();
@@ -138,7 +139,10 @@ static int act(const struct config_arguments *arguments, struct config *config)
         return fail(error);
     log_start((enum log_level)config->log_level);
     log_warnings(&config->warnings);
-    return run(config);
+    do
+        r = run(config);
+    while (r == CONTROL_LOOP_RESTART);
+    return r;
 }
 
 static int configure(const struct config_arguments *arguments, int count, char **values)

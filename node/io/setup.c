@@ -9,6 +9,7 @@
 #include "node/io/disk/reshard.h"
 #include "node/io/disk/segments.h"
 #include "node/io/disk/store_parts.h"
+#include "node/io/disk/store_places.h"
 #include "node/io/disk/store_reader.h"
 #include "node/io/log.h"
 #include "node/io/net/net.h"
@@ -100,6 +101,8 @@ static void copy_settings(struct setup *setup)
     node->expect_count = config->expect.count;
     for (unsigned i = 0; i < config->expect.count; i++)
         node->expect[i] = config->expect.at[i];
+    node->join = config->join;
+    node->epoch_ms = config->epoch_ms;
     node->has_seeds = config->seed.count > 0;
     node->siblings_max = config->siblings_max;
     node->value_bytes_max = config->value_bytes_max;
@@ -254,6 +257,34 @@ static int check_loops(struct setup *setup, char *ret_error)
                    ret_error);
 }
 
+/* The loop that opens the store reports a file `state` that cannot be read. */
+static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_error)
+{
+    CLEANUP(store_place_close) int directory = store_place_open(setup->data.store, place);
+    CLEANUP(buffer_fini) struct buffer state = {0};
+    struct data_dir part = {.path = setup->data.path, .store = directory};
+    char name[32];
+    bool exists;
+    int r;
+
+    if (directory < 0 || data_dir_read(&part, NODE_FILE_STATE, &state, &exists, ret_error) != 0 ||
+        !control_store_is_outdated(setup->node.cluster_file, buffer_bytes(&state)))
+        return 0;
+    (void)snprintf(name, sizeof(name), "aside.%" PRIu64,
+                   control_kept_incarnation(setup->node.cluster_file));
+    r = store_place_set_aside(directory, name);
+    if (r < 0)
+        return refuse(ret_error,
+                      "%s/store is an old copy and cannot be set aside: %s; move it away",
+                      part.path, strerror(-r));
+    log_write(
+        LOG_WARNING,
+        "store-set-aside directory=store/%s/%s reason=\"this old copy could bring deleted keys "
+        "back\" hint=\"the node refills from its peers; then delete that directory\"",
+        store_place_name(place).text, name);
+    return 0;
+}
+
 static int check_file_size_limit(const struct config *config, char *ret_error)
 {
     struct rlimit limit;
@@ -280,7 +311,10 @@ static int open_data(struct setup *setup, char *ret_error)
     setup->node.node_id = setup->identity.node_id;
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
         return refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
-    r = check_loops(setup, ret_error);
+    for (unsigned place = 0; place < STORE_PLACES && r == 0; place++)
+        r = set_aside_if_outdated(setup, place, ret_error);
+    if (r == 0)
+        r = check_loops(setup, ret_error);
     for (unsigned i = 0; i < setup->node.loops && r == 0; i++)
         r = open_store(setup, i, ret_error);
     return r;

@@ -332,6 +332,26 @@ static void state_text(const struct metrics *metrics, struct buffer *text)
     }
 }
 
+static void epoch_text(const struct metrics *metrics, struct buffer *text)
+{
+    static const char name[] = "shoal_epoch_wait_seconds";
+
+    exposition_family(text, name, EXPOSITION_GAUGE,
+                      "For how long the epoch has waited for this member, and why.");
+    if (metrics->epoch.count == 0)
+        exposition_sample(text, name, NULL, 0, 0, EXPOSITION_NUMBER);
+    for (unsigned i = 0; i < metrics->epoch.count; i++) {
+        struct epoch_waiting waiting = metrics->epoch.waiting[i];
+        const struct exposition_label labels[] = {{"member", waiting.name},
+                                                  {"reason", epoch_wait_names[waiting.what]}};
+
+        text_make_readable(waiting.name, strlen(waiting.name));
+        exposition_sample(text, name, labels, 2,
+                          (MAX(metrics->now_ms, waiting.since_ms) - waiting.since_ms) / 1000,
+                          EXPOSITION_NUMBER);
+    }
+}
+
 static void whole_text(const struct metrics *m, struct buffer *text)
 {
     const struct number numbers[] = {
@@ -350,6 +370,11 @@ static void whole_text(const struct metrics *m, struct buffer *text)
          m->load.floor},
         {"shoal_layout_version", EXPOSITION_GAUGE, "Version of the layout; 0: none yet.",
          m->layout_version},
+        {"shoal_epoch", EXPOSITION_GAUGE, "Number of the present epoch; 0: none.", m->epoch.number},
+        {"shoal_epoch_stage", EXPOSITION_GAUGE, "0 stable, 1 copying, 2 switching.",
+         m->epoch.stage},
+        {"shoal_epoch_changes_wanted", EXPOSITION_GAUGE,
+         "Changes of members that not all have agreed to yet.", m->epoch.wanted},
         {"shoal_memory_max_bytes", EXPOSITION_GAUGE,
          "Limit of shoal_memory_bytes, past which new keys are refused; 0: none.",
          m->load.memory_max},
@@ -431,6 +456,7 @@ void metrics_text(const struct metrics *metrics, struct buffer *text)
 {
     state_text(metrics, text);
     whole_text(metrics, text);
+    epoch_text(metrics, text);
     requests_text(&metrics->counters, text);
     histograms_text(&metrics->counters, text);
     operations_text(&metrics->counters, text);

@@ -9,7 +9,7 @@
 #include "node/metrics/counters.h"
 #include "node/metrics/exposition.h"
 #include "node/metrics/survey_report.h"
-#include "ring/layout.h"
+#include "ring/progress.h"
 
 /* What must be the same on all nodes. */
 enum member_setting {
@@ -59,6 +59,8 @@ struct metrics {
     unsigned phase; /* enum node_phase */
     bool ready, tokens_stale;
     uint64_t layout_version;
+    struct epoch_progress epoch;
+    uint64_t now_ms; /* of the times in `epoch` */
     uint64_t members[METRICS_MEMBER_STATES];
     uint64_t differing[MEMBER_SETTINGS]; /* running members, by the setting that differs */
     struct {

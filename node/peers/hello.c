@@ -102,7 +102,7 @@ static bool check_name(const struct peers *peers, const struct message *hello, c
                        "two nodes are called '%s': the layout has one with the identity "
                        "%016" PRIx64
                        "; give the other another name or, if it is the same that lost "
-                       "its data_dir, its file `identity` back",
+                       "its data_dir, its file `identity` back; or run `shoal replace`",
                        member->name, member->id);
         return false;
     }
@@ -160,8 +160,10 @@ static bool check_twin(const struct peers *peers, const struct link *link,
 {
     const struct peer *peer = peer_of(peers, hello->node_id);
 
-    if (peers->cluster->has_twin) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE, "another process has this node's identity");
+    if (peers->cluster->is_out) {
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE, "%s",
+                       peers->cluster->has_twin ? "another process has this node's identity"
+                                                : "this node was removed, or its data is outdated");
         return false;
     }
     if (link->lane || !peer_usable(peer) || peer->interactive.incarnation == hello->incarnation)

@@ -54,7 +54,7 @@ static void keep_dialled(struct peers *peers, struct lane *lane)
 {
     if (!lane->link && !lane->dialling && !lane->peer->gone &&
         peers->env->now_ms >= lane->dial_ms && peers->env->phase < NODE_STOPPING &&
-        !peers->cluster->has_twin)
+        !peers->cluster->is_out)
         lane_dial(peers, lane);
 }
 

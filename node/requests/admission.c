@@ -36,13 +36,14 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
         *ret_why = "this node is stopping; use another";
         return RPC_NOT_READY;
     }
-    if (requests->cluster->has_twin) {
+    if (requests->cluster->is_out) {
         *ret_why = requests->cluster->forming;
-        return RPC_REFUSED;
+        return requests->cluster->has_twin ? RPC_REFUSED : RPC_NOT_READY;
     }
     if (!requests->cluster->layout || requests->env->phase != NODE_SERVING) {
-        *ret_why = requests->env->phase == NODE_OPENING ? "this node is still reading its store"
-                                                        : "the cluster is not formed yet";
+        *ret_why = requests->env->phase == NODE_OPENING
+                       ? "this node is still reading its store"
+                       : "the cluster is not formed yet, or this node was not added";
         return RPC_NOT_READY;
     }
     if (overload_refuses(&requests->overload, requests->env->busy_us, times)) {

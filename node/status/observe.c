@@ -61,6 +61,9 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
                                         node->cluster.layout ? node->cluster.layout->version : 0};
     loops_own_status(node, &ret_metrics->load);
     observe_peers(node, ret_metrics);
+    if (!node->cluster.is_out)
+        ret_metrics->epoch = node->progress;
+    ret_metrics->now_ms = node->env.now_ms;
 }
 
 bool observe_refused(const struct node *node)

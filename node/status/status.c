@@ -10,24 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static void pack_entry_uint(struct buffer *buffer, const char *name, uint64_t value)
-{
-    pack_str(buffer, name);
-    pack_uint(buffer, value);
-}
-
-static void pack_entry_str(struct buffer *buffer, const char *name, const char *value)
-{
-    pack_str(buffer, name);
-    pack_text(buffer, value);
-}
-
-static void pack_entry_bool(struct buffer *buffer, const char *name, bool value)
-{
-    pack_str(buffer, name);
-    pack_bool(buffer, value);
-}
-
 static void pack_entry_text(struct buffer *buffer, const char *name, const char *value)
 {
     pack_str(buffer, name);
@@ -185,9 +167,6 @@ static void pack_cluster(const struct node *node, struct buffer *buffer)
 
 void status_pack_hello(struct node *node, const struct client *client, struct buffer *buffer)
 {
-    static const char *const methods[] = {"hello",  "ping",   "get",    "put",    "delete",
-                                          "status", "locate", "layout", "reload", "repair"};
-
     pack_map(buffer, 15);
     pack_entry_str(buffer, "server", "shoal");
     pack_entry_uint(buffer, "clock_ms", node->env.now_ms);
@@ -199,9 +178,9 @@ void status_pack_hello(struct node *node, const struct client *client, struct bu
     pack_cluster(node, buffer);
     pack_entry_uint(buffer, "id", node->env.config.node_id);
     pack_str(buffer, "methods");
-    pack_array(buffer, ARRAY_SIZE(methods));
-    for (size_t i = 0; i < ARRAY_SIZE(methods); i++)
-        pack_str(buffer, methods[i]);
+    pack_array(buffer, RPC_METHOD_LAST);
+    for (unsigned method = RPC_HELLO; method <= RPC_METHOD_LAST; method++)
+        pack_str(buffer, rpc_method_text((enum rpc_method)method));
     pack_str(buffer, "features");
     pack_array(buffer, 0);
     pack_client(client_token(&node->clients, client), buffer);
@@ -504,7 +483,7 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
 
     loops_sum(node, &sum);
     observe_waiting(node, waiting);
-    pack_map(buffer, 40);
+    pack_map(buffer, 41);
     pack_entry_str(buffer, "node", node->env.config.name);
     pack_entry_str(buffer, "zone", node->env.config.zone);
     pack_entry_uint(buffer, "id", node->env.config.node_id);
@@ -536,6 +515,8 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
     pack_entry_str(buffer, "sockets", node->env.config.io_uring ? "io_uring" : "plain");
     pack_counters(&sum, buffer);
     pack_layout_summary(node, buffer);
+    pack_str(buffer, "epoch");
+    status_pack_epoch(node, buffer);
     pack_entry_bool(buffer, "machine_crashed", sum.machine_crashed);
     pack_members(node, &sum, buffer);
     pack_limits(node, buffer);

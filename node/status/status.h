@@ -17,6 +17,9 @@ void status_pack_locate(struct node *node, struct bytes bucket, struct bytes key
 /* An entry of a map: "keys" and the ids, the primary first. */
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer);
 
+/* epoch.c */
+void status_pack_epoch(const struct node *node, struct buffer *buffer);
+
 /* loops.c */
 void loops_own_status(const struct node *node, struct loop_status *status);
 void loops_sum(const struct node *node, struct loop_status *ret_sum);

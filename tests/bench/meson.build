@@ -3,6 +3,7 @@
 bench = {'include_directories': root, 'build_by_default': dep_cmocka.found()}
 bench_ring = executable('bench_ring', 'ring.c', dependencies: ring_dep, kwargs: bench)
 bench_core = executable('bench_core', 'core.c', '../sim/whole.c', dependencies: node_dep, kwargs: bench)
+bench_agree = executable('bench_agree', 'agree.c', '../sim/control_rig.c', dependencies: node_dep, kwargs: bench)
 bench_open = executable('bench_open', 'open.c', dependencies: [io_dep, node_dep], kwargs: bench)
 # What tests/bench/run compares shoald with.
 executable('floor', 'floor.c', 'floor_answer.c', 'floor_log.c', 'floor_scan.c', 'floor_sync.c',
@@ -13,6 +14,7 @@ if not dep_cmocka.found()
 endif
 
 test('ring_bars', bench_ring, args: '--quick', suite: 'unit', timeout: 120)
+test('bench_agree_runs', bench_agree, args: '24', suite: 'unit', timeout: 120)
 test('bench_core_runs', bench_core, args: ['96', '96', '48'], suite: 'unit')
 test('bench_open_runs', find_program('sh'), suite: 'unit', args: ['-c',
   'at=$(mktemp -d) && "$0" "$at/store" 20000; status=$?; rm -r "$at"; exit $status', bench_open])

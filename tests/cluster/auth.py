@@ -90,6 +90,7 @@ def test_a_token_allows_what_its_line_says(cluster):
             needs('bucket', client.call, method, 'cart', 'key')
         needs('bucket', client.call, 'put', 'other', 'key', b'v')
         needs('admin', client.call, 'reload')
+        needs('admin', client.call, 'remove', ['a'])
     with tokens.connect(nodes[1], 'reader') as client:
         assert client.call('get', BUCKET, 'key1')['values'] == [b'v']
         assert client.call('get', 'other', 'key1')['values'] == []

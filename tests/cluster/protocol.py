@@ -13,7 +13,7 @@ DOCUMENT = pathlib.Path(__file__).parents[2] / 'proto' / 'PROTOCOL.md'
 def section(heading):
     """The lines of an answer's table: from its name in bold to the next."""
     text = DOCUMENT.read_text().split('### Answers')[1].split('### Errors')[0]
-    match = re.search(rf'\*\*{heading}\*\*[^\n]*\n\n(.*?)(?=\n\n\*\*|\Z)', text, re.S)
+    match = re.search(rf'\n\*\*{heading}\*\*[^\n]*\n\n(.*?)(?=\n\n\*\*|\Z)', text, re.S)
     return match[1].split('\n\n')[0].splitlines()
 
 
@@ -49,6 +49,8 @@ def test_answers_have_the_keys_that_are_documented(cluster):
     check_keys('status', call('status'))
     check_keys('locate', call('locate', 'b', 'k'))
     check_keys('layout', call('layout'))
+    check_keys('epoch', wait_until('an epoch', lambda: call('status')['epoch']))
+    check_keys('plan', call('weight', {'a': 50}, {'plan': True}))
     check_keys('reload', call('reload'))
     put = call('put', 'b', 'k', b'v', {'return_body': True, 'lww': True, 'explain': True})
     check_keys('put', put)

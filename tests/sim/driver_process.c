@@ -67,6 +67,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .n_max = driver->config.n_max,
         .expect_count = driver->nodes,
         .has_seeds = true,
+        .epoch_ms = driver->config.epoch_ms,
         .siblings_max = driver->config.siblings_max,
         .memory_max = machine->memory_max,
         .store = {.segment_bytes = driver->config.segment_bytes,
@@ -133,6 +134,22 @@ static bool begin(struct driver *driver, struct machine *machine)
     return machine->running;
 }
 
+static void set_outdated_stores_aside(struct driver *driver, struct machine *machine)
+{
+    struct bytes cluster = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER);
+
+    for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
+        if (!control_store_is_outdated(cluster,
+                                       disk_small(&machine->parts[i].disk, NODE_FILE_STATE)))
+            continue;
+        if (!machine->store_harmed)
+            driver->hooks.broken(driver->hooks.context,
+                                 "node %u sets a store aside that was never restored",
+                                 machine->index);
+        driver_wipe(driver, machine->index);
+    }
+}
+
 void driver_start(struct driver *driver, unsigned index)
 {
     struct machine *machine = &driver->machines[index];
@@ -141,6 +158,7 @@ void driver_start(struct driver *driver, unsigned index)
     int r = 0;
 
     assert(!machine->running);
+    set_outdated_stores_aside(driver, machine);
     machine->memory_max = machine->knobs.memory_max;
     configure(driver, machine, &config);
     machine->running = true;

@@ -40,7 +40,8 @@ struct config {
     char *name, *zone, *data_dir;
     uint32_t weight;
     char *cluster_name, *cluster_key_file;
-    bool insecure;
+    bool insecure, join;
+    uint32_t epoch_ms;
     uint32_t partitions, n_max;
     uint32_t loops, loop_port_step;
     struct config_list expect, seed;

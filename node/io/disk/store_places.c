@@ -142,3 +142,24 @@ int store_place_move(int store, unsigned place, int to_store)
     to = store_place_open(to_store, place);
     return to < 0 ? to : take_files(store, place, to);
 }
+
+static int take_unless_state(int directory, const char *name, int to)
+{
+    return strcmp(name, "state") == 0 ? 0 : take_file(directory, name, to);
+}
+
+int store_place_set_aside(int directory, const char *name)
+{
+    CLEANUP(store_place_close) int to = -1;
+    int r;
+
+    if (mkdirat(directory, name, 0700) < 0 && errno != EEXIST)
+        return -errno;
+    to = openat(directory, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    r = to < 0 ? -errno : each_file(directory, take_unless_state, to);
+    if (r < 0)
+        return r;
+    if (fsync(to) < 0 || fsync(directory) < 0)
+        return -errno;
+    return take_files(directory, STORE_PLACE_SINGLE, to);
+}

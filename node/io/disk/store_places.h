@@ -27,3 +27,7 @@ bool store_place_elsewhere(int store, unsigned place);
  * directory `loopN` if it is empty then. A place that does not exist is no error. 0 or -errno. */
 MUST_CHECK int store_place_clear(int store, unsigned place);
 MUST_CHECK int store_place_move(int store, unsigned place, int to_store);
+
+/* Moves the files of an open place into its subdirectory `name`. The file `state` goes last, so a
+ * start after an interruption comes to the same decision. 0 or -errno. */
+MUST_CHECK int store_place_set_aside(int directory, const char *name);

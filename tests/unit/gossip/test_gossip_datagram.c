@@ -150,7 +150,7 @@ static void test_what_is_not_ours_is_refused_by_name(void **state)
     datagram_begin(&buffer, CLUSTER, &datagram);
     assert_int_equal(decode_with(buffer_bytes(&buffer), 0, 2), DATAGRAM_E_VERSION);
     assert_int_equal(decode_with(buffer_bytes(&buffer), 1, 0), DATAGRAM_E_MALFORMED);
-    assert_int_equal(decode_with(buffer_bytes(&buffer), 1, 9), DATAGRAM_E_MALFORMED);
+    assert_int_equal(decode_with(buffer_bytes(&buffer), 1, 10), DATAGRAM_E_MALFORMED);
     assert_int_equal(decode_with(buffer_bytes(&buffer), 2, 2), DATAGRAM_E_MALFORMED);
     assert_int_equal(decode_with(buffer_bytes(&buffer), 3, 1), DATAGRAM_E_MALFORMED);
     assert_int_equal(decode_with(buffer_bytes(&buffer), 8, 98), DATAGRAM_E_CLUSTER);

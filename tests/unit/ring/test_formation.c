@@ -242,9 +242,9 @@ static void test_forms_nothing_beside_who_serves_already(void **state)
     f->members[1].expect_digest = 0;
     for (unsigned listed = 0; listed < 2; listed++) {
         run(f);
-        assert_int_equal(f->result.state, FORMATION_CONFLICT);
+        assert_int_equal(f->result.state, FORMATION_WAITING);
         assert_says(f, "beta serves under layout 0000000000000abc, which leaves this node out");
-        assert_says(f, "nodes cannot be added yet");
+        assert_says(f, "shoal add");
         f->input.expect = bytes_of(NULL, 0);
     }
     f->members[1].gone = true;

@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/control/announcements.h"
+
+#include "gossip/gossip.h"
+#include "proto/memory.h"
+
+enum { KIND_ANNOUNCE = 1, KIND_FETCH, KIND_PART };
+
+enum {
+    RETRY_MS = 50, /* doubles with each try */
+    DOUBLINGS_MAX = 4,
+    PART_SIZE = GOSSIP_MESSAGE_SIZE_MAX - (1 + 8 + 4 + 4),
+    FETCHED_SIZE_MAX = 1 << 20,
+};
+
+/* A node that has lost its data directory cannot number its runs. So a peer's run counts as its
+ * latest once it has echoed a challenge that no earlier run has seen. */
+struct contact {
+    uint64_t id;
+    bool reachable;
+    uint64_t run, challenge;
+    uint64_t echo;         /* its challenge */
+    uint64_t sequence;     /* of its announcement that the agreement has */
+    uint64_t acknowledged; /* the sequence of ours that it has */
+    bool owed;             /* it waits for an answer */
+    unsigned tries;
+    uint64_t retry_ms, asked_ms;
+};
+
+static uint64_t patience_ms(unsigned tries)
+{
+    return (uint64_t)RETRY_MS << MIN(tries, (unsigned)DOUBLINGS_MAX);
+}
+
+static void send_soon(struct contact *contact)
+{
+    contact->tries = 0;
+    contact->retry_ms = 0;
+}
+
+void announcements_meet(struct announcements *announcements, uint64_t peer, bool reachable)
+{
+    struct contact *contact = map_get(&announcements->contacts, peer);
+
+    if (!contact) {
+        contact = mem_alloc(sizeof(*contact));
+        contact->id = peer;
+        contact->challenge = prng_next(&announcements->prng);
+        map_set(&announcements->contacts, peer, contact);
+    }
+    contact->reachable = reachable;
+    send_soon(contact);
+}
+
+void announcements_forget(struct announcements *announcements, uint64_t peer)
+{
+    mem_free(map_remove(&announcements->contacts, peer));
+    agreement_forget(announcements->agreement, peer);
+}
+
+void announcements_ask(struct announcements *announcements, uint64_t peer, uint64_t now_ms)
+{
+    struct contact *contact = map_get(&announcements->contacts, peer);
+
+    if (!contact || now_ms < contact->asked_ms + RETRY_MS)
+        return;
+    contact->asked_ms = now_ms;
+    contact->acknowledged = 0;
+    contact->owed = true;
+    send_soon(contact);
+}
+
+/* --- announcements --------------------------------------------------------------------------- */
+
+static void announce(const struct announcements *announcements, const struct contact *contact)
+{
+    const struct announcement *own = &announcements->own;
+    bool member = announcements->epoch && epoch_has_member(announcements->epoch, contact->id);
+    CLEANUP(buffer_fini) struct buffer message = {0};
+    const uint64_t numbers[] = {announcements->run, contact->challenge, announcements->sequence,
+                                contact->run,       contact->echo,      contact->sequence,
+                                own->cluster,       own->number,        own->digest,
+                                own->wanted};
+
+    buffer_append_u8(&message, KIND_ANNOUNCE);
+    for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
+        buffer_append_u64(&message, numbers[i]);
+    buffer_append_u8(&message, (uint8_t)(own->flags | (member ? ANNOUNCES_YOU : 0)));
+    buffer_append_u8(&message, contact->acknowledged < announcements->sequence);
+    announcements->send(announcements->context, contact->id, buffer_bytes(&message));
+}
+
+static struct announcement read_announcement(struct reader *reader)
+{
+    struct announcement said = {.cluster = reader_u64(reader)};
+
+    said.number = reader_u64(reader);
+    said.digest = reader_u64(reader);
+    said.wanted = reader_u64(reader);
+    said.flags = reader_u8(reader);
+    return said;
+}
+
+static void on_announce(struct announcements *announcements, struct contact *contact,
+                        struct reader *reader)
+{
+    const uint64_t run = reader_u64(reader);
+    const uint64_t challenge = reader_u64(reader);
+    const uint64_t sequence = reader_u64(reader);
+    const uint64_t our_run = reader_u64(reader);
+    const uint64_t echo = reader_u64(reader);
+    const uint64_t acknowledged = reader_u64(reader);
+    const struct announcement said = read_announcement(reader);
+    const bool waits = reader_u8(reader);
+
+    if (reader->failed)
+        return;
+    contact->echo = challenge;
+    contact->owed |= waits || run != contact->run;
+    if (run != contact->run) {
+        if (echo != contact->challenge)
+            return;
+        contact->run = run;
+        contact->challenge = prng_next(&announcements->prng);
+        contact->sequence = contact->acknowledged = 0;
+        agreement_forget(announcements->agreement, contact->id);
+        send_soon(contact);
+    }
+    if (our_run != announcements->run) {
+        contact->acknowledged = 0;
+        return;
+    }
+    contact->acknowledged = MAX(contact->acknowledged, acknowledged);
+    if (sequence > contact->sequence) {
+        contact->sequence = sequence;
+        agreement_hear(announcements->agreement, contact->id, &said);
+    }
+}
+
+/* ANNOUNCES_ALL is no news by itself: it is for peers that restart while a member is away. */
+static bool is_news(const struct announcement *before, const struct announcement *now)
+{
+    return before->digest != now->digest || before->wanted != now->wanted ||
+           (before->flags | ANNOUNCES_ALL) != (now->flags | ANNOUNCES_ALL);
+}
+
+static uint64_t flush_contact(const struct announcements *announcements, struct contact *contact,
+                              uint64_t now_ms)
+{
+    bool behind = contact->reachable && contact->acknowledged < announcements->sequence;
+    bool due = behind && now_ms >= contact->retry_ms;
+
+    if (due || contact->owed)
+        announce(announcements, contact);
+    if (due)
+        contact->retry_ms = now_ms + patience_ms(contact->tries++);
+    contact->owed = false;
+    return behind ? contact->retry_ms : UINT64_MAX;
+}
+
+/* --- epochs and changes in full -------------------------------------------------------------- */
+
+static void ask_for_part(struct announcements *announcements, uint64_t now_ms)
+{
+    struct fetch *fetch = &announcements->fetch;
+    CLEANUP(buffer_fini) struct buffer message = {0};
+
+    buffer_append_u8(&message, KIND_FETCH);
+    buffer_append_u64(&message, fetch->need.digest);
+    buffer_append_u32(&message, (uint32_t)fetch->bytes.size);
+    announcements->send(announcements->context, fetch->need.peer, buffer_bytes(&message));
+    fetch->retry_ms = now_ms + patience_ms(fetch->tries++);
+}
+
+static void on_fetch(const struct announcements *announcements, uint64_t peer,
+                     struct reader *reader)
+{
+    const struct changes *wanted = &announcements->agreement->wanted;
+    const uint64_t digest = reader_u64(reader);
+    const uint32_t offset = reader_u32(reader);
+    CLEANUP(buffer_fini) struct buffer whole = {0};
+    CLEANUP(buffer_fini) struct buffer message = {0};
+
+    if (announcements->epoch && digest == announcements->epoch->digest)
+        epoch_encode(announcements->epoch, &whole);
+    else if (digest == wanted->digest)
+        changes_encode(wanted, &whole);
+    if (reader->failed || offset >= whole.size)
+        return;
+    buffer_append_u8(&message, KIND_PART);
+    buffer_append_u64(&message, digest);
+    buffer_append_u32(&message, offset);
+    buffer_append_u32(&message, (uint32_t)whole.size);
+    buffer_append(&message, whole.data + offset, MIN(whole.size - offset, (size_t)PART_SIZE));
+    announcements->send(announcements->context, peer, buffer_bytes(&message));
+}
+
+/* False: the bytes are not what was asked for. */
+static bool hand_over(struct agreement *agreement, const struct fetch *fetch)
+{
+    struct reader reader = {.rest = buffer_bytes(&fetch->bytes)};
+    CLEANUP(changes_fini) struct changes changes = {0};
+    CLEANUP(epoch_freep) struct epoch *epoch = NULL;
+
+    if (fetch->need.is_epoch) {
+        if (epoch_decode(reader.rest, agreement->epoch, &epoch) != 0 ||
+            epoch->digest != fetch->need.digest)
+            return false;
+        agreement_got_epoch(agreement, epoch);
+        return true;
+    }
+    changes_read(&reader, &changes);
+    if (reader.failed || changes.digest != fetch->need.digest)
+        return false;
+    agreement_got_changes(agreement, &changes);
+    return true;
+}
+
+static void on_part(struct announcements *announcements, struct reader *reader, uint64_t now_ms)
+{
+    struct fetch *fetch = &announcements->fetch;
+    const uint64_t digest = reader_u64(reader);
+    const uint32_t offset = reader_u32(reader);
+    const uint32_t size = reader_u32(reader);
+    bool taken;
+
+    if (reader->failed || reader->rest.size == 0 || size > FETCHED_SIZE_MAX || !fetch->need.peer ||
+        digest != fetch->need.digest || offset != fetch->bytes.size)
+        return;
+    buffer_append(&fetch->bytes, reader->rest.data, reader->rest.size);
+    fetch->tries = 0;
+    if (fetch->bytes.size < size) {
+        ask_for_part(announcements, now_ms);
+        return;
+    }
+    taken = hand_over(announcements->agreement, fetch);
+    buffer_fini(&fetch->bytes);
+    if (taken)
+        *fetch = (struct fetch){0};
+}
+
+static uint64_t flush_fetch(struct announcements *announcements, uint64_t now_ms)
+{
+    struct fetch *fetch = &announcements->fetch;
+    const struct announcement *said = agreement_heard(announcements->agreement, fetch->need.peer);
+    struct agreement_need need;
+
+    if (now_ms < fetch->retry_ms && said &&
+        fetch->need.digest == (fetch->need.is_epoch ? said->digest : said->wanted))
+        return fetch->retry_ms;
+    if (!agreement_need(announcements->agreement, (unsigned)prng_next(&announcements->prng),
+                        &need)) {
+        buffer_fini(&fetch->bytes);
+        *fetch = (struct fetch){0};
+        return UINT64_MAX;
+    }
+    if (need.digest != fetch->need.digest)
+        buffer_clear(&fetch->bytes);
+    fetch->need = need;
+    ask_for_part(announcements, now_ms);
+    return fetch->retry_ms;
+}
+
+/* --- both ------------------------------------------------------------------------------------ */
+
+void announcements_receive(struct announcements *announcements, uint64_t peer, struct bytes message,
+                           uint64_t now_ms)
+{
+    struct contact *contact = map_get(&announcements->contacts, peer);
+    struct reader reader = {.rest = message};
+    unsigned kind = reader_u8(&reader);
+
+    if (!contact)
+        return;
+    if (kind == KIND_ANNOUNCE)
+        on_announce(announcements, contact, &reader);
+    else if (kind == KIND_FETCH)
+        on_fetch(announcements, peer, &reader);
+    else if (kind == KIND_PART)
+        on_part(announcements, &reader, now_ms);
+}
+
+uint64_t announcements_flush(struct announcements *announcements, const struct announcement *own,
+                             uint64_t now_ms)
+{
+    bool news = announcements->sequence == 0 || is_news(&announcements->own, own);
+    uint64_t wake_ms = flush_fetch(announcements, now_ms);
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    assert(announcements->run != 0);
+    announcements->own = *own;
+    announcements->sequence += news;
+    epoch_free(announcements->epoch);
+    announcements->epoch = own->number ? epoch_ref(announcements->agreement->epoch) : NULL;
+    while (map_next(&announcements->contacts, &cursor, &entry)) {
+        uint64_t retry_ms;
+
+        if (news)
+            send_soon(entry.value);
+        retry_ms = flush_contact(announcements, entry.value, now_ms);
+        wake_ms = MIN(wake_ms, retry_ms);
+    }
+    return wake_ms;
+}
+
+void announcements_fini(struct announcements *announcements)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(&announcements->contacts, &cursor, &entry))
+        mem_free(entry.value);
+    map_fini(&announcements->contacts);
+    buffer_fini(&announcements->fetch.bytes);
+    epoch_free(announcements->epoch);
+}

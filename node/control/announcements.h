@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Carries the announcements of ring/agreement.h between controls, and fetches the epochs and
+ * changes that they name. Every member needs the announcement of every other, so each goes straight
+ * to all, and is repeated until it is acknowledged. PROTOCOL.md, "Announcements". */
+#pragma once
+
+#include "node/base/map.h"
+#include "proto/prng.h"
+#include "ring/agreement.h"
+
+struct announcements {
+    /* Set by the caller. */
+    struct agreement *agreement;
+    struct prng prng;
+    uint64_t run; /* differs from that of every other start; not 0 */
+    void *context;
+    void (*send)(void *context, uint64_t peer, struct bytes message);
+
+    struct announcement own;
+    struct epoch *epoch; /* the one in `own` */
+    uint64_t sequence;   /* of `own` */
+    struct map contacts; /* node id: struct contact */
+    struct fetch {
+        struct agreement_need need; /* peer 0: none is under way */
+        struct buffer bytes;
+        uint64_t retry_ms;
+        unsigned tries;
+    } fetch;
+};
+
+void announcements_fini(struct announcements *announcements);
+
+/* Only peers that are `reachable` get announcements unasked. */
+void announcements_meet(struct announcements *announcements, uint64_t peer, bool reachable);
+void announcements_forget(struct announcements *announcements, uint64_t peer);
+/* The peer has news that has not arrived: asks for it. */
+void announcements_ask(struct announcements *announcements, uint64_t peer, uint64_t now_ms);
+
+void announcements_receive(struct announcements *announcements, uint64_t peer, struct bytes message,
+                           uint64_t now_ms);
+
+/* Sends what is new or due. `own` is the agreement's announcement once that is synced, or else all
+ * zeroes. Returns when to call again; UINT64_MAX: after the next change. */
+uint64_t announcements_flush(struct announcements *announcements, const struct announcement *own,
+                             uint64_t now_ms);

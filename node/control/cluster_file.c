@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The file `cluster`, and what else the control reads from the data directory. Each version appends
+ * its fields, so older ones can read the file until the member table changes. */
+#include "node/base/small_file.h"
+#include "node/control/machine.h"
+#include "node/store/state_file.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define CLUSTER_MAGIC UINT64_C(0x3172657473756c63) /* "cluster1" */
+
+enum { OUTDATED_EPOCHS = 3 }; /* a key may be purged so many epochs after it was deleted */
+
+static void append_address(struct buffer *file, const struct address *address)
+{
+    buffer_append(file, address->ip, sizeof(address->ip));
+    buffer_append_u16(file, address->port);
+}
+
+static struct address read_address(struct reader *reader)
+{
+    struct address address;
+
+    for (size_t i = 0; i < sizeof(address.ip); i++)
+        address.ip[i] = reader_u8(reader);
+    address.port = reader_u16(reader);
+    return address;
+}
+
+static void append_epoch(struct buffer *file, const struct control *control)
+{
+    CLEANUP(buffer_fini) struct buffer epoch = {0};
+
+    epoch_encode(control->epoch, &epoch);
+    buffer_append_u32(file, (uint32_t)epoch.size);
+    buffer_append(file, epoch.data, epoch.size);
+    buffer_append_u64(file, control->agreement.removed_in);
+    buffer_append_u64(file, control->store_accepted_in);
+    buffer_append_u64(file, control->first_store_id);
+    changes_encode(&control->wanted, file);
+}
+
+void control_persist(struct control *control)
+{
+    bool moving = control_has_moved(control);
+    CLEANUP(buffer_fini) struct buffer file = {0};
+    CLEANUP(buffer_fini) struct buffer layout = {0};
+
+    if (control->layout)
+        layout_encode(control->layout, &layout);
+    small_file_begin(&file, CLUSTER_MAGIC);
+    buffer_append_u64(&file, control->incarnation);
+    buffer_append_u8(&file, control->formed);
+    buffer_append_u32(&file, (uint32_t)layout.size);
+    buffer_append(&file, layout.data, layout.size);
+    append_address(&file, moving ? &control->served_at : &control->config.node_address);
+    buffer_append_u8(&file, (uint8_t)control->banned.count);
+    for (unsigned i = 0; i < control->banned.count; i++)
+        append_address(&file, &control->banned.at[i]);
+    if (control->epoch)
+        append_epoch(&file, control);
+    small_file_replace(control->effects, NODE_FILE_CLUSTER, &file);
+}
+
+struct cluster_file {
+    uint64_t incarnation;
+    bool formed, cut;
+    struct bytes layout, epoch, wanted; /* encoded */
+    uint64_t removed_in, store_accepted_in, first_store_id;
+    struct address served_at;
+    struct gate_addresses banned;
+};
+
+static bool read_cluster(struct bytes bytes, struct cluster_file *ret_file)
+{
+    struct reader reader = {0};
+
+    *ret_file = (struct cluster_file){0};
+    if (!bytes.data || !small_file_open(bytes, CLUSTER_MAGIC, &reader))
+        return false;
+    ret_file->incarnation = reader_u64(&reader);
+    ret_file->formed = reader_u8(&reader);
+    ret_file->layout = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0) { /* older versions end here */
+        ret_file->served_at = read_address(&reader);
+        ret_file->banned.count = reader_u8(&reader);
+        reader.failed |= ret_file->banned.count > ARRAY_SIZE(ret_file->banned.at);
+        for (unsigned i = 0; i < ret_file->banned.count && !reader.failed; i++)
+            ret_file->banned.at[i] = read_address(&reader);
+    }
+    if (reader.rest.size > 0) {
+        ret_file->epoch = reader_bytes(&reader, reader_u32(&reader));
+        ret_file->removed_in = reader_u64(&reader);
+        ret_file->store_accepted_in = reader_u64(&reader);
+        ret_file->first_store_id = reader_u64(&reader);
+        ret_file->wanted = reader.rest;
+    }
+    ret_file->cut = reader.failed;
+    return true;
+}
+
+uint64_t control_kept_incarnation(struct bytes cluster_file)
+{
+    struct cluster_file file;
+
+    return read_cluster(cluster_file, &file) ? file.incarnation : 0;
+}
+
+uint64_t control_kept_store_id(struct bytes cluster_file, uint64_t node_id)
+{
+    CLEANUP(layout_freep) struct layout *layout = NULL;
+    struct cluster_file file;
+    int self;
+
+    if (!read_cluster(cluster_file, &file) || layout_decode(file.layout, &layout) != 0)
+        return 0;
+    if (file.first_store_id)
+        return file.first_store_id;
+    self = layout_find(layout, node_id);
+    return self < 0 ? 0 : layout->members[self].store_id;
+}
+
+bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_file)
+{
+    CLEANUP(layout_freep) struct layout *layout = NULL;
+    struct cluster_file file;
+    struct store_file state;
+    uint64_t number;
+
+    if (!read_cluster(cluster_file, &file) || !state_file.data ||
+        store_file_decode(state_file, &state) != 0 || state.layout.size == 0)
+        return false;
+    number = state.epoch.size > 0 ? epoch_encoded_number(state.epoch) : 1;
+    if (MAX(number, file.store_accepted_in) + OUTDATED_EPOCHS > epoch_encoded_number(file.epoch))
+        return false;
+    /* With one copy of each key, no other node could refill it. */
+    return layout_decode(file.layout, &layout) == 0 && layout->owner_count > 1;
+}
+
+/* Versions without epochs wrote only the first layout. NULL: there is none, or it is malformed. */
+static struct epoch *read_epoch(struct bytes epoch, struct bytes layout, const struct epoch *known)
+{
+    CLEANUP(layout_freep) struct layout *first = NULL;
+    struct epoch *result;
+
+    if (epoch.size > 0)
+        return epoch_decode(epoch, known, &result) == 0 ? result : NULL;
+    return layout_decode(layout, &first) == 0 ? epoch_first(first) : NULL;
+}
+
+static bool check_layout(const struct control *control, char *ret_error)
+{
+    const struct layout_parameters *formed = &control->epoch->from->parameters;
+
+    if (!epoch_has_member(control->epoch, control->config.node_id)) {
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "the layout in the file \"cluster\" in the data directory leaves this node "
+                       "out: it is of another cluster; move it away");
+        return false;
+    }
+    if (formed->partitions == control->config.partitions && formed->n_max == control->config.n_max)
+        return true;
+    (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                   "the cluster was formed with partitions=%u and n_max=%u; the configuration "
+                   "says partitions=%u and n_max=%u: these cannot be changed",
+                   formed->partitions, formed->n_max, control->config.partitions,
+                   control->config.n_max);
+    return false;
+}
+
+static bool load_cluster(struct control *control, struct bytes bytes, char *ret_error)
+{
+    struct cluster_file file;
+    struct reader wanted;
+
+    if (!read_cluster(bytes, &file)) {
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "the file \"cluster\" in the data directory is damaged: move it away; the "
+                       "store and the other nodes know the layout, too");
+        return false;
+    }
+    control->kept_incarnation = file.incarnation;
+    control->formed = file.formed;
+    control->served_at = file.served_at;
+    control->banned = file.banned;
+    control->agreement.removed_in = file.removed_in;
+    control->store_accepted_in = file.store_accepted_in;
+    control->first_store_id = file.first_store_id;
+    control->epoch = read_epoch(file.epoch, file.layout, NULL);
+    wanted = (struct reader){.rest = file.wanted};
+    if (file.epoch.size > 0)
+        changes_read(&wanted, &control->wanted);
+    if (file.cut || wanted.failed || (file.layout.size && !control->epoch)) {
+        (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                       "the layout in the file \"cluster\" was written by another version of "
+                       "Shoal");
+        return false;
+    }
+    return true;
+}
+
+/* The layout by which the store was filled: under another one nothing in it would be found. */
+static bool load_served(struct control *control, struct bytes state_file, char *ret_error)
+{
+    CLEANUP(epoch_freep) struct epoch *served = NULL;
+    const struct epoch *known = control->epoch;
+    struct store_file state;
+
+    if (state_file.data && store_file_decode(state_file, &state) == 0)
+        served = read_epoch(state.epoch, state.layout, known);
+    if (!served)
+        return true; /* a loop says what is wrong with its state */
+    if (!known || (known->cluster == served->cluster && known->number < served->number)) {
+        epoch_free(control->epoch);
+        control->epoch = TAKE(served);
+        control->formed = true;
+        changes_fini(&control->wanted);
+        return true;
+    }
+    if (known->cluster == served->cluster)
+        return true;
+    (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                   "the file \"cluster\" in the data directory has the layout %016" PRIx64
+                   ", but the store was filled under %016" PRIx64
+                   ": one of them is of another cluster; move \"cluster\" away to go on with the "
+                   "store's",
+                   control->epoch->cluster, served->cluster);
+    return false;
+}
+
+bool control_load(struct control *control, const struct bytes *states, char *ret_error)
+{
+    struct bytes cluster = control->config.cluster_file;
+
+    control->config.cluster_file = control->config.state_file = bytes_of(NULL, 0);
+    if (cluster.data && !load_cluster(control, cluster, ret_error))
+        return false;
+    for (unsigned i = 0; i < control->config.loops; i++)
+        if (!load_served(control, states[i], ret_error))
+            return false;
+    if (!control->epoch)
+        return true;
+    if (!check_layout(control, ret_error))
+        return false;
+    control->layout = control->epoch->from;
+    agreement_resume(&control->agreement, control->epoch);
+    agreement_want(&control->agreement, &control->wanted);
+    return true;
+}

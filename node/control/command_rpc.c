@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/control/command_rpc.h"
+
+#include "proto/rpc_options.h"
+
+enum {
+    HOLD_MS_MAX = 7 * 24 * 3600 * 1000,
+    /* How fast an idle node fetches: tests/bench/FIGURES.md, and a link of 1 Gbit/s. */
+    KEYS_PER_SECOND = 200000,
+    BYTES_PER_SECOND = 100000000,
+};
+
+static const struct {
+    enum plan_verb verb;
+    enum packed_type type;
+    const char *parameter;
+} methods[] = {
+    [RPC_ADD] = {PLAN_ADD, PACKED_ARRAY, "an array of names"},
+    [RPC_REMOVE] = {PLAN_REMOVE, PACKED_ARRAY, "an array of names"},
+    [RPC_REPLACE] = {PLAN_REPLACE, PACKED_ARRAY, "an array of the old and the new name"},
+    [RPC_WEIGHT] = {PLAN_WEIGHT, PACKED_MAP, "a map from names to weights of 0 to 1000"},
+    [RPC_ZONE] = {PLAN_ZONE, PACKED_MAP, "a map from names to zones"},
+    [RPC_CANCEL] = {PLAN_CANCEL, PACKED_NIL, "no parameter"},
+    [RPC_HOLD] = {PLAN_HOLD, PACKED_UINT, "a time in milliseconds, at most seven days"},
+};
+
+static bool read_number(struct reader *reader, uint64_t max, uint64_t *ret_number)
+{
+    struct packed value = {0};
+
+    if (!packed_next(reader, &value))
+        return false;
+    packed_float_to_uint(&value);
+    *ret_number = value.number;
+    return value.type == PACKED_UINT && value.number <= max;
+}
+
+static bool read_text(struct reader *reader, size_t size_max, char *ret_text)
+{
+    struct bytes text;
+
+    if (!packed_bytes(reader, &text) || text.size > size_max)
+        return false;
+    memcpy(ret_text, text.data, text.size);
+    ret_text[text.size] = '\0';
+    return strlen(ret_text) == text.size && text_is_readable(ret_text);
+}
+
+static bool read_targets(struct reader *reader, enum packed_type type, struct plan_command *command)
+{
+    struct packed head;
+
+    if (!packed_next(reader, &head) || head.type != type || head.number == 0 ||
+        head.number > ARRAY_SIZE(command->targets) ||
+        (command->verb == PLAN_REPLACE && head.number != 2))
+        return false;
+    for (; command->count < head.number; command->count++) {
+        struct plan_target *target = &command->targets[command->count];
+        uint64_t weight = 0;
+
+        if (!read_text(reader, NODE_NAME_SIZE_MAX, target->name) || target->name[0] == '\0')
+            return false;
+        if (command->verb == PLAN_ZONE && !read_text(reader, ZONE_SIZE_MAX, target->zone))
+            return false;
+        if (command->verb == PLAN_WEIGHT && !read_number(reader, LAYOUT_WEIGHT_MAX, &weight))
+            return false;
+        target->weight = (uint32_t)weight;
+    }
+    return true;
+}
+
+int command_decode(const struct rpc_request *request, struct plan_command *ret_command,
+                   struct rpc_refusal *ret_refusal)
+{
+    struct reader reader = {.rest = request->value};
+    enum packed_type type;
+
+    assert(rpc_changes_members(request->method));
+    type = methods[request->method].type;
+    ret_command->verb = methods[request->method].verb;
+    ret_command->force = request->options.force;
+    ret_command->lost = request->options.lost;
+    ret_command->count = 0;
+    if (type == PACKED_NIL ||
+        (type == PACKED_UINT ? read_number(&reader, HOLD_MS_MAX, &ret_command->hold_ms)
+                             : read_targets(&reader, type, ret_command)))
+        return 0;
+    return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "%s takes %s%s",
+                      rpc_method_text(request->method), methods[request->method].parameter,
+                      type == PACKED_UINT ? ""
+                                          : "; names and zones are plain text of up to 63 bytes");
+}
+
+static void pack_member(const struct plan *plan, unsigned index, struct buffer *buffer)
+{
+    const struct layout_member *member = &plan->to->members[index];
+
+    pack_map(buffer, 6);
+    pack_entry_str(buffer, "name", member->name);
+    pack_entry_str(buffer, "zone", member->zone);
+    pack_entry_uint(buffer, "weight", member->weight);
+    pack_entry_uint(buffer, "before", plan->loads[index].before);
+    pack_entry_uint(buffer, "after", plan->loads[index].after);
+    pack_entry_uint(buffer, "fetches", plan->loads[index].fetches);
+}
+
+/* New owners fetch side by side, so the busiest one decides the time. */
+static void pack_estimates(const struct plan *plan, const struct command_sample *sample,
+                           struct buffer *buffer)
+{
+    uint64_t most = 0, keys, bytes;
+
+    if (sample->partitions == 0) {
+        pack_str(buffer, "bytes");
+        pack_nil(buffer);
+        pack_str(buffer, "seconds");
+        pack_nil(buffer);
+        return;
+    }
+    for (unsigned i = 0; i < plan->to->member_count; i++)
+        most = MAX(most, (uint64_t)plan->loads[i].fetches);
+    keys = sample->keys * most / sample->partitions;
+    bytes = sample->bytes * most / sample->partitions;
+    pack_entry_uint(buffer, "bytes", sample->bytes * plan->copies / sample->partitions);
+    pack_entry_uint(buffer, "seconds", 1 + MAX(keys / KEYS_PER_SECOND, bytes / BYTES_PER_SECOND));
+}
+
+void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,
+                       struct buffer *buffer)
+{
+    assert(!plan->refusal[0]);
+    pack_map(buffer, 11);
+    pack_entry_uint(buffer, "epoch", epoch);
+    pack_entry_uint(buffer, "changes", plan->changes.count);
+    pack_entry_uint(buffer, "partitions", plan->partitions);
+    pack_entry_uint(buffer, "copies", plan->copies);
+    pack_entry_uint(buffer, "copies_min", plan->copies_min);
+    pack_estimates(plan, sample, buffer);
+    pack_entry_uint(buffer, "balance_percent", plan->balance_percent);
+    pack_entry_bool(buffer, "zones_shared", plan->to->zones_shared);
+    pack_entry_str(buffer, "risk", plan->risk);
+    pack_str(buffer, "members");
+    pack_array(buffer, plan->to->member_count);
+    for (unsigned i = 0; i < plan->to->member_count; i++)
+        pack_member(plan, i, buffer);
+}

@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Changes of members that an operator asks for, or a new node with `join = true`. */
+#include "node/control/command_rpc.h"
+#include "node/control/machine.h"
+#include "proto/memory.h"
+#include "proto/rpc_options.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* The caller frees the list. */
+static struct plan_node *list_running(const struct control *control, unsigned *ret_count)
+{
+    struct plan_node *nodes = mem_alloc(gossip_count(control->gossip) * sizeof(*nodes));
+
+    *ret_count = 0;
+    for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
+        const struct member_meta *meta;
+        struct gossip_member member;
+
+        gossip_at(control->gossip, i, &member);
+        meta = control_running(control, member.id);
+        if (!meta)
+            continue;
+        nodes[(*ret_count)++] =
+            (struct plan_node){.id = member.id,
+                               .name = meta->name,
+                               .zone = meta->zone,
+                               .weight = meta->weight,
+                               .old_version = !(meta->flags & MEMBER_EPOCHS),
+                               .used = meta->layout_digest != 0,
+                               .differs = meta->partitions != control->config.partitions ||
+                                          meta->n_max != control->config.n_max};
+    }
+    return nodes;
+}
+
+static void make_plan(const struct control *control, const struct plan_command *command,
+                      struct plan *ret_plan)
+{
+    struct plan_input input = {.epoch = control->epoch,
+                               .wanted = &control->agreement.wanted,
+                               .self = control->config.node_id,
+                               .wall_ms = control->wall_ms};
+    CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &input.node_count);
+
+    assert(control->phase == SERVING && control->epoch == control->agreement.epoch);
+    input.nodes = nodes;
+    plan_init(ret_plan, &input, command);
+}
+
+static void carry_out(struct control *control, const char *method,
+                      const struct plan_command *command, const struct plan *plan)
+{
+    char names[PLAN_TEXT_SIZE] = "";
+
+    if (plan->changes.count == 0)
+        return;
+    for (unsigned i = 0; i < command->count; i++) {
+        size_t size = strlen(names);
+
+        (void)snprintf(names + size, sizeof(names) - size, "%s%s", i ? " " : "",
+                       command->targets[i].name);
+    }
+    effects_log(control->effects, LOG_INFO, "change-wanted method=%s names=\"%s\" partitions=%u",
+                method, effects_quote(names).text, plan->partitions);
+    if (plan->risk[0])
+        effects_log(control->effects, LOG_WARNING, "change-forced method=%s risk=\"%s\"", method,
+                    effects_quote(plan->risk).text);
+    agreement_want(&control->agreement, &plan->changes);
+    control_commit(control);
+}
+
+static unsigned count_owned(const struct control *control)
+{
+    const struct layout *layout = epoch_read_layout(control->epoch);
+    unsigned self = (unsigned)layout_find(layout, control->config.node_id), count = 0;
+
+    for (unsigned p = 0; p < layout->parameters.partitions; p++)
+        count += layout_owns(layout, p, self);
+    return count;
+}
+
+static int run(struct control *control, const struct note *note, const struct rpc_request *request,
+               struct buffer *answer, struct rpc_refusal *ret_refusal)
+{
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+    CLEANUP(plan_fini) struct plan plan = {0};
+    struct command_sample sample = {.keys = note->keys, .bytes = note->live_bytes};
+
+    if (command_decode(request, command, ret_refusal) != 0)
+        return RPC_E_REFUSED;
+    if (control->phase != SERVING)
+        return rpc_refuse(ret_refusal, RPC_NOT_READY,
+                          "this node does not serve: ask a member that does");
+    make_plan(control, command, &plan);
+    if (plan.refusal[0])
+        return rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);
+    if (!request->options.plan)
+        carry_out(control, rpc_method_text(request->method), command, &plan);
+    sample.partitions = count_owned(control);
+    rpc_answer_begin(answer, request->id);
+    command_pack_plan(&plan, &sample, control->epoch->number, answer);
+    return 0;
+}
+
+void control_command(struct control *control, unsigned machine, const struct note *note,
+                     struct bytes bytes)
+{
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+    struct rpc_request request;
+    struct rpc_refusal refusal;
+    int r = rpc_request_decode(bytes, &request, &refusal);
+
+    assert(r == 0); /* the loop has decoded the same bytes */
+    if (run(control, note, &request, &answer, &refusal) != 0)
+        rpc_error_encode(&answer, request.id, refusal.error, refusal.message, NULL);
+    control_run_epochs(control); /* first: a `status` after the answer must show the change */
+    note_tell(control->effects, machine,
+              &(struct note){.kind = NOTE_ANSWER, .id = note->id, .method = request.method},
+              buffer_bytes(&answer), (struct after){0});
+}
+
+/* --- join = true ----------------------------------------------------------------------------- */
+
+/* A node whose name is taken is left to the operator: it is probably a replacement. */
+static void list_joiners(const struct control *control, struct plan_command *command)
+{
+    unsigned count, room = LAYOUT_MEMBERS_MAX - control->layout->member_count;
+    CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &count);
+
+    for (unsigned i = 0; i < count && command->count < room; i++) {
+        bool fits = control_running(control, nodes[i].id)->flags & MEMBER_JOIN &&
+                    !nodes[i].differs && control_is_stray(control, nodes[i].id) &&
+                    layout_find_name(control->layout, nodes[i].name) < 0;
+
+        for (unsigned k = 0; k < count && fits; k++)
+            fits = k == i || nodes[k].used || strcmp(nodes[k].name, nodes[i].name) != 0;
+        if (fits)
+            (void)snprintf(command->targets[command->count++].name, NODE_NAME_SIZE_MAX + 1, "%s",
+                           nodes[i].name);
+    }
+}
+
+/* A change needs every member, so it is enough that the first one asks. While a member is away,
+ * nobody does: the operator may want the new node to replace it. */
+static bool adds_joiners(const struct control *control)
+{
+    uint64_t first = 0;
+
+    for (unsigned i = control->layout->member_count; i-- > 0;) {
+        const struct layout_member *member = &control->layout->members[i];
+
+        if (member->removed)
+            continue;
+        if (!control_running(control, member->id))
+            return false;
+        first = member->id;
+    }
+    return first == control->config.node_id && control->agreement.wanted.count == 0;
+}
+
+static bool some_ask_to_join(const struct control *control)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(&control->metas, &cursor, &entry))
+        if (((const struct member_meta *)entry.value)->flags & MEMBER_JOIN)
+            return true;
+    return false;
+}
+
+static void add_joiners(struct control *control)
+{
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+    CLEANUP(plan_fini) struct plan plan = {0};
+
+    command->verb = PLAN_ADD;
+    list_joiners(control, command);
+    if (command->count == 0)
+        return;
+    make_plan(control, command, &plan);
+    if (!plan.refusal[0])
+        carry_out(control, "join", command, &plan);
+}
+
+void control_add_joiners(struct control *control)
+{
+    if (control->joiners_ms && control->now_ms >= control->joiners_ms) {
+        control->joiners_ms = some_ask_to_join(control) ? control->now_ms + JOINERS_MS : 0;
+        if (adds_joiners(control))
+            add_joiners(control);
+    }
+    if (control->joiners_ms)
+        control_epochs_due(control, control->joiners_ms);
+}

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The control's part in epochs. It feeds ring/agreement.h with what the loops have done, and passes
+ * each result on in this order: to the file `cluster`, to the loops, to the other members. */
+#include "node/control/machine.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    EPOCH_MS = 60000,
+    EPOCH_MS_MIN = 1000,  /* of a stable epoch, however many keys wait */
+    HOLD_CHECK_MS = 1000, /* the wall clock may jump */
+};
+
+void control_epochs_due(struct control *control, uint64_t at_ms)
+{
+    control->epochs_ms = MIN(control->epochs_ms, at_ms);
+}
+
+/* --- to the disk and the loops --------------------------------------------------------------- */
+
+static void tell_ignored(struct control *control)
+{
+    CLEANUP(buffer_fini) struct buffer ids = {0};
+    uint64_t serial = agreement_ignored(&control->agreement, &ids);
+
+    if (serial == control->ignore_serial)
+        return;
+    control->ignore_serial = serial;
+    control_tell_all(control, &(struct note){.kind = NOTE_IGNORE, .serial = serial},
+                     buffer_bytes(&ids));
+}
+
+static void tell_epoch(struct control *control)
+{
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+
+    epoch_encode(control->epoch, &bytes);
+    control_tell_all(control, &(struct note){.kind = NOTE_EPOCH, .epoch = control->epoch->number},
+                     buffer_bytes(&bytes));
+    control->entered_ms = control->now_ms;
+    control->told_all_announced = false;
+}
+
+void control_tell_first_epoch(struct control *control)
+{
+    CLEANUP(buffer_fini) struct buffer layout = {0};
+
+    tell_ignored(control);
+    tell_epoch(control);
+    layout_encode(control->layout, &layout);
+    control_tell_all(control, &(struct note){.kind = NOTE_LAYOUT}, buffer_bytes(&layout));
+}
+
+static bool several_zones(const struct layout *layout)
+{
+    for (unsigned i = 1; i < layout->member_count; i++)
+        if (strcmp(layout->members[i].zone, layout->members[0].zone) != 0)
+            return true;
+    return false;
+}
+
+static void log_epoch(struct control *control)
+{
+    const struct epoch *epoch = control->epoch;
+    const struct layout *layout = epoch_read_layout(epoch);
+
+    if (epoch->changed != epoch->number) {
+        effects_log(control->effects, LOG_DEBUG, "epoch number=%" PRIu64, epoch->number);
+        return;
+    }
+    effects_log(control->effects, LOG_INFO,
+                "layout version=%" PRIu64 " digest=%016" PRIx64 " members=%u epoch=%" PRIu64
+                " stage=%s",
+                layout->version, layout->digest, layout->member_count, epoch->number,
+                epoch_stage_names[epoch->stage]);
+    if (epoch->stage == EPOCH_STABLE && layout->zones_shared && several_zones(layout))
+        effects_log(control->effects, LOG_WARNING,
+                    "zones-shared hint=\"too few zones: some partitions have two owners in one\"");
+}
+
+void control_take_agreed(struct control *control)
+{
+    assert(control->agreement.certain);
+    epoch_free(control->epoch);
+    control->epoch = epoch_ref(control->agreement.epoch);
+    control->layout = control->epoch->from;
+    changes_fini(&control->wanted);
+    changes_join(&control->wanted, &control->agreement.wanted);
+}
+
+void control_begin_epochs(struct control *control)
+{
+    assert(!control->epoch);
+    control_take_agreed(control);
+    control->first_store_id = control->loops[0].store_id;
+    log_epoch(control);
+    control_persist(control);
+    control_tell_first_epoch(control);
+    control_publish(control);
+}
+
+void control_commit(struct control *control)
+{
+    const struct agreement *agreement = &control->agreement;
+    bool entered = agreement->epoch != control->epoch;
+
+    if (control->epoch && (control->is_out || agreement->removed_in || !agreement->certain)) {
+        control_stay_out(control);
+        return;
+    }
+    if (!agreement->certain || (!entered && agreement->wanted.digest == control->wanted.digest))
+        return;
+    control_epochs_due(control, control->now_ms);
+    if (!control->epoch) {
+        control->formed = true; /* by the members that confirmed it */
+        control_begin_epochs(control);
+        control_form(control);
+        return;
+    }
+    assert(agreement->epoch->number == control->epoch->number + entered);
+    control_take_agreed(control);
+    control_persist(control); /* R-sync: before loops and members hear of it */
+    if (entered) {
+        log_epoch(control);
+        tell_epoch(control);
+    }
+    tell_ignored(control);
+}
+
+/* --- from the loops -------------------------------------------------------------------------- */
+
+/* How many loops have confirmed the present epoch, with all of these flags. */
+static unsigned count_loops(const struct control *control, uint32_t flags)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < control->config.loops; i++) {
+        const struct loop_facts *loop = &control->loops[i];
+
+        count += loop->epoch == control->epoch->number && (loop->epoch_flags & flags) == flags;
+    }
+    return count;
+}
+
+static bool all_loops(const struct control *control, uint32_t flags)
+{
+    return count_loops(control, flags) == control->config.loops;
+}
+
+static bool has_lasted(struct control *control, uint64_t ms)
+{
+    if (control->now_ms >= control->entered_ms + ms)
+        return true;
+    control_epochs_due(control, control->entered_ms + ms);
+    return false;
+}
+
+/* Stable epochs end only for purging. If one member has a reason, all others follow it. */
+static bool is_ready(struct control *control)
+{
+    const struct epoch *epoch = control->epoch;
+    uint32_t length_ms = control->config.epoch_ms ? control->config.epoch_ms : EPOCH_MS;
+
+    if (epoch->stage == EPOCH_COPYING)
+        return all_loops(control, NOTE_COPIED);
+    if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch))
+        return true;
+    if (count_loops(control, NOTE_PURGE_MANY) > 0 || agreement_some_ready(&control->agreement))
+        return has_lasted(control, MIN(length_ms, (uint32_t)EPOCH_MS_MIN));
+    return !all_loops(control, NOTE_PURGE_NONE) && has_lasted(control, length_ms);
+}
+
+static void leave_if_drained(struct control *control)
+{
+    const struct epoch *epoch = control->epoch;
+    int self = layout_find(epoch->from, control->config.node_id);
+    CLEANUP(changes_fini) struct changes leave = {0};
+
+    assert(self >= 0);
+    if (epoch->stage != EPOCH_STABLE || !epoch->goals[self].leaving ||
+        epoch->from->members[self].weight > 0 || !control->agreement.all_announced ||
+        !all_loops(control, NOTE_HANDED_OVER))
+        return;
+    changes_add(&leave,
+                &(struct change){.rev = 1, .kind = CHANGE_LEAVE, .id = control->config.node_id});
+    agreement_want(&control->agreement, &leave);
+}
+
+static void feed_agreement(struct control *control)
+{
+    struct agreement *agreement = &control->agreement;
+    bool ignoring = true;
+
+    for (unsigned i = 0; i < control->config.loops; i++)
+        ignoring &= control->loops[i].ignore_serial == control->ignore_serial;
+    if (ignoring)
+        agreement->ignored = control->ignore_serial;
+    if (all_loops(control, 0))
+        agreement->ended = control->epoch->number;
+    if (control->wall_ms < control->epoch->held_until_ms) {
+        control_epochs_due(control, control->now_ms + HOLD_CHECK_MS);
+        return;
+    }
+    agreement->ready = is_ready(control) ? control->epoch->number : 0;
+    leave_if_drained(control);
+    control_add_joiners(control);
+}
+
+/* --- the step -------------------------------------------------------------------------------- */
+
+void control_run_epochs(struct control *control)
+{
+    struct agreement *agreement = &control->agreement;
+    struct announcement own = {0};
+
+    control->epochs_ms = UINT64_MAX;
+    if (!control->gossip || control->has_twin || control->phase >= ENDING)
+        return;
+    if (control->phase == SERVING)
+        feed_agreement(control);
+    agreement_step(agreement);
+    control_commit(control);
+    if (control->formed && !control->is_out)
+        own = agreement_announcement(agreement);
+    if (own.flags & ANNOUNCES_ALL && !control->told_all_announced) {
+        control->told_all_announced = true;
+        control_tell_all(control, &(struct note){.kind = NOTE_ALL_ANNOUNCED, .epoch = own.number},
+                         bytes_of(NULL, 0));
+        control_epochs_due(control, control->now_ms);
+    }
+    control_epochs_due(control,
+                       announcements_flush(&control->announcements, &own, control->now_ms));
+    if (own.number)
+        control_tell_progress(control, &own);
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A node that the cluster has left behind. If it was removed, it never serves again. If it runs on
+ * an old copy of its data directory, it stores the present epoch and restarts. A store that is
+ * three epochs old may hold values whose tombstones are purged, so that start sets it aside. */
+#include "node/control/machine.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static void stop_serving(struct control *control)
+{
+    const struct agreement *agreement = &control->agreement;
+    int self = layout_find(control->layout, agreement->self);
+    bool drained = agreement->removed_in && control->epoch->goals[self].leaving &&
+                   control->layout->members[self].weight == 0;
+
+    control->is_out = true;
+    if (control->phase == SERVING)
+        control->phase = JOINING;
+    if (agreement->removed_in) {
+        (void)snprintf(control->forming, sizeof(control->forming),
+                       "this node was removed from the cluster (epoch %" PRIu64
+                       ") and may be stopped; "
+                       "to use it again, start it with an empty data_dir and add it",
+                       agreement->removed_in);
+        control_persist(control);
+    } else {
+        (void)snprintf(control->forming, sizeof(control->forming),
+                       "the data_dir is an old copy (epoch %" PRIu64 "; the cluster is in %" PRIu64
+                       "): this node restarts when enough members have answered",
+                       control->epoch->number, agreement->epoch->number);
+    }
+    effects_log(control->effects, drained ? LOG_INFO : LOG_ERROR, "%s reason=\"%s\"",
+                agreement->removed_in ? "removed" : "data-outdated", control->forming);
+    control_tell_state(control);
+    control_publish(control);
+}
+
+/* Whether each partition of this node has another owner that is up to date. After a restore of the
+ * whole cluster from copies of different ages, that may not be so. */
+static bool others_have_all(const struct agreement *agreement)
+{
+    const struct layout *layout = epoch_read_layout(agreement->epoch);
+    unsigned self = (unsigned)layout_find(layout, agreement->self);
+
+    for (unsigned p = 0; p < layout->parameters.partitions; p++) {
+        bool covered = !layout_owns(layout, p, self);
+
+        for (unsigned k = 0; k < layout->owner_count && !covered; k++) {
+            uint64_t owner =
+                layout->members[layout->owners[(size_t)p * layout->owner_count + k]].id;
+            const struct announcement *said = agreement_heard(agreement, owner);
+
+            covered = said && said->number + 1 >= agreement->epoch->number;
+        }
+        if (!covered)
+            return false;
+    }
+    return true;
+}
+
+void control_stay_out(struct control *control)
+{
+    const struct agreement *agreement = &control->agreement;
+
+    assert(control->epoch);
+    if (!control->is_out)
+        stop_serving(control);
+    if (agreement->removed_in || !agreement->certain || control->phase >= STOPPING)
+        return;
+    if (!others_have_all(agreement)) {
+        if (!agreement_heard_all(agreement))
+            return;
+        control->store_accepted_in = agreement->epoch->number;
+        effects_log(control->effects, LOG_WARNING,
+                    "old-store-kept reason=\"some of its partitions have no newer copy; keys that "
+                    "were deleted after it was made may return\"");
+    }
+    control_take_agreed(control);
+    /* The stores now look older than the file, so they compare before they vote (R-vote). */
+    control->incarnation += control->layout->owner_count > 1;
+    control_persist(control);
+    control_stop(control);
+    control->restarts = true;
+}

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Whom the epoch waits for. The loops show it in `status` and in the metrics. */
+#include "node/control/machine.h"
+#include "proto/memory.h"
+
+enum { PAUSE_MS = 50 }; /* a large cluster brings hundreds of announcements at once */
+
+static enum epoch_wait wait_of(const struct control *control, unsigned index,
+                               const struct announcement *own)
+{
+    const struct epoch *epoch = control->epoch;
+    uint64_t id = epoch->from->members[index].id;
+    const struct announcement *said =
+        id == control->config.node_id ? own : agreement_heard(&control->agreement, id);
+    const struct member_meta *meta = control_running(control, id);
+
+    if (!agreement_stays(&control->agreement, id))
+        return WAIT_NOTHING;
+    if (!meta)
+        return WAIT_AWAY;
+    if (!(meta->flags & MEMBER_EPOCHS))
+        return WAIT_UPGRADE;
+    if (!said || said->digest != epoch->digest || !(said->flags & ANNOUNCES_EPOCH))
+        return WAIT_ANNOUNCE;
+    if (said->wanted != own->wanted)
+        return WAIT_AGREE;
+    if (epoch->stage == EPOCH_COPYING && !(said->flags & ANNOUNCES_READY))
+        return WAIT_COPY;
+    return epoch->stage == EPOCH_STABLE && epoch->goals[index].leaving ? WAIT_HAND_OVER
+                                                                       : WAIT_NOTHING;
+}
+
+static void describe_epoch(const struct control *control, struct epoch_progress *progress)
+{
+    const struct epoch *epoch = control->epoch;
+    const struct layout *to = epoch->to;
+
+    progress->number = epoch->number;
+    progress->stage = epoch->stage;
+    progress->held_until_ms = epoch->held_until_ms;
+    progress->entered_ms = control->entered_ms;
+    progress->wanted = control->wanted.count;
+    progress->needs_force = control->agreement.needs_force;
+    progress->changing =
+        progress->wanted > 0 || epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch);
+    for (unsigned i = 0; i < to->member_count; i++)
+        progress->changing |= epoch->goals[i].leaving;
+    progress->copies = 0;
+    for (unsigned i = 0; epoch->from != to && i < to->parameters.partitions * to->owner_count; i++)
+        progress->copies += !layout_owns(epoch->from, i / to->owner_count, to->owners[i]);
+}
+
+/* A member that is waited for as before keeps its time. True: the list has changed. */
+static bool list_waiting(const struct control *control, const struct announcement *own,
+                         struct epoch_progress *progress)
+{
+    const unsigned count = progress->count;
+    CLEANUP(mem_freep)
+    struct epoch_waiting *before = mem_copy(progress->waiting, count * sizeof(*before));
+    unsigned at = 0, kept = 0;
+
+    progress->count = 0;
+    for (unsigned i = 0; i < control->layout->member_count; i++) {
+        const struct layout_member *member = &control->layout->members[i];
+        struct epoch_waiting waiting = {
+            .id = member->id, .since_ms = control->now_ms, .what = wait_of(control, i, own)};
+
+        if (waiting.what == WAIT_NOTHING)
+            continue;
+        while (at < count && before[at].id < waiting.id)
+            at++;
+        if (at < count && before[at].id == waiting.id && before[at].what == waiting.what) {
+            waiting.since_ms = before[at].since_ms;
+            kept++;
+        }
+        memcpy(waiting.name, member->name, sizeof(waiting.name));
+        progress->waiting[progress->count++] = waiting;
+    }
+    return kept != count || kept != progress->count;
+}
+
+void control_tell_progress(struct control *control, const struct announcement *own)
+{
+    struct epoch_progress *progress = &control->progress;
+    bool news = progress->number != own->number || progress->wanted != control->wanted.count;
+
+    assert(own->number == control->epoch->number);
+    if (news) {
+        describe_epoch(control, progress);
+    } else if (control->now_ms < control->progress_ms) {
+        control_epochs_due(control, control->progress_ms);
+        return;
+    }
+    if (!list_waiting(control, own, progress) && !news)
+        return;
+    control->progress_ms = control->now_ms + PAUSE_MS;
+    control_tell_all(control, &(struct note){.kind = NOTE_PROGRESS},
+                     bytes_of(progress, offsetof(struct epoch_progress, waiting) +
+                                            progress->count * sizeof(progress->waiting[0])));
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The entry `epoch` of `status`: how far a change of members is, and whom it waits for. */
+#include "node/status/status.h"
+
+static const char *const advice[WAIT_KINDS] = {
+    [WAIT_AWAY] = "start it; if it is lost, run `shoal replace` or `shoal remove --lost`",
+    [WAIT_UPGRADE] = "upgrade it",
+    [WAIT_ANNOUNCE] = "if this lasts more than a minute, check its disk and its network",
+    [WAIT_AGREE] = "if this lasts, check that UDP reaches its node port",
+    [WAIT_COPY] = "it is fetching its new partitions; `shoal cancel` ends that",
+    [WAIT_HAND_OVER] = "keep it running until it has handed over its data",
+};
+
+void status_pack_epoch(const struct node *node, struct buffer *buffer)
+{
+    const struct epoch_progress *progress = &node->progress;
+    uint64_t now_ms = node->env.now_ms;
+
+    if (progress->number == 0 || node->cluster.is_out) {
+        pack_nil(buffer);
+        return;
+    }
+    pack_map(buffer, 9);
+    pack_entry_uint(buffer, "number", progress->number);
+    pack_entry_str(buffer, "stage", epoch_stage_names[progress->stage]);
+    pack_entry_uint(buffer, "age_ms", now_ms - MIN(now_ms, progress->entered_ms));
+    pack_entry_bool(buffer, "changing", progress->changing);
+    pack_entry_uint(buffer, "copies", progress->copies);
+    pack_entry_uint(buffer, "wanted", progress->wanted);
+    pack_entry_bool(buffer, "needs_force", progress->needs_force);
+    pack_entry_uint(buffer, "held_ms",
+                    MAX(progress->held_until_ms, node->env.wall_ms) - node->env.wall_ms);
+    pack_str(buffer, "waits_for");
+    pack_array(buffer, progress->count);
+    for (unsigned i = 0; i < progress->count; i++) {
+        const struct epoch_waiting *waiting = &progress->waiting[i];
+
+        assert(waiting->what != WAIT_NOTHING);
+        pack_map(buffer, 4);
+        pack_entry_str(buffer, "name", waiting->name);
+        pack_entry_str(buffer, "reason", epoch_wait_names[waiting->what]);
+        pack_entry_uint(buffer, "for_ms", now_ms - MIN(now_ms, waiting->since_ms));
+        pack_entry_str(buffer, "advice", advice[waiting->what]);
+    }
+}

@@ -1,0 +1,377 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ring/agreement.h"
+
+#include "proto/memory.h"
+#include "ring/loss.h"
+
+struct heard {
+    uint64_t id;
+    struct announcement said;
+    uint64_t joined; /* these changes of the peer are part of `wanted` */
+};
+
+/* --- what peers have announced --------------------------------------------------------------- */
+
+static unsigned lower_bound(const struct agreement *agreement, uint64_t id)
+{
+    unsigned low = 0, high = agreement->heard_count;
+
+    while (low < high) {
+        unsigned middle = low + (high - low) / 2;
+
+        if (agreement->heard[middle].id < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+const struct announcement *agreement_heard(const struct agreement *agreement, uint64_t peer)
+{
+    unsigned at = lower_bound(agreement, peer);
+
+    return at < agreement->heard_count && agreement->heard[at].id == peer
+               ? &agreement->heard[at].said
+               : NULL;
+}
+
+void agreement_hear(struct agreement *agreement, uint64_t peer, const struct announcement *said)
+{
+    unsigned at = lower_bound(agreement, peer);
+
+    assert(peer != agreement->self);
+    if (!agreement_heard(agreement, peer)) {
+        agreement->heard =
+            mem_resize(agreement->heard, agreement->heard_count + 1, sizeof(struct heard));
+        memmove(agreement->heard + at + 1, agreement->heard + at,
+                (agreement->heard_count++ - at) * sizeof(struct heard));
+        agreement->heard[at] = (struct heard){.id = peer};
+    }
+    agreement->heard[at].said = *said;
+}
+
+void agreement_forget(struct agreement *agreement, uint64_t peer)
+{
+    unsigned at = lower_bound(agreement, peer);
+
+    if (agreement_heard(agreement, peer))
+        memmove(agreement->heard + at, agreement->heard + at + 1,
+                (--agreement->heard_count - at) * sizeof(struct heard));
+}
+
+bool agreement_stays(const struct agreement *agreement, uint64_t id)
+{
+    return epoch_has_member(agreement->epoch, id) && !changes_remove(&agreement->wanted, id);
+}
+
+/* A member that stays, and is in this node's epoch. */
+static bool is_partner(const struct agreement *agreement, const struct heard *peer)
+{
+    return agreement->epoch && peer->said.digest == agreement->epoch->digest &&
+           agreement_stays(agreement, peer->id);
+}
+
+/* Counts of the other members. */
+struct tally {
+    unsigned members, announced;
+    unsigned staying, heard;      /* all below count only members that stay */
+    unsigned agreed, ready;       /* to this node's changes */
+    unsigned quiet;               /* in this epoch, and wanting nothing */
+    unsigned elders, elders_here; /* members before this epoch; of these, in it */
+    bool told_all, rival;         /* rival: one is in another epoch that is not earlier */
+};
+
+static void tally_member(const struct agreement *agreement, const struct layout_member *member,
+                         struct tally *tally)
+{
+    const struct epoch *epoch = agreement->epoch;
+    const struct announcement *said = agreement_heard(agreement, member->id);
+    bool here = said && said->digest == epoch->digest;
+    bool elder = member->rev < epoch->number;
+
+    tally->members++;
+    tally->announced += here && said->flags & ANNOUNCES_EPOCH;
+    if (changes_remove(&agreement->wanted, member->id))
+        return;
+    tally->staying++;
+    tally->heard += said != NULL;
+    tally->elders += elder;
+    if (!here) {
+        tally->rival |= said && said->cluster == epoch->cluster && said->number >= epoch->number;
+        return;
+    }
+    tally->elders_here += elder;
+    tally->quiet += said->wanted == 0;
+    tally->told_all |= (said->flags & ANNOUNCES_ALL) != 0;
+    tally->agreed += said->flags & ANNOUNCES_CHANGES && said->wanted == agreement->wanted.digest;
+    tally->ready += (said->flags & ANNOUNCES_READY) != 0;
+}
+
+static struct tally tally_of(const struct agreement *agreement)
+{
+    const struct layout *layout = agreement->epoch->from;
+    struct tally tally = {0};
+
+    for (unsigned i = 0; i < layout->member_count; i++)
+        if (!layout->members[i].removed && layout->members[i].id != agreement->self)
+            tally_member(agreement, &layout->members[i], &tally);
+    assert(tally.agreed <= tally.heard && tally.heard <= tally.staying);
+    return tally;
+}
+
+bool agreement_heard_all(const struct agreement *agreement)
+{
+    struct tally tally = tally_of(agreement);
+
+    return tally.heard == tally.staying;
+}
+
+bool agreement_some_ready(const struct agreement *agreement)
+{
+    return tally_of(agreement).ready > 0;
+}
+
+/* --- what this node announces ---------------------------------------------------------------- */
+
+uint64_t agreement_ignored(const struct agreement *agreement, struct buffer *ids)
+{
+    const struct layout *layout = agreement->epoch->from;
+
+    assert(ids->size == 0);
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        uint64_t id = layout->members[i].id;
+
+        if (id != agreement->self && changes_remove(&agreement->wanted, id))
+            buffer_append_u64(ids, id);
+    }
+    return ids->size > 0 ? digest64(buffer_bytes(ids)) : 0;
+}
+
+struct announcement agreement_announcement(const struct agreement *agreement)
+{
+    const struct epoch *epoch = agreement->epoch;
+    CLEANUP(buffer_fini) struct buffer ids = {0};
+    struct announcement own = {0};
+
+    if (!agreement->certain || agreement->removed_in)
+        return own;
+    own = (struct announcement){epoch->cluster, epoch->number, epoch->digest,
+                                agreement->wanted.digest, 0};
+    if (agreement->ended != epoch->number)
+        return own;
+    own.flags = ANNOUNCES_EPOCH | (agreement->all_announced ? ANNOUNCES_ALL : 0) |
+                (agreement->ready == epoch->number ? ANNOUNCES_READY : 0);
+    /* This run may have begun on an old copy of the data directory. So it agrees to nothing while a
+     * member could still count on what an earlier run announced. */
+    if (agreement_heard_all(agreement) && agreement->ignored == agreement_ignored(agreement, &ids))
+        own.flags |= ANNOUNCES_CHANGES;
+    return own;
+}
+
+/* --- changes --------------------------------------------------------------------------------- */
+
+static void check_force(struct agreement *agreement)
+{
+    struct loss loss = loss_of(agreement->epoch, &agreement->wanted);
+
+    agreement->needs_force = loss_is_unsafe(&loss) && !loss.forced;
+}
+
+void agreement_want(struct agreement *agreement, const struct changes *changes)
+{
+    assert(agreement->epoch);
+    changes_join(&agreement->wanted, changes);
+    check_force(agreement);
+}
+
+void agreement_got_changes(struct agreement *agreement, const struct changes *changes)
+{
+    bool offered = false;
+
+    for (unsigned i = 0; i < agreement->heard_count; i++) {
+        struct heard *peer = &agreement->heard[i];
+
+        if (peer->said.wanted == changes->digest && is_partner(agreement, peer)) {
+            peer->joined = changes->digest;
+            offered = true;
+        }
+    }
+    if (offered)
+        agreement_want(agreement, changes);
+}
+
+/* --- epochs ---------------------------------------------------------------------------------- */
+
+/* Changes that the epoch lacks are still wanted. */
+static void enter(struct agreement *agreement, struct epoch *epoch)
+{
+    assert(epoch != agreement->epoch && epoch_has_member(epoch, agreement->self));
+    epoch_free(agreement->epoch);
+    agreement->epoch = epoch_ref(epoch);
+    agreement->all_announced = false;
+    changes_subtract(&agreement->wanted, &epoch->changes);
+    check_force(agreement);
+    for (unsigned i = 0; i < agreement->heard_count; i++)
+        agreement->heard[i].joined = 0;
+}
+
+/* A member that leaves by these changes waits until it hears that the others have gone on. */
+static void advance(struct agreement *agreement, const struct changes *changes)
+{
+    CLEANUP(epoch_freep) struct epoch *next = epoch_next(agreement->epoch, changes);
+
+    if (epoch_has_member(next, agreement->self))
+        enter(agreement, next);
+}
+
+/* Whether this node would take the peer's epoch, or its word that this node was removed. */
+static bool may_follow(const struct agreement *agreement, const struct heard *peer)
+{
+    const struct epoch *epoch = agreement->epoch;
+    bool named = peer->said.flags & ANNOUNCES_YOU;
+
+    if (agreement->removed_in || (epoch && peer->said.cluster != epoch->cluster))
+        return false;
+    if (!epoch || !agreement->certain)
+        return named;
+    return (peer->said.number > epoch->number || (peer->said.number == epoch->number && !named)) &&
+           peer->said.digest != epoch->digest && agreement_stays(agreement, peer->id);
+}
+
+/* The latest epoch to follow. A removed member may be alone in another one of the same number; then
+ * the majority decides (Boyer and Moore). NULL: there is none. */
+static const struct announcement *leading(const struct agreement *agreement)
+{
+    const struct announcement *best = NULL;
+    unsigned lead = 0;
+
+    for (unsigned i = 0; i < agreement->heard_count; i++) {
+        const struct announcement *said = &agreement->heard[i].said;
+
+        if (!may_follow(agreement, &agreement->heard[i]) || (best && said->number < best->number))
+            continue;
+        if (!best || said->number > best->number || lead == 0) {
+            best = said;
+            lead = 0;
+        }
+        lead = said->digest == best->digest ? lead + 1 : lead - 1;
+    }
+    return best && agreement->epoch && best->digest == agreement->epoch->digest ? NULL : best;
+}
+
+void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch)
+{
+    const struct announcement *ahead = leading(agreement);
+
+    if (!ahead || ahead->digest != epoch->digest || !epoch_has_member(epoch, agreement->self))
+        return;
+    if (!agreement->certain ||
+        epoch->digest != epoch_next_digest(agreement->epoch, epoch->changes.digest)) {
+        /* No epoch ends without this node. If it has missed one, its data directory is old. */
+        agreement->certain = false;
+        changes_fini(&agreement->wanted);
+    }
+    enter(agreement, epoch);
+}
+
+static void follow(struct agreement *agreement, const struct announcement *ahead)
+{
+    if (!(ahead->flags & ANNOUNCES_YOU))
+        agreement->removed_in = ahead->number;
+    else if (ahead->digest == epoch_next_digest(agreement->epoch, agreement->wanted.digest))
+        advance(agreement, &agreement->wanted);
+    else if (ahead->digest == epoch_next_digest(agreement->epoch, 0))
+        advance(agreement, &(struct changes){0});
+}
+
+static bool is_confirmed(const struct agreement *agreement, const struct tally *tally)
+{
+    const struct epoch *epoch = agreement->epoch;
+    const struct layout_member *self =
+        &epoch->from->members[layout_find(epoch->from, agreement->self)];
+
+    /* A new member: the remaining elders are too few to agree on another epoch of this number. */
+    if (self->rev == epoch->number && epoch->number > 1)
+        return tally->elders_here > 0 && 2 * tally->elders_here >= tally->elders;
+    if (tally->rival)
+        return false;
+    /* An earlier run may have been one epoch further. If a member wants no change, then that epoch
+     * has the same owners, and nothing was purged in it yet. */
+    if (tally->quiet > 0 && epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch))
+        return true;
+    return tally->heard == tally->staying;
+}
+
+static bool may_end(const struct agreement *agreement, const struct tally *tally)
+{
+    unsigned own = agreement_announcement(agreement).flags;
+
+    if (!(own & ANNOUNCES_CHANGES) || tally->agreed < tally->staying)
+        return false;
+    if (agreement->wanted.count == 0)
+        return own & ANNOUNCES_READY && tally->ready == tally->staying;
+    return !agreement->needs_force && agreement_stays(agreement, agreement->self);
+}
+
+void agreement_step(struct agreement *agreement)
+{
+    const struct announcement *ahead = leading(agreement);
+    struct tally tally;
+
+    if (!agreement->epoch || agreement->removed_in)
+        return;
+    tally = tally_of(agreement);
+    if (!agreement->certain) {
+        agreement->certain = !ahead && is_confirmed(agreement, &tally);
+        return;
+    }
+    if (agreement->ended == agreement->epoch->number)
+        agreement->all_announced |= tally.announced == tally.members || tally.told_all;
+    if (ahead)
+        follow(agreement, ahead);
+    else if (may_end(agreement, &tally))
+        advance(agreement, &agreement->wanted);
+}
+
+bool agreement_need(const struct agreement *agreement, unsigned turn,
+                    struct agreement_need *ret_need)
+{
+    const struct announcement *ahead = leading(agreement);
+
+    for (unsigned i = 0; i < agreement->heard_count && !agreement->removed_in; i++) {
+        const struct heard *peer =
+            &agreement->heard[(turn % agreement->heard_count + i) % agreement->heard_count];
+        uint64_t wanted = peer->said.wanted;
+
+        /* Changes count even if an epoch is ahead: they may remove a dead member that alone has it.
+         */
+        if (wanted != 0 && wanted != agreement->wanted.digest && wanted != peer->joined &&
+            is_partner(agreement, peer)) {
+            *ret_need = (struct agreement_need){.peer = peer->id, .digest = wanted};
+            return true;
+        }
+        if (ahead && peer->said.digest == ahead->digest) {
+            *ret_need = (struct agreement_need){
+                .peer = peer->id, .digest = ahead->digest, .is_epoch = true};
+            return true;
+        }
+    }
+    return false;
+}
+
+void agreement_resume(struct agreement *agreement, struct epoch *epoch)
+{
+    assert(!agreement->certain);
+    changes_fini(&agreement->wanted);
+    enter(agreement, epoch);
+    agreement->certain = true;
+}
+
+void agreement_fini(struct agreement *agreement)
+{
+    epoch_free(agreement->epoch);
+    changes_fini(&agreement->wanted);
+    mem_free(agreement->heard);
+    *agreement = (struct agreement){0};
+}

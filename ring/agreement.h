@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How all members reach the same next epoch without a leader. Each announces its epoch and the
+ * changes that it wants, and joins in the changes of others. A member enters the next epoch when
+ * all that stay have agreed to exactly its changes, or when it hears that one of them has entered
+ * it.
+ *
+ * Pure, and without time. The caller carries announcements and fetches what they name. It syncs
+ * `epoch` and `wanted` before it sends an announcement. PROTOCOL.md, "Epochs". */
+#pragma once
+
+#include "ring/epoch.h"
+
+enum announcement_flag {
+    ANNOUNCES_EPOCH = 1 << 0,   /* R-end: all that it began in earlier epochs has ended */
+    ANNOUNCES_CHANGES = 1 << 1, /* it agrees to `wanted`, and ignores the members removed there */
+    ANNOUNCES_READY = 1 << 2,   /* the epoch may end without changes */
+    ANNOUNCES_ALL = 1 << 3,     /* it knows that every member has announced the epoch */
+    ANNOUNCES_YOU = 1 << 4,     /* the receiver is a member in the epoch */
+};
+
+struct announcement {
+    uint64_t cluster, number, digest; /* of the sender's epoch; all 0: it has none */
+    uint64_t wanted;                  /* the digest of its changes */
+    unsigned flags;                   /* enum announcement_flag */
+};
+
+struct agreement {
+    uint64_t self;
+    struct epoch *epoch; /* NULL: none */
+    /* False for a new node, and for one whose data directory was lost or is old. Its `epoch` is
+     * only a candidate, until enough members have confirmed it. */
+    bool certain;
+    uint64_t removed_in; /* not 0: this epoch does not have this node; that is final */
+    struct changes wanted;
+    bool needs_force;   /* `wanted` removes too many members */
+    bool all_announced; /* every member has announced `epoch` */
+
+    /* What the rest of the node has done. The caller sets these. */
+    uint64_t ended;   /* the epoch that it may announce */
+    uint64_t ready;   /* the epoch that may end */
+    uint64_t ignored; /* agreement_ignored, once it has taken effect */
+
+    unsigned heard_count;
+    struct heard *heard; /* private */
+};
+
+/* Something that a peer has and this node needs in full. */
+struct agreement_need {
+    uint64_t peer, digest;
+    bool is_epoch; /* else its changes */
+};
+
+/* A machine begins as all zeroes but for `self`. This gives it a stored or first epoch. */
+void agreement_resume(struct agreement *agreement, struct epoch *epoch);
+void agreement_fini(struct agreement *agreement);
+
+/* The peer made this announcement after it had forgotten those of this node's earlier runs. */
+void agreement_hear(struct agreement *agreement, uint64_t peer, const struct announcement *said);
+void agreement_forget(struct agreement *agreement, uint64_t peer);
+const struct announcement *agreement_heard(const struct agreement *agreement, uint64_t peer);
+
+void agreement_want(struct agreement *agreement, const struct changes *changes);
+
+/* Draws the conclusions from all calls so far. Enters at most one epoch. */
+void agreement_step(struct agreement *agreement);
+
+/* `turn` chooses among the peers that have it. False: nothing is needed. */
+bool agreement_need(const struct agreement *agreement, unsigned turn,
+                    struct agreement_need *ret_need);
+/* Both ignore what is no longer needed. */
+void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch);
+void agreement_got_changes(struct agreement *agreement, const struct changes *changes);
+
+/* Without ANNOUNCES_YOU, which the caller adds for each member. */
+struct announcement agreement_announcement(const struct agreement *agreement);
+
+bool agreement_stays(const struct agreement *agreement,
+                     uint64_t id); /* a member, and not removed by `wanted` */
+bool agreement_heard_all(const struct agreement *agreement);  /* that stay */
+bool agreement_some_ready(const struct agreement *agreement); /* of the others that stay */
+/* Lists the other members that `wanted` removes as u64. Returns the list's digest; 0: empty. */
+uint64_t agreement_ignored(const struct agreement *agreement, struct buffer *ids);

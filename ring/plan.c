@@ -1,0 +1,464 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ring/plan.h"
+
+#include "proto/memory.h"
+#include "ring/table.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { WANTED_MAX = 4 * LAYOUT_MEMBERS_MAX };
+
+struct planner {
+    struct plan *plan;
+    const struct plan_input *input;
+    const struct plan_command *command;
+    const struct table *table; /* with the changes that are wanted already */
+    enum table_column now;     /* the owners that reads ask */
+};
+
+/* The first reason stays. */
+__attribute__((format(printf, 2, 3))) static void refuse(struct planner *planner,
+                                                         const char *format, ...)
+{
+    va_list arguments;
+
+    if (planner->plan->refusal[0])
+        return;
+    va_start(arguments, format);
+    (void)vsnprintf(planner->plan->refusal, PLAN_TEXT_SIZE, format, arguments);
+    va_end(arguments);
+}
+
+/* --- from names to changes ------------------------------------------------------------------- */
+
+static void want(struct planner *planner, struct change change)
+{
+    /* Weights rise before others fall, so the table never lacks owners in between. */
+    change.rev = changes_next_rev(planner->input->wanted) + (change.weight == 0);
+    change.forced |= planner->command->force;
+    changes_add(&planner->plan->changes, &change);
+}
+
+static const struct plan_node *running(const struct planner *planner, uint64_t id)
+{
+    for (unsigned i = 0; i < planner->input->node_count; i++)
+        if (planner->input->nodes[i].id == id)
+            return &planner->input->nodes[i];
+    return NULL;
+}
+
+static const struct table_row *row_named(const struct planner *planner, const char *name)
+{
+    int index = table_find_name(planner->table, name);
+
+    return index < 0 ? NULL : &planner->table->rows[index];
+}
+
+static const struct table_row *member_named(struct planner *planner, const char *name)
+{
+    const struct table_row *row = row_named(planner, name);
+
+    if (!row)
+        refuse(planner, "no member is called '%s': `shoal status` lists the members", name);
+    return row;
+}
+
+/* Counts the running nodes of this name that are no members. `ret_node`: one of them. */
+static unsigned count_strangers(const struct planner *planner, const char *name, bool used,
+                                const struct plan_node **ret_node)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < planner->input->node_count; i++) {
+        const struct plan_node *node = &planner->input->nodes[i];
+
+        if (strcmp(node->name, name) == 0 && node->used == used &&
+            table_find(planner->table, node->id) < 0) {
+            *ret_node = node;
+            count++;
+        }
+    }
+    return count;
+}
+
+static const struct plan_node *newcomer_named(struct planner *planner, const char *name)
+{
+    const struct plan_node *node = NULL;
+    unsigned count = count_strangers(planner, name, false, &node);
+
+    if (count == 0 && count_strangers(planner, name, true, &node) > 0)
+        refuse(planner,
+               "%s was removed, or belongs to another cluster: start it with an empty data_dir and "
+               "a `seed`",
+               name);
+    else if (count == 0)
+        refuse(planner,
+               "no new node called '%s' is running: start it with the cluster's key and a `seed`",
+               name);
+    else if (count > 1)
+        refuse(planner, "%u new nodes are called '%s': give each its own name", count, name);
+    else if (node->old_version)
+        refuse(planner, "%s runs a version that cannot join: upgrade it", name);
+    else if (node->differs)
+        refuse(planner, "%s has other `partitions` or `n_max` than the cluster: correct them",
+               name);
+    else
+        return node;
+    return NULL;
+}
+
+static void plan_add(struct planner *planner, const char *name)
+{
+    const struct table_row *row = row_named(planner, name);
+    struct change change = {.kind = CHANGE_ADD};
+    const struct plan_node *node;
+
+    if (row && count_strangers(planner, name, false, &node) > 0)
+        refuse(planner,
+               "a member is called '%s' already: rename the new node, or use `shoal replace`",
+               name);
+    if (row && row->goal.leaving)
+        refuse(planner, "%s is leaving: give it a weight to keep it", name);
+    node = row ? NULL : newcomer_named(planner, name);
+    if (!node)
+        return;
+    if (planner->table->count + planner->plan->changes.count >= LAYOUT_MEMBERS_MAX)
+        refuse(planner, "a cluster has at most %d members", LAYOUT_MEMBERS_MAX);
+    change.id = node->id;
+    change.weight = node->weight;
+    (void)snprintf(change.name, sizeof(change.name), "%s", name);
+    (void)snprintf(change.zone, sizeof(change.zone), "%s", node->zone);
+    want(planner, change);
+}
+
+static void check_switched_off(struct planner *planner, const struct layout_member *member)
+{
+    if (member->id == planner->input->self) {
+        refuse(planner, "%s cannot give itself up: stop it, and ask another member", member->name);
+    } else if (running(planner, member->id)) {
+        (void)snprintf(
+            planner->plan->risk, PLAN_TEXT_SIZE,
+            "%s is running, and writes that only it has would be lost; a plain remove keeps them",
+            member->name);
+    }
+}
+
+static uint32_t weight_now(const struct planner *planner, const struct table_row *row)
+{
+    return planner->now == TABLE_TO ? row->to_weight : row->member.weight;
+}
+
+/* The member of this name whose removal is wanted already, or has begun; NULL: there is none. */
+static const struct layout_member *given_up(const struct planner *planner, const char *name)
+{
+    const struct layout *layout = planner->input->epoch->from;
+    int index = layout_find_name(layout, name);
+    const struct layout_member *member = index < 0 ? NULL : &layout->members[index];
+
+    return member && (member->removed || changes_remove(planner->input->wanted, member->id))
+               ? member
+               : NULL;
+}
+
+/* A repeated command only adds its force. */
+static void repeat_removal(struct planner *planner, const struct layout_member *member)
+{
+    if (planner->command->force && !member->removed)
+        want(planner, (struct change){.kind = CHANGE_REMOVE, .id = member->id});
+}
+
+static void plan_remove(struct planner *planner, const char *name)
+{
+    const struct layout_member *gone = given_up(planner, name);
+    const struct table_row *row = gone ? NULL : member_named(planner, name);
+
+    if (gone)
+        repeat_removal(planner, gone);
+    if (!row)
+        return;
+    if (!planner->command->lost && running(planner, row->member.id)) {
+        if (!row->goal.leaving)
+            want(planner, (struct change){.kind = CHANGE_DRAIN,
+                                          .id = row->member.id,
+                                          .forced = weight_now(planner, row) == 0});
+        return;
+    }
+    if (!planner->command->lost && !(row->goal.joining && weight_now(planner, row) == 0))
+        refuse(planner,
+               "%s is away, so it cannot hand over its data: start it, or use --lost if it will "
+               "not return",
+               name);
+    check_switched_off(planner, &row->member);
+    want(planner, (struct change){.kind = CHANGE_REMOVE, .id = row->member.id});
+}
+
+static void plan_replace(struct planner *planner, const char *old_name, const char *new_name)
+{
+    const struct layout_member *gone = given_up(planner, old_name);
+    const struct table_row *row, *namesake = row_named(planner, new_name);
+    struct change change = {.kind = CHANGE_REPLACE};
+    const struct plan_node *node;
+
+    if (gone && namesake && namesake->member.place == gone->place) {
+        repeat_removal(planner, gone);
+        return;
+    }
+    row = member_named(planner, old_name);
+    if (namesake && namesake != row)
+        refuse(planner, "%s is a member already: use `shoal remove --lost %s`", new_name, old_name);
+    node = newcomer_named(planner, new_name);
+    if (!row || !node)
+        return;
+    check_switched_off(planner, &row->member);
+    change.id = row->member.id;
+    change.value = node->id;
+    (void)snprintf(change.name, sizeof(change.name), "%s", new_name);
+    want(planner, change);
+}
+
+static void want_weight(struct planner *planner, const struct table_row *row, uint32_t weight)
+{
+    if (row && (row->goal.weight != weight || row->goal.leaving))
+        want(planner, (struct change){.kind = CHANGE_WEIGHT,
+                                      .id = row->member.id,
+                                      .weight = weight,
+                                      .forced = weight_now(planner, row) == 0});
+}
+
+static void want_zone(struct planner *planner, const struct table_row *row, const char *zone)
+{
+    struct change change = {.kind = CHANGE_ZONE};
+
+    if (!row || strcmp(row->goal.zone, zone) == 0)
+        return;
+    change.id = row->member.id;
+    (void)snprintf(change.zone, sizeof(change.zone), "%s", zone);
+    want(planner, change);
+}
+
+/* Asks for the owners that reads ask now. If the change completes meanwhile, the data moves back.
+ */
+static void plan_cancel(struct planner *planner)
+{
+    const struct loss loss = loss_of(planner->input->epoch, planner->input->wanted);
+    bool lost = loss.staying < loss.members;
+
+    for (unsigned i = 0; i < planner->table->count; i++) {
+        const struct table_row *row = &planner->table->rows[i];
+        uint32_t weight = weight_now(planner, row);
+
+        lost |= row->member.removed;
+        if (row->member.removed || (row->goal.leaving && weight == 0))
+            continue;
+        if (row->goal.joining && weight == 0) {
+            plan_remove(planner, row->member.name);
+            continue;
+        }
+        want_weight(planner, row, weight);
+        want_zone(planner, row, planner->now == TABLE_TO ? row->to_zone : row->member.zone);
+    }
+    if (planner->plan->changes.count > 0)
+        return;
+    if (lost)
+        refuse(planner,
+               "a member that was given up cannot return: add it again with an empty data_dir");
+    if (planner->now == TABLE_TO)
+        refuse(planner,
+               "it is too late: reads ask the new owners already; ask for the opposite change");
+    refuse(planner, "no change can be cancelled: none is wanted or copying");
+}
+
+static void plan_target(struct planner *planner, const struct plan_target *target)
+{
+    enum plan_verb verb = planner->command->verb;
+
+    for (const struct plan_target *other = planner->command->targets; other < target; other++)
+        if (strcmp(other->name, target->name) == 0)
+            refuse(planner, "%s is named twice", target->name);
+    if (verb == PLAN_ADD)
+        plan_add(planner, target->name);
+    else if (verb == PLAN_REMOVE)
+        plan_remove(planner, target->name);
+    else if (verb == PLAN_WEIGHT)
+        want_weight(planner, member_named(planner, target->name), target->weight);
+    else
+        want_zone(planner, member_named(planner, target->name), target->zone);
+}
+
+static void translate(struct planner *planner)
+{
+    const struct plan_command *command = planner->command;
+    uint64_t wall_ms = planner->input->wall_ms;
+    bool held = planner->table->held_until_ms > wall_ms;
+
+    if (command->verb == PLAN_HOLD) {
+        if (held || command->hold_ms)
+            want(planner,
+                 (struct change){.kind = CHANGE_HOLD,
+                                 .value = command->hold_ms ? wall_ms + command->hold_ms : 0});
+    } else if (held) {
+        refuse(planner, "the epoch is held for a backup: end the hold with `shoal hold 0`");
+    } else if (command->verb == PLAN_CANCEL) {
+        plan_cancel(planner);
+    } else if (command->verb == PLAN_REPLACE) {
+        assert(command->count == 2);
+        plan_replace(planner, command->targets[0].name, command->targets[1].name);
+    } else {
+        for (unsigned i = 0; i < command->count; i++)
+            plan_target(planner, &command->targets[i]);
+    }
+}
+
+/* --- safety ---------------------------------------------------------------------------------- */
+
+static void check_versions(struct planner *planner, const struct changes *all)
+{
+    for (unsigned i = 0; i < planner->input->node_count; i++) {
+        const struct plan_node *node = &planner->input->nodes[i];
+
+        if (node->old_version && epoch_has_member(planner->input->epoch, node->id) &&
+            !changes_remove(all, node->id))
+            refuse(planner, "%s runs a version that cannot change members: upgrade it first",
+                   node->name);
+    }
+}
+
+/* As asked: table_new would skip the changes that leave too few. */
+static unsigned owners_after(const struct planner *planner)
+{
+    const struct changes *changes = &planner->plan->changes;
+    unsigned count = table_owner_count(planner->table);
+
+    for (unsigned i = 0; i < changes->count; i++) {
+        const struct change *change = &changes->at[i];
+        int row = table_find(planner->table, change->id);
+
+        if (change->kind == CHANGE_ZONE || change->kind == CHANGE_REPLACE)
+            continue;
+        count += change->weight > 0;
+        count -= row >= 0 && planner->table->rows[row].goal.weight > 0;
+    }
+    return count;
+}
+
+static void check_safety(struct planner *planner, const struct changes *all)
+{
+    const struct plan_input *input = planner->input;
+    const struct loss loss = loss_of(input->epoch, all);
+    unsigned owners = owners_after(planner), copies = epoch_read_layout(input->epoch)->owner_count;
+    bool removes = loss.staying < loss_of(input->epoch, input->wanted).staying;
+    char *risk = planner->plan->risk;
+
+    if (owners == 0 || loss.staying == 0)
+        refuse(planner, "no member would be left to own data");
+    if (all->count > WANTED_MAX && !removes)
+        refuse(planner, "%u changes wait already: `shoal status` shows for whom",
+               input->wanted->count);
+    if (owners < copies && owners < table_owner_count(planner->table))
+        (void)snprintf(risk, PLAN_TEXT_SIZE,
+                       "each key would have only %u of its %u copies; add a node first", owners,
+                       copies);
+    if (loss_is_unsafe(&loss) &&
+        (removes || loss.forced > loss_of(input->epoch, input->wanted).forced)) {
+        (void)snprintf(risk, PLAN_TEXT_SIZE,
+                       "%u of %u members stay%s; %u partitions may lose acknowledged writes, %u of "
+                       "them all their data",
+                       loss.staying, loss.members,
+                       2 * loss.staying > loss.members
+                           ? ""
+                           : ", so the others could go on as a second cluster",
+                       loss.weakened, loss.emptied);
+    }
+    if (risk[0] && !planner->command->force)
+        refuse(planner, "%.220s (--force accepts this)", risk);
+}
+
+/* --- what moves ------------------------------------------------------------------------------ */
+
+static void count_moves(struct plan *plan, const struct epoch *epoch)
+{
+    const struct layout *from = plan->from, *to = plan->to;
+    bool is_new[LAYOUT_MEMBERS_MAX] = {
+        0}; /* a replacement owns partitions that it does not have yet */
+
+    for (unsigned i = 0; i < to->member_count; i++)
+        is_new[i] = to->members[i].rev > epoch->number;
+    for (unsigned p = 0; p < to->parameters.partitions; p++) {
+        unsigned before = plan->copies;
+
+        for (unsigned k = 0; k < from->owner_count; k++) {
+            unsigned owner = from->owners[(size_t)p * from->owner_count + k];
+
+            plan->loads[owner].before += !is_new[owner];
+        }
+        for (unsigned k = 0; k < to->owner_count; k++) {
+            unsigned owner = to->owners[(size_t)p * to->owner_count + k];
+            bool fetches = is_new[owner] || !layout_owns(from, p, owner);
+
+            plan->loads[owner].after++;
+            plan->loads[owner].fetches += fetches;
+            plan->copies += fetches;
+        }
+        plan->partitions += plan->copies > before;
+    }
+}
+
+static void sum_loads(struct plan *plan)
+{
+    const struct layout *to = plan->to;
+    uint64_t weights = 0, copies = (uint64_t)to->parameters.partitions * to->owner_count;
+
+    for (unsigned i = 0; i < to->member_count; i++)
+        weights += to->members[i].weight;
+    for (unsigned i = 0; i < to->member_count; i++) {
+        const struct plan_load *load = &plan->loads[i];
+        uint64_t percent = 100 * weights * load->after / (copies * MAX(to->members[i].weight, 1U));
+
+        plan->copies_min += load->after - MIN(load->after, load->before);
+        plan->balance_percent =
+            MAX(plan->balance_percent, (unsigned)MIN(percent, (uint64_t)UINT32_MAX));
+    }
+    assert(plan->copies_min <= plan->copies);
+}
+
+static void make(struct planner *planner)
+{
+    const struct epoch *epoch = planner->input->epoch;
+    const struct layouts_known known = {{epoch->from, epoch->to}};
+    CLEANUP(changes_fini) struct changes all = {0};
+    CLEANUP(mem_freep) struct table *table = NULL;
+    struct plan *plan = planner->plan;
+
+    *plan = (struct plan){0};
+    translate(planner);
+    changes_join(&all, planner->input->wanted);
+    changes_join(&all, &plan->changes);
+    check_versions(planner, &all);
+    check_safety(planner, &all);
+    if (plan->refusal[0])
+        return;
+    table = table_new(epoch, &all);
+    plan->from = table_layout(table, planner->now, known, epoch->to->version + 1);
+    plan->to = table_layout(table, TABLE_GOAL, known, epoch->to->version + 2);
+    count_moves(plan, epoch);
+    sum_loads(plan);
+}
+
+void plan_init(struct plan *plan, const struct plan_input *input,
+               const struct plan_command *command)
+{
+    CLEANUP(mem_freep) struct table *table = table_new(input->epoch, input->wanted);
+    struct planner planner = {plan, input, command, table,
+                              input->epoch->stage == EPOCH_SWITCHING ? TABLE_TO : TABLE_FROM};
+
+    assert(command->count <= LAYOUT_MEMBERS_MAX);
+    make(&planner);
+}
+
+void plan_fini(struct plan *plan)
+{
+    changes_fini(&plan->changes);
+    layout_free(plan->from);
+    layout_free(plan->to);
+}

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The planner turns an operator's command into changes, and works out what they move. It refuses
+ * unsafe commands with a reason. A plan covers all that is still to be done: the command, the
+ * changes that are wanted already, and the change under way. */
+#pragma once
+
+#include "ring/loss.h"
+
+enum { PLAN_TEXT_SIZE = 256 };
+
+enum plan_verb {
+    PLAN_ADD,
+    PLAN_REMOVE,
+    PLAN_REPLACE,
+    PLAN_WEIGHT,
+    PLAN_ZONE,
+    PLAN_CANCEL,
+    PLAN_HOLD
+};
+
+struct plan_command {
+    enum plan_verb verb;
+    bool force, lost;
+    uint64_t hold_ms; /* HOLD: for how long; 0 ends a hold */
+    unsigned count;   /* REPLACE: 2, the old and the new node */
+    struct plan_target {
+        char name[NODE_NAME_SIZE_MAX + 1];
+        char zone[ZONE_SIZE_MAX + 1]; /* ZONE */
+        uint32_t weight;              /* WEIGHT */
+    } targets[LAYOUT_MEMBERS_MAX];
+};
+
+/* A running node, member or not. */
+struct plan_node {
+    uint64_t id;
+    const char *name, *zone;
+    uint32_t weight;
+    bool old_version; /* it knows no epochs */
+    bool used;        /* its data directory belongs to a cluster */
+    bool differs;     /* in `partitions` or `n_max` */
+};
+
+struct plan_input {
+    const struct epoch *epoch;
+    const struct changes *wanted;
+    uint64_t self, wall_ms;
+    const struct plan_node *nodes;
+    unsigned node_count;
+};
+
+struct plan {
+    char refusal[PLAN_TEXT_SIZE]; /* not "": nothing else is valid */
+    char risk[PLAN_TEXT_SIZE];    /* what `force` accepts; "": the plan is safe */
+    struct changes changes;       /* empty: everything is as asked already */
+    struct layout *from, *to;     /* the owners now and in the end, with the same indexes */
+    unsigned partitions;          /* that get a new owner */
+    unsigned copies;              /* of partitions, that new owners fetch */
+    unsigned copies_min;          /* the fewest that give each member as many partitions */
+    unsigned balance_percent;     /* partitions of the fullest member; 100 is its share by weight */
+    struct plan_load {
+        unsigned before, after, fetches;
+    } loads[LAYOUT_MEMBERS_MAX];
+};
+
+/* The caller ends the result with plan_fini. */
+void plan_init(struct plan *plan, const struct plan_input *input,
+               const struct plan_command *command);
+void plan_fini(struct plan *plan);

@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The planner, and the epochs that its changes lead to. */
+#include "proto/memory.h"
+#include "proto/prng.h"
+#include "ring/plan.h"
+#include "tests/unit/ring/epoch_fixture.h"
+
+enum { NODES = 12, FORCE = 1, LOST = 2 };
+
+struct fixture {
+    struct epoch *epoch;
+    struct changes wanted;
+    struct plan plan;
+    unsigned dead, old_version; /* bits */
+    uint32_t weight;
+};
+
+static void fixture_fini(struct fixture *f)
+{
+    epoch_free(f->epoch);
+    changes_fini(&f->wanted);
+    plan_fini(&f->plan);
+}
+
+#define FIXTURE(members)                                                                           \
+    CLEANUP(fixture_fini) struct fixture f = {.epoch = first_epoch(members, 64, 0)}
+
+/* Each letter of `names` is a node. Returns the refusal. */
+static const char *ask(struct fixture *f, enum plan_verb verb, const char *names, unsigned options)
+{
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+    struct plan_node nodes[NODES];
+    struct plan_input input = {
+        .epoch = f->epoch, .wanted = &f->wanted, .self = A + 1, .nodes = nodes};
+    char texts[NODES][2] = {0};
+
+    for (unsigned i = 0; i < NODES; i++) {
+        texts[i][0] = (char)('a' + i);
+        if (!(f->dead >> i & 1))
+            nodes[input.node_count++] = (struct plan_node){.id = i + 1,
+                                                           .name = texts[i],
+                                                           .zone = "",
+                                                           .weight = WEIGHT,
+                                                           .old_version = f->old_version >> i & 1};
+    }
+    command->verb = verb;
+    command->force = options & FORCE;
+    command->lost = options & LOST;
+    for (; *names; names++)
+        command->targets[command->count++] =
+            (struct plan_target){.name = {*names}, .weight = f->weight};
+    plan_fini(&f->plan);
+    plan_init(&f->plan, &input, command);
+    if (!f->plan.refusal[0])
+        changes_join(&f->wanted, &f->plan.changes);
+    return f->plan.refusal;
+}
+
+#define assert_accepted(refusal) assert_string_equal(refusal, "")
+#define assert_says(text, part)  assert_non_null(strstr(text, part))
+
+/* Each epoch goes through its bytes, and is decoded without help. */
+static enum epoch_stage next(struct fixture *f)
+{
+    CLEANUP(epoch_freep) struct epoch *before = f->epoch;
+    CLEANUP(epoch_freep) struct epoch *made = epoch_next(before, &f->wanted);
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    CLEANUP(buffer_fini) struct buffer again = {0};
+
+    epoch_encode(made, &bytes);
+    assert_int_equal(epoch_decode(buffer_bytes(&bytes), NULL, &f->epoch), 0);
+    epoch_encode(f->epoch, &again);
+    assert_true(bytes_equal(buffer_bytes(&bytes), buffer_bytes(&again)));
+    assert_true(epoch_read_layout(made) == epoch_read_layout(before) ||
+                epoch_read_layout(made)->version > epoch_read_layout(before)->version);
+    changes_fini(&f->wanted);
+    return made->stage;
+}
+
+static void assert_same_places(const struct layout *a, const struct layout *b)
+{
+    assert_int_equal(a->owner_count, b->owner_count);
+    for (size_t i = 0; i < (size_t)a->parameters.partitions * a->owner_count; i++) {
+        int owner = -1;
+
+        for (unsigned k = 0; k < b->member_count; k++)
+            owner = b->members[k].place == a->members[a->owners[i]].place ? (int)k : owner;
+        assert_true(layout_owns(b, (unsigned)(i / a->owner_count), (unsigned)owner));
+    }
+}
+
+static void test_stable_epochs_share_their_layout_and_cut_bytes_are_refused(void **state)
+{
+    FIXTURE(4);
+    CLEANUP(epoch_freep) struct epoch *second = epoch_next(f.epoch, &f.wanted);
+    CLEANUP(epoch_freep) struct epoch *decoded = NULL;
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+
+    (void)state;
+    epoch_encode(second, &bytes);
+    for (size_t size = 0; size < bytes.size; size++)
+        assert_int_equal(epoch_decode(bytes_of(bytes.data, size), f.epoch, &decoded),
+                         EPOCH_E_MALFORMED);
+    assert_int_equal(epoch_decode(buffer_bytes(&bytes), f.epoch, &decoded), 0);
+    assert_ptr_equal(second->from, f.epoch->from);
+    assert_ptr_equal(decoded->to, f.epoch->from);
+    assert_int_equal(decoded->cluster, f.epoch->from->digest);
+}
+
+static void test_a_change_joins_a_copy_but_waits_for_a_switch(void **state)
+{
+    FIXTURE(3);
+
+    (void)state;
+    assert_accepted(ask(&f, PLAN_ADD, "d", 0));
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_accepted(ask(&f, PLAN_ADD, "de", 0));
+    assert_int_equal(f.wanted.count, 1);
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_same_places(f.epoch->to, f.plan.to);
+    assert_int_equal(next(&f), EPOCH_SWITCHING);
+    assert_says(ask(&f, PLAN_CANCEL, "", 0), "too late");
+    assert_accepted(ask(&f, PLAN_REMOVE, "b", 0));
+    assert_int_equal(next(&f), EPOCH_STABLE);
+    assert_same_places(f.epoch->from, f.plan.from);
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_same_places(f.epoch->to, f.plan.to);
+    assert_accepted(ask(&f, PLAN_CANCEL, "", 0));
+    assert_int_equal(next(&f), EPOCH_STABLE);
+    assert_false(f.epoch->goals[B].leaving);
+    assert_int_equal(f.epoch->changed, f.epoch->number);
+}
+
+static void test_a_replacement_takes_the_place_in_both_layouts(void **state)
+{
+    FIXTURE(4);
+    CLEANUP(epoch_freep) struct epoch *before = NULL;
+
+    (void)state;
+    assert_accepted(ask(&f, PLAN_ADD, "e", 0));
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    before = epoch_ref(f.epoch);
+    assert_says(ask(&f, PLAN_REPLACE, "bf", 0), "b is running");
+    f.dead = 1 << B;
+    assert_says(ask(&f, PLAN_REPLACE, "bc", 0), "member already");
+    assert_accepted(ask(&f, PLAN_REPLACE, "bf", 0));
+    assert_accepted(ask(&f, PLAN_REPLACE, "bf", 0));
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_same_places(f.epoch->from, before->from);
+    assert_same_places(f.epoch->to, before->to);
+    assert_false(epoch_has_member(f.epoch, B + 1));
+    assert_int_equal(f.epoch->from->members[layout_find(f.epoch->from, F + 1)].store_id, 0);
+}
+
+static void test_unsafe_plans_are_refused_with_their_reason(void **state)
+{
+    FIXTURE(5);
+
+    (void)state;
+    assert_says(ask(&f, PLAN_ADD, "z", 0), "no new node called 'z'");
+    assert_says(ask(&f, PLAN_REMOVE, "z", 0), "no member is called 'z'");
+    assert_says(ask(&f, PLAN_REMOVE, "bb", 0), "twice");
+    assert_says(ask(&f, PLAN_REMOVE, "a", LOST | FORCE), "itself");
+    assert_says(ask(&f, PLAN_REMOVE, "abc", 0), "only 2 of its 3 copies");
+    assert_says(ask(&f, PLAN_WEIGHT, "abcde", FORCE), "no member would be left");
+    f.old_version = 1 << C;
+    assert_says(ask(&f, PLAN_ADD, "f", FORCE), "c runs a version");
+    f.dead = 1 << C | 1 << D | 1 << E;
+    assert_says(ask(&f, PLAN_REMOVE, "cde", LOST), "second cluster");
+    assert_accepted(ask(&f, PLAN_REMOVE, "c", LOST));
+    assert_says(ask(&f, PLAN_CANCEL, "", 0), "cannot return");
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_true(f.epoch->from->members[C].removed && f.epoch->from->members[C].weight > 0);
+    assert_says(ask(&f, PLAN_REMOVE, "d", LOST), "may lose acknowledged writes");
+    assert_accepted(ask(&f, PLAN_REMOVE, "d", LOST | FORCE));
+    assert_says(f.plan.risk, "3 of 4 members stay;");
+}
+
+static void test_half_of_the_members_are_no_majority_even_with_all_data(void **state)
+{
+    FIXTURE(3);
+
+    (void)state;
+    assert_accepted(ask(&f, PLAN_ADD, "def", 0));
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    f.dead = 1 << D | 1 << E | 1 << F;
+    assert_says(ask(&f, PLAN_CANCEL, "", 0), "second cluster; 0 partitions");
+}
+
+static void test_two_drains_at_once_keep_all_copies(void **state)
+{
+    FIXTURE(4);
+
+    (void)state;
+    for (unsigned i = C; i <= D; i++) {
+        const struct change change = change_of(CHANGE_DRAIN, i, i);
+
+        changes_add(&f.wanted, &change);
+    }
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_int_equal(f.epoch->to->owner_count, 3);
+}
+
+/* Whatever is asked, reads move only from `copying` to `switching`. */
+static void test_any_set_of_changes_gives_a_valid_epoch(void **state)
+{
+    CLEANUP(fixture_fini) struct fixture f = {.epoch = first_epoch(4, LAYOUT_PARTITIONS_MIN, 0)};
+    struct prng prng = {1};
+
+    (void)state;
+    for (unsigned i = 0; i < 1000; i++) {
+        CLEANUP(epoch_freep) struct epoch *before = epoch_ref(f.epoch);
+
+        while (prng_below(&prng, 3) > 0) {
+            enum change_kind kind = (enum change_kind)prng_below(&prng, CHANGE_HOLD + 5);
+            unsigned node = (unsigned)prng_below(&prng, NODES);
+            struct change change = change_of(kind == 0 || kind > CHANGE_HOLD ? CHANGE_ADD : kind,
+                                             node, (unsigned)prng_below(&prng, NODES));
+
+            change.forced = i & 1;
+            if (node != A || !(change_removes(&change) || change.kind == CHANGE_LEAVE))
+                changes_add(&f.wanted, &change);
+        }
+        if (next(&f) != EPOCH_SWITCHING)
+            assert_same_places(f.epoch->from, epoch_read_layout(before));
+    }
+}
+
+static void test_a_change_moves_at_most_a_fifth_more_than_it_must(void **state)
+{
+    static const struct {
+        unsigned members;
+        enum plan_verb verb;
+        const char *names;
+    } rows[] = {{3, PLAN_ADD, "def"},   {4, PLAN_ADD, "e"},    {10, PLAN_ADD, "k"},
+                {6, PLAN_REMOVE, "ef"}, {6, PLAN_REMOVE, "f"}, {11, PLAN_REMOVE, "b"},
+                {6, PLAN_WEIGHT, "b"}};
+
+    (void)state;
+    for (unsigned i = 0; i < 5 * ARRAY_SIZE(rows); i++) {
+        unsigned row = i % ARRAY_SIZE(rows);
+        CLEANUP(fixture_fini)
+        struct fixture f = {.epoch = first_epoch(rows[row].members, 1024, i), .weight = 120};
+
+        assert_accepted(ask(&f, rows[row].verb, rows[row].names, 0));
+        assert_in_range(f.plan.copies, 1, f.plan.copies_min * 6 / 5);
+        assert_in_range(f.plan.balance_percent, 100, 103);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_stable_epochs_share_their_layout_and_cut_bytes_are_refused),
+        TEST(test_a_change_joins_a_copy_but_waits_for_a_switch),
+        TEST(test_a_replacement_takes_the_place_in_both_layouts),
+        TEST(test_unsafe_plans_are_refused_with_their_reason),
+        TEST(test_half_of_the_members_are_no_majority_even_with_all_data),
+        TEST(test_two_drains_at_once_keep_all_copies),
+        TEST(test_any_set_of_changes_gives_a_valid_epoch),
+        TEST(test_a_change_moves_at_most_a_fifth_more_than_it_must),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
