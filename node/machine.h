@@ -9,6 +9,11 @@
 #include "node/requests/requests.h"
 #include "ring/progress.h"
 
+struct sync_wait {
+    bool begun;
+    uint64_t write;
+};
+
 struct node {
     struct env env;
     struct cluster cluster;
@@ -25,6 +30,13 @@ struct node {
         unsigned turn; /* who is asked for the layout next */
     } joining;
     struct {
+        struct note told; /* the last NOTE_EPOCH_FACTS */
+        uint64_t serial;  /* of the last NOTE_IGNORE */
+        struct sync_wait ended, copied;
+        struct buffer held;     /* peers' requests that wait until this loop enters their epoch */
+        uint64_t later_told_ms; /* of the last NOTE_LATER_EPOCH */
+    } epochs;
+    struct {
         uint64_t until_ms;
         bool drained, ending, clean;
     } stopping;
@@ -40,8 +52,13 @@ void receive_answer(struct node *node, const struct note *note, struct bytes byt
 void receive_client_garbage(struct node *node, const struct address *from, struct bytes why);
 void receive_reload(struct node *node, const struct event *event); /* KEYS, TOKENS, RELOADED */
 void receive_peer(struct node *node);                              /* all that has arrived */
+void receive_peer_held(struct node *node); /* looks at the requests that wait for their epoch */
 void receive_control(struct node *node, const struct event *event);
 
 void joining_tick(struct node *node);
 void joining_answer(struct node *node, uint64_t link, const struct message *question);
 void joining_learned(struct node *node, struct bytes encoded);
+
+void epochs_enter(struct node *node, struct epoch *epoch); /* takes the reference */
+void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids);
+void epochs_report(struct node *node);

@@ -15,6 +15,7 @@ subdir('status')
 
 node_lib = static_library('node',
   'joining.c',
+  'epochs.c',
   'node.c',
   'receive_client.c',
   'receive_control.c',

@@ -60,6 +60,7 @@ void node_free(struct node *node)
     clients_fini(&node->clients);
     peers_fini(&node->peers);
     cluster_fini(&node->cluster);
+    buffer_fini(&node->epochs.held);
     env_fini(&node->env);
     mem_free(node);
 }
@@ -179,6 +180,8 @@ static void tick(struct node *node)
         background_tick(&node->background, gap_ms);
     }
     joining_tick(node);
+    receive_peer_held(node);
+    epochs_report(node);
     loops_tick(node);
     check_drained(node);
     check_ended(node);

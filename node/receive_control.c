@@ -4,19 +4,24 @@
 #include "node/machine.h"
 #include "node/status/status.h"
 
-#include <inttypes.h>
 #include <stdio.h>
+
+static void take_epoch(struct node *node, struct bytes encoded)
+{
+    struct epoch *epoch;
+
+    if (epoch_decode(encoded, node->cluster.epoch, &epoch) == 0)
+        epochs_enter(node, epoch);
+    else
+        assert(false); /* the control has encoded it */
+}
 
 static void take_layout(struct node *node, struct bytes encoded)
 {
-    if (node->cluster.layout)
-        return;
-    cluster_adopt(&node->cluster, encoded);
-    (void)snprintf(node->env.cluster_id, sizeof(node->env.cluster_id), "%016" PRIx64,
-                   node->cluster.layout->digest);
-    peers_follow_layout(&node->peers);
-    votes_check(&node->replica);
-    node->env.facts_changed = true;
+    CLEANUP(layout_freep) struct layout *layout = NULL;
+
+    if (!node->cluster.epoch && layout_decode(encoded, &layout) == 0)
+        epochs_enter(node, epoch_first(layout));
 }
 
 static void take_state(struct node *node, const struct note *note, struct bytes forming)
@@ -27,6 +32,7 @@ static void take_state(struct node *node, const struct note *note, struct bytes 
         assert(node->cluster.layout);
         node->env.phase = NODE_SERVING;
         replica_start_serving(&node->replica);
+        receive_peer_held(node);
     }
     if (!(note->flags & (NOTE_TWIN | NOTE_OUT)) || node->cluster.is_out)
         return;
@@ -55,6 +61,15 @@ void receive_control(struct node *node, const struct event *event)
     case NOTE_MEMBER:
         peers_member(&node->peers, cluster_update(&node->cluster, &note, bytes));
         peers_follow_layout(&node->peers);
+        break;
+    case NOTE_EPOCH:
+        take_epoch(node, bytes);
+        break;
+    case NOTE_ALL_ANNOUNCED:
+        node->cluster.all_announced |= note.epoch == node->cluster.epoch->number;
+        break;
+    case NOTE_IGNORE:
+        epochs_ignore(node, note.serial, bytes);
         break;
     case NOTE_LAYOUT:
         take_layout(node, bytes);

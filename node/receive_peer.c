@@ -3,7 +3,9 @@
  * Hands each request and reply of a peer to the module that it concerns. */
 #include "node/machine.h"
 
-static void on_request(struct node *node, uint64_t link, const struct message *message)
+enum { HOLD_MS = 500, HELD_BYTES_MAX = 16 << 20, LATER_TELL_MS = 20 };
+
+static void serve(struct node *node, uint64_t link, const struct message *message)
 {
     if (message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ) {
         replica_serve(&node->replica, link, message);
@@ -24,6 +26,69 @@ static void on_request(struct node *node, uint64_t link, const struct message *m
     }
 }
 
+/* The sender may have entered an epoch with other owners before this loop has. True: the request
+ * waits for that epoch. */
+static bool hold(struct node *node, uint64_t link, const struct message *request, uint64_t since_ms)
+{
+    const uint64_t number = cluster_stamp_number(request->epoch);
+    const struct epoch *epoch = node->cluster.epoch;
+    struct buffer *held = &node->epochs.held;
+    struct env *env = &node->env;
+
+    if ((epoch && number <= epoch->number) || link & SIBLING_LINK)
+        return false;
+    if (env->now_ms >= node->epochs.later_told_ms + LATER_TELL_MS) {
+        const struct note note = {
+            .kind = NOTE_LATER_EPOCH, .id = peers_link_node(&node->peers, link), .epoch = number};
+
+        node->epochs.later_told_ms = env->now_ms;
+        note_tell(env->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});
+    }
+    if (cluster_epoch_for(&node->cluster, request) || env->now_ms >= since_ms + HOLD_MS ||
+        held->size > HELD_BYTES_MAX)
+        return false;
+    buffer_clear(&env->scratch);
+    message_encode(request, &env->scratch);
+    buffer_append_u64(held, link);
+    buffer_append_u64(held, since_ms);
+    buffer_append_u32(held, (uint32_t)env->scratch.size);
+    buffer_append(held, env->scratch.data, env->scratch.size);
+    return true;
+}
+
+static void on_request(struct node *node, const struct arrival *arrival, uint64_t since_ms)
+{
+    const struct message *request = arrival->message;
+    struct message foreign;
+
+    if (request->epoch && hold(node, arrival->link, request, since_ms))
+        return;
+    if (!arrival->from_member) { /* each module refuses what is not of this cluster */
+        foreign = *request;
+        foreign.layout = 0;
+        request = &foreign;
+    }
+    serve(node, arrival->link, request);
+}
+
+void receive_peer_held(struct node *node)
+{
+    CLEANUP(buffer_fini) struct buffer held = node->epochs.held;
+    struct reader reader = {.rest = buffer_bytes(&held)};
+
+    node->epochs.held = (struct buffer){0};
+    while (reader.rest.size > 0) {
+        struct message request;
+        struct arrival arrival = {.link = reader_u64(&reader), .message = &request};
+        const uint64_t since_ms = reader_u64(&reader);
+        const uint64_t sender = peers_link_node(&node->peers, arrival.link);
+
+        arrival.from_member = cluster_listens_to(&node->cluster, sender);
+        if (message_decode(reader_bytes(&reader, reader_u32(&reader)), &request) && sender)
+            on_request(node, &arrival, since_ms);
+    }
+}
+
 /* A reply, or the news that none will come. */
 static void on_call_end(struct node *node, const struct arrival *arrival)
 {
@@ -40,6 +105,10 @@ static void on_call_end(struct node *node, const struct arrival *arrival)
         break;
     case CALL_EXCHANGE:
         anti_entropy_answer(&node->background, arrival->peer, reply);
+        break;
+    case CALL_OFFER:
+    case CALL_HANDOVER:
+        handover_reply(&node->background, arrival->call.kind, reply);
         break;
     case CALL_HANDOFF:
         hint_delivery_reply(&node->background, arrival->call.owner, reply);
@@ -65,7 +134,7 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
 
     switch (arrival->kind) {
     case ARRIVAL_REQUEST:
-        on_request(node, arrival->link, arrival->message);
+        on_request(node, arrival, node->env.now_ms);
         break;
     case ARRIVAL_REPLY:
     case ARRIVAL_LOST:

@@ -39,6 +39,7 @@ enum field {
     FIELD_CREDIT = 30,
     FIELD_PAUSE_MS = 31,
     FIELD_PREDECESSOR = 32,
+    FIELD_EPOCH = 33,
     FIELD_END
 };
 
@@ -95,6 +96,7 @@ static const struct field_rule fields[FIELD_END] = {
     [FIELD_CREDIT] = {FIELD_U32, AT(credit), 0, UINT32_MAX},
     [FIELD_PAUSE_MS] = {FIELD_U32, AT(pause_ms), 0, 60000},
     [FIELD_PREDECESSOR] = {FIELD_U64, AT(predecessor), 0, UINT64_MAX},
+    [FIELD_EPOCH] = {FIELD_U64, AT(epoch), 0, UINT64_MAX},
 };
 
 #define F(name) (UINT64_C(1) << FIELD_##name)
@@ -111,18 +113,20 @@ static const struct {
     [MESSAGE_PING] = {F(ID), F(FLAGS)},
     [MESSAGE_PONG] = {F(ID), F(PAYLOAD) | F(CLOCK_MS) | F(WALL_MS)},
     [MESSAGE_APPLY] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY) | F(OBJECT),
-                       F(FLAGS) | F(TARGET) | F(PREDECESSOR) | F(TIMEOUT_MS) | F(REQUEST_ID)},
+                       F(FLAGS) | F(TARGET) | F(PREDECESSOR) | F(TIMEOUT_MS) | F(REQUEST_ID) |
+                           F(EPOCH)},
     [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID),
                          F(FLAGS) | F(LAYOUT) | F(CREDIT) | F(PAUSE_MS)},
     [MESSAGE_READ] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY),
-                      F(FLAGS) | F(TIMEOUT_MS) | F(REQUEST_ID)},
+                      F(FLAGS) | F(TIMEOUT_MS) | F(REQUEST_ID) | F(EPOCH)},
     [MESSAGE_READ_REPLY] = {F(ID) | F(OUTCOME),
                             F(FLAGS) | F(LAYOUT) | F(STORE_ID) | F(OBJECT) | F(DIGEST)},
-    [MESSAGE_FORWARD] = {F(ID) | F(LAYOUT) | F(TIMEOUT_MS) | F(PAYLOAD), F(FLAGS) | F(CLOCK_MS)},
+    [MESSAGE_FORWARD] = {F(ID) | F(LAYOUT) | F(TIMEOUT_MS) | F(PAYLOAD),
+                         F(FLAGS) | F(CLOCK_MS) | F(EPOCH)},
     [MESSAGE_FORWARDED] = {F(ID) | F(OUTCOME), F(FLAGS) | F(LAYOUT) | F(PAYLOAD)},
     [MESSAGE_LAYOUT_GET] = {F(ID), 0},
     [MESSAGE_LAYOUT] = {F(ID), F(LAYOUT) | F(PAYLOAD)},
-    [MESSAGE_EXCHANGE] = {F(ID) | F(LAYOUT) | F(PAYLOAD), 0},
+    [MESSAGE_EXCHANGE] = {F(ID) | F(LAYOUT) | F(PAYLOAD), F(EPOCH)},
     [MESSAGE_EXCHANGED] = {F(ID), F(OUTCOME) | F(FLAGS) | F(TIMEOUT_MS) | F(PAYLOAD)},
 };
 
@@ -228,6 +232,7 @@ static uint64_t fields_set(const struct message *message)
     SET(CREDIT, message->credit != 0);
     SET(PAUSE_MS, message->pause_ms != 0);
     SET(PREDECESSOR, message->predecessor != 0);
+    SET(EPOCH, message->epoch != 0);
 #undef SET
     return set;
 }

@@ -66,7 +66,7 @@ enum message_flag {
 enum message_outcome {
     MESSAGE_DONE = 0,
     MESSAGE_ABSENT, /* READ: this replica has nothing for the key */
-    MESSAGE_STALE,  /* the layout is not the receiver's; `layout` has its digest */
+    MESSAGE_STALE,  /* of another cluster or an old epoch, or from a node that is no member */
     MESSAGE_OVERLOADED,
     MESSAGE_DISK_FULL,
     MESSAGE_DISK_FAILED,
@@ -81,7 +81,8 @@ struct message {
     uint64_t id;         /* pairs answers with requests on one link */
     uint32_t flags;      /* enum message_flag; unknown ones are kept */
     uint32_t outcome;    /* enum message_outcome */
-    uint64_t layout;     /* digest of the sender's layout; 0: none */
+    uint64_t layout;     /* digest of the cluster's first layout; 0: none */
+    uint64_t epoch;      /* requests: in which they began, as a stamp (PROTOCOL.md) */
     uint64_t target;     /* APPLY: node id of the owner the copy is kept for; 0: for you */
     uint32_t timeout_ms; /* remaining (R-deadline); 0: the receiver's default */
     uint64_t clock_ms;   /* HELLO, PONG, a hop: the sender's monotonic clock; 0: not told */

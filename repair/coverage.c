@@ -37,22 +37,65 @@ void coverage_fini(struct coverage *coverage)
     mem_free(coverage->partitions);
 }
 
+static void forget_comparisons(struct coverage *coverage, unsigned partition)
+{
+    coverage->partitions[partition].spoiled = true;
+    memset(row_of(coverage, partition), 0, coverage->layout->owner_count * sizeof(uint64_t));
+}
+
 void coverage_lose(struct coverage *coverage, unsigned partition)
 {
     if (!owns(coverage, partition))
         return;
     set(&coverage->partitions[partition].recovering, &coverage->recovering, true);
-    coverage->partitions[partition].spoiled = true;
-    memset(row_of(coverage, partition), 0, coverage->layout->owner_count * sizeof(uint64_t));
+    forget_comparisons(coverage, partition);
 }
 
 void coverage_away(struct coverage *coverage)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
         set(&coverage->partitions[p].stale, &coverage->stale,
-            coverage->layout->owner_count > 1 && owns(coverage, p));
+            coverage_oldest_ms(coverage, p) != UINT64_MAX);
         coverage->partitions[p].spoiled = true;
     }
+}
+
+static void complete(struct coverage *coverage, struct coverage_partition *partition)
+{
+    set(&partition->recovering, &coverage->recovering, false);
+    set(&partition->uncopied, &coverage->uncopied, false);
+}
+
+void coverage_inherit(struct coverage *coverage, const struct coverage *former)
+{
+    for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
+        const bool alone = coverage_oldest_ms(coverage, p) == UINT64_MAX;
+
+        if (former->partitions[p].recovering)
+            coverage_lose(coverage, p);
+        set(&coverage->partitions[p].stale, &coverage->stale,
+            former->partitions[p].stale && !alone);
+    }
+}
+
+/* Where all other owners were given up, there is nothing to copy. */
+void coverage_expect(struct coverage *coverage, const struct layout *from)
+{
+    for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
+        if (tree_place(from, coverage->self, p) < 0 && coverage_oldest_ms(coverage, p) == 0)
+            set(&coverage->partitions[p].uncopied, &coverage->uncopied, true);
+    }
+    coverage->incoming = coverage->uncopied;
+}
+
+bool coverage_settle(struct coverage *coverage)
+{
+    if (!coverage->unsettled)
+        return false;
+    coverage->unsettled = false;
+    for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++)
+        forget_comparisons(coverage, p);
+    return true;
 }
 
 void coverage_begin(struct coverage *coverage)
@@ -76,18 +119,21 @@ void coverage_end(struct coverage *coverage, struct tree_owner other, struct tre
             continue;
         row_of(coverage, p)[place] = begun_ms;
         set(&partition->stale, &coverage->stale, false);
-        if (partition->recovering && coverage_oldest_ms(coverage, p) > 0)
-            set(&partition->recovering, &coverage->recovering, false);
+        if ((partition->recovering || partition->uncopied) && !coverage->unsettled &&
+            coverage_oldest_ms(coverage, p) > 0)
+            complete(coverage, partition);
     }
 }
 
 uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition)
 {
     const int self = tree_place(coverage->layout, coverage->self, partition);
+    const uint16_t *owners =
+        &coverage->layout->owners[(size_t)partition * coverage->layout->owner_count];
     uint64_t oldest_ms = UINT64_MAX;
 
     for (int place = 0; self >= 0 && place < (int)coverage->layout->owner_count; place++) {
-        if (place != self)
+        if (place != self && owners[place] != TREE_NO_OWNER)
             oldest_ms = MIN(oldest_ms, row_of(coverage, partition)[place]);
     }
     return oldest_ms;

@@ -4,7 +4,10 @@
  *
  *   - A partition that has lost data votes again when it was compared with every other owner since
  *     (R-vote). If it has no other owner it never does.
- *   - After the node was away, a partition is stale until it was compared with one other owner. */
+ *   - After the node was away, a partition is stale until it was compared with one other owner.
+ *   - A new owner has copied a partition when it has compared it with every other owner, old and
+ *     new. Like a vote, that needs comparisons which began after all members announced the epoch.
+ */
 #pragma once
 
 #include "repair/tree.h"
@@ -14,14 +17,21 @@ struct coverage {
     struct tree_owner self;
     uint64_t *compared_ms; /* [partition][place]: when the last comparison began; 0: none counts */
     struct coverage_partition {
-        bool recovering, stale;
+        bool recovering, stale, uncopied;
         bool spoiled; /* the comparison under way does not count for it */
     } * partitions;
-    unsigned owned, recovering, stale; /* partitions */
+    unsigned owned, recovering, stale, incoming, uncopied; /* partitions */
+    bool unsettled;
 };
 
 void coverage_init(struct coverage *coverage, const struct layout *layout, struct tree_owner self);
 void coverage_fini(struct coverage *coverage);
+
+/* The owners have changed. Partitions that were recovering or stale stay so. */
+void coverage_inherit(struct coverage *coverage, const struct coverage *former);
+/* What this loop does not own in `from` must be copied. */
+void coverage_expect(struct coverage *coverage, const struct layout *from);
+bool coverage_settle(struct coverage *coverage); /* false: it was settled already */
 
 void coverage_lose(struct coverage *coverage, unsigned partition); /* nothing if it is not owned */
 void coverage_away(struct coverage *coverage);

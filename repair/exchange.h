@@ -8,7 +8,12 @@
 #include "proto/object.h"
 #include "repair/tree.h"
 
-enum exchange_question { EXCHANGE_ROOT = 1, EXCHANGE_RANGES, EXCHANGE_RECORDS };
+enum exchange_question {
+    EXCHANGE_ROOT = 1,
+    EXCHANGE_RANGES,
+    EXCHANGE_RECORDS,
+    EXCHANGE_OFFER /* offer.h */
+};
 
 enum {
     EXCHANGE_LIST_MAX = 1024, /* items in the list of one range */

@@ -2,6 +2,7 @@
  *
  * The answering side of an exchange. It answers as much of a question as fits into one batch. */
 #include "repair/exchange.h"
+#include "repair/offer.h"
 
 enum {
     FEW_ITEMS = 4,         /* their list is cheaper than another level */
@@ -126,6 +127,8 @@ int exchange_answer(struct tree_view view, struct bytes question, struct exchang
     uint32_t salt;
 
     assert(batch.records > 0 && batch.records <= UINT16_MAX && ret_answer->bytes.size == 0);
+    if (kind == EXCHANGE_OFFER)
+        return offer_answer(&view, reader.rest, &ret_answer->bytes) ? 0 : EXCHANGE_E_MALFORMED;
     view.other.member = reader_u8(&reader);
     view.other.loop = reader_u8(&reader);
     view.other.loops = reader_u8(&reader);

@@ -28,6 +28,7 @@ struct partner {
 enum stage { STAGE_IDLE, STAGE_ROOT, STAGE_ASKED, STAGE_MERGING, STAGE_PAUSED };
 
 struct repair {
+    struct layout owners; /* of both layouts (tree_unite) */
     struct coverage coverage;
     struct exchange exchange;
     struct budget *budget;
@@ -45,9 +46,15 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
 {
     struct repair *repair = mem_alloc(sizeof(*repair));
 
-    coverage_init(&repair->coverage, config->layout, config->self);
+    tree_unite(config->layout, config->next ? config->next : config->layout, &repair->owners);
+    coverage_init(&repair->coverage, &repair->owners, config->self);
+    repair->coverage.unsettled = config->unsettled;
+    if (config->former)
+        coverage_inherit(&repair->coverage, &config->former->coverage);
+    if (config->copying)
+        coverage_expect(&repair->coverage, config->layout);
     repair->exchange.view = (struct tree_view){
-        .source = config->source, .layout = config->layout, .self = config->self};
+        .source = config->source, .layout = &repair->owners, .self = config->self};
     repair->budget = config->budget;
     repair->prng.state = config->seed;
     repair->started_ms = now_ms;
@@ -62,6 +69,7 @@ void repair_free(struct repair *repair)
     coverage_fini(&repair->coverage);
     exchange_fini(&repair->exchange);
     buffer_fini(&repair->question);
+    mem_free(repair->owners.owners);
     mem_free(repair->partners);
     mem_free(repair);
 }
@@ -138,6 +146,11 @@ static void partner_down(struct repair *repair, struct tree_owner owner)
 
 /* --- turns --- */
 
+static bool lacks_data(const struct repair *repair)
+{
+    return repair_any_behind(repair) || repair->coverage.uncopied > 0;
+}
+
 static struct tree_range sixteenth_of(unsigned index)
 {
     return tree_part((struct tree_range){0}, TREE_LEVEL_BITS, index);
@@ -183,7 +196,8 @@ static void begin_turn(struct repair *repair)
     repair->exchange.view.other = partner->owner;
     coverage_begin(&repair->coverage);
     if (partner->differing) {
-        bool exact = partner->exact || repair->coverage.recovering > 0;
+        bool exact =
+            partner->exact || repair->coverage.recovering > 0 || repair->coverage.uncopied > 0;
 
         repair->stage = STAGE_PAUSED;
         repair->sixteenth = (unsigned)__builtin_ctz(partner->differing);
@@ -193,7 +207,7 @@ static void begin_turn(struct repair *repair)
     }
     *partner = (struct partner){.owner = partner->owner, .up = true, .exact = partner->demanded};
     repair->stage = STAGE_ROOT;
-    exchange_ask_root(&repair->exchange.view, !repair_any_behind(repair) && !partner->exact,
+    exchange_ask_root(&repair->exchange.view, !lacks_data(repair) && !partner->exact,
                       &repair->question);
 }
 
@@ -301,6 +315,10 @@ static void take_event(struct repair *repair, const struct repair_event *event,
         coverage_away(&repair->coverage);
         hurry_all(repair);
         break;
+    case REPAIR_SETTLED:
+        if (coverage_settle(&repair->coverage))
+            hurry_all(repair);
+        break;
     case REPAIR_DEMAND:
         repair->demanded_ms = repair->now_ms;
         for (unsigned i = 0; i < repair->partner_count; i++)
@@ -354,8 +372,8 @@ int repair_answer(const struct repair *repair, struct bytes question,
     bool busy = repair->stage != STAGE_IDLE || repair->wake_ms <= repair->resume_ms ||
                 repair->partner_count == 0;
 
-    return exchange_answer(repair->exchange.view, question, batch,
-                           busy && repair_any_behind(repair), ret_answer);
+    return exchange_answer(repair->exchange.view, question, batch, busy && lacks_data(repair),
+                           ret_answer);
 }
 
 bool repair_votes(const struct repair *repair, unsigned partition)
@@ -366,6 +384,19 @@ bool repair_votes(const struct repair *repair, unsigned partition)
 bool repair_all_vote(const struct repair *repair)
 {
     return repair->coverage.recovering == 0;
+}
+
+/* A partition that has no other owner never votes again, and must not stop the change. */
+bool repair_copied(const struct repair *repair)
+{
+    const struct coverage *coverage = &repair->coverage;
+
+    if (coverage->unsettled || coverage->uncopied > 0)
+        return false;
+    for (unsigned p = 0; coverage->recovering > 0 && p < repair->owners.parameters.partitions; p++)
+        if (!repair_votes(repair, p) && coverage_oldest_ms(coverage, p) != UINT64_MAX)
+            return false;
+    return true;
 }
 
 bool repair_behind(const struct repair *repair, unsigned partition)
@@ -383,6 +414,8 @@ void repair_status(const struct repair *repair, struct repair_status *ret_status
     const struct coverage *coverage = &repair->coverage;
     struct repair_status status = {.partitions = coverage->owned,
                                    .recovering = coverage->recovering,
+                                   .incoming = coverage->incoming,
+                                   .uncopied = coverage->uncopied,
                                    .behind_since_ms = repair->behind_since_ms,
                                    .compared_ms = UINT64_MAX};
 
@@ -393,7 +426,7 @@ void repair_status(const struct repair *repair, struct repair_status *ret_status
         status.demanded += oldest_ms < repair->demanded_ms;
         status.compared_ms = MIN(status.compared_ms, MAX(oldest_ms, repair->started_ms));
     }
-    for (unsigned i = 0; status.behind > 0 && i < repair->partner_count; i++) {
+    for (unsigned i = 0; lacks_data(repair) && i < repair->partner_count; i++) {
         const struct partner *partner = &repair->partners[i];
 
         status.behind_bytes += partner->bytes_more *

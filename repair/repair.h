@@ -14,9 +14,12 @@
 enum { REPAIR_INTERVAL_MS = 4000 }; /* between two passes with one partner */
 
 struct repair_config {
-    const struct layout *layout; /* borrowed, like the source and the budget */
+    const struct layout *layout, *next; /* the old and the new owners; `next` may be NULL */
+    bool copying;                       /* what only `next` gives to this loop must be fetched */
+    bool unsettled;        /* no comparison counts for a vote or a copy before REPAIR_SETTLED */
+    struct repair *former; /* of the epoch before, or NULL: what was behind there stays so */
     struct tree_owner self;
-    struct tree_source source;
+    struct tree_source source; /* borrowed, like the budget */
     struct budget *budget;
     uint64_t seed;
 };
@@ -33,8 +36,9 @@ enum repair_event_kind {
     REPAIR_DOWN,       /* partner */
     REPAIR_LOST,       /* partition: it lacks data that it had */
     REPAIR_LOST_ALL,
-    REPAIR_AWAY,   /* this node may have missed writes */
-    REPAIR_DEMAND, /* an operator wants everything compared now */
+    REPAIR_AWAY,    /* this node may have missed writes */
+    REPAIR_DEMAND,  /* an operator wants everything compared now */
+    REPAIR_SETTLED, /* every member has announced the epoch */
 };
 
 struct repair_event {
@@ -53,13 +57,14 @@ struct repair_effects {
 };
 
 struct repair_status {
-    unsigned partitions;      /* that this loop owns; of these: */
-    unsigned recovering;      /* do not vote */
-    unsigned behind;          /* do not vote, or are stale */
-    unsigned demanded;        /* were not compared with all other owners since the last DEMAND */
-    uint64_t behind_bytes;    /* estimated from the sizes of the partners' trees */
-    uint64_t behind_since_ms; /* 0: nothing is behind */
-    uint64_t compared_ms;     /* the oldest comparison, or the start; UINT64_MAX: none is needed */
+    unsigned partitions;         /* that this loop owns; of these: */
+    unsigned recovering;         /* do not vote */
+    unsigned behind;             /* do not vote, or are stale */
+    unsigned incoming, uncopied; /* are new here in a copying epoch; of those, are not complete */
+    unsigned demanded;           /* were not compared with all other owners since the last DEMAND */
+    uint64_t behind_bytes;       /* estimated from the sizes of the partners' trees */
+    uint64_t behind_since_ms;    /* 0: nothing is behind */
+    uint64_t compared_ms; /* the oldest comparison, or the start; UINT64_MAX: none is needed */
 };
 
 struct repair;
@@ -76,6 +81,8 @@ MUST_CHECK int repair_answer(const struct repair *repair, struct bytes question,
 
 bool repair_votes(const struct repair *repair, unsigned partition);
 bool repair_all_vote(const struct repair *repair);
+/* Whether reads may switch to the new owners as far as this loop is concerned. */
+bool repair_copied(const struct repair *repair);
 /* Whether reads should ask this loop last: for this partition, for some partition. */
 bool repair_behind(const struct repair *repair, unsigned partition);
 bool repair_any_behind(const struct repair *repair);

@@ -1,6 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/tree.h"
 
+#include "proto/memory.h"
+
+void tree_unite(const struct layout *from, const struct layout *to, struct layout *ret_both)
+{
+    const unsigned width = from->owner_count + (to == from ? 0 : to->owner_count);
+
+    assert(from->member_count == to->member_count);
+    *ret_both = (struct layout){.parameters = from->parameters, .owner_count = width};
+    ret_both->owners =
+        mem_resize(NULL, (size_t)from->parameters.partitions * width, sizeof(uint16_t));
+    for (unsigned p = 0; p < from->parameters.partitions; p++) {
+        uint16_t *row = &ret_both->owners[(size_t)p * width];
+        unsigned count = 0;
+
+        for (unsigned i = 0; i < width; i++) {
+            const bool old = i < from->owner_count;
+            const uint16_t member = old ? from->owners[p * from->owner_count + i]
+                                        : to->owners[p * to->owner_count + i - from->owner_count];
+
+            row[i] = TREE_NO_OWNER;
+            if (!from->members[member].removed && (old || !layout_owns(from, p, member)))
+                row[count++] = member;
+        }
+    }
+}
+
 int tree_place(const struct layout *layout, struct tree_owner owner, unsigned partition)
 {
     const uint16_t *owners = &layout->owners[(size_t)partition * layout->owner_count];

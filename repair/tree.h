@@ -92,6 +92,12 @@ static inline uint64_t tree_hash(uint64_t position, struct bytes object)
     return tree_mix(tree_mix(bytes_load64(tail) ^ seed, bytes_load64(tail + 8) ^ hash), odd);
 }
 
+enum { TREE_NO_OWNER = UINT16_MAX };
+
+/* Fills in the parameters and `owners`, which the caller frees: for each partition its owners in
+ * either layout that were not removed, then TREE_NO_OWNER. */
+void tree_unite(const struct layout *from, const struct layout *to, struct layout *ret_both);
+
 /* Its place among the partition's owners; -1: the partition is not this loop's. */
 int tree_place(const struct layout *layout, struct tree_owner owner, unsigned partition);
 bool tree_shared(const struct tree_view *view, unsigned partition);

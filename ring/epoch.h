@@ -62,6 +62,12 @@ uint64_t epoch_encoded_number(struct bytes bytes); /* 0: these bytes are no epoc
 /* The layout that reads ask and clients route by. Its version never falls from epoch to epoch. */
 struct layout *epoch_read_layout(const struct epoch *epoch);
 
+/* In either layout. */
+static inline bool epoch_owns(const struct epoch *epoch, unsigned partition, unsigned member)
+{
+    return layout_owns(epoch->from, partition, member) || layout_owns(epoch->to, partition, member);
+}
+
 /* False for a node that was removed or never added. A removed node stays in the layouts only while
  * it has partitions there; after that it is refused like any other stranger. */
 bool epoch_has_member(const struct epoch *epoch, uint64_t id);

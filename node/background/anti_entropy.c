@@ -15,7 +15,9 @@ enum {
 /* Records that are read for one answer, or merged from one. */
 struct repair_batch {
     struct repair_batch *next;
+    struct epoch *epoch; /* merging: in which the records were asked for */
     struct buffer bytes; /* the answer */
+    bool synced;         /* the answer lets a former owner erase records */
     uint64_t charged;    /* in env->peer_bytes */
     uint64_t link, call; /* reading: of the question */
     unsigned pause_ms, waiting, changed;
@@ -60,25 +62,20 @@ static void batch_free(struct background *background, struct repair_batch *batch
         at = &(*at)->next;
     *at = batch->next;
     background->env->peer_bytes -= batch->charged;
+    epoch_free(batch->epoch);
     buffer_fini(&batch->bytes);
     mem_free(batch);
 }
 
-static bool is_working(const struct background *background)
-{
-    return background->env->phase == NODE_SERVING && !background->replica->disk_failed &&
-           !background->replica->disk_stalled;
-}
-
 /* --- answering --- */
 
-static void reply(struct background *background, uint64_t link, struct message message)
+static void reply(struct background *background, uint64_t link, struct message message, bool synced)
 {
     message.kind = MESSAGE_EXCHANGED;
     message.flags = !background->replica->repair || repair_any_behind(background->replica->repair)
                         ? MESSAGE_BEHIND
                         : 0;
-    peers_send(background->peers, link, &message, replica_after(background->replica, false));
+    peers_send(background->peers, link, &message, replica_after(background->replica, synced));
 }
 
 static void end_answer(struct background *background, struct repair_batch *batch)
@@ -88,7 +85,7 @@ static void end_answer(struct background *background, struct repair_batch *batch
 
     if (!background->replica
              ->disk_failed) /* else the link is closed, and the records may not be written */
-        reply(background, batch->link, message);
+        reply(background, batch->link, message, batch->synced);
     batch_free(background, batch);
 }
 
@@ -109,15 +106,16 @@ static void read_run(void *owner, struct replica_op *op, int outcome,
         end_answer(background, batch);
 }
 
-static void begin_answer(struct background *background, uint64_t link, uint64_t call,
-                         struct exchange_answer *answer)
+static void begin_answer(struct background *background, uint64_t link,
+                         const struct message *question, struct exchange_answer *answer)
 {
     const struct tree_item *items = (const struct tree_item *)answer->reads.data;
     const unsigned count = (unsigned)(answer->reads.size / sizeof(*items));
     struct repair_batch *batch = batch_new(background, count, answer->work.bytes);
 
     batch->link = link;
-    batch->call = call;
+    batch->call = question->id;
+    batch->synced = question->payload.data[0] == EXCHANGE_OFFER;
     batch->pause_ms = budget_spend(&background->env->budget, background->env->now_ms,
                                    answer->work.records, answer->work.bytes);
     buffer_reserve(&batch->bytes, answer->bytes.size + answer->work.bytes);
@@ -138,13 +136,14 @@ void anti_entropy_question(struct background *background, uint64_t link,
 {
     struct exchange_answer answer = {0};
 
-    if (background->replica->repair && is_working(background) &&
-        message->layout == background->cluster->layout->digest &&
+    if (background->replica->repair && background_works(background) &&
+        cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
         background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2 &&
         repair_answer(background->replica->repair, message->payload, &answer) == 0)
-        begin_answer(background, link, message->id, &answer);
+        begin_answer(background, link, message, &answer);
     else
-        reply(background, link, (struct message){.id = message->id, .outcome = MESSAGE_NOT_READY});
+        reply(background, link, (struct message){.id = message->id, .outcome = MESSAGE_NOT_READY},
+              false);
     buffer_fini(&answer.bytes);
     buffer_fini(&answer.reads);
 }
@@ -162,9 +161,9 @@ static bool all_owners_answer(const struct background *background, const struct 
 {
     struct place place;
 
-    cluster_place(background->cluster, key->bucket, key->key, &place);
-    for (unsigned i = 0; i < place.list.owner_count; i++)
-        if ((int)i != place.self &&
+    cluster_place(background->cluster, background->cluster->epoch, key->bucket, key->key, &place);
+    for (unsigned i = 0; i < place.writers; i++)
+        if ((int)i != place.self && !place_member(&place, i)->removed &&
             !anti_entropy_reaches(background, place.list.member[i], key->partition))
             return false;
     return true;
@@ -184,6 +183,12 @@ static int replace_damaged(struct background *background, struct replica_merge *
     return replica_merge(background->replica, merge, NULL);
 }
 
+/* The owners have changed, and the machine that asked for these records is gone. */
+static bool is_outdated(const struct background *background, const struct repair_batch *batch)
+{
+    return batch->epoch->changed != background->cluster->epoch->changed;
+}
+
 static void not_merged(struct background *background, unsigned partition)
 {
     votes_note(background->replica,
@@ -193,10 +198,12 @@ static void not_merged(struct background *background, unsigned partition)
 static void end_merge(struct background *background, struct repair_batch *batch)
 {
     const unsigned changed = batch->changed;
+    const bool outdated = is_outdated(background, batch);
 
     background->env->counters.repair_records += changed;
     batch_free(background, batch);
-    step(background, (struct repair_event){.kind = REPAIR_MERGED, .changed = changed});
+    if (!outdated)
+        step(background, (struct repair_event){.kind = REPAIR_MERGED, .changed = changed});
 }
 
 static void merge_run(void *owner, struct replica_op *op, int outcome,
@@ -206,7 +213,9 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
     struct repair_op *own = CONTAINER_OF(op, struct repair_op, op);
     struct replica_merge merge = {.key = &op->key, .object = own->object};
 
-    if (!is_working(background))
+    if (is_outdated(background, own->batch))
+        outcome = 0;
+    else if (!background_works(background))
         outcome = STORE_E_FAILED;
     else if (outcome == STORE_E_ABSENT &&
              store_floor(background->replica->store) >= STORE_FLOOR_REPLICA)
@@ -237,24 +246,25 @@ static bool begin_merge(struct background *background, struct bytes records)
     while (exchange_record_next(&reader, &record))
         count++;
     batch = batch_new(background, count, records.size);
+    batch->epoch = epoch_ref(background->exchange_epoch);
     buffer_append(&batch->bytes, records.data, records.size);
     reader = (struct reader){.rest = buffer_bytes(&batch->bytes)};
     while (exchange_record_next(&reader, &record)) {
-        struct store_key key = {
-            .position = record.position, .bucket = record.bucket, .key = record.key};
+        struct place place = {.partition =
+                                  layout_partition(background->cluster->layout, record.position),
+                              .self = -1};
 
         if (record.object.size > 0)
-            key.position = ring_position(background->cluster->layout->parameters.ring_seed,
-                                         key.bucket, key.key);
-        key.partition = layout_partition(background->cluster->layout, key.position);
-        if (record.object.size == 0 ||
-            tree_place(background->cluster->layout, replica_tree_owner(background->replica),
-                       key.partition) < 0) {
-            not_merged(background, key.partition);
+            cluster_place(background->cluster, background->cluster->epoch, record.bucket,
+                          record.key, &place);
+        if (!place_is_own(&place) || sibling_for(background->peers, place.partition)) {
+            not_merged(background, place.partition);
             continue;
         }
         batch_add(background, batch,
-                  (struct replica_op){.key = key, .exclusive = true, .run = merge_run},
+                  (struct replica_op){.key = replica_key(&place, record.bucket, record.key),
+                                      .exclusive = true,
+                                      .run = merge_run},
                   record.object);
     }
     if (batch->waiting > 0)
@@ -276,14 +286,15 @@ static uint64_t link_of(const struct peer *peer)
 static bool ask(struct background *background, struct tree_owner partner, struct bytes question)
 {
     struct peer *peer = background->peers->by_member[partner.member].at[partner.loop];
-    struct message message = {.kind = MESSAGE_EXCHANGE,
-                              .layout = background->cluster->layout->digest,
-                              .payload = question};
+    struct message message = {.kind = MESSAGE_EXCHANGE, .payload = question};
 
     assert(!background->exchange_call);
-    if (!is_working(background) || !link_of(peer) || peer->loops != partner.loops)
+    if (!background_works(background) || !link_of(peer) || peer->loops != partner.loops)
         return false;
     background->env->counters.repair_tree_bytes += question.size;
+    cluster_stamp(background->cluster->epoch, &message);
+    epoch_free(background->exchange_epoch);
+    background->exchange_epoch = epoch_ref(background->cluster->epoch);
     background->exchange_call =
         peers_call(background->peers, peer, (struct call_for){CALL_EXCHANGE, peer, 0}, &message,
                    (struct after){0});
@@ -304,6 +315,8 @@ static void step(struct background *background, struct repair_event event)
         else if (effects.question.size > 0 && !ask(background, effects.partner, effects.question))
             event.kind = REPAIR_NO_ANSWER;
     }
+    if (!background->exchange_call)
+        epoch_free(TAKE(background->exchange_epoch));
 }
 
 void anti_entropy_answer(struct background *background, struct peer *peer,
@@ -347,12 +360,14 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
 {
     const struct call *call = background->exchange_call;
 
-    if (!is_working(background) || background->cluster->self_member < 0)
+    if (!background_works(background) || background->cluster->self_member < 0)
         return;
     if (!background->replica->repair)
         votes_start(background->replica);
     else if (gap_ms >= AWAY_MS)
         votes_note(background->replica, (struct repair_event){.kind = REPAIR_AWAY});
+    if (cluster_settled(background->cluster))
+        votes_note(background->replica, (struct repair_event){.kind = REPAIR_SETTLED});
     for (unsigned member = 0; member < background->cluster->layout->member_count; member++) {
         for (unsigned loop = 0; loop < LOOPS_MAX; loop++)
             follow_partner(
@@ -368,9 +383,18 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
     votes_tick(background->replica);
 }
 
+void anti_entropy_restart(struct background *background)
+{
+    if (background->exchange_call)
+        call_abandon(TAKE(background->exchange_call));
+    epoch_free(TAKE(background->exchange_epoch));
+    if (background->replica->repair)
+        votes_start(background->replica);
+}
+
 uint64_t anti_entropy_wake_ms(const struct background *background)
 {
-    return background->replica->repair && is_working(background)
+    return background->replica->repair && background_works(background)
                ? repair_wake_ms(background->replica->repair)
                : UINT64_MAX;
 }
@@ -383,6 +407,7 @@ void anti_entropy_wake(struct background *background)
 
 void anti_entropy_fini(struct background *background)
 {
+    epoch_free(background->exchange_epoch);
     while (background->batches)
         batch_free(background, background->batches);
 }

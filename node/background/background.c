@@ -38,6 +38,7 @@ void background_tick(struct background *background, uint64_t gap_ms)
     budget_tick(&background->env->budget, background->env->now_ms,
                 counters->gets + counters->puts + counters->deletes +
                     background->replica->peer_requests);
+    hint_redirect_tick(background);
     hint_delivery_tick(background);
     anti_entropy_tick(background, gap_ms);
     scrub(background);
@@ -46,20 +47,36 @@ void background_tick(struct background *background, uint64_t gap_ms)
 
 uint64_t background_wake_ms(const struct background *background)
 {
-    return MIN(anti_entropy_wake_ms(background), hint_delivery_wake_ms(background));
+    return MIN(anti_entropy_wake_ms(background),
+               MIN(hint_delivery_wake_ms(background), handover_wake_ms(background)));
 }
 
 void background_wake(struct background *background)
 {
     anti_entropy_wake(background);
+    handover_wake(background);
     if (background->env->now_ms >= hint_delivery_wake_ms(background))
         hint_delivery_wake(background);
+}
+
+void background_enter_epoch(struct background *background)
+{
+    const struct epoch *epoch = background->cluster->epoch;
+
+    if (epoch->changed != epoch->number)
+        return;
+    memset(background->partners, 0, LAYOUT_MEMBERS_MAX * sizeof(*background->partners));
+    background->survey.outdated = true;
+    anti_entropy_restart(background);
+    handover_restart(background);
 }
 
 void background_fini(struct background *background)
 {
     anti_entropy_fini(background);
     hint_delivery_fini(background);
+    handover_fini(background);
+    map_free_values(&background->redirects);
     survey_fini(background);
     mem_free(background->partners);
 }

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Work that no client waits for: delivering hints, comparing with other owners, scrubbing the log
- * and surveying the copies. The pure machines in repair/ decide what to do and how fast. This
- * module owns the reads and calls that carry it out. node/node.c and receive_peer.c call it. */
+ * Work that no client waits for: delivering hints, comparing with other owners, handing over former
+ * partitions, scrubbing the log and surveying the copies. The pure machines in repair/ decide what
+ * to do and how fast. This module owns the reads and calls that carry it out. node/node.c and
+ * receive_peer.c call it. */
 #pragma once
 
 #include "node/replica/replica.h"
@@ -34,6 +35,14 @@ struct partner {
     struct survey_demand demand;
 };
 
+struct handover {
+    struct handover_batch *batch; /* NULL: none is under way */
+    uint64_t position;            /* where the next one begins */
+    uint64_t wake_ms;
+    bool sending; /* the first pass is over */
+    bool done;    /* the store has nothing of partitions that this loop does not own */
+};
+
 struct background {
     struct env *env;
     const struct cluster *cluster;
@@ -42,10 +51,14 @@ struct background {
     const struct loop_status *loops; /* what the node's other loops said last */
     struct partner *partners;        /* by index in the layout */
     struct call *exchange_call;
+    struct epoch *exchange_epoch; /* in which that call began */
     struct repair_batch *batches;
     struct map handoffs;    /* peer_key: struct handoff */
     uint64_t hints_wake_ms; /* when a batch may be due; 0: none is */
     uint64_t scrub_ms;      /* the scrub pauses until then */
+    struct map redirects;   /* hints that get other targets, by position */
+    uint64_t redirect_cursor;
+    struct handover handover;
     struct survey survey;
 };
 
@@ -54,6 +67,7 @@ void background_init(struct background *background, struct replica *replica,
 void background_tick(struct background *background, uint64_t gap_ms); /* since the last tick */
 uint64_t background_wake_ms(const struct background *background);
 void background_wake(struct background *background);
+void background_enter_epoch(struct background *background);
 void background_fini(struct background *background);
 
 /* Messages of peers. A reply is NULL if its call was lost. */
@@ -63,11 +77,15 @@ void anti_entropy_answer(struct background *background, struct peer *peer,
                          const struct message *message);
 void hint_delivery_reply(struct background *background, struct handoff_item *item,
                          const struct message *message);
+void handover_reply(struct background *background, enum call_kind kind,
+                    const struct message *reply);
 /* The payload for the pong, in env->scratch. */
 struct bytes survey_answer(struct background *background, const struct message *ping);
 void survey_pong(struct background *background, struct peer *peer, const struct message *pong);
 void survey_link_gone(struct background *background, uint64_t link);
 
+uint64_t
+handover_keys(const struct background *background);    /* that are left; visits all partitions */
 void survey_demand_all(struct background *background); /* the method `repair`; needs a layout */
 struct survey_report survey_of_loop(const struct background *background);
 /* Appends two entries to a member's map in `status`. */

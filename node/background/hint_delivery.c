@@ -13,6 +13,7 @@
 struct handoff_item {
     struct replica_op op;
     struct handoff *handoff;
+    struct epoch *epoch; /* in which it was read */
     uint64_t size;       /* of its record: what it counts for in the pace */
     struct hash128 sent; /* digest of the object that was sent */
     uint8_t block[];
@@ -39,6 +40,10 @@ static struct hash128 digest_of(const struct background *background, struct byte
 
 static struct peer *peer_for(const struct background *background, const struct handoff *handoff)
 {
+    if (handoff->target.id == background->env->config.node_id)
+        return &background->peers->siblings[handoff->target.loop];
+    if (cluster_is_stray(background->cluster, handoff->target.id))
+        return NULL;
     return peer_find(background->peers, handoff->target.id, handoff->target.loop);
 }
 
@@ -67,6 +72,7 @@ static void item_end(struct background *background, struct handoff_item *item, b
 
     handoff_done(&handoff->sender, item->size, failed, background->env->now_ms);
     wake_for(background, handoff);
+    epoch_free(item->epoch);
     mem_free(map_remove(&handoff->items, item_key(&item->op.key)));
 }
 
@@ -129,7 +135,6 @@ static void send_run(void *owner, struct replica_op *op, int outcome,
     struct handoff_item *item = CONTAINER_OF(op, struct handoff_item, op);
     struct message message = {.kind = MESSAGE_APPLY,
                               .flags = MESSAGE_HANDOFF | MESSAGE_SYNC,
-                              .layout = background->cluster->layout->digest,
                               .bucket = op->key.bucket,
                               .key = op->key.key,
                               .timeout_ms = CALL_TIMEOUT_MS};
@@ -144,6 +149,7 @@ static void send_run(void *owner, struct replica_op *op, int outcome,
     }
     item->sent = digest_of(background, record->object);
     message.object = record->object;
+    cluster_stamp(item->epoch, &message);
     after.write = background->replica->appended > background->replica->written
                       ? background->replica->appended
                       : 0;
@@ -160,6 +166,7 @@ static void send_item(struct background *background, struct handoff *handoff,
     uint8_t *at = item->block;
 
     item->handoff = handoff;
+    item->epoch = epoch_ref(background->cluster->epoch);
     item->size = record->object.size;
     handoff_sent(&handoff->sender, item->size);
     item->op.key = *key;
@@ -171,10 +178,20 @@ static void send_item(struct background *background, struct handoff *handoff,
     replica_begin(background->replica, &item->op);
 }
 
+static bool still_owns(const struct background *background, const struct peer *peer,
+                       unsigned partition)
+{
+    const struct epoch *epoch = background->cluster->epoch;
+    const int member = layout_find(epoch->from, peer->id);
+
+    return member >= 0 && epoch_owns(epoch, partition, (unsigned)member);
+}
+
 static void send_batch(struct background *background, struct peer *peer)
 {
     struct handoff *handoff = handoff_for(background, peer);
     struct store_record record;
+    unsigned skipped = 0;
     bool more = true;
 
     while (more &&
@@ -182,7 +199,9 @@ static void send_batch(struct background *background, struct peer *peer)
                             background->cluster->layout->member_count, background->env->now_ms)) {
         more = store_hints_next(background->replica->store, &handoff->target, &handoff->cursor,
                                 &record);
-        if (more && !map_get(&handoff->items, item_key(&record.key)))
+        if (more && !still_owns(background, peer, record.key.partition))
+            more = ++skipped < BUDGET_RECORDS_MAX; /* hint_redirect.c will come to it */
+        else if (more && !map_get(&handoff->items, item_key(&record.key)))
             send_item(background, handoff, &record);
     }
     handoff_batch_end(&handoff->sender, &background->env->budget, !more && handoff->cursor == 0,
@@ -203,9 +222,10 @@ void hint_delivery_wake(struct background *background)
     unsigned cursor = 0;
 
     background->hints_wake_ms = 0;
-    if (background->env->phase != NODE_SERVING || background->replica->disk_failed ||
-        background->replica->disk_stalled || store_hints_count(background->replica->store, 0) == 0)
+    if (!background_works(background) || store_hints_count(background->replica->store, 0) == 0)
         return;
+    if (store_hints_count(background->replica->store, background->env->config.node_id) > 0)
+        send_batch(background, &background->peers->siblings[background->env->config.loop]);
     while (map_next(&background->peers->table, &cursor, &entry)) {
         struct peer *peer = entry.value;
 
@@ -263,12 +283,22 @@ void hint_delivery_tick(struct background *background)
     hint_delivery_wake(background);
 }
 
+static void free_items(struct handoff *handoff)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(&handoff->items, &cursor, &entry))
+        epoch_free(((struct handoff_item *)entry.value)->epoch);
+    map_free_values(&handoff->items);
+}
+
 void hint_delivery_fini(struct background *background)
 {
     struct map_entry entry;
     unsigned cursor = 0;
 
     while (map_next(&background->handoffs, &cursor, &entry))
-        map_free_values(&((struct handoff *)entry.value)->items);
+        free_items(entry.value);
     map_free_values(&background->handoffs);
 }

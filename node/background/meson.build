@@ -2,7 +2,9 @@
 background_lib = static_library('background',
   'anti_entropy.c',
   'background.c',
+  'handover.c',
   'hint_delivery.c',
+  'hint_redirect.c',
   'survey.c',
   dependencies: [replica_dep])
 background_dep = declare_dependency(link_with: background_lib, dependencies: [replica_dep])

@@ -5,6 +5,20 @@
 
 #include "node/background/background.h"
 
+static inline bool background_works(const struct background *background)
+{
+    return background->env->phase == NODE_SERVING && !background->replica->disk_failed &&
+           !background->replica->disk_stalled;
+}
+
+void handover_restart(struct background *background);
+uint64_t handover_wake_ms(const struct background *background);
+void handover_wake(struct background *background);
+void handover_fini(struct background *background);
+
+void hint_redirect_tick(struct background *background);
+
+void anti_entropy_restart(struct background *background);
 void anti_entropy_tick(struct background *background, uint64_t gap_ms);
 uint64_t anti_entropy_wake_ms(const struct background *background);
 void anti_entropy_wake(struct background *background);

@@ -12,20 +12,91 @@ void cluster_init(struct cluster *cluster, const struct env *env)
     formation_expect(env->config.expect, env->config.expect_count, &cluster->expect);
 }
 
-void cluster_place(const struct cluster *cluster, struct bytes bucket, struct bytes key,
-                   struct place *ret_place)
+static unsigned list_add(struct preflist *list, uint16_t member)
 {
-    const struct layout *layout = cluster->layout;
+    unsigned at = 0;
 
-    assert(layout);
-    ret_place->layout = layout;
+    while (at < list->count && list->member[at] != member)
+        at++;
+    if (at == list->count && at < PREFLIST_MAX)
+        list->member[list->count++] = member;
+    return at;
+}
+
+static void add_other_layout(struct place *place, const struct layout *other)
+{
+    const struct preflist read = place->list;
+    struct preflist more;
+
+    static_assert(2 * LAYOUT_OWNERS_MAX <= PREFLIST_MAX, "the owners of both layouts fit");
+    layout_preflist(other, place->partition, &more);
+    place->list.count = read.owner_count;
+    for (unsigned i = 0; i < more.owner_count; i++)
+        place->other_owners |= UINT32_C(1) << list_add(&place->list, more.member[i]);
+    if (place->other_owners == (UINT32_C(1) << read.owner_count) - 1)
+        place->other_owners = 0;
+    place->writers = place->list.count;
+    for (unsigned i = read.owner_count; i < read.count; i++)
+        (void)list_add(&place->list, read.member[i]);
+    for (unsigned i = more.owner_count; i < more.count; i++)
+        (void)list_add(&place->list, more.member[i]);
+}
+
+void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                   struct bytes key, struct place *ret_place)
+{
+    const bool present = epoch == cluster->epoch;
+    const struct layout *layout = present ? cluster->layout : epoch_read_layout(epoch);
+    const int self =
+        present ? cluster->self_member : layout_find(layout, cluster->env->config.node_id);
+
+    assert(epoch);
+    ret_place->epoch = epoch;
     ret_place->position = ring_position(layout->parameters.ring_seed, bucket, key);
     ret_place->partition = layout_partition(layout, ret_place->position);
     layout_preflist(layout, ret_place->partition, &ret_place->list);
+    ret_place->writers = ret_place->list.owner_count;
+    ret_place->other_owners = 0;
+    if (epoch->stage != EPOCH_STABLE)
+        add_other_layout(ret_place, layout == epoch->from ? epoch->to : epoch->from);
     ret_place->self = -1;
     for (unsigned i = 0; i < ret_place->list.count && ret_place->self < 0; i++)
-        if (ret_place->list.member[i] == cluster->self_member)
+        if (ret_place->list.member[i] == self)
             ret_place->self = (int)i;
+}
+
+bool place_has_owner(const struct place *place, uint64_t id)
+{
+    for (unsigned i = 0; i < place->writers; i++)
+        if (place_member(place, i)->id == id)
+            return !place_member(place, i)->removed;
+    return false;
+}
+
+/* A neighbouring epoch with the same owners needs no waiting, so requests do not notice the step
+ * from one stable epoch to the next. */
+struct epoch *cluster_epoch_for(const struct cluster *cluster, const struct message *request)
+{
+    const uint64_t number = cluster_stamp_number(request->epoch);
+    struct epoch *epoch = cluster->epoch;
+
+    if (!epoch || request->layout != epoch->cluster)
+        return NULL;
+    if (number == epoch->number || (number == epoch->number + 1 && !(request->epoch & 1)))
+        return epoch;
+    if (number + 1 != epoch->number)
+        return NULL;
+    if (number >= epoch->changed)
+        return epoch;
+    return cluster_settled(cluster) ? NULL : cluster->previous;
+}
+
+bool cluster_listens_to(const struct cluster *cluster, uint64_t id)
+{
+    for (size_t at = 0; at < cluster->ignored.size; at += sizeof(id))
+        if (bytes_load64(cluster->ignored.data + at) == id)
+            return false;
+    return cluster->epoch && epoch_has_member(cluster->epoch, id);
 }
 
 const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_t id)
@@ -80,14 +151,15 @@ void cluster_forget(struct cluster *cluster, uint64_t id)
             (size_t)(cluster->members + cluster->member_count - known) * sizeof(*known));
 }
 
-void cluster_adopt(struct cluster *cluster, struct bytes encoded)
+void cluster_enter(struct cluster *cluster, struct epoch *epoch)
 {
-    assert(!cluster->layout);
-    if (layout_decode(encoded, &cluster->layout) != 0) {
-        assert(false); /* the control has decoded the same bytes */
-        return;
-    }
+    assert(!cluster->epoch || epoch->number == cluster->epoch->number + 1);
+    epoch_free(cluster->previous);
+    cluster->previous = cluster->epoch;
+    cluster->epoch = epoch;
+    cluster->layout = epoch_read_layout(epoch);
     cluster->self_member = layout_find(cluster->layout, cluster->env->config.node_id);
+    cluster->all_announced = false;
 }
 
 bool cluster_is_stray(const struct cluster *cluster, uint64_t id)
@@ -106,6 +178,8 @@ void cluster_note_refusal(struct cluster *cluster, const struct note *note, stru
 void cluster_fini(struct cluster *cluster)
 {
     mem_free(cluster->members);
-    layout_free(cluster->layout);
+    epoch_free(cluster->epoch);
+    epoch_free(cluster->previous);
+    buffer_fini(&cluster->ignored);
     buffer_fini(&cluster->expect);
 }

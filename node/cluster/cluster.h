@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a loop knows of its cluster: the members, and the layout that says who owns which key. It
+ * What a loop knows of its cluster: the members, and the epoch that says who owns which key. It
  * is a copy of what the control has decided. Only node/receive_control.c changes it; all other
  * modules read it. */
 #pragma once
@@ -8,6 +8,7 @@
 #include "node/base/loop_message.h"
 #include "node/cluster/member_record.h"
 #include "node/env/env.h"
+#include "ring/epoch.h"
 
 /* A node that gossip has shown. */
 struct cluster_member {
@@ -23,10 +24,14 @@ struct cluster {
     const struct env *env;
     struct cluster_member *members; /* sorted by id */
     unsigned member_count;
-    struct layout *layout; /* NULL: none yet */
-    int self_member;       /* index in the layout, or -1 */
-    struct buffer expect;  /* sorted names of `expect`, each ended by a newline */
-    char forming[256];     /* what formation waits for or objects to */
+    /* R-end: work that carries records holds a reference to the epoch in which it began. */
+    struct epoch *epoch, *previous; /* NULL: none yet; none in this run */
+    struct layout *layout;          /* of `epoch`: the one that reads ask */
+    bool all_announced;             /* every member has announced `epoch` */
+    struct buffer ignored;          /* ids of the members that this node wants removed */
+    int self_member;                /* index in the layout, or -1 */
+    struct buffer expect;           /* sorted names of `expect`, each ended by a newline */
+    char forming[256];              /* what formation waits for or objects to */
     bool is_out;   /* it has a twin, was removed, or its data is outdated: it sends nothing */
     bool has_twin; /* another process had this identity first */
     struct {
@@ -36,29 +41,61 @@ struct cluster {
     } refused; /* the last link or datagram that did not fit */
 };
 
-/* Where a key belongs. */
+/* Where a key belongs in one epoch. The list has the owners that reads ask, then those that only
+ * the epoch's other layout has, then the fallbacks. */
 struct place {
-    const struct layout *layout;
+    struct epoch *epoch; /* borrowed */
     uint64_t position;
     unsigned partition;
-    int self; /* this node's index in the list, or -1 */
+    int self;              /* this node's index in the list, or -1 */
+    unsigned writers;      /* the owners of both layouts */
+    uint32_t other_owners; /* those of the other layout, by bit; 0: the partition does not move */
     struct preflist list;
 };
 
-/* The only way to find the owners of a key. There must be a layout. */
-void cluster_place(const struct cluster *cluster, struct bytes bucket, struct bytes key,
-                   struct place *ret_place);
+/* The only way to find the owners of a key. */
+void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                   struct bytes key, struct place *ret_place);
 
 static inline bool place_is_own(const struct place *place)
 {
-    return place->self >= 0 && place->self < (int)place->list.owner_count;
+    return place->self >= 0 && place->self < (int)place->writers;
 }
 
 static inline const struct layout_member *place_member(const struct place *place, unsigned index)
 {
     assert(index < place->list.count);
-    return &place->layout->members[place->list.member[index]];
+    return &place->epoch->from->members[place->list.member[index]];
 }
+
+/* Whether the node is an owner in either layout, and was not removed. */
+bool place_has_owner(const struct place *place, uint64_t id);
+
+/* Sets `layout` and `epoch` of a request to a peer. */
+static inline void cluster_stamp(const struct epoch *epoch, struct message *request)
+{
+    request->layout = epoch->cluster;
+    request->epoch =
+        epoch->number == 1 ? 0 : epoch->number << 1 | (epoch->changed == epoch->number);
+}
+
+static inline uint64_t cluster_stamp_number(uint64_t stamp)
+{
+    return stamp ? stamp >> 1 : 1;
+}
+
+/* The epoch by whose owners a peer's request is served. NULL: refuse it as stale (R-late). */
+struct epoch *cluster_epoch_for(const struct cluster *cluster, const struct message *request);
+
+/* Whether every member has ended what it began before the stage or the members last changed. */
+static inline bool cluster_settled(const struct cluster *cluster)
+{
+    return cluster->all_announced || cluster->epoch->number == 1 ||
+           cluster->epoch->changed < cluster->epoch->number;
+}
+
+/* False: the node is no member, or this node wants it removed. */
+bool cluster_listens_to(const struct cluster *cluster, uint64_t id);
 
 /* NULL: gossip has not shown it. */
 const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_t id);
@@ -68,6 +105,6 @@ void cluster_init(struct cluster *cluster, const struct env *env);
 const struct cluster_member *cluster_update(struct cluster *cluster, const struct note *note,
                                             struct bytes payload);
 void cluster_forget(struct cluster *cluster, uint64_t id);
-void cluster_adopt(struct cluster *cluster, struct bytes encoded);
+void cluster_enter(struct cluster *cluster, struct epoch *epoch); /* takes the reference */
 void cluster_note_refusal(struct cluster *cluster, const struct note *note, struct bytes why);
 void cluster_fini(struct cluster *cluster);

@@ -89,11 +89,13 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
 struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
                         struct message *message, struct after after)
 {
-    bool bulk = what.kind == CALL_HANDOFF || what.kind == CALL_REPAIR || what.kind == CALL_EXCHANGE;
+    bool bulk = what.kind == CALL_HANDOFF || what.kind == CALL_REPAIR ||
+                what.kind == CALL_EXCHANGE || what.kind == CALL_OFFER || what.kind == CALL_HANDOVER;
 
-    if (!peer)
+    if (!peer || peer->ignored)
         return NULL;
-    return lane_call(peers, bulk ? &peer->bulk : &peer->interactive, what, message, after);
+    return lane_call(peers, bulk && !peer->sibling ? &peer->bulk : &peer->interactive, what,
+                     message, after);
 }
 
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer)
@@ -161,12 +163,14 @@ static enum message_kind answer_kind(enum call_kind kind)
     case CALL_PUT:
     case CALL_REPAIR:
     case CALL_HANDOFF:
+    case CALL_HANDOVER:
         return MESSAGE_APPLIED;
     case CALL_FORWARD:
         return MESSAGE_FORWARDED;
     case CALL_LAYOUT:
         return MESSAGE_LAYOUT;
     case CALL_EXCHANGE:
+    case CALL_OFFER:
         return MESSAGE_EXCHANGED;
     case CALL_FREE:
     case CALL_ABANDONED:

@@ -30,7 +30,7 @@ void hello_send(struct peers *peers, struct link *link, uint64_t greeter_id)
         .cluster = bytes_of_string(peers->env->config.cluster_name),
         .partitions = peers->env->config.partitions,
         .n_max = peers->env->config.n_max,
-        .layout = peers->cluster->layout ? peers->cluster->layout->digest : 0,
+        .layout = peers->cluster->layout ? peers->cluster->epoch->cluster : 0,
         .expect = buffer_bytes(&peers->cluster->expect),
         .loop = peers->env->config.loop,
         .loops = peers->env->config.loops,
@@ -201,12 +201,12 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
         !check_loop(link, hello, ret_why))
         return false;
     if (peers->cluster->layout && hello->layout &&
-        peers->cluster->layout->digest != hello->layout) {
+        peers->cluster->epoch->cluster != hello->layout) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "two clusters of one name were formed apart: layout %016" PRIx64
                        " here, %016" PRIx64 " at the peer; merging them is not possible yet: keep "
                        "them apart, or give up what one of them stores",
-                       peers->cluster->layout->digest, hello->layout);
+                       peers->cluster->epoch->cluster, hello->layout);
         return false;
     }
     return true;

@@ -91,6 +91,13 @@ void lane_dial(struct peers *peers, struct lane *lane)
                 bytes_of(NULL, 0));
 }
 
+uint64_t peers_link_node(const struct peers *peers, uint64_t link)
+{
+    const struct link *found = map_get(&peers->links, link);
+
+    return found ? found->node_id : 0;
+}
+
 void peers_link_up(struct peers *peers, const struct event *event)
 {
     struct lane *lane = find_dialled(peers, event);
@@ -224,6 +231,8 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
         return;
     }
     link->greeted = true;
+    link->node_id = message->node_id;
+    link->of_member = cluster_listens_to(peers->cluster, link->node_id);
     hello_remember(peers, message);
     if (message->features & MESSAGE_FEATURE_AES)
         effects_add(peers->env->effects, &(struct effect){.kind = EFFECT_LINK_AES, .to = link->id},
@@ -254,8 +263,10 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
 static void on_message(struct peers *peers, struct link *link, const struct message *message)
 {
     if (!message_is_reply(message->kind))
-        peers_queue(
-            peers, (struct arrival){.kind = ARRIVAL_REQUEST, .link = link->id, .message = message});
+        peers_queue(peers, (struct arrival){.kind = ARRIVAL_REQUEST,
+                                            .from_member = link->of_member,
+                                            .link = link->id,
+                                            .message = message});
     else if (link->lane && !call_answered(peers, link->lane, message))
         link_refuse(peers, link, "it answered with a message of another kind");
 }

@@ -48,6 +48,7 @@ struct peer {
     bool needed;          /* it has partitions that this loop has, too */
     bool sibling;         /* needs no connection, and is never down */
     bool gone;            /* gossip says dead, left or removed */
+    bool ignored;         /* it is being removed: no request goes to it */
     bool behind;          /* it may have missed writes, and has not compared since */
     struct address address;
     uint64_t features; /* of its hello */
@@ -69,6 +70,8 @@ enum call_kind {
     CALL_HANDOFF,
     CALL_LAYOUT,
     CALL_EXCHANGE,
+    CALL_OFFER,
+    CALL_HANDOVER,
     CALL_ABANDONED, /* its owner has given up; its bytes may still be queued */
 };
 
@@ -93,7 +96,7 @@ struct call {
 };
 
 enum arrival_kind {
-    ARRIVAL_REQUEST = 1, /* link, message */
+    ARRIVAL_REQUEST = 1, /* link, message, from_member */
     ARRIVAL_REPLY,       /* link, message, peer, call: the call has ended */
     ARRIVAL_LOST,        /* peer, call, outcome: the call has ended without a reply */
     ARRIVAL_DOWN,        /* peer, call: the peer is believed down, but may still reply */
@@ -104,7 +107,8 @@ enum arrival_kind {
 
 struct arrival {
     enum arrival_kind kind;
-    unsigned outcome;
+    uint8_t outcome;
+    bool from_member; /* cluster_listens_to its sender */
     uint64_t link, call_id;
     const struct message *message; /* lives until the step ends */
     struct peer *peer;
@@ -139,7 +143,7 @@ struct peers {
     bool reached;            /* some other node, since this one started */
     bool alone;              /* for a while no peer was usable, of two or more */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
-    struct peer siblings[LOOPS_MAX];
+    struct peer siblings[LOOPS_MAX]; /* this loop too: it may have hints for itself */
 };
 
 /* --- finding peers --- */
@@ -148,6 +152,8 @@ uint64_t peer_key(uint64_t id, unsigned loop);
 struct peer *peer_find(const struct peers *peers, uint64_t id, unsigned loop);
 /* Any loop of that node that this one talks to; NULL: none. */
 struct peer *peer_of(const struct peers *peers, uint64_t id);
+/* The node at the other end; 0: the link is gone. */
+uint64_t peers_link_node(const struct peers *peers, uint64_t link);
 /* The sibling that has this partition; NULL: this loop has it. */
 struct peer *sibling_for(struct peers *peers, unsigned partition);
 
@@ -162,7 +168,7 @@ static inline struct peer *peer_for_partition(const struct peers *peers, unsigne
 
 static inline bool peer_usable(const struct peer *peer)
 {
-    return peer && peer->interactive.greeted && !peer->interactive.down;
+    return peer && peer->interactive.greeted && !peer->interactive.down && !peer->ignored;
 }
 
 /* What its reads took lately, or the age of its oldest call if that is more; 0: not known. */
@@ -190,7 +196,7 @@ bool peers_next(struct peers *peers, struct arrival *ret_arrival);
 void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster);
 void peers_member(struct peers *peers, const struct cluster_member *known);
 void peers_forget(struct peers *peers, uint64_t id); /* of a node outside the layout */
-void peers_follow_layout(struct peers *peers);
+void peers_follow_layout(struct peers *peers);       /* after any change of the cluster */
 void peers_link_up(struct peers *peers, const struct event *event);
 void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame);
 void peers_link_down(struct peers *peers, const struct event *event);

@@ -11,7 +11,9 @@ struct link {
     uint64_t id;
     struct lane *lane; /* NULL: the other side has dialled */
     bool greeted;
-    uint64_t proven; /* the id that the other side's key proves; 0: nothing does */
+    bool of_member;   /* cluster_listens_to the other side */
+    uint64_t node_id; /* of its hello */
+    uint64_t proven;  /* the id that the other side's key proves; 0: nothing does */
     uint64_t opened_ms;
     struct address address;
 };

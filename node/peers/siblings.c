@@ -11,8 +11,6 @@ void siblings_init(struct peers *peers)
         struct peer *sibling = &peers->siblings[i];
         struct link *link;
 
-        if (i == peers->env->config.loop)
-            continue;
         *sibling = (struct peer){
             .id = peers->env->config.node_id,
             .loop = i,
@@ -20,8 +18,11 @@ void siblings_init(struct peers *peers)
             .sibling = true,
             .interactive = {.peer = sibling, .link = SIBLING_LINK | i, .greeted = true}};
         link = mem_alloc(sizeof(*link));
-        *link = (struct link){
-            .id = sibling->interactive.link, .lane = &sibling->interactive, .greeted = true};
+        *link = (struct link){.id = sibling->interactive.link,
+                              .lane = &sibling->interactive,
+                              .of_member = true,
+                              .node_id = sibling->id,
+                              .greeted = true};
         map_set(&peers->links, link->id, link);
     }
 }

@@ -122,13 +122,37 @@ static struct peer *needed_peer(const struct peers *peers, uint64_t id, unsigned
     return peer && peer->needed ? peer : NULL;
 }
 
+/* From now on no request, answer or ack of a removed node counts. */
+static void follow_removals(struct peers *peers)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(&peers->links, &cursor, &entry)) {
+        struct link *link = entry.value;
+        const bool listens =
+            link->id & SIBLING_LINK || cluster_listens_to(peers->cluster, link->node_id);
+
+        if (link->of_member && !listens && link->lane)
+            calls_report(peers, link->lane, ARRIVAL_LOST);
+        link->of_member = listens;
+    }
+    cursor = 0;
+    while (map_next(&peers->table, &cursor, &entry)) {
+        struct peer *peer = entry.value;
+
+        peer->ignored = !cluster_is_stray(peers->cluster, peer->id) &&
+                        !cluster_listens_to(peers->cluster, peer->id);
+    }
+}
+
 void peers_follow_layout(struct peers *peers)
 {
     if (!peers->cluster->layout)
         return;
-    if (!peers->by_member)
-        peers->by_member =
-            mem_alloc(peers->cluster->layout->member_count * sizeof(*peers->by_member));
+    follow_removals(peers);
+    peers->by_member = mem_resize(peers->by_member, peers->cluster->layout->member_count,
+                                  sizeof(*peers->by_member));
     for (unsigned i = 0; i < peers->cluster->layout->member_count; i++) {
         uint64_t id = peers->cluster->layout->members[i].id;
         const struct cluster_member *known = cluster_find(peers->cluster, id);

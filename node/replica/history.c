@@ -15,7 +15,7 @@ enum {
 void replica_save_state(struct replica *replica, bool clean)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
-    CLEANUP(buffer_fini) struct buffer layout = {0};
+    CLEANUP(buffer_fini) struct buffer layout = {0}, epoch = {0};
     struct store_status status = {.log_end = replica->log_end};
     struct store_file file = {.store_id = replica->env->store_id,
                               .incarnation = replica->env->incarnation,
@@ -27,8 +27,11 @@ void replica_save_state(struct replica *replica, bool clean)
     if (replica->store)
         store_status(replica->store, &status);
     file.log_end = status.log_end;
-    if (replica->has_served && replica->cluster->layout)
-        layout_encode(replica->cluster->layout, &layout);
+    if (replica->has_served && replica->cluster->layout) {
+        layout_encode(replica->cluster->epoch->from, &layout);
+        epoch_encode(replica->cluster->epoch, &epoch);
+    }
+    file.epoch = buffer_bytes(&epoch);
     file.layout = buffer_bytes(&layout);
     if (!replica->crash_unnoted) /* else no boot's: the next start learns of the crash as well */
         (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", replica->env->config.boot_id);

@@ -79,6 +79,7 @@ struct replica {
     /* serve.c, large_replies.c, hint_intake.c */
     struct replica_op *free_op; /* chained by `next` */
     unsigned free_op_count;
+    unsigned late_ops;      /* under way by the owners of the epoch before */
     uint64_t peer_requests; /* since the start, without background work */
     struct map reply_links; /* link: struct reply_link */
     uint64_t unsent;        /* bytes of large replies on all links */
@@ -122,6 +123,10 @@ static inline struct store_key replica_key(const struct place *place, struct byt
 void replica_begin(struct replica *replica, struct replica_op *op);
 /* The only way in which a record changes. A hint without targets is removed. */
 MUST_CHECK int replica_write(struct replica *replica, const struct store_record *record);
+
+/* Removes the own records that still have the hashes of these items (R-erase). */
+MUST_CHECK int replica_erase(struct replica *replica, const struct tree_item *items,
+                             unsigned count);
 
 struct replica_merge {
     const struct store_key *key;
@@ -177,7 +182,7 @@ void replica_remember_news(struct replica *replica, const struct store_key *key,
 bool replica_votes(const struct replica *replica, const struct store_key *key);
 struct tree_owner replica_tree_owner(const struct replica *replica);
 void votes_check(struct replica *replica); /* sets `catching_up`, and why */
-void votes_start(struct replica *replica); /* makes replica->repair */
+void votes_start(struct replica *replica); /* makes replica->repair, also when owners change */
 void votes_note(struct replica *replica, struct repair_event event); /* an event without effects */
 void votes_lose(struct replica *replica, unsigned partition);        /* the store has lost data */
 void votes_lose_all(struct replica *replica);

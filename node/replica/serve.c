@@ -15,6 +15,8 @@ enum {
 /* An APPLY or READ of a peer, while it is under way. */
 struct peer_op {
     struct replica_op op;
+    struct epoch *epoch; /* R-end */
+    bool late;
     uint64_t link, id;
     uint32_t flags;
     size_t size; /* of this, with the block */
@@ -44,6 +46,8 @@ static void peer_op_free(struct replica *replica, struct peer_op *op)
 {
     assert(replica->env->peer_bytes >= op->size);
     replica->env->peer_bytes -= op->size;
+    epoch_free(TAKE(op->epoch));
+    replica->late_ops -= op->late;
     if (op->size > sizeof(*op) + SPARE_BLOCK_SIZE || replica->free_op_count == SPARE_MAX) {
         mem_free(op);
         return;
@@ -163,21 +167,11 @@ static void read_run(void *owner, struct replica_op *op, int outcome,
     peer_op_free(replica, read);
 }
 
-static bool is_owner_id(const struct place *place, uint64_t id)
-{
-    for (unsigned i = 0; i < place->list.owner_count; i++)
-        if (place_member(place, i)->id == id)
-            return true;
-    return false;
-}
-
 static enum message_outcome refusal(const struct replica *replica, const struct message *message,
                                     const struct place *place)
 {
     const bool mine = place_is_own(place);
 
-    if (message->layout != replica->cluster->layout->digest)
-        return MESSAGE_STALE;
     if (replica->env->peer_bytes > replica->env->config.inflight_bytes_max)
         return MESSAGE_OVERLOADED;
     if (replica->disk_failed)
@@ -188,7 +182,7 @@ static enum message_outcome refusal(const struct replica *replica, const struct 
     if (message->kind == MESSAGE_APPLY && message->target == 0 && !mine)
         return MESSAGE_STALE;
     if (message->kind == MESSAGE_APPLY && message->target != 0 &&
-        (mine || !is_owner_id(place, message->target)))
+        !place_has_owner(place, message->target))
         return MESSAGE_STALE;
     return MESSAGE_DONE;
 }
@@ -218,6 +212,7 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
                .exclusive = apply,
                .owner = replica,
                .run = apply ? apply_run : read_run},
+        .epoch = epoch_ref(replica->cluster->epoch),
         .link = link,
         .id = message->id,
         .flags = message->flags,
@@ -249,6 +244,7 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
                             .id = message->id,
                             .outcome = MESSAGE_NOT_READY,
                             .store_id = replica->env->store_id};
+    struct epoch *epoch = cluster_epoch_for(replica->cluster, message);
     struct store_key key;
     struct place place;
     struct peer_op *op;
@@ -258,18 +254,28 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
         refuse(replica, link, &reply);
         return;
     }
-    cluster_place(replica->cluster, message->bucket, message->key, &place);
+    if (!epoch) {
+        reply.outcome = MESSAGE_STALE;
+        reply.layout = replica->cluster->epoch->cluster;
+        refuse(replica, link, &reply);
+        return;
+    }
+    cluster_place(replica->cluster, epoch, message->bucket, message->key, &place);
     key = replica_key(&place, message->bucket, message->key);
+    if (message->target != 0) /* an owner has hints from before it became one */
+        key.space = STORE_HINT;
     if (!sibling_for(replica->peers, key.partition)) /* else it is for another loop */
         reply.outcome = refusal(replica, message, &place);
     if (reply.outcome != MESSAGE_DONE) {
         if (message->target != 0)
             hint_intake_count(replica, reply.outcome);
-        reply.layout = replica->cluster->layout->digest;
+        reply.layout = epoch->cluster;
         refuse(replica, link, &reply);
         return;
     }
     op = keep_message(replica, link, message, &key);
+    op->late = epoch != replica->cluster->epoch;
+    replica->late_ops += op->late;
     replica->peer_requests += link && !(message->flags & (MESSAGE_HANDOFF | MESSAGE_REPAIR));
     replica->env->peer_bytes += op->size;
     replica_begin(replica, &op->op);
@@ -280,8 +286,10 @@ void serve_free_ops(struct replica_op *op)
     while (op) {
         struct replica_op *next = op->next;
 
-        if (op->run == apply_run || op->run == read_run)
+        if (op->run == apply_run || op->run == read_run) {
+            epoch_free(CONTAINER_OF(op, struct peer_op, op)->epoch);
             mem_free(CONTAINER_OF(op, struct peer_op, op));
+        }
         op = next;
     }
 }

@@ -49,14 +49,20 @@ void votes_note(struct replica *replica, struct repair_event event)
 
 void votes_start(struct replica *replica)
 {
-    const struct repair_config config = {.layout = replica->cluster->layout,
+    const struct repair_config config = {.layout = replica->cluster->epoch->from,
+                                         .next = replica->cluster->epoch->to,
+                                         .copying = replica->cluster->epoch->stage == EPOCH_COPYING,
+                                         .unsettled = !cluster_settled(replica->cluster),
+                                         .former = replica->repair,
                                          .self = replica_tree_owner(replica),
                                          .source = store_tree_source(replica->store),
                                          .budget = &replica->env->budget,
                                          .seed = prng_next(&replica->env->prng)};
 
     replica->repair = repair_new(&config, replica->env->now_ms);
-    if (replica->catching_up)
+    if (config.former)
+        repair_free(config.former);
+    else if (replica->catching_up)
         votes_note(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
     else if (replica->has_state)
         votes_note(replica, (struct repair_event){.kind = REPAIR_AWAY});

@@ -19,6 +19,16 @@ int replica_write(struct replica *replica, const struct store_record *record)
     return r;
 }
 
+int replica_erase(struct replica *replica, const struct tree_item *items, unsigned count)
+{
+    uint64_t write = 0;
+    int r = store_erase_items(replica->store, items, count, &write);
+
+    if (r == 0 && write)
+        replica->appended = write;
+    return r;
+}
+
 bool replica_makes_room(const struct object *object)
 {
     for (unsigned i = 0; i < object->version_count; i++)
@@ -40,6 +50,17 @@ bool object_fits(const struct object *object)
     return object_within_limits(object) && object_encoded_size(object) <= OBJECT_SIZE_MAX;
 }
 
+/* Whether the record has all that the recent ids say it took. A hint has not, as it is removed once
+ * it is delivered. A partition that is being copied may have been here before, and was dropped. */
+static bool keeps_what_it_took(const struct replica *replica, const struct store_key *key)
+{
+    const struct cluster *cluster = replica->cluster;
+    const unsigned self = (unsigned)cluster->self_member;
+
+    return key->space == STORE_OWN && (layout_owns(cluster->layout, key->partition, self) ||
+                                       layout_owns(cluster->epoch->from, key->partition, self));
+}
+
 void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
                        const struct object *incoming)
 {
@@ -52,7 +73,7 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
         if (clock_covers(&local->clock, version->dot))
             continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
-            !object_has_request(local, id, NULL) && key->space == STORE_OWN &&
+            !object_has_request(local, id, NULL) && keeps_what_it_took(replica, key) &&
             recent_has_put(replica->recent, key->position, &put))
             object_bury(local, id);
         recent_expect(replica->recent, key->position, &put.id);
@@ -161,11 +182,9 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     return r;
 }
 
-/* Only an own record speaks: it keeps, in its clock, what it ever took, unless it was damaged and
- * replaced (recent_forget). A copy kept for others goes home and takes with it what an id would
- * stand for. */
+/* A record that was damaged and replaced has lost its ids, too (recent_forget). */
 bool replica_took(const struct replica *replica, const struct store_key *key,
                   const struct request_id *id)
 {
-    return key->space == STORE_OWN && recent_has(replica->recent, key->position, id);
+    return keeps_what_it_took(replica, key) && recent_has(replica->recent, key->position, id);
 }

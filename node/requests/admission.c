@@ -87,7 +87,8 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
 
     if (requests->env->config.loops == 1 || !requests->cluster->layout)
         return NULL;
-    cluster_place(requests->cluster, request->bucket, request->key, &place);
+    cluster_place(requests->cluster, requests->cluster->epoch, request->bucket, request->key,
+                  &place);
     return sibling_for(requests->peers, place.partition);
 }
 
@@ -296,7 +297,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
         return;
     }
     fits = fits && !hop_target(requests, &decoded); /* else it is for another loop */
-    if (fits && requests->cluster->layout && message->layout != requests->cluster->layout->digest)
+    if (fits && requests->cluster->layout && !cluster_epoch_for(requests->cluster, message))
         reply.outcome = MESSAGE_STALE;
     else if (fits)
         error = admission(requests, &decoded, charge, FORWARDED_TIMES, &why);

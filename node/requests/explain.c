@@ -74,7 +74,7 @@ static void pack_line(const struct request *request, unsigned target, const char
     pack_str(buffer, "node");
     pack_text(buffer, place_member(&request->place, target)->name);
     pack_str(buffer, "role");
-    pack_str(buffer, target < request->place.list.owner_count ? "owner" : "fallback");
+    pack_str(buffer, target < request->place.writers ? "owner" : "fallback");
     pack_str(buffer, "verdict");
     pack_str(buffer, verdict);
     pack_str(buffer, "us");
@@ -136,7 +136,7 @@ void explain_text(struct requests *requests, const struct request *request, stru
             continue;
         size = snprintf(line, sizeof(line), "%s%s:%s:%s:%" PRIu64, text->size ? " " : "",
                         place_member(&request->place, i)->name,
-                        i < request->place.list.owner_count ? "owner" : "fallback", verdict,
+                        i < request->place.writers ? "owner" : "fallback", verdict,
                         asked_us ? MAX(until_us, asked_us) - asked_us : 0);
         buffer_append(text, line, (size_t)size);
     }

@@ -137,7 +137,6 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
 {
     CLEANUP(buffer_fini) struct buffer raw = {0};
     struct message message = {.kind = MESSAGE_FORWARD,
-                              .layout = requests->cluster->layout->digest,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
     /* The coordinator's own answer, with its counts, should be here in time. */
@@ -145,6 +144,7 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
     request->stage = REQUEST_FORWARDED;
     request->forward_tried |= 1U << target;
     encode_for_owner(requests, request, target, &raw);
+    cluster_stamp(request->place.epoch, &message);
     message.payload = buffer_bytes(&raw);
     request->forward_call =
         peers_call(requests->peers, request_peer(requests, request, target),
@@ -215,11 +215,11 @@ enum request_next forwarding_hop(struct requests *requests, struct request *requ
     struct message message = {.kind = MESSAGE_FORWARD,
                               .flags = MESSAGE_HOP,
                               .clock_ms = requests->env->now_ms,
-                              .layout = requests->cluster->layout->digest,
                               .payload = buffer_bytes(&request->block),
                               .timeout_ms = request_remaining_ms(requests, request)};
 
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)HOP_MARGIN_MS);
+    cluster_stamp(requests->cluster->epoch, &message);
     request->stage = REQUEST_FORWARDED;
     request->forward_call =
         peers_call(requests->peers, request->hop, (struct call_for){CALL_FORWARD, request, 0},

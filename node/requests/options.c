@@ -82,6 +82,21 @@ bool options_resolve(struct requests *requests, struct request *request)
            resolve_option(requests, request, RPC_OPTION_DW, "dw", options->dw, &request->dw);
 }
 
+/* The other layout may have more or fewer owners, so "quorum" and "all" are resolved anew. */
+void options_for_other_owners(const struct request *request, struct put_options *options)
+{
+    int32_t n = __builtin_popcount(request->place.other_owners);
+
+    assert(n > 0);
+    if (request->options.n != 0)
+        n = MIN(resolve(request->options.n, (unsigned)n), n);
+    options->other =
+        (struct put_quorum){.owners = request->place.other_owners,
+                            .w = (unsigned)MIN(resolve(request->options.w, (unsigned)n), n),
+                            .pw = (unsigned)MIN(resolve(request->options.pw, (unsigned)n), n),
+                            .dw = (unsigned)MIN(resolve(request->options.dw, (unsigned)n), n)};
+}
+
 bool options_open_context(struct requests *requests, struct request *request)
 {
     struct rpc_details details = {-1, -1, 0, -1};

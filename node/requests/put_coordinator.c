@@ -13,8 +13,9 @@ struct copies {
  * are one, because the fallback's goes once the owner has it. A fallback that coordinates keeps its
  * copy for all owners: it covers one that nobody else does. With `hoped`, what may still come
  * counts, too. */
-static struct copies count_copies(const struct put_coordinator *put, bool hoped)
+static struct copies count_copies(const struct put_coordinator *put, uint32_t owners, bool hoped)
 {
+    const unsigned owner_count = (unsigned)__builtin_popcount(owners);
     const uint32_t spare = UINT32_C(1) << PREFLIST_MAX;
     uint32_t covered = 0, durably = 0;
     struct copies copies = {0};
@@ -30,6 +31,8 @@ static struct copies count_copies(const struct put_coordinator *put, bool hoped)
             owner = UINT32_C(1) << i;
         else if (i == put->self)
             owner = spare;
+        if (!(owner & (owners | spare)))
+            continue;
         covered |= owner;
         durably |= acked && !target->durable ? 0 : owner;
         copies.owners += target->owner;
@@ -37,8 +40,8 @@ static struct copies count_copies(const struct put_coordinator *put, bool hoped)
     /* R-coordinator: an owner that has lost its disk finds every write that it acknowledged at the
      * write's coordinator, but only if that is an owner. */
     copies.for_pw = put->self < put->owner_count ? copies.owners : MIN(copies.owners, 1U);
-    copies.all = MIN((unsigned)__builtin_popcount(covered), put->owner_count);
-    copies.durable = MIN((unsigned)__builtin_popcount(durably), put->owner_count);
+    copies.all = MIN((unsigned)__builtin_popcount(covered), owner_count);
+    copies.durable = MIN((unsigned)__builtin_popcount(durably), owner_count);
     return copies;
 }
 
@@ -50,11 +53,13 @@ void put_coordinator_init(struct put_coordinator *put, const struct put_options 
     memset(put, 0, offsetof(struct put_coordinator, targets));
     put->options = *options;
     put->count = list->count;
-    put->owner_count = list->owner_count;
+    put->quorum = (struct put_quorum){(UINT32_C(1) << list->owner_count) - 1, options->w,
+                                      options->pw, options->dw};
+    put->owner_count = 32U - __builtin_clz(put->quorum.owners | options->other.owners);
     put->self = self;
     for (unsigned i = 0; i < list->count; i++)
         put->targets[i] =
-            (struct put_target){.owner = i < list->owner_count, .down = down[i] && i != self};
+            (struct put_target){.owner = i < put->owner_count, .down = down[i] && i != self};
 }
 
 static void ask(struct put_coordinator *put, unsigned target, int stands_for, uint64_t now_us,
@@ -177,16 +182,16 @@ static void note(struct put_coordinator *put, const struct put_event *event,
     }
 }
 
-static bool satisfied(const struct put_options *options, const struct copies *copies)
+static bool satisfied(const struct put_quorum *options, const struct copies *copies)
 {
     return copies->all >= options->w && copies->for_pw >= options->pw &&
            copies->durable >= options->dw;
 }
 
 /* `best` is what may still come: after the deadline nothing does, and it is what is there. */
-static void name_lack(struct put_coordinator *put, const struct copies *best)
+static void name_lack(struct put_coordinator *put, const struct put_quorum *options,
+                      const struct copies *best)
 {
-    const struct put_options *options = &put->options;
 
     put->lacks = PUT_LACKS_DW;
     put->needed = options->dw;
@@ -203,21 +208,38 @@ static void name_lack(struct put_coordinator *put, const struct copies *best)
     }
 }
 
-/* Whether the client can be told how it ends: w, pw and dw hold, or cannot any more. */
+static bool is_hopeless(struct put_coordinator *put, const struct put_quorum *quorum)
+{
+    const struct copies best = count_copies(put, quorum->owners, true);
+
+    if (satisfied(quorum, &best))
+        return false;
+    name_lack(put, quorum, &best);
+    return true;
+}
+
+static bool holds(const struct put_coordinator *put, const struct put_quorum *quorum)
+{
+    const struct copies now = count_copies(put, quorum->owners, false);
+
+    return satisfied(quorum, &now);
+}
+
+/* Whether the client can be told how it ends: w, pw and dw hold in both sets of owners, or cannot
+ * hold in one of them any more. */
 static bool decide(struct put_coordinator *put, const struct put_event *event)
 {
-    struct copies now = count_copies(put, false), best;
+    const struct put_quorum *other = &put->options.other;
+    const struct copies now = count_copies(put, put->quorum.owners, false);
 
     put->acks.owners = now.owners;
     put->acks.fallbacks = now.all - now.owners;
     put->acks.durable = now.durable;
     put->outcome = PUT_OK;
-    if (satisfied(&put->options, &now))
+    if (satisfied(&put->quorum, &now) && (!other->owners || holds(put, other)))
         return true;
-    best = count_copies(put, true);
     put->outcome = event->kind == PUT_DEADLINE ? PUT_E_TIMEOUT : PUT_E_UNAVAILABLE;
-    name_lack(put, &best);
-    return !satisfied(&put->options, &best);
+    return is_hopeless(put, &put->quorum) || (other->owners && is_hopeless(put, other));
 }
 
 void put_coordinator_step(struct put_coordinator *put, const struct put_event *event,

@@ -34,13 +34,21 @@ struct put_target {
     uint64_t asked_us, answered_us;
 };
 
+/* What must hold in one set of owners. */
+struct put_quorum {
+    uint32_t owners; /* indexes in the list, by bit */
+    unsigned w, pw, dw;
+};
+
 struct put_options {
     unsigned w, pw, dw;
     bool sloppy;
+    struct put_quorum other; /* while owners change: those that reads do not ask; else all zeroes */
 };
 
 struct put_coordinator {
     struct put_options options;
+    struct put_quorum quorum;          /* of the owners that reads ask */
     unsigned count, owner_count, self; /* self: this node's index in the list */
     bool answered, finished;
     enum put_outcome outcome;

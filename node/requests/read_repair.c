@@ -8,7 +8,6 @@
 static void renew_hint(struct requests *requests, const struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,
-                              .layout = requests->cluster->layout->digest,
                               .target = request->hint_for,
                               .bucket = request->bucket,
                               .key = request->key};
@@ -18,6 +17,7 @@ static void renew_hint(struct requests *requests, const struct request *request)
     if (get_coordinator_owners(&request->get) < owners - owners / 2)
         return;
     object_encode(&request->get.merged, &encoded);
+    cluster_stamp(request->place.epoch, &message);
     message.object = buffer_bytes(&encoded);
     replica_serve(requests->replica, 0, &message);
 }
@@ -26,7 +26,6 @@ void read_repair(struct requests *requests, struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,
                               .flags = MESSAGE_REPAIR,
-                              .layout = requests->cluster->layout->digest,
                               .bucket = request->bucket,
                               .key = request->key,
                               .timeout_ms = TIMEOUT_MS_DEFAULT};
@@ -41,6 +40,7 @@ void read_repair(struct requests *requests, struct request *request)
         renew_hint(requests, request);
     if (!request->get.has_merged)
         return;
+    cluster_stamp(request->place.epoch, &message);
     message.object = get_coordinator_bytes(&request->get, &encoded);
     count = get_coordinator_behind(&request->get, message.object, targets);
     for (unsigned i = 0; i < count; i++) {

@@ -31,7 +31,6 @@ static bool read_there(struct requests *requests, struct request *request, unsig
                        bool digest)
 {
     struct message message = {.kind = MESSAGE_READ,
-                              .layout = requests->cluster->layout->digest,
                               .bucket = request->bucket,
                               .key = request->key,
                               .flags = digest ? MESSAGE_DIGEST : 0,
@@ -43,6 +42,7 @@ static bool read_there(struct requests *requests, struct request *request, unsig
         message.flags |= MESSAGE_REQUEST_ID;
         message.request_id = request->name;
     }
+    cluster_stamp(request->place.epoch, &message);
     request->get_calls[target] =
         peers_call(requests->peers, request_peer(requests, request, target),
                    (struct call_for){CALL_GET, request, target}, &message, (struct after){0});

@@ -166,6 +166,7 @@ static void request_free(struct requests *requests, struct request *request)
     if (request->next)
         request->next->previous = request->previous;
     requests->count--;
+    epoch_free(request->place.epoch);
     assert(requests->env->request_bytes >= request->held);
     requests->env->request_bytes -= request->held;
     if (requests->free_count == SPARE_MAX) {
@@ -204,9 +205,14 @@ uint32_t request_remaining_ms(const struct requests *requests, const struct requ
 struct peer *request_peer(const struct requests *requests, const struct request *request,
                           unsigned target)
 {
-    assert(target < request->place.list.count);
-    return peer_for_partition(requests->peers, request->place.list.member[target],
-                              request->place.partition);
+    const struct place *place = &request->place;
+    int member = place->list.member[target];
+
+    assert(target < place->list.count);
+    if (place->epoch != requests->cluster->epoch) /* the members may have other indexes now */
+        member = layout_find(requests->cluster->layout, place_member(place, target)->id);
+    return member < 0 ? NULL
+                      : peer_for_partition(requests->peers, (unsigned)member, place->partition);
 }
 
 bool request_target_down(const struct requests *requests, const struct request *request,

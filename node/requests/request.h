@@ -127,6 +127,7 @@ bool request_repeatable(const struct request *request);
 /* options.c. False: the request was answered with an error. */
 void options_apply_defaults(const struct requests *requests, struct request *request);
 MUST_CHECK bool options_resolve(struct requests *requests, struct request *request);
+void options_for_other_owners(const struct request *request, struct put_options *options);
 MUST_CHECK bool options_open_context(struct requests *requests, struct request *request);
 
 /* forwarding.c */

@@ -83,10 +83,20 @@ void requests_durable(struct requests *requests)
 
 /* --- the beginning --- */
 
+/* An owner that is still copying may lack the key's siblings, so it prefers to forward. */
+static bool coordinates(const struct request *request)
+{
+    const struct place *place = &request->place;
+
+    return place_is_own(place) &&
+           (place->self < (int)place->list.owner_count || request->forwarded_here);
+}
+
 /* R-coordinator: a get is coordinated where it arrives, a write at an owner. */
 static enum request_next route(struct requests *requests, struct request *request)
 {
-    cluster_place(requests->cluster, request->bucket, request->key, &request->place);
+    cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), request->bucket,
+                  request->key, &request->place);
     for (unsigned i = 0; i < request->place.list.count; i++)
         request->get_calls[i] = request->put_calls[i] = NULL;
     if (!options_resolve(requests, request))
@@ -94,7 +104,7 @@ static enum request_next route(struct requests *requests, struct request *reques
     if (request->method == RPC_GET)
         return options_open_context(requests, request) ? REQUEST_READS : REQUEST_ENDS;
     request_arm(requests, request);
-    if (place_is_own(&request->place))
+    if (coordinates(request))
         return REQUEST_WRITES;
     if (!request->options.overwrite || request->options.lww)
         return REQUEST_FORWARDS;

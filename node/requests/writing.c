@@ -172,6 +172,8 @@ static enum request_next write_local(struct requests *requests, struct request *
         return fail_store(requests, request, r);
     for (unsigned i = 0; i < request->place.list.count; i++)
         down[i] = request_target_down(requests, request, i);
+    if (request->place.other_owners)
+        options_for_other_owners(request, &options);
     put_coordinator_init(&request->put, &options, &request->place.list,
                          (unsigned)request->place.self, down);
     request->put_started = true;
@@ -264,7 +266,6 @@ static bool put_there(struct requests *requests, struct request *request, unsign
                       int stands_for)
 {
     struct message message = {.kind = MESSAGE_APPLY,
-                              .layout = requests->cluster->layout->digest,
                               .bucket = request->bucket,
                               .key = request->key,
                               .object = buffer_bytes(&request->object),
@@ -272,6 +273,7 @@ static bool put_there(struct requests *requests, struct request *request, unsign
                               .flags = request->dw > 0 ? MESSAGE_SYNC : 0,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
+    cluster_stamp(request->place.epoch, &message);
     if (stands_for >= 0)
         message.target = place_member(&request->place, stands_for)->id;
     request->put_calls[target] = peers_call(

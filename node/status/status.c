@@ -246,7 +246,7 @@ void status_pack_locate(struct node *node, struct bytes bucket, struct bytes key
 {
     struct place place;
 
-    cluster_place(&node->cluster, bucket, key, &place);
+    cluster_place(&node->cluster, node->cluster.epoch, bucket, key, &place);
     pack_map(buffer, 5);
     pack_entry_uint(buffer, "partition", place.partition);
     pack_entry_uint(buffer, "position", place.position);

@@ -230,7 +230,7 @@ static bool is_for(const struct hint *slot, const struct store_target *target)
         if (slot->targets[i] == target->id)
             return slot->partition % target->loops == target->loop;
     }
-    return false;
+    return target->id == 0;
 }
 
 bool store_hints_walk(const struct store_hints *kept, const struct store_target *target,

@@ -215,7 +215,7 @@ MUST_CHECK int store_drop_range(struct store *store, struct tree_range range, un
 
 /* Whom copies are kept for: one of an owner's loops. */
 struct store_target {
-    uint64_t id;
+    uint64_t id; /* 0: any owner */
     unsigned loop, loops;
 };
 

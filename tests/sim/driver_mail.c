@@ -24,7 +24,7 @@ void driver_tell(struct driver *driver, struct driver_part *part, const struct e
     struct driver_mail *mail = mem_alloc(sizeof(*mail));
     uint64_t way_us = 1 + prng_below(&driver->prng, (uint64_t)driver->config.mail_us_max + 1);
 
-    assert(effect->to < MACHINE_LOOP + part->machine->loops && to != part);
+    assert(effect->to < MACHINE_LOOP + part->machine->loops);
     show_frame(driver, part, bytes);
     mail->from = part->number;
     mail->bytes = bytes_of(mem_copy(bytes.data, bytes.size), bytes.size);

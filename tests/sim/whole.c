@@ -45,14 +45,17 @@ static void hand_on(struct whole *whole, struct event *event, unsigned first,
         bool here =
             to == MACHINE_CONTROL ? whole->control != NULL : to == MACHINE_LOOP + whole->loop;
         CLEANUP(mem_freep) uint8_t *copy = NULL;
-        struct bytes bytes = effect_bytes(effects, effect);
+        struct bytes bytes = effect_bytes(effects, effect), rest;
+        struct note note;
 
         if (effect->kind != EFFECT_TELL || !here)
             continue;
         effect->kind = EFFECT_DISK_SYNC; /* which waits for nothing: it is done with */
         copy = mem_copy(bytes.data, bytes.size);
         event->kind = EVENT_TOLD;
-        event->from = to == MACHINE_CONTROL ? MACHINE_LOOP + whole->loop : MACHINE_CONTROL;
+        note_read(bytes, &note, &rest);
+        event->from = to == MACHINE_CONTROL || note.kind == NOTE_FRAME ? MACHINE_LOOP + whole->loop
+                                                                       : MACHINE_CONTROL;
         event->bytes = bytes_of(copy, bytes.size);
         step_machine(whole, to, event, effects);
     }

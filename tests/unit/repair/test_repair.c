@@ -81,8 +81,11 @@ static int setup(void **state)
     assert_int_equal(layout_new(&parameters, 1, NULL, 0, members, OWNERS, &f->layout), 0);
     for (unsigned i = 0; i < OWNERS; i++) {
         struct owner *owner = &f->owners[i];
-        const struct repair_config config = {
-            f->layout, {i, 0, 1}, {owner, sum_of, items_of}, &owner->budget, i};
+        const struct repair_config config = {.layout = f->layout,
+                                             .self = {i, 0, 1},
+                                             .source = {owner, sum_of, items_of},
+                                             .budget = &owner->budget,
+                                             .seed = i};
 
         owner->repair = repair_new(&config, f->now_ms);
         for (uint32_t key = 0; key < KEYS; key++)

@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * R-show: empties the partitions that this loop no longer owns. A record is erased only when all
+ * owners have synced it, or a newer version.
+ *
+ * The first pass over the ring only compares hashes (repair/offer.h), because each later write
+ * makes another record differ. Further passes send the records that are left. Nothing is stored
+ * about the progress: after a restart the index shows what remains. */
+#include "node/background/private.h"
+#include "proto/memory.h"
+#include "repair/offer.h"
+
+enum {
+    RETRY_MS = 500,
+    COMPARED_PER_RECORD = 32, /* comparing and erasing so many costs as much as moving a record */
+};
+
+/* One range that is offered or sent. */
+struct handover_batch {
+    struct epoch *epoch;
+    uint64_t last; /* position of the range */
+    unsigned waiting;
+    bool failed;
+    struct offer offer;
+    struct replica_op reads[];
+};
+
+static struct tree_range range_of(const struct layout *layout, unsigned partition)
+{
+    return tree_part((struct tree_range){0}, (unsigned)__builtin_ctz(layout->parameters.partitions),
+                     partition);
+}
+
+static uint64_t keys_left_in(const struct background *background, unsigned partition)
+{
+    const struct tree_source source = store_tree_source(background->replica->store);
+
+    if (epoch_owns(background->cluster->epoch, partition,
+                   (unsigned)background->cluster->self_member))
+        return 0;
+    return source.sum(source.context, range_of(background->cluster->layout, partition)).count;
+}
+
+uint64_t handover_keys(const struct background *background)
+{
+    uint64_t keys = 0;
+
+    if (!background->replica->repair || background->cluster->epoch->changed == 1)
+        return 0;
+    for (unsigned p = 0; p < background->cluster->layout->parameters.partitions; p++)
+        keys += keys_left_in(background, p);
+    return keys;
+}
+
+static bool is_outdated(const struct background *background, const struct handover_batch *batch)
+{
+    return batch->epoch->changed != background->cluster->epoch->changed;
+}
+
+/* Calls each owner that reads ask, and each that they will ask. */
+static void call_owners(struct background *background, enum call_kind kind, struct message *message)
+{
+    struct handover_batch *batch = background->handover.batch;
+    const struct epoch *epoch = batch->epoch;
+    const unsigned partition = layout_partition(epoch->from, batch->last);
+
+    batch->failed |= is_outdated(background, batch);
+    cluster_stamp(epoch, message);
+    for (unsigned member = 0; member < epoch->from->member_count && !batch->failed; member++) {
+        struct peer *peer = peer_for_partition(background->peers, member, partition);
+
+        if (!epoch_owns(epoch, partition, member))
+            continue;
+        if (peer_usable(peer) &&
+            peers_call(background->peers, peer, (struct call_for){.kind = kind}, message,
+                       replica_after(background->replica, false)))
+            batch->waiting++;
+        else
+            batch->failed = true;
+    }
+}
+
+static void send_offer(struct background *background)
+{
+    struct buffer *question = &background->env->scratch;
+    struct message message = {.kind = MESSAGE_EXCHANGE};
+
+    buffer_clear(question);
+    offer_ask(&background->handover.batch->offer, question);
+    message.payload = buffer_bytes(question);
+    call_owners(background, CALL_OFFER, &message);
+    background->env->counters.repair_tree_bytes +=
+        question->size * background->handover.batch->waiting;
+}
+
+void handover_fini(struct background *background)
+{
+    if (background->handover.batch)
+        epoch_free(background->handover.batch->epoch);
+    mem_free(TAKE(background->handover.batch));
+}
+
+static void move_on(struct handover *handover, uint64_t last)
+{
+    handover->position = last + 1;
+    handover->sending |= handover->position == 0;
+}
+
+/* Once nothing of the batch is outstanding. */
+static void end_step(struct background *background)
+{
+    struct handover *handover = &background->handover;
+    struct handover_batch *batch = handover->batch;
+    const bool singly = handover->sending || batch->offer.bits == 64;
+    struct tree_item items[OFFER_ITEMS_MAX];
+
+    if (batch->waiting > 0)
+        return;
+    if (!batch->failed && !is_outdated(background, batch))
+        batch->failed =
+            replica_erase(background->replica, items, offer_sort_out(&batch->offer, items)) != 0;
+    if (!batch->failed && !singly && batch->offer.count > 0)
+        send_offer(background);
+    if (batch->waiting > 0)
+        return;
+    if (batch->failed)
+        handover->wake_ms = background->env->now_ms + RETRY_MS;
+    if (!is_outdated(background, batch) && (!batch->failed || handover->sending))
+        move_on(handover, batch->last);
+    handover_fini(background);
+}
+
+void handover_reply(struct background *background, enum call_kind kind, const struct message *reply)
+{
+    struct handover_batch *batch = background->handover.batch;
+
+    assert(batch && batch->waiting > 0);
+    batch->waiting--;
+    if (!reply || reply->outcome != MESSAGE_DONE)
+        batch->failed = true;
+    else if (kind == CALL_OFFER)
+        batch->failed |= !offer_take(&batch->offer, reply->payload);
+    end_step(background);
+}
+
+/* A damaged record has nothing to show. One that the disk refuses to read may be whole. */
+static void send_run(void *owner, struct replica_op *op, int outcome,
+                     const struct store_record *found)
+{
+    struct background *background = owner;
+    struct handover_batch *batch = background->handover.batch;
+
+    assert(batch->waiting > 0);
+    batch->waiting--;
+    if (found) {
+        struct message message = {.kind = MESSAGE_APPLY,
+                                  .flags = MESSAGE_HANDOFF | MESSAGE_SYNC,
+                                  .bucket = found->key.bucket,
+                                  .key = found->key.key,
+                                  .object = found->object,
+                                  .timeout_ms = CALL_TIMEOUT_MS};
+
+        call_owners(background, CALL_HANDOVER, &message);
+        background->env->counters.handover_records++;
+    } else if (outcome != STORE_E_UNREADABLE) {
+        batch->offer.lacking[op - batch->reads] = true;
+    }
+    end_step(background);
+}
+
+/* Returns their size. */
+static uint64_t send_records(struct background *background, unsigned partition)
+{
+    struct handover_batch *batch = background->handover.batch;
+    uint64_t bytes = 0;
+
+    while (batch->waiting < batch->offer.count && bytes < budget_bytes(&background->env->budget)) {
+        const struct tree_item *item = &batch->offer.items[batch->waiting];
+        struct replica_op *op = &batch->reads[batch->waiting++];
+
+        *op = (struct replica_op){.key = {.partition = partition,
+                                          .position = item->position,
+                                          .fingerprint = item->fingerprint,
+                                          .nameless = true},
+                                  .run = send_run,
+                                  .owner = background};
+        replica_begin(background->replica, op);
+        bytes += item->size;
+    }
+    batch->offer.count = batch->waiting; /* the rest waits for the next pass */
+    return bytes;
+}
+
+static void begin_batch(struct background *background, unsigned partition)
+{
+    const struct tree_view view = {.source = store_tree_source(background->replica->store),
+                                   .layout = background->cluster->layout};
+    struct handover *handover = &background->handover;
+    struct env *env = background->env;
+    const unsigned reads = handover->sending ? budget_records(&env->budget) : 0;
+    struct handover_batch *batch = mem_alloc(sizeof(*batch) + reads * sizeof(*batch->reads));
+    uint64_t bytes = 0;
+
+    assert(!handover->batch);
+    handover->batch = batch;
+    batch->epoch = epoch_ref(background->cluster->epoch);
+    batch->last =
+        offer_begin(&batch->offer, &view, handover->position, reads ? reads : OFFER_ITEMS_MAX);
+    if (handover->sending)
+        bytes = send_records(background, partition);
+    else if (batch->offer.count > 0)
+        send_offer(background);
+    handover->wake_ms =
+        env->now_ms + budget_spend(&env->budget, env->now_ms,
+                                   1 + batch->offer.count / (reads ? 1 : COMPARED_PER_RECORD),
+                                   bytes);
+    end_step(background);
+}
+
+uint64_t handover_wake_ms(const struct background *background)
+{
+    const struct handover *handover = &background->handover;
+
+    if (handover->done || handover->batch || !background_works(background) ||
+        !cluster_settled(background->cluster))
+        return UINT64_MAX;
+    return MAX(handover->wake_ms, background->env->now_ms);
+}
+
+void handover_wake(struct background *background)
+{
+    const struct layout *layout = background->cluster->layout;
+    struct handover *handover = &background->handover;
+
+    if (background->env->now_ms < handover_wake_ms(background))
+        return;
+    for (unsigned i = 0; i < layout->parameters.partitions; i++) {
+        const unsigned partition = layout_partition(layout, handover->position);
+
+        if (keys_left_in(background, partition) > 0) {
+            begin_batch(background, partition);
+            return;
+        }
+        move_on(handover, tree_last(range_of(layout, partition)));
+    }
+    /* A write of the epoch before may still wait for the disk here. */
+    handover->done = background->replica->late_ops == 0;
+    handover->wake_ms = background->env->now_ms + RETRY_MS;
+}
+
+void handover_restart(struct background *background)
+{
+    background->handover = (struct handover){.batch = background->handover.batch};
+}

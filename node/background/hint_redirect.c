@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * R-home: a hint for a node that no longer owns its key, or was removed, becomes a hint for all
+ * owners. hint_delivery.c then sends it like any other. */
+#include "node/background/private.h"
+#include "proto/memory.h"
+
+enum { LOOKS_MIN = 64, UNDER_WAY_MAX = 1024 };
+
+struct redirect {
+    struct replica_op op;
+    uint8_t names[];
+};
+
+static bool is_misdirected(const struct background *background, const struct store_record *hint)
+{
+    struct place place;
+
+    cluster_place(background->cluster, background->cluster->epoch, hint->key.bucket, hint->key.key,
+                  &place);
+    for (unsigned i = 0; i < hint->target_count; i++)
+        if (!place_has_owner(&place, hint->targets[i]))
+            return true;
+    return false;
+}
+
+/* The new owners are enough. If the change is cancelled, they hand over what they got. */
+static void direct_to_owners(const struct layout *layout, struct store_record *hint)
+{
+    const uint16_t *owners = &layout->owners[(size_t)hint->key.partition * layout->owner_count];
+
+    static_assert((int)LAYOUT_OWNERS_MAX <= (int)STORE_TARGETS_MAX, "a hint can name all owners");
+    hint->target_count = 0;
+    for (unsigned i = 0; i < layout->owner_count; i++)
+        if (!layout->members[owners[i]].removed)
+            hint->targets[hint->target_count++] = layout->members[owners[i]].id;
+}
+
+/* If the write is refused, the next pass tries again. */
+static void redirect_run(void *owner, struct replica_op *op, int outcome,
+                         const struct store_record *found)
+{
+    struct background *background = owner;
+    struct buffer *object = &background->env->scratch;
+    struct store_record hint = found ? *found : (struct store_record){0};
+
+    hint.key = op->key;
+    direct_to_owners(background->cluster->epoch->to, &hint);
+    if (hint.target_count > 0 && outcome == STORE_E_UNREADABLE) {
+        replica_report_damaged(background->replica, &op->key, hint.targets[0]);
+    } else if (hint.target_count > 0 && found) {
+        buffer_clear(object);
+        buffer_append(object, found->object.data, found->object.size);
+        hint.object = buffer_bytes(object);
+        hint.essential = true; /* it can be removed only after this */
+        background->env->counters.hints_redirected +=
+            replica_write(background->replica, &hint) == 0;
+    }
+    mem_free(map_remove(&background->redirects, op->key.position | 1));
+}
+
+static void begin_redirect(struct background *background, const struct store_key *key)
+{
+    struct redirect *redirect = mem_alloc(sizeof(*redirect) + key->bucket.size + key->key.size);
+    uint8_t *at = redirect->names;
+
+    assert(key->space == STORE_HINT);
+    redirect->op = (struct replica_op){
+        .key = *key, .exclusive = true, .run = redirect_run, .owner = background};
+    redirect->op.key.bucket = bytes_place(&at, key->bucket);
+    redirect->op.key.key = bytes_place(&at, key->key);
+    map_set(&background->redirects, key->position | 1, redirect);
+    replica_begin(background->replica, &redirect->op);
+}
+
+/* The walk reads only memory. It never ends, so it also finds hints that arrive late. */
+void hint_redirect_tick(struct background *background)
+{
+    const unsigned looks = MAX(budget_records(&background->env->budget), (unsigned)LOOKS_MIN);
+    const struct store_target anyone = {0};
+    struct store_record hint;
+
+    if (!background_works(background) || background->cluster->epoch->changed == 1)
+        return;
+    for (unsigned i = 0; i < looks && background->redirects.count < UNDER_WAY_MAX; i++) {
+        if (!store_hints_next(background->replica->store, &anyone, &background->redirect_cursor,
+                              &hint))
+            return;
+        if (is_misdirected(background, &hint) &&
+            !map_get(&background->redirects, hint.key.position | 1))
+            begin_redirect(background, &hint.key);
+    }
+}

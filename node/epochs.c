@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A loop's part in the step from one epoch to the next. It enters the epoch that the control tells
+ * it, and reports when the control may announce it (R-end) and when data has moved. */
+#include "node/machine.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+void epochs_enter(struct node *node, struct epoch *epoch)
+{
+    const bool changed = !node->cluster.epoch || epoch->changed == epoch->number;
+
+    cluster_enter(&node->cluster, epoch);
+    node->epochs.ended = node->epochs.copied = (struct sync_wait){0};
+    if (changed) {
+        (void)snprintf(node->env.cluster_id, sizeof(node->env.cluster_id), "%016" PRIx64,
+                       epoch->cluster);
+        peers_follow_layout(&node->peers);
+        votes_check(&node->replica);
+        node->env.facts_changed = true;
+    }
+    background_enter_epoch(&node->background);
+    if (node->env.phase == NODE_SERVING) /* a new member begins to serve with the next note */
+        receive_peer_held(node);
+    epochs_report(node);
+}
+
+void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids)
+{
+    assert(ids.size % sizeof(uint64_t) == 0);
+    buffer_clear(&node->cluster.ignored);
+    buffer_append(&node->cluster.ignored, ids.data, ids.size);
+    node->epochs.serial = serial;
+    peers_follow_layout(&node->peers);
+    receive_peer(node); /* their calls end before the control hears of it */
+    epochs_report(node);
+}
+
+/* Whether the condition holds, and all that was written until it began to hold is synced. */
+static bool holds_durably(const struct replica *replica, struct sync_wait *wait, bool condition)
+{
+    if (!wait->begun)
+        wait->write = replica->appended;
+    wait->begun = condition;
+    return condition && replica->synced >= wait->write;
+}
+
+static uint32_t progress_flags(struct node *node)
+{
+    const struct replica *replica = &node->replica;
+    const bool copied = node->cluster.epoch->stage == EPOCH_COPYING && replica->repair &&
+                        repair_copied(replica->repair);
+    uint32_t flags = 0;
+
+    if (holds_durably(replica, &node->epochs.copied, copied))
+        flags |= NOTE_COPIED;
+    if (node->background.handover.done && store_hints_count(replica->store, 0) == 0)
+        flags |= NOTE_HANDED_OVER;
+    return flags;
+}
+
+void epochs_report(struct node *node)
+{
+    const struct cluster *cluster = &node->cluster;
+    struct note *told = &node->epochs.told;
+    struct note facts = {
+        .kind = NOTE_EPOCH_FACTS, .epoch = told->epoch, .serial = node->epochs.serial};
+
+    if (node->env.phase != NODE_SERVING || node->replica.disk_failed)
+        return;
+    if (facts.epoch != cluster->epoch->number &&
+        holds_durably(&node->replica, &node->epochs.ended,
+                      !cluster->previous || cluster->previous->references == 1)) {
+        facts.epoch = cluster->epoch->number;
+        if (facts.epoch > 1) /* the first one was saved when the node began to serve */
+            replica_save_state(&node->replica, false);
+    }
+    if (facts.epoch == cluster->epoch->number)
+        facts.flags = progress_flags(node);
+    if (facts.epoch == told->epoch && facts.serial == told->serial && facts.flags == told->flags)
+        return;
+    *told = facts;
+    note_tell(node->env.effects, MACHINE_CONTROL, &facts, bytes_of(NULL, 0), (struct after){0});
+}

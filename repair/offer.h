@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * R-show: a former owner finds out which of its records all present owners have, so that it can
+ * erase them. It offers the sums of a range's parts, and then the items of the parts that differ.
+ * PROTOCOL.md, "Exchange", has the bytes. */
+#pragma once
+
+#include "repair/tree.h"
+
+enum { OFFER_ITEMS_MAX = 1024 };
+
+struct offer {
+    unsigned bits; /* of the parts that are offered; 64: single items */
+    unsigned count;
+    struct tree_item items[OFFER_ITEMS_MAX]; /* in ring order */
+    bool lacking[OFFER_ITEMS_MAX];           /* some owner may not have the item */
+};
+
+/* Takes the items of the largest range within one partition that begins at `first` and has at most
+ * `max` of them. Returns the range's last position. */
+uint64_t offer_begin(struct offer *offer, const struct tree_view *view, uint64_t first,
+                     unsigned max);
+void offer_ask(const struct offer *offer, struct buffer *question);
+/* One owner's answer. False: it is malformed. */
+MUST_CHECK bool offer_take(struct offer *offer, struct bytes answer);
+/* Moves the items that no owner lacks to `ret_items`, and returns how many. The rest stays, to be
+ * offered singly. */
+unsigned offer_sort_out(struct offer *offer, struct tree_item ret_items[static OFFER_ITEMS_MAX]);
+
+/* The owner's side. False: the question is malformed, or not for this owner. */
+MUST_CHECK bool offer_answer(const struct tree_view *view, struct bytes question,
+                             struct buffer *answer);
