@@ -123,6 +123,9 @@ uint32_t node_rig_put(struct node_rig *rig, unsigned machine, const char *key, s
 uint32_t node_rig_delete(struct node_rig *rig, unsigned machine, const char *key,
                          const struct rpc_options *options);
 
+/* A change of members, with its packed parameter. */
+uint32_t node_rig_command(struct node_rig *rig, unsigned machine, enum rpc_method method,
+                          struct bytes parameter, const struct rpc_options *options);
 /* The methods that take no value; where they take a key, it is "k". */
 uint32_t node_rig_ask(struct node_rig *rig, unsigned machine, enum rpc_method method,
                       const struct rpc_options *options);

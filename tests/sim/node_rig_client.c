@@ -68,6 +68,14 @@ uint32_t node_rig_delete(struct node_rig *rig, unsigned machine, const char *key
     return ask(rig, machine, &request, options);
 }
 
+uint32_t node_rig_command(struct node_rig *rig, unsigned machine, enum rpc_method method,
+                          struct bytes parameter, const struct rpc_options *options)
+{
+    struct rpc_request request = {.method = method, .value = parameter};
+
+    return ask(rig, machine, &request, options);
+}
+
 uint32_t node_rig_ask(struct node_rig *rig, unsigned machine, enum rpc_method method,
                       const struct rpc_options *options)
 {

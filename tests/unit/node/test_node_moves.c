@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What loops do while owners change. Four nodes, three copies: OLD gets the weight 0, so that one
+ * key moves from A, B and OLD to A, B and NEW. */
+#include "node/machine.h"
+#include "tests/sim/node_fixture.h"
+
+#include <stdio.h>
+
+enum { A, B, NEW, OLD, SOON_MS = 20000 };
+
+static char key[NODE_RIG_KEY_SIZE];
+
+#define RUN_UNTIL(f, condition)                                                                    \
+    for (unsigned waited_ms = 0; !(condition); waited_ms++) {                                      \
+        assert_in_range(waited_ms, 0, SOON_MS);                                                    \
+        node_rig_run(&(f)->rig, 1);                                                                \
+    }
+
+static struct node *node_of(struct fixture *f, unsigned machine)
+{
+    return f->rig.machines[machine].node;
+}
+
+static struct epoch *epoch_of(struct fixture *f, unsigned machine)
+{
+    return node_of(f, machine)->cluster.epoch;
+}
+
+static struct tree_sum root_of(struct fixture *f, unsigned machine)
+{
+    const struct tree_source source = store_tree_source(node_of(f, machine)->replica.store);
+
+    return source.sum(source.context, (struct tree_range){0});
+}
+
+static struct fixture *formed(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 4, 3);
+    node_rig_key(&f->rig, (const unsigned[]){A, B, OLD}, 3, 0, key);
+    return f;
+}
+
+static void drain_old(struct fixture *f)
+{
+    CLEANUP(buffer_fini) struct buffer weights = {0};
+    uint32_t request;
+
+    pack_map(&weights, 1);
+    pack_str(&weights, node_of(f, OLD)->env.config.name);
+    pack_uint(&weights, 0);
+    request = node_rig_command(&f->rig, A, RPC_WEIGHT, buffer_bytes(&weights), NULL);
+    RUN_UNTIL(f, node_rig_code(&f->rig, request))
+    assert_string_equal(code(f, request), "");
+}
+
+static bool all_in(struct fixture *f, enum epoch_stage stage)
+{
+    for (unsigned i = 0; i < f->rig.count; i++)
+        if (epoch_of(f, i)->stage != stage || epoch_of(f, i)->changed == 1)
+            return false;
+    return true;
+}
+
+/* `context`: the machines, by bit, that get no writes. */
+static bool drop_applies(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)from;
+    return message->kind != MESSAGE_APPLY || !(*(unsigned *)context >> to & 1);
+}
+
+static void starve(struct fixture *f, unsigned machines)
+{
+    static unsigned starved;
+
+    starved = machines;
+    f->rig.filter = drop_applies;
+    f->rig.filter_context = &starved;
+}
+
+static const char *put(struct fixture *f, unsigned machine)
+{
+    const uint32_t request = node_rig_put(&f->rig, machine, key, text("v"), &f->options);
+
+    RUN_UNTIL(f, node_rig_code(&f->rig, request))
+    return code(f, request);
+}
+
+/* Sends a tombstone of the key. Returns the outcome, or -1 without an answer. */
+static int apply(struct fixture *f, unsigned from, unsigned to, uint64_t stamp, uint64_t target)
+{
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+    struct object object = {0};
+    struct message message = {.kind = MESSAGE_APPLY,
+                              .id = 7,
+                              .layout = epoch_of(f, to)->cluster,
+                              .epoch = stamp,
+                              .target = target,
+                              .bucket = text("b"),
+                              .key = text(key)};
+
+    clock_add(&object.clock, (struct dot){{.run = 1, .e = 1}, 1});
+    object_encode(&object, &encoded);
+    object_fini(&object);
+    message.object = buffer_bytes(&encoded);
+    f->rig.last[MESSAGE_APPLIED].id = 0;
+    say(f, from, to, &message);
+    return f->rig.last[MESSAGE_APPLIED].id == 7 ? (int)f->rig.last[MESSAGE_APPLIED].outcome : -1;
+}
+
+static void assert_moved(struct fixture *f, uint64_t keys)
+{
+    RUN_UNTIL(f, all_in(f, EPOCH_STABLE) && node_of(f, OLD)->background.handover.done)
+    assert_int_equal(root_of(f, OLD).count, 0);
+    for (unsigned i = A; i <= NEW; i++) {
+        assert_int_equal(root_of(f, i).count, keys);
+        assert_int_equal(root_of(f, i).hash, root_of(f, A).hash);
+    }
+}
+
+static void test_each_record_moves_once(void **state)
+{
+    enum { KEYS = 200 };
+    struct fixture *f = formed(state);
+    uint64_t held, fetched = 0;
+
+    for (unsigned i = 0; i < KEYS; i++) {
+        (void)snprintf(key, sizeof(key), "%u", i);
+        assert_string_equal(put(f, A), "");
+    }
+    held = root_of(f, OLD).count;
+    drain_old(f);
+    assert_moved(f, KEYS);
+    for (unsigned i = A; i <= NEW; i++)
+        fetched += node_of(f, i)->env.counters.repair_records;
+    assert_int_equal(fetched, held);
+    assert_int_equal(node_of(f, OLD)->env.counters.handover_records, 0);
+}
+
+static void test_a_write_must_hold_in_the_old_and_the_new_owners(void **state)
+{
+    struct fixture *f = formed(state);
+
+    f->rig.no_exchange = true;
+    f->options.set = RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 200;
+    drain_old(f);
+    RUN_UNTIL(f, all_in(f, EPOCH_COPYING))
+    starve(f, 1 << B | 1 << NEW);
+    assert_string_equal(put(f, A), "timeout");
+    starve(f, 1 << B | 1 << OLD);
+    assert_string_equal(put(f, A), "timeout");
+    starve(f, 1 << B);
+    assert_string_equal(put(f, A), "");
+    starve(f, 1 << OLD | 1 << NEW);
+    assert_string_equal(put(f, A), "");
+    node_rig_run(&f->rig, 2000);
+    assert_true(all_in(f, EPOCH_COPYING)); /* the new owners have not compared */
+}
+
+static void test_copying_counts_only_after_older_requests_have_ended(void **state)
+{
+    struct fixture *f = formed(state);
+    uint32_t slow;
+
+    starve(f, 1 << B | 1 << OLD | 1 << NEW);
+    f->options.set = RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 3000;
+    slow = node_rig_put(&f->rig, A, key, text("v"), &f->options);
+    drain_old(f);
+    node_rig_run(&f->rig, 2000);
+    assert_string_equal(code(f, slow), "no answer");
+    assert_true(all_in(f, EPOCH_COPYING));
+    assert_false(node_of(f, NEW)->cluster.all_announced);
+    f->rig.no_exchange = true;
+    RUN_UNTIL(f, node_of(f, NEW)->cluster.all_announced)
+    node_rig_run(&f->rig, 500);
+    assert_false(repair_copied(node_of(f, NEW)->replica.repair));
+}
+
+static void test_a_former_owner_keeps_a_record_until_all_owners_have_it(void **state)
+{
+    struct fixture *f = formed(state);
+
+    drain_old(f);
+    RUN_UNTIL(f, epoch_of(f, OLD)->stage == EPOCH_STABLE && epoch_of(f, OLD)->changed > 1)
+    assert_int_equal(apply(f, A, OLD, (epoch_of(f, OLD)->number - 1) << 1 | 1, 0), MESSAGE_DONE);
+    starve(f, 1 << NEW);
+    node_rig_run(&f->rig, 2000);
+    assert_int_equal(root_of(f, OLD).count, 1);
+    assert_int_equal(root_of(f, A).count, 1);
+    node_rig_kill(&f->rig, NEW);
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(root_of(f, OLD).count, 1);
+    starve(f, 0);
+    node_rig_start(&f->rig, NEW);
+    assert_moved(f, 1);
+}
+
+static void test_a_hint_for_a_former_owner_goes_to_all_owners(void **state)
+{
+    struct fixture *f = formed(state);
+
+    starve(f, 1 << OLD);
+    assert_int_equal(apply(f, A, NEW, 0, node_rig_id(OLD)), MESSAGE_DONE);
+    drain_old(f);
+    RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
+    f->rig.no_exchange = true;
+    RUN_UNTIL(f, node_hint_count(node_of(f, NEW)) == 0)
+    assert_moved(f, 1); /* its keeper is one of them */
+}
+
+static void test_a_request_of_an_old_epoch_is_refused(void **state)
+{
+    struct fixture *f = formed(state);
+    uint64_t number;
+
+    drain_old(f);
+    RUN_UNTIL(f, epoch_of(f, B)->stage == EPOCH_SWITCHING)
+    number = epoch_of(f, B)->number;
+    assert_int_equal(apply(f, A, B, (number - 2) << 1, 0), MESSAGE_STALE);
+    assert_int_equal(root_of(f, B).count, 0);
+    assert_int_equal(apply(f, A, B, (number - 1) << 1 | 1, 0), MESSAGE_DONE);
+}
+
+static void test_a_request_waits_for_its_epoch_only_if_owners_change(void **state)
+{
+    struct fixture *f = formed(state);
+
+    assert_int_equal(apply(f, A, B, 2 << 1, 0), MESSAGE_DONE);
+    assert_int_equal(apply(f, A, NEW, 2 << 1 | 1, 0), -1);
+    RUN_UNTIL(f, f->rig.last[MESSAGE_APPLIED].id == 7)
+    assert_int_equal(f->rig.last[MESSAGE_APPLIED].outcome, MESSAGE_STALE); /* it never came */
+    f->rig.no_exchange = true;
+    assert_int_equal(apply(f, A, NEW, 2 << 1 | 1, 0), -1);
+    drain_old(f);
+    RUN_UNTIL(f, root_of(f, NEW).count == 1)
+}
+
+static void test_a_node_that_is_being_removed_counts_for_nothing(void **state)
+{
+    struct fixture *f = formed(state);
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    const struct rpc_options lost = {
+        .set = RPC_OPTION_LOST | RPC_OPTION_FORCE, .lost = true, .force = true};
+    uint32_t request;
+
+    set_quorum(f, RPC_OPTION_PW, 2);
+    f->rig.machines[B].frozen = true; /* so the epoch does not end */
+    f->rig.machines[OLD].writes_stall = true;
+    request = node_rig_put(&f->rig, A, key, text("v"), &f->options);
+    pack_array(&names, 1);
+    pack_str(&names, node_of(f, OLD)->env.config.name);
+    assert_string_equal(
+        code(f, node_rig_command(&f->rig, A, RPC_REMOVE, buffer_bytes(&names), &lost)), "");
+    f->rig.machines[OLD].writes_stall = false;
+    node_rig_release(&f->rig);
+    assert_string_equal(code(f, request), "no answer");
+    assert_int_equal(apply(f, OLD, A, 0, 0), MESSAGE_STALE);
+    assert_string_not_equal(put(f, A), "");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_each_record_moves_once),
+        TEST(test_a_write_must_hold_in_the_old_and_the_new_owners),
+        TEST(test_copying_counts_only_after_older_requests_have_ended),
+        TEST(test_a_former_owner_keeps_a_record_until_all_owners_have_it),
+        TEST(test_a_hint_for_a_former_owner_goes_to_all_owners),
+        TEST(test_a_request_of_an_old_epoch_is_refused),
+        TEST(test_a_request_waits_for_its_epoch_only_if_owners_change),
+        TEST(test_a_node_that_is_being_removed_counts_for_nothing),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
