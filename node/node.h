@@ -35,6 +35,7 @@ bool node_refuses(const struct node *node);
 void node_metrics(const struct node *node, struct metrics *ret_metrics);
 bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 void node_status(struct node *node, struct buffer *packed);
+void node_top_samples(const struct node *node, struct buffer *samples); /* node/clients/top.h */
 
 /* For the simulator's checkers and the tests: what this node holds, without asking the network. */
 const struct layout *node_layout(const struct node *node); /* NULL: none yet */

@@ -126,6 +126,9 @@ static void pack_answer(struct node *node, const struct client *client,
     case RPC_STATUS:
         status_pack(node, client_token(&node->clients, client), answer);
         break;
+    case RPC_TOP:
+        clients_pack_top(&node->clients, client, answer);
+        break;
     case RPC_LAYOUT:
     case RPC_LOCATE:
     case RPC_REPAIR:

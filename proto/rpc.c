@@ -19,7 +19,7 @@ static const struct method methods[] = {
     [RPC_LOCATE] = {"locate", 2},   [RPC_LAYOUT] = {"layout", 0}, [RPC_RELOAD] = {"reload", 0},
     [RPC_REPAIR] = {"repair", 0},   [RPC_ADD] = {"add", 1},       [RPC_REMOVE] = {"remove", 1},
     [RPC_REPLACE] = {"replace", 1}, [RPC_WEIGHT] = {"weight", 1}, [RPC_ZONE] = {"zone", 1},
-    [RPC_CANCEL] = {"cancel", 0},   [RPC_HOLD] = {"hold", 1},
+    [RPC_CANCEL] = {"cancel", 0},   [RPC_HOLD] = {"hold", 1},     [RPC_TOP] = {"top", 0},
 };
 static_assert(ARRAY_SIZE(methods) == RPC_METHOD_LAST + 1, "RPC_METHOD_LAST is the last");
 

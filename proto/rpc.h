@@ -18,6 +18,7 @@ enum rpc_method {
     RPC_LAYOUT,
     RPC_RELOAD,
     RPC_REPAIR,
+    RPC_TOP,
     RPC_ADD,
     RPC_REMOVE,
     RPC_REPLACE,

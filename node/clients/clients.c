@@ -112,8 +112,31 @@ void clients_close_all(struct clients *clients)
                     bytes_of(NULL, 0));
 }
 
+void clients_sample(struct clients *clients, uint64_t client, struct top_request request)
+{
+    const struct client *sender = map_get(&clients->connections, client);
+
+    if (sender) {
+        request.client.address = sender->address;
+        memcpy(request.client.token, sender->token_name, sizeof(request.client.token));
+    }
+    top_add(&clients->top, &request);
+}
+
+void clients_pack_top(const struct clients *clients, const struct client *client,
+                      struct buffer *packed)
+{
+    const struct top_viewer viewer = {.token = client_token(clients, client), .names = true};
+    CLEANUP(buffer_fini) struct buffer samples = {0};
+
+    assert(viewer.token || clients->auth.count == 0);
+    top_samples(&clients->top, clients->env->now_ms, &samples);
+    top_pack(buffer_bytes(&samples), viewer, packed);
+}
+
 void clients_fini(struct clients *clients)
 {
     map_free_values(&clients->connections);
     auth_fini(&clients->auth);
+    top_fini(&clients->top);
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "node/base/map.h"
+#include "node/clients/top.h"
 #include "node/env/env.h"
 #include "proto/auth.h"
 
@@ -36,6 +37,7 @@ struct clients {
     uint64_t reload_ms;                 /* the next `reload` not before */
     uint64_t overloaded_us;             /* when a client was last told so; 0: never */
     uint64_t refused_log_ms[RPC_UNAUTHORIZED + 1]; /* by error: not before */
+    struct top top;
 };
 
 /* False: the client's token does not allow the request, and the client was told. The request's
@@ -51,6 +53,10 @@ void client_answered(struct clients *clients, struct client *client); /* one of 
 /* Counts the error, and logs each kind now and then. */
 void client_note_error(struct clients *clients, enum rpc_error error, const char *message,
                        uint64_t client);
+/* Appends the answer to `top`, with as much as the client's token may see. */
+void clients_pack_top(const struct clients *clients, const struct client *client,
+                      struct buffer *packed);
+void clients_sample(struct clients *clients, uint64_t client, struct top_request request);
 
 void clients_opened(struct clients *clients, const struct event *event);
 void clients_half_closed(struct clients *clients, const struct event *event);

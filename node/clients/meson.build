@@ -2,5 +2,7 @@
 clients_lib = static_library('clients',
   'clients.c',
   'tokens.c',
+  'top.c',
   dependencies: [env_dep])
 clients_dep = declare_dependency(link_with: clients_lib, dependencies: [env_dep])
+unit_tests += {'node/clients/top': [clients_dep, packed_json_dep]}

@@ -175,6 +175,7 @@ static enum auth_role role_for(enum rpc_method method)
     case RPC_STATUS:
     case RPC_LOCATE:
     case RPC_LAYOUT:
+    case RPC_TOP:
         return AUTH_READ;
     case RPC_PUT:
     case RPC_DELETE:

@@ -29,6 +29,7 @@ struct node_config {
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1];
     uint32_t weight;
+    char commit[24];                                /* that the program was built from */
     struct address node_address;                    /* links and datagrams reach us here */
     char advertise_client[NODE_ADVERTISE_SIZE_MAX]; /* "host:port", for clients that route */
     unsigned loop, loops;    /* which this one is, and how many the node has; loops 0: 1 */

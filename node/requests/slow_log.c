@@ -146,6 +146,14 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
         requests->env->counters.requests[request->method][code]++;
         histogram_add(&requests->env->counters.request_us[metrics_data_method(request->method)],
                       &histogram_time, took_us);
+        if (top_wants(&requests->clients->top, requests->env->now_ms, took_us)) {
+            clients_sample(requests->clients, request->client,
+                           (struct top_request){.now_ms = requests->env->now_ms,
+                                                .took_us = took_us,
+                                                .write = request->method != RPC_GET,
+                                                .bucket = request->bucket,
+                                                .key = request->key});
+        }
     } else if (request->forwarded_here) {
         requests->env->counters.operations[METRICS_FORWARD][MESSAGE_DONE]++;
     }

@@ -125,3 +125,8 @@ void node_status(struct node *node, struct buffer *packed)
 {
     status_pack(node, NULL, packed);
 }
+
+void node_top_samples(const struct node *node, struct buffer *samples)
+{
+    top_samples(&node->clients.top, node->env.now_ms, samples);
+}

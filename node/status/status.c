@@ -334,7 +334,7 @@ static void pack_wall(struct peer_wall wall, struct buffer *buffer)
 }
 
 static void pack_member(const struct node *node, const struct loop_status *sum,
-                        const struct cluster_member *member, struct buffer *buffer)
+                        const struct cluster_member *member, unsigned owned, struct buffer *buffer)
 {
     const struct member_meta *meta = &member->meta;
     const struct peer *peer = peer_of(&node->peers, member->id);
@@ -343,12 +343,13 @@ static void pack_member(const struct node *node, const struct loop_status *sum,
 
     if (member->address.port != 0)
         address_text(&member->address, address);
-    pack_map(buffer, 21);
+    pack_map(buffer, 22);
     pack_entry_uint(buffer, "id", member->id);
     pack_entry_str(buffer, "name", meta->name);
     pack_entry_str(buffer, "version", meta->version);
     pack_entry_str(buffer, "zone", meta->zone);
     pack_entry_uint(buffer, "weight", meta->weight);
+    pack_entry_uint(buffer, "partitions", owned);
     pack_entry_str(buffer, "address", meta->client);
     pack_entry_str(buffer, "node_address", address);
     pack_entry_str(buffer, "state", state_of(node, member->id));
@@ -374,7 +375,7 @@ static bool is_unseen(const struct node *node, const struct layout_member *membe
 
 /* Who was not heard of, or has not said who it is, is called what the layout calls it. */
 static void pack_known(const struct node *node, const struct loop_status *sum,
-                       struct cluster_member known, struct buffer *buffer)
+                       struct cluster_member known, const unsigned *owned, struct buffer *buffer)
 {
     int at = node->cluster.layout ? layout_find(node->cluster.layout, known.id) : -1;
 
@@ -385,25 +386,29 @@ static void pack_known(const struct node *node, const struct loop_status *sum,
         memcpy(known.meta.name, member->name, sizeof(known.meta.name));
         memcpy(known.meta.zone, member->zone, sizeof(known.meta.zone));
     }
-    pack_member(node, sum, &known, buffer);
+    pack_member(node, sum, &known, at < 0 ? 0 : owned[at], buffer);
 }
 
 static void pack_members(const struct node *node, const struct loop_status *sum,
                          struct buffer *buffer)
 {
-    unsigned layout_count = node->cluster.layout ? node->cluster.layout->member_count : 0,
-             unseen = 0;
+    const struct layout *layout = node->cluster.layout;
+    unsigned layout_count = layout ? layout->member_count : 0, unseen = 0;
+    unsigned owned[LAYOUT_MEMBERS_MAX] = {0}; /* partitions, by member */
 
+    for (unsigned i = 0; layout && i < layout->parameters.partitions * layout->owner_count; i++)
+        owned[layout->owners[i]]++;
     for (unsigned i = 0; i < layout_count; i++)
         unseen += is_unseen(node, &node->cluster.layout->members[i]);
     pack_str(buffer, "members");
     pack_array(buffer, node->cluster.member_count + unseen);
     for (unsigned i = 0; i < node->cluster.member_count; i++)
-        pack_known(node, sum, node->cluster.members[i], buffer);
+        pack_known(node, sum, node->cluster.members[i], owned, buffer);
     for (unsigned i = 0; i < layout_count; i++)
         if (is_unseen(node, &node->cluster.layout->members[i]))
             pack_known(node, sum,
-                       (struct cluster_member){.id = node->cluster.layout->members[i].id}, buffer);
+                       (struct cluster_member){.id = node->cluster.layout->members[i].id}, owned,
+                       buffer);
 }
 
 static void pack_refused(const struct node *node, struct buffer *buffer)
@@ -483,12 +488,13 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
 
     loops_sum(node, &sum);
     observe_waiting(node, waiting);
-    pack_map(buffer, 41);
+    pack_map(buffer, 42);
     pack_entry_str(buffer, "node", node->env.config.name);
     pack_entry_str(buffer, "zone", node->env.config.zone);
     pack_entry_uint(buffer, "id", node->env.config.node_id);
     pack_cluster(node, buffer);
     pack_entry_str(buffer, "version", SHOAL_VERSION);
+    pack_entry_str(buffer, "commit", node->env.config.commit);
     pack_versions(buffer);
     pack_entry_str(buffer, "state", phases[node->env.phase]);
     pack_entry_text(buffer, "waiting_for", waiting);

@@ -36,7 +36,7 @@ tool_lib = static_library('shoal_tool', 'tool/arguments.c', 'tool/dialect.c', 't
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
 shoal = executable('shoal', commit_c, 'tool/main.c', 'tool/bench.c', 'tool/inspect.c', 'tool/key_commands.c',
-  'tool/load.c', 'tool/repair.c', 'tool/rotate.c', dependencies: tool_dep, install: true)
+  'tool/load.c', 'tool/repair.c', 'tool/rotate.c', 'tool/top.c', dependencies: tool_dep, install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.
 executable('shoal-demo', 'tool/demo.c', 'tool/demo_records.c', 'tool/demo_status.c',

@@ -17,7 +17,7 @@ static_assert((int)SHOAL_OPTION_N == (int)RPC_OPTION_N &&
               "the library's option bits are the protocol's");
 static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL,
               "and so are its words");
-static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_REPAIR == (int)RPC_REPAIR,
+static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_TOP == (int)RPC_TOP,
               "and its methods");
 static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
 static_assert((int)SHOAL_BUCKET_SIZE_MAX == (int)BUCKET_SIZE_MAX &&
@@ -151,7 +151,7 @@ int pending_check(const struct shoal_request *request)
     int r;
 
     /* As a number: a caller may have put anything there. */
-    if ((unsigned)request->method < SHOAL_HELLO || (unsigned)request->method > SHOAL_REPAIR)
+    if ((unsigned)request->method < SHOAL_HELLO || (unsigned)request->method > SHOAL_TOP)
         return SHOAL_E_ARGUMENT;
     r = check_sizes(request);
     if (r)

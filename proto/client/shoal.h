@@ -152,7 +152,8 @@ enum shoal_method {
     SHOAL_LOCATE,    /* bucket, key: who owns it */
     SHOAL_LAYOUT,    /* who owns everything */
     SHOAL_RELOAD,    /* the node reads its files of keys and tokens again */
-    SHOAL_REPAIR     /* all members compare their replicas now */
+    SHOAL_REPAIR,    /* all members compare their replicas now */
+    SHOAL_TOP        /* the busiest keys and slowest clients of one loop */
 };
 
 /* A view of bytes that belong to somebody else. */

@@ -51,6 +51,7 @@ def test_answers_have_the_keys_that_are_documented(cluster):
     check_keys('layout', call('layout'))
     check_keys('epoch', wait_until('an epoch', lambda: call('status')['epoch']))
     check_keys('plan', call('weight', {'a': 50}, {'plan': True}))
+    check_keys('top', call('top'))
     check_keys('reload', call('reload'))
     put = call('put', 'b', 'k', b'v', {'return_body': True, 'lww': True, 'explain': True})
     check_keys('put', put)

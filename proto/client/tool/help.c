@@ -42,6 +42,12 @@ const struct command_text help_commands[] = {
     [COMMAND_HEALTH] = {"health", "", 0, 0, "asks each node named whether it serves",
                         "Exit code 0: all of them do, and have reached another member since they\n"
                         "started; 2: not all.\n"},
+    [COMMAND_TOP] =
+        {"top", "", 0, 0, "shows the busiest keys and the slowest clients",
+         "The numbers are estimates from samples of the last ten seconds on all members.\n"
+         "With --no-route it asks only the ports that you name. A token shows only its\n"
+         "own buckets, and only an admin token shows clients. To follow: watch shoal top\n"
+         "Exit code 0: some node answered (the others are named); 2: none did.\n"},
     [COMMAND_LOAD] =
         {"load", "BUCKET FILE", 2, 2, "stores each row of a file",
          "The value is the whole row; the key is its first column, or --key. If rows have\n"

@@ -151,6 +151,8 @@ static void print_status(const json_t *status)
     printf(": %s, version %s, up %s", json_get_string(status, "state"),
            json_get_string(status, "version"),
            tool_duration(json_get_number(status, "uptime_ms"), uptime));
+    if (json_get_string(status, "commit")[0])
+        printf("\n  commit         %s", json_get_string(status, "commit"));
     printf("\n  keys           %lld (%lld bytes live, log %lld bytes in %lld segments)\n",
            (long long)json_get_number(status, "keys"), (long long)json_get_number(status, "bytes"),
            (long long)json_get_number(status, "log_bytes"),

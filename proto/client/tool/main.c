@@ -97,6 +97,8 @@ static enum exit_code run(struct tool *tool)
         return tool_locate(tool);
     case COMMAND_HEALTH:
         return tool_health(tool);
+    case COMMAND_TOP:
+        return tool_top(tool);
     case COMMAND_LOAD:
         return tool_load(tool);
     case COMMAND_BENCH:

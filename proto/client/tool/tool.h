@@ -19,6 +19,7 @@ enum exit_code tool_del(struct tool *tool);
 enum exit_code tool_locate(struct tool *tool);
 enum exit_code tool_status(struct tool *tool);
 enum exit_code tool_health(struct tool *tool);
+enum exit_code tool_top(struct tool *tool);
 enum exit_code tool_load(struct tool *tool);
 enum exit_code tool_bench(struct tool *tool);
 enum exit_code tool_key(struct tool *tool);

@@ -132,9 +132,9 @@ static void test_a_node_without_a_layout_names_no_cluster(void **state)
 
 static void test_nothing_is_answered_before_a_token_is_shown(void **state)
 {
-    static const enum rpc_method methods[] = {RPC_HELLO,  RPC_PING,   RPC_GET,
-                                              RPC_DELETE, RPC_STATUS, RPC_LOCATE,
-                                              RPC_LAYOUT, RPC_RELOAD, RPC_REPAIR};
+    static const enum rpc_method methods[] = {RPC_HELLO,  RPC_PING,   RPC_GET,    RPC_DELETE,
+                                              RPC_STATUS, RPC_LOCATE, RPC_LAYOUT, RPC_RELOAD,
+                                              RPC_REPAIR, RPC_TOP};
     struct fixture *f = *state;
     struct rpc_options bad = {.set = RPC_OPTION_TTL_MS};
     uint32_t put;

@@ -88,7 +88,7 @@ static void test_reads_each_method(void **state)
         [RPC_HELLO] = "hello",   [RPC_PING] = "ping",     [RPC_GET] = "get",
         [RPC_PUT] = "put",       [RPC_DELETE] = "delete", [RPC_STATUS] = "status",
         [RPC_LOCATE] = "locate", [RPC_LAYOUT] = "layout", [RPC_RELOAD] = "reload",
-        [RPC_REPAIR] = "repair"};
+        [RPC_REPAIR] = "repair", [RPC_TOP] = "top"};
     struct draft *draft = *state;
 
     for (unsigned i = RPC_HELLO; i < ARRAY_SIZE(names); i++) {

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The busiest keys and the slowest clients of the last ten seconds (PROTOCOL.md, "top").
+ *
+ * A loop keeps about a hundred answered requests of each second, whatever its load. Each sample
+ * stands for the requests since the previous one. The gaps are random, so they cannot fall in step
+ * with a client's pattern. Slow requests are sampled apart: a few among many fast ones are all
+ * kept. Samples are grouped and sorted only when somebody asks. */
+#pragma once
+
+#include "proto/address.h"
+#include "proto/auth.h"
+#include "proto/prng.h"
+
+enum { TOP_WINDOW_MS = 10000, TOP_SLOW_US = 10000, TOP_ROWS_MAX = 20 };
+
+struct top_sampler {
+    uint64_t left, gap, mean_gap; /* requests: until the next sample, between it and the last */
+    uint64_t end_ms;              /* of the present second */
+    uint64_t requests, samples;   /* in that second */
+    struct buffer seconds[TOP_WINDOW_MS / 1000 + 1]; /* a ring */
+};
+
+/* All zeroes is empty. */
+struct top {
+    struct top_sampler samplers[2]; /* fast, slow */
+    struct prng prng;
+};
+
+struct top_request {
+    uint64_t now_ms, took_us;
+    bool write;
+    struct bytes bucket, key;
+    struct top_client {
+        struct address address; /* port 0: the client has left */
+        char token[AUTH_NAME_SIZE_MAX + 1];
+    } client;
+};
+
+void top_begin_second(struct top *top, struct top_sampler *sampler, uint64_t now_ms);
+
+/* Counts a request. True: the caller must pass it to top_add. */
+static inline bool top_wants(struct top *top, uint64_t now_ms, uint64_t took_us)
+{
+    struct top_sampler *sampler = &top->samplers[took_us >= TOP_SLOW_US];
+
+    if (now_ms >= sampler->end_ms)
+        top_begin_second(top, sampler, now_ms);
+    return --sampler->left == 0;
+}
+
+void top_add(struct top *top, const struct top_request *request);
+void top_fini(struct top *top);
+
+/* Appends the samples of the window. Those of several loops may follow each other. */
+void top_samples(const struct top *top, uint64_t now_ms, struct buffer *samples);
+
+struct top_viewer {
+    const struct auth_token *token; /* sees its buckets, and clients if it is admin; NULL: all */
+    bool names;                     /* false: the rows have only numbers */
+};
+void top_pack(struct bytes samples, struct top_viewer viewer, struct buffer *packed);
