@@ -1,6 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
+admin_page = custom_target(output: 'admin_page.c', capture: true,
+  input: ['admin/dashboard/page.html', 'admin/dashboard/page.css', 'admin/dashboard/elements.js',
+    'admin/dashboard/chart.js', 'admin/dashboard/cluster.js', 'admin/dashboard/page.js'],
+  command: [find_program('admin/dashboard/embed.py'), '@INPUT@'])
+
 # What needs no core is a library of its own: its tests link it.
-io_lib = static_library('io', 'admin/admin.c', 'admin/host.c', 'config/auth_file.c', 'clock.c', 'net/client_port.c', 'config/config.c', 'config/bucket.c',
+io_lib = static_library('io', admin_page, 'admin/timeline.c', 'admin/admin.c', 'admin/host.c', 'config/auth_file.c', 'clock.c', 'net/client_port.c', 'config/config.c', 'config/bucket.c',
   'config/print.c', 'config/sources.c', 'config/text.c', 'config/value.c', 'net/connection.c', 'net/partial_messages.c', 'control_loop.c', 'core_dump.c', 'disk/data_dir.c',
   'net/datagram.c', 'disk/disk.c', 'disk/read.c', 'disk/space.c', 'event_queue.c', 'deferred.c', 'admin/http.c', 'admin/io_metrics.c', 'net/links.c', 'net/listener.c', 'log.c',
   'log_limit.c', 'loop.c', 'mailbox.c', 'config/memory_limit.c', 'net/net.c', 'reload.c', 'net/resolver.c', 'net/sealing.c', 'disk/segments.c', 'disk/segment_pool.c', 'disk/store_places.c', 'disk/store_switch.c', 'net/stream.c', 'disk/mapped_segment.c', 'worker.c',
@@ -26,6 +31,7 @@ unit_tests += {'node/io/config/config': io_dep, 'node/io/net/connection': io_dep
   'node/io/config/memory_limit': io_dep, 'node/io/net/net': io_dep, 'node/io/net/sealing': io_dep, 'node/io/disk/segment_pool': io_dep, 'node/io/net/stream': io_dep, 'node/io/disk/mapped_segment': io_dep,
   'node/io/event_queue': io_dep, 'node/io/net/long_turns': io_dep, 'node/io/admin/admin_host': io_dep}
 unit_tests += {'node/io/net/batch': declare_dependency(dependencies: io_dep, link_args: '-Wl,--wrap=io_uring_submit')}
+unit_tests += {'node/io/admin/timeline': [io_dep, packed_json_dep]}
 # In which any of these calls may fail.
 reshard_test_args = []
 foreach name : ['fdatasync', 'fsync', 'mkdirat', 'openat64', 'pread64', 'pwrite64', 'renameat', 'unlinkat', 'write']

@@ -14,6 +14,7 @@
 #include "node/io/log.h"
 #include "node/io/net/net.h"
 #include "node/store/state_file.h"
+#include "proto/commit.h"
 #include "proto/memory.h"
 #include "proto/noise.h"
 
@@ -113,6 +114,7 @@ static void copy_settings(struct setup *setup)
     node->memory_max = config->memory_max ? config->memory_max : memory_limit_read() / 4 * 3;
     node->read_repair_per_million =
         config->read_repair_chance ? config->read_repair_chance : UINT32_MAX;
+    (void)snprintf(node->commit, sizeof(node->commit), "%s", source_commit);
     node->slow_request_ms = config->slow_request_ms;
     node->bucket_count = config->bucket_count;
     node->buckets = config->buckets;
@@ -487,6 +489,7 @@ static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error
                   listen);
     }
     admin_start(setup->admin);
+    snapshots_start_timeline(&setup->snapshots);
     log_write(LOG_INFO, "admin listen_admin=%s", listen);
     return 0;
 }

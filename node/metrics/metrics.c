@@ -311,11 +311,13 @@ static void state_text(const struct metrics *metrics, struct buffer *text)
 {
     static const char *const states[] = {"opening", "joining", "serving", "stopping"};
     static const char *const members[] = {"alive", "suspect", "dead", "left", "removed", "unseen"};
+    const struct exposition_label build[] = {{"version", SHOAL_VERSION},
+                                             {"commit", metrics->commit}};
     unsigned phase = MIN(metrics->phase, (unsigned)ARRAY_SIZE(states) - 1);
 
     static_assert(ARRAY_SIZE(members) == METRICS_MEMBER_STATES, "a word for each state");
-    exposition_family(text, "shoal_build_info", EXPOSITION_GAUGE, "1, with the version.");
-    exposition_sample(text, "shoal_build_info", LABEL("version", SHOAL_VERSION), 1, 1,
+    exposition_family(text, "shoal_build_info", EXPOSITION_GAUGE, "1, with version and commit.");
+    exposition_sample(text, "shoal_build_info", build, metrics->commit ? 2 : 1, 1,
                       EXPOSITION_NUMBER);
     exposition_family(text, "shoal_node_state", EXPOSITION_GAUGE, "1 for the state it is in.");
     for (unsigned i = 0; i < ARRAY_SIZE(states); i++)

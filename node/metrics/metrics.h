@@ -56,7 +56,8 @@ struct metrics {
     struct loop_status load;
     struct survey_report repair;
     /* of the node as a whole, not of its parts */
-    unsigned phase; /* enum node_phase */
+    const char *commit; /* NULL: not known */
+    unsigned phase;     /* enum node_phase */
     bool ready, tokens_stale;
     uint64_t layout_version;
     struct epoch_progress epoch;

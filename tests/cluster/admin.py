@@ -8,7 +8,7 @@ import pathlib
 import re
 import socket
 
-from cluster import free_port, refused, run, wait_delivered, wait_until, wait_whole
+from cluster import free_port, refused, run, shoal, shoald, wait_delivered, wait_until, wait_whole
 from faults import Faults
 
 BUCKET = 'admin'
@@ -57,6 +57,16 @@ def started(cluster, names='abc', **settings):
         node.start()
     wait_whole(nodes)
     return nodes
+
+
+def test_the_commit_is_the_same_everywhere(cluster):
+    node, = started(cluster, 'a')
+    version, commit = (node.status()[name] for name in ('version', 'commit'))
+    assert re.fullmatch('[0-9a-f]{12}(-dirty)?|unknown', commit), commit
+    assert shoald('--version').stdout == f'shoald {version} (commit {commit})\n'
+    assert shoal('--version').stdout == f'shoal {version} (commit {commit})\n'
+    assert commit in shoal('status', '--node', node.address).stdout
+    assert f'shoal_build_info{{version="{version}",commit="{commit}"}}' in metrics(node)
 
 
 def test_counters_move_as_the_requests_say(cluster):

@@ -17,6 +17,7 @@ cluster_tests = {
   'disk': 'disks that fail, fill up or hang are survived',
   'damage': 'damaged files are noticed and made good',
   'fast_paths': 'io_uring and AES are used where they can be',
+  'dashboard': 'the dashboard shows what happens',
   'foreign_clients': 'clients of others need no help',
   'guards': 'mistakes do not widen access',
   'hostile': 'what no client sends does no harm',
@@ -38,6 +39,7 @@ cluster_tests = {
   'tool': 'the tool can be scripted',
   'tool_input': 'the tool reads files as people save them',
   'tool_output': 'output is checked and escaped',
+  'top': 'hot keys are shown to those who may see them',
   'wipe': 'a wiped node catches up',
 }
 # Compiled by its test, against the library as it is installed; here so that it is linted.

@@ -100,6 +100,14 @@ def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     execute(PACKAGE, *NPM, 'run', 'check')
 
 
+@slow
+def test_the_dashboard_passes_the_same_linters(_):
+    source = CLIENTS.parents[1] / 'node/io/admin/dashboard'
+    (PACKAGE / 'dashboard.js').write_text(''.join(path.read_text() for path in sorted(source.glob('*.js'))))
+    execute(PACKAGE, 'node_modules/.bin/eslint', 'dashboard.js')
+    execute(PACKAGE, 'node_modules/.bin/tsc', '--project', source)
+
+
 PIPELINE = """
 import { deepEqual } from 'node:assert/strict';
 import { Client } from 'shoal-client';

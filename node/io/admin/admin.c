@@ -48,6 +48,16 @@ static enum http_status show(struct admin_source *source, struct bytes path, str
     char why[NODE_ERROR_SIZE];
 
     *ret_type = plain;
+    if (bytes_equal(path, bytes_of_string("/"))) {
+        *ret_type = "text/html; charset=utf-8";
+        buffer_append(body, admin_page.data, admin_page.size);
+        return HTTP_OK;
+    }
+    if (bytes_equal(path, bytes_of_string("/dashboard.json"))) {
+        *ret_type = "application/json";
+        source->dashboard(source, body);
+        return HTTP_OK;
+    }
     if (bytes_equal(path, bytes_of_string("/metrics"))) {
         *ret_type = EXPOSITION_CONTENT_TYPE;
         source->metrics(source, body);
@@ -68,7 +78,7 @@ static enum http_status show(struct admin_source *source, struct bytes path, str
         add_line(body, ready ? "ready" : why);
         return ready ? HTTP_OK : HTTP_UNAVAILABLE;
     }
-    add_line(body, "there are /metrics, /healthz, /readyz and /status");
+    add_line(body, "there are /, /metrics, /healthz, /readyz and /status");
     return HTTP_NOT_FOUND;
 }
 
@@ -156,9 +166,12 @@ void admin_told(struct admin *admin, uint64_t snapshot)
 static bool needs_snapshot(struct admin_connection *connection)
 {
     struct admin_source *source = connection->admin->source;
+    const struct bytes path = connection->request.path;
 
-    if (!bytes_equal(connection->request.path, bytes_of_string("/healthz")))
-        connection->awaited = source->ask(source);
+    if (bytes_equal(path, bytes_of_string("/dashboard.json")))
+        connection->awaited = source->ask(source, ADMIN_STATUS | ADMIN_TOP);
+    else if (!bytes_equal(path, bytes_of_string("/healthz")))
+        connection->awaited = source->ask(source, ADMIN_STATUS);
     return connection->awaited > 0;
 }
 

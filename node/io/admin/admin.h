@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The admin port: an HTTP/1.1 server that shows and changes nothing. /metrics, /healthz, /readyz
- * and /status; deploy/OPERATIONS.md, "Watching". It asks whoever runs it for a snapshot, and knows
- * nothing else of the node, so that it can run on a loop of its own. Others need time for the
- * snapshot, or hang: the loop goes on meanwhile, and after ADMIN_WAIT_MS the last one is shown.
+ * The admin port: an HTTP/1.1 server that shows and changes nothing. The dashboard, /metrics,
+ * /healthz, /readyz and /status; deploy/OPERATIONS.md, "Watching". It asks whoever runs it for a
+ * snapshot, and knows nothing else of the node, so that it can run on a loop of its own. Others
+ * need time for the snapshot, or hang: the loop goes on meanwhile, and after ADMIN_WAIT_MS the last
+ * one is shown.
  *
  * One request a connection, which has five seconds in all. When every place is taken, the
  * connection that has been there for longest makes room: whoever holds many keeps nobody out. */
@@ -19,15 +20,21 @@ enum { ADMIN_CONNECTIONS_MAX = 32, ADMIN_WAIT_MS = 100 };
 
 struct admin;
 
+extern const struct bytes admin_page; /* the dashboard; dashboard/embed.py makes it */
+
+/* What a snapshot holds beside the numbers, by bit. */
+enum { ADMIN_STATUS = 1, ADMIN_TOP = 2 };
+
 /* What is shown; called on the loop that the server runs on. None may wait. */
 struct admin_source {
     struct admin *admin; /* set by admin_init: who is told */
     /* Orders a new snapshot: its number, for admin_told when it is there; 0: it is. */
-    uint64_t (*ask)(struct admin_source *source);
-    /* The first and the last append text. */
+    uint64_t (*ask)(struct admin_source *source, unsigned extras);
+    /* All but `ready` append text. */
     void (*metrics)(struct admin_source *source, struct buffer *text);
     bool (*ready)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
     void (*status)(struct admin_source *source, struct buffer *json);
+    void (*dashboard)(struct admin_source *source, struct buffer *json);
 };
 
 struct admin_connection {

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/admin/snapshots.h"
 
+#include "node/clients/top.h"
 #include "node/io/clock.h"
+#include "node/io/timer.h"
+#include "proto/commit.h"
 #include "proto/memory.h"
 #include "proto/pack.h"
 #include "proto/packed_json.h"
@@ -13,27 +16,78 @@ static void observe(struct loop_observer *observer, struct loop *loop)
     struct snapshot *part = CONTAINER_OF(observer, struct snapshot, observer);
     struct snapshots *snapshots = part->snapshots;
     uint64_t asked = __atomic_load_n(&snapshots->asked, __ATOMIC_ACQUIRE);
+    unsigned extras = __atomic_exchange_n(&part->extras, 0, __ATOMIC_RELAXED);
 
     (void)pthread_mutex_lock(&part->mutex);
     node_metrics(loop->node, &part->metrics);
     io_metrics_take(loop, &part->io);
     part->ready = node_ready(loop->node, part->why);
-    buffer_clear(&part->status);
-    node_status(loop->node, &part->status);
+    if (extras & ADMIN_STATUS) {
+        buffer_clear(&part->status);
+        node_status(loop->node, &part->status);
+    }
+    if (extras & ADMIN_TOP) {
+        buffer_clear(&part->top_samples);
+        node_top_samples(loop->node, &part->top_samples);
+    }
     (void)pthread_mutex_unlock(&part->mutex);
     __atomic_store_n(&part->given, asked, __ATOMIC_RELEASE);
     ev_async_send(snapshots->threads->control_loop.ev, &snapshots->told);
 }
 
-static uint64_t ask(struct admin_source *source)
+static uint64_t ask(struct admin_source *source, unsigned extras)
 {
     struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
-    uint64_t asked = __atomic_add_fetch(&snapshots->asked, 1, __ATOMIC_RELEASE);
+    uint64_t asked;
 
+    for (unsigned i = 0; i < snapshots->count; i++)
+        (void)__atomic_fetch_or(&snapshots->parts[i]->extras, extras, __ATOMIC_RELAXED);
+    asked = __atomic_add_fetch(&snapshots->asked, 1, __ATOMIC_RELEASE);
     for (unsigned i = 0; i < snapshots->count; i++)
         mailbox_post(snapshots->threads->post.boxes[MACHINE_LOOP + i],
                      &(struct mail){.kind = MAIL_OBSERVE});
     return asked;
+}
+
+/* The caller frees the result. */
+static struct metrics *sum_parts(const struct snapshots *snapshots, struct io_metrics *ret_io)
+{
+    struct metrics *sum = mem_alloc(sizeof(*sum));
+
+    for (unsigned i = 0; i < snapshots->count; i++) {
+        struct snapshot *part = snapshots->parts[i];
+
+        (void)pthread_mutex_lock(&part->mutex);
+        if (i == 0) {
+            *sum = part->metrics;
+            *ret_io = part->io;
+        } else {
+            metrics_add(sum, &part->metrics);
+            io_metrics_add(ret_io, &part->io);
+        }
+        (void)pthread_mutex_unlock(&part->mutex);
+    }
+    return sum;
+}
+
+static void on_timeline_step(struct ev_loop *loop, ev_timer *watcher, int events)
+{
+    struct snapshots *snapshots = CONTAINER_OF(watcher, struct snapshots, timeline_step);
+
+    (void)loop;
+    (void)events;
+    snapshots->timeline_awaits = ask(&snapshots->source, 0);
+}
+
+/* The next step begins only now, so questions do not pile up for a loop that stands still. */
+static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
+{
+    struct io_metrics io;
+    CLEANUP(mem_freep) struct metrics *sum = sum_parts(snapshots, &io);
+
+    timeline_add(snapshots->timeline, &sum->counters, clock_us() / 1000);
+    snapshots->timeline_awaits = 0;
+    timer_start(loop, &snapshots->timeline_step, TIMELINE_STEP_MS / 1e3);
 }
 
 static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
@@ -41,10 +95,11 @@ static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
     struct snapshots *snapshots = CONTAINER_OF(watcher, struct snapshots, told);
     uint64_t all = UINT64_MAX;
 
-    (void)loop;
     (void)events;
     for (unsigned i = 0; i < snapshots->count; i++)
         all = MIN(all, __atomic_load_n(&snapshots->parts[i]->given, __ATOMIC_ACQUIRE));
+    if (snapshots->timeline_awaits > 0 && snapshots->timeline_awaits <= all)
+        extend_timeline(snapshots, loop);
     admin_told(snapshots->source.admin, all);
 }
 
@@ -67,37 +122,6 @@ static bool is_ready(const struct snapshots *snapshots, unsigned loop,
     return false;
 }
 
-static void show_metrics(struct admin_source *source, struct buffer *text)
-{
-    const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
-    CLEANUP(mem_freep) struct metrics *sum = mem_alloc(sizeof(*sum));
-    struct io_metrics io = {0};
-    char why[NODE_ERROR_SIZE];
-    bool ready = true;
-
-    for (unsigned i = 0; i < snapshots->count; i++) {
-        struct snapshot *part = snapshots->parts[i];
-
-        (void)pthread_mutex_lock(&part->mutex);
-        if (i == 0)
-            *sum = part->metrics;
-        else
-            metrics_add(sum, &part->metrics);
-        if (i == 0)
-            io = part->io;
-        else
-            io_metrics_add(&io, &part->io);
-        ready = is_ready(snapshots, i, why) && ready;
-        (void)pthread_mutex_unlock(&part->mutex);
-    }
-    sum->ready = ready;
-    control_metrics(snapshots->threads->control, sum);
-    io_metrics_take_gossip(&snapshots->threads->control_loop, &io);
-    metrics_text(sum, text);
-    io_metrics_text(&io, text);
-    process_metrics_text(text);
-}
-
 static bool show_ready(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
 {
     const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
@@ -114,34 +138,90 @@ static bool show_ready(struct admin_source *source, char ret_why[static NODE_ERR
     return ready;
 }
 
+static void show_metrics(struct admin_source *source, struct buffer *text)
+{
+    const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
+    struct io_metrics io = {0};
+    CLEANUP(mem_freep) struct metrics *sum = sum_parts(snapshots, &io);
+    char why[NODE_ERROR_SIZE];
+
+    sum->commit = source_commit;
+    sum->ready = show_ready(source, why);
+    control_metrics(snapshots->threads->control, sum);
+    io_metrics_take_gossip(&snapshots->threads->control_loop, &io);
+    metrics_text(sum, text);
+    io_metrics_text(&io, text);
+    process_metrics_text(text);
+}
+
 static int append(const char *data, size_t size, void *text)
 {
     buffer_append(text, data, size);
     return 0;
 }
 
+static void append_json(const struct buffer *packed, size_t flags, struct buffer *json)
+{
+    json_t *value = packed_json(buffer_bytes(packed));
+
+    (void)json_dump_callback(value, append, json, flags);
+    buffer_append(json, "\n", 1);
+    json_decref(value);
+}
+
+static void append_locked(struct snapshot *part, const struct buffer *field, struct buffer *to)
+{
+    (void)pthread_mutex_lock(&part->mutex);
+    buffer_append(to, field->data, field->size);
+    (void)pthread_mutex_unlock(&part->mutex);
+}
+
 static void show_status(struct admin_source *source, struct buffer *json)
 {
     const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
-    struct snapshot *part = snapshots->parts[0];
     CLEANUP(buffer_fini) struct buffer packed = {0};
-    json_t *status;
 
-    (void)pthread_mutex_lock(&part->mutex);
-    buffer_append(&packed, part->status.data, part->status.size);
-    (void)pthread_mutex_unlock(&part->mutex);
-    status = packed_json(buffer_bytes(&packed));
-    (void)json_dump_callback(status, append, json, JSON_INDENT(2));
-    buffer_append(json, "\n", 1);
-    json_decref(status);
+    append_locked(snapshots->parts[0], &snapshots->parts[0]->status, &packed);
+    append_json(&packed, JSON_INDENT(2), json);
+}
+
+/* dashboard/types.d.ts describes it. */
+static void show_dashboard(struct admin_source *source, struct buffer *json)
+{
+    const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
+    const struct top_viewer viewer = {.names = source->admin->config->admin_shows_names};
+    CLEANUP(buffer_fini) struct buffer packed = {0}, samples = {0};
+    struct io_metrics io = {0};
+    char why[NODE_ERROR_SIZE];
+
+    mem_free(sum_parts(snapshots, &io));
+    for (unsigned i = 0; i < snapshots->count; i++)
+        append_locked(snapshots->parts[i], &snapshots->parts[i]->top_samples, &samples);
+    pack_map(&packed, 7);
+    pack_str(&packed, "status");
+    append_locked(snapshots->parts[0], &snapshots->parts[0]->status, &packed);
+    pack_str(&packed, "not_ready");
+    pack_text(&packed, show_ready(source, why) ? "" : why);
+    pack_entry_uint(&packed, "disk_bytes", io.disk.total_bytes);
+    pack_entry_uint(&packed, "disk_free_bytes", io.disk.free_bytes);
+    pack_str(&packed, "history");
+    timeline_pack(snapshots->timeline, clock_us() / 1000, &packed);
+    pack_str(&packed, "shows_names");
+    pack_bool(&packed, viewer.names);
+    pack_str(&packed, "top");
+    top_pack(buffer_bytes(&samples), viewer, &packed);
+    append_json(&packed, JSON_COMPACT, json);
 }
 
 void snapshots_init(struct snapshots *snapshots, struct threads *threads)
 {
-    *snapshots = (struct snapshots){
-        .source = {.ask = ask, .metrics = show_metrics, .ready = show_ready, .status = show_status},
-        .threads = threads,
-        .count = threads->count};
+    *snapshots = (struct snapshots){.source = {.ask = ask,
+                                               .metrics = show_metrics,
+                                               .ready = show_ready,
+                                               .status = show_status,
+                                               .dashboard = show_dashboard},
+                                    .threads = threads,
+                                    .count = threads->count};
     for (unsigned i = 0; i < snapshots->count; i++) {
         struct snapshot *part = mem_alloc(sizeof(*part));
         int r = pthread_mutex_init(&part->mutex, NULL);
@@ -154,15 +234,25 @@ void snapshots_init(struct snapshots *snapshots, struct threads *threads)
         threads->all[i]->loop.observer = &part->observer;
         snapshots->parts[i] = part;
     }
+    ev_init(&snapshots->timeline_step, on_timeline_step);
     ev_async_init(&snapshots->told, on_told);
     ev_async_start(threads->control_loop.ev, &snapshots->told);
 }
 
+void snapshots_start_timeline(struct snapshots *snapshots)
+{
+    snapshots->timeline = mem_alloc(sizeof(*snapshots->timeline));
+    extend_timeline(snapshots, snapshots->threads->control_loop.ev);
+}
+
 void snapshots_fini(struct snapshots *snapshots)
 {
+    ev_timer_stop(snapshots->threads->control_loop.ev, &snapshots->timeline_step);
+    mem_free(snapshots->timeline);
     ev_async_stop(snapshots->threads->control_loop.ev, &snapshots->told);
     for (unsigned i = 0; i < snapshots->count; i++) {
         buffer_fini(&snapshots->parts[i]->status);
+        buffer_fini(&snapshots->parts[i]->top_samples);
         (void)pthread_mutex_destroy(&snapshots->parts[i]->mutex);
         mem_free(snapshots->parts[i]);
     }

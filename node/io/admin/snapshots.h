@@ -7,6 +7,7 @@
 
 #include "node/io/admin/admin.h"
 #include "node/io/admin/io_metrics.h"
+#include "node/io/admin/timeline.h"
 #include "node/io/threads.h"
 #include "node/metrics/metrics.h"
 
@@ -18,13 +19,15 @@ enum { SHOWN_STILL_MS = 3000 };
 struct snapshot {
     struct loop_observer observer;
     struct snapshots *snapshots;
-    uint64_t given; /* the last question that it has answered; atomic */
+    uint64_t given;  /* the last question that it has answered; atomic */
+    unsigned extras; /* that are asked for and not yet given; atomic */
     pthread_mutex_t mutex;
     struct metrics metrics;
     struct io_metrics io;
     bool ready;
     char why[NODE_ERROR_SIZE];
     struct buffer status; /* packed */
+    struct buffer top_samples;
 };
 
 struct snapshots {
@@ -32,10 +35,14 @@ struct snapshots {
     const struct threads *threads;
     uint64_t asked; /* questions so far; atomic */
     ev_async told;
+    struct timeline *timeline;
+    ev_timer timeline_step;
+    uint64_t timeline_awaits; /* the snapshot for its next point; 0: none */
     unsigned count;
     struct snapshot *parts[LOOPS_MAX];
 };
 
 void snapshots_init(struct snapshots *snapshots,
-                    struct threads *threads);     /* none of which runs yet */
-void snapshots_fini(struct snapshots *snapshots); /* all of which have ended */
+                    struct threads *threads);               /* none of which runs yet */
+void snapshots_start_timeline(struct snapshots *snapshots); /* once the admin port is open */
+void snapshots_fini(struct snapshots *snapshots);           /* all of which have ended */

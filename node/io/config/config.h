@@ -50,6 +50,7 @@ struct config {
     bool client_open;
     char *listen_admin; /* "": none */
     struct config_list admin_host;
+    bool admin_shows_names;
     uint32_t connections_max;
     bool io_uring;
     uint32_t siblings_max, client_requests_max;

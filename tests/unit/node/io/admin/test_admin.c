@@ -31,10 +31,11 @@ struct fixture {
     uint64_t asked; /* the snapshot that has to be waited for; 0: none */
 };
 
-static uint64_t ask(struct admin_source *source)
+static uint64_t ask(struct admin_source *source, unsigned extras)
 {
     struct fixture *f = CONTAINER_OF(source, struct fixture, source);
 
+    (void)extras;
     return f->asked > 0 ? f->asked++ : 0;
 }
 
@@ -140,7 +141,7 @@ static void test_each_page_is_shown(void **state)
     assert_non_null(strstr((char *)f->got.data, "\r\n\r\nmmmmmmmmmm"));
     assert_non_null(strstr(exchange(f, GET("/status")), "application/json\r\n"));
     assert_non_null(strstr(exchange(f, GET("/healthz")), "HTTP/1.1 200 OK\r\n"));
-    assert_non_null(strstr(exchange(f, GET("/")), "HTTP/1.1 404 Not Found\r\n"));
+    assert_non_null(strstr(exchange(f, GET("/x")), "HTTP/1.1 404 Not Found\r\n"));
     assert_non_null(strstr(exchange(f, GET("/metricsx")), "HTTP/1.1 404 "));
     assert_null(strstr(exchange(f, "HEAD /metrics HTTP/1.0\r\n\r\n"), "mmm"));
     assert_non_null(strstr((char *)f->got.data, "Content-Length: 10\r\n"));

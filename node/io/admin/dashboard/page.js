@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Polls the node, and shows its own numbers.
+
+const POLL_MS = 2000;
+const TIMEOUT_MS = 5000;
+const TOP_ROWS = 8;
+
+/** @param {keyof Interval} field @returns {Series['value']} */
+const rate = (field) => (interval) => 1000 * interval[field] / interval.ms;
+
+/** @param {keyof Interval} field @returns {Series['value']} */
+const latency = (field) => (interval) => interval[field] || NaN;
+
+const charts = [
+  new Chart('Requests per second', rounded, [
+    { name: 'gets', style: '', value: rate('gets') },
+    { name: 'writes', style: 'second', value: rate('writes') },
+  ]),
+  new Chart('Errors per second', rounded, [
+    { name: 'all', style: 'bad', value: rate('errors') },
+    { name: 'timeout', style: 'warn dashed', value: rate('timeouts') },
+    { name: 'overloaded', style: 'dashed', value: rate('overloaded') },
+  ]),
+  new Chart('Latency', duration, [
+    { name: 'get p50', style: '', value: latency('get_p50_us') },
+    { name: 'p99', style: 'dashed', value: latency('get_p99_us') },
+    { name: 'write p50', style: 'second', value: latency('write_p50_us') },
+    { name: 'p99', style: 'second dashed', value: latency('write_p99_us') },
+  ]),
+];
+
+/** @param {string} title @param {number} used @param {number} size @param {string} detail */
+function gauge(title, used, size, detail, warnAt = 0.8) {
+  return element(size && used > size * warnAt ? 'div.card.warn' : 'div.card',
+    element('div.spread', element('h3', title), size ? `${bytes(used)} of ${bytes(size)}` : bytes(used)),
+    bar(size && used / size), element('small', detail));
+}
+
+/** @param {Answer} answer */
+function showResources({ status, disk_free_bytes: free, disk_bytes: size }) {
+  show('resources',
+    gauge('Disk', size - free, size, `${bytes(free)} free`),
+    gauge('Live data in the log', status.bytes, status.log_bytes, counted(status.keys, 'key'), Infinity),
+    gauge('Memory', status.memory_bytes, status.memory_max, 'index and buffers'));
+}
+
+/** @param {Answer} answer */
+function showTop({ top, shows_names: named }) {
+  const perSecond = (/** @type {number} */ count) => rounded(1000 * count / top.window_ms);
+  const none = top.requests ? 'None stands out.' : 'No requests.';
+  byId('private').hidden = named;
+  show('keys', table(['bucket / key', 'gets/s', 'writes/s', 'share'], top.keys.slice(0, TOP_ROWS).map((row) => [
+    named ? shortened(`${decoded(row.bucket)} / ${decoded(row.key)}`) : 'hidden',
+    perSecond(row.gets), perSecond(row.writes), percent((row.gets + row.writes) / top.requests),
+  ]), none));
+  show('clients', table(['client', 'req/s', 'mean', 'worst'], top.clients.slice(0, TOP_ROWS).map((row) => [
+    named ? facts(row.address, row.token) : 'hidden',
+    perSecond(row.gets + row.writes), duration(row.mean_us), duration(row.max_us),
+  ]), none));
+}
+
+/** @param {Tone} tone @param {string} title @param {string[]} lines */
+function showVerdict(tone, title, lines) {
+  document.title = facts(title, byId('cluster').textContent, 'Shoal');
+  show('verdict', element(`div.card.${tone}`, element('p.state', title),
+    element('ul', ...lines.map((line) => element('li', line)))));
+}
+
+/** @param {Answer} answer */
+function showAnswer(answer) {
+  const { status } = answer;
+  show('cluster', status.cluster);
+  show('updated', new Date().toLocaleTimeString());
+  show('node', facts(status.node, `up ${duration(status.uptime_ms * 1000)}`));
+  show('version', `shoald ${status.version} (commit ${status.commit})`);
+  showVerdict(...verdictOf(answer));
+  showZones(status);
+  showMovement(status);
+  for (const chart of charts) chart.update(answer.history);
+  showResources(answer);
+  showTop(answer);
+  Object.assign(byId('main'), { hidden: false, className: '' });
+}
+
+/** @param {string} reason */
+function showOutage(reason) {
+  showVerdict('bad', 'No data from this node', [reason, 'Other nodes may be serving. This page keeps trying.']);
+  byId('main').className = 'stale';
+}
+
+/** @returns {Promise<Answer | string>} the answer, or why there is none */
+async function ask() {
+  try {
+    const response = await fetch('dashboard.json', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    if (!response.ok) return `It answers with HTTP status ${response.status}.`;
+    const answer = await response.json();
+    return answer.status.members ? answer : `It is not ready: ${answer.not_ready}.`;
+  } catch {
+    return 'It does not answer.';
+  }
+}
+
+let paused = false;
+
+async function poll() {
+  const answer = paused ? null : await ask();
+  setTimeout(poll, POLL_MS);
+  if (paused || !answer) return;
+  if (typeof answer === 'string') showOutage(answer);
+  else showAnswer(answer);
+}
+
+byId('pause').onclick = () => {
+  paused = !paused;
+  show('pause', paused ? 'Resume' : 'Pause');
+};
+poll();

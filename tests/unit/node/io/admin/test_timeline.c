@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/admin/timeline.h"
+#include "proto/packed_json.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+static json_int_t field(const json_t *intervals, size_t back, const char *name)
+{
+    return json_integer_value(json_object_get(json_array_get(intervals, back), name));
+}
+
+static void test_the_last_intervals_show_only_their_own_requests(void **state)
+{
+    static struct timeline timeline;
+    static struct counters counters;
+    CLEANUP(buffer_fini) struct buffer packed = {0};
+    json_auto_t *intervals = NULL;
+
+    (void)state;
+    for (uint64_t step = 1; step <= 400; step++) {
+        counters.requests[RPC_GET][RPC_OK] += step;
+        counters.requests[RPC_PUT][RPC_OVERLOADED] += 2;
+        counters.requests[RPC_DELETE][RPC_TIMEOUT]++;
+        for (unsigned i = 0; i < 100; i++)
+            histogram_add(&counters.request_us[0], &histogram_time,
+                          step < 400 ? 59000000
+                          : i < 98   ? 70
+                                     : 7000);
+        timeline_add(&timeline, &counters, step * 2000);
+    }
+    timeline_pack(&timeline, 800500, &packed);
+    intervals = packed_json(buffer_bytes(&packed));
+    assert_int_equal(json_array_size(intervals), 150);
+    for (size_t back = 0; back < 150; back++) {
+        assert_int_equal(field(intervals, back, "age_ms"), 500 + 2000 * back);
+        assert_int_equal(field(intervals, back, "gets"), 400 - back);
+    }
+    assert_int_equal(field(intervals, 0, "writes"), 3);
+    assert_int_equal(field(intervals, 0, "errors"), 3);
+    assert_int_equal(field(intervals, 0, "timeouts"), 1);
+    assert_int_equal(field(intervals, 0, "get_p50_us"), 75);
+    assert_int_equal(field(intervals, 0, "get_p99_us"), 7500);
+    assert_int_equal(field(intervals, 1, "get_p50_us"), 30000000);
+    assert_int_equal(field(intervals, 0, "write_p50_us"), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_the_last_intervals_show_only_their_own_requests),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
