@@ -58,6 +58,26 @@ def test_a_crowd_that_reads_nothing_gets_no_more_than_the_node_can_spare(cluster
         other.close()
 
 
+def test_a_slow_reader_of_large_values_is_served_by_owners_and_by_other_nodes(cluster):
+    """A node that does not own the key cannot look up its size."""
+    gets = 200
+    nodes = cluster.start('ab', n_max=1)
+    nodes[0].call('put', BUCKET, 'k', b'v' * MIB)
+    owner = nodes[0].call('locate', BUCKET, 'k')['owners'][0]['name']
+    for node in sorted(nodes, key=lambda node: node.name != owner):
+        before, answered = node.rss(), 0
+        with dialled(node.client_port) as client:
+            client.sendall(msgpack.packb([0, 7, 'get', [BUCKET, 'k', {'timeout_ms': 60000}]]) * gets)
+            wait_until('it has begun', lambda: node.status()['counters']['gets'] > 0)
+            wait_until('it waits for the client', lambda: node.status()['requests'] == 0)
+            grown = node.rss() - before
+            for _, answer in zip(range(gets), msgpack.Unpacker(client.makefile('rb', 0))):
+                answered += answer[2] is None
+        print(f'# {"owner" if node.name == owner else "other node"}: {answered} of {gets} gets of 1 MiB '
+              f'answered, grew by {grown / MIB:.0f} MiB')
+        assert answered == gets
+
+
 def test_a_crowd_that_sends_a_byte_now_and_then_holds_nobody_up(cluster):
     node = cluster.start('a')[0]
     request = msgpack.packb([0, 1, 'put', [BUCKET, 'slow', b'v' * 100]])
