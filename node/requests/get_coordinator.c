@@ -174,7 +174,8 @@ static enum get_outcome lacking(const struct get_coordinator *get, const struct 
 
     if (tally->owners + tally->fallbacks < options->r || tally->owners < options->pr)
         return GET_E_UNAVAILABLE;
-    if (options->context && !context_covered(options->context, &get->merged))
+    if (options->context && get->search != SEARCH_EXHAUSTED &&
+        !context_covered(options->context, &get->merged))
         return GET_E_STALE;
     if (tally->owners < options->r && !options->notfound_ok && !get_coordinator_shows(get))
         return GET_E_INCOMPLETE;
@@ -211,6 +212,28 @@ static bool ask_more(struct get_coordinator *get, enum get_outcome lack, struct 
         tally = tally_of(get);
     }
     return true;
+}
+
+static bool all_voted(const struct get_coordinator *get, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        if (!is_answer(&get->targets[i]) || !get->targets[i].caught_up)
+            return false;
+    return true;
+}
+
+static void search_on(struct get_coordinator *get, uint64_t now_us, struct get_effects *effects)
+{
+    if (get->search == SEARCH_OWNERS && all_voted(get, get->owner_count)) {
+        get->search = get->count > get->owner_count ? SEARCH_FALLBACKS : SEARCH_EXHAUSTED;
+        for (int target; (target = next_fallback(get)) >= 0;)
+            ask(get, (unsigned)target, now_us, effects);
+    }
+    if (!all_voted(get, get->count))
+        return;
+    get->search = get->search == SEARCH_FALLBACKS ? SEARCH_OWNERS_AGAIN : SEARCH_EXHAUSTED;
+    for (unsigned i = 0; get->search == SEARCH_OWNERS_AGAIN && i < get->owner_count; i++)
+        ask(get, i, now_us, effects);
 }
 
 static void answer(struct get_coordinator *get, enum get_outcome outcome,
@@ -346,6 +369,7 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
         target->outcome = MESSAGE_UNREADABLE;
     } else if (event->absent) {
         target->state = GET_ABSENT;
+        get->forgotten |= event->applied; /* the key was purged since */
     } else if (event->is_digest) {
         target->digest = event->digest;
         target->state = GET_DIGEST;
@@ -438,6 +462,11 @@ void get_coordinator_step(struct get_coordinator *get, const struct get_event *e
         bool all_in = !get->options.ask_all || tally.pending_owners == 0;
 
         lack = lacking(get, &tally);
+        if (lack == GET_E_STALE && event->kind != GET_DEADLINE) {
+            search_on(get, event->now_us, ret_effects);
+            tally = tally_of(get);
+            lack = lacking(get, &tally);
+        }
         if (lack == GET_OK && (all_in || !get->options.want_full)) {
             answer(get, GET_OK, ret_effects);
         } else if (event->kind == GET_DEADLINE) {

@@ -58,12 +58,21 @@ struct get_options {
     const struct context *context; /* the answer must cover it; may be NULL; outlives this */
 };
 
+/* No owner covers the context. Hints may, or purging has removed what it names. */
+enum get_search {
+    SEARCH_OWNERS,
+    SEARCH_FALLBACKS,
+    SEARCH_OWNERS_AGAIN, /* a hint may have gone home meanwhile */
+    SEARCH_EXHAUSTED,    /* nothing newer exists */
+};
+
 /* All zeroes before the first init. */
 struct get_coordinator {
     struct get_options options;
     unsigned count, owner_count;
     bool answered, finished;
     enum get_outcome outcome;
+    enum get_search search;
     bool has_merged; /* someone's object is in `merged`, which is within its limits */
     bool too_large;  /* it would not be: then there is nothing to answer or repair with */
     bool applied;    /* some replica whose object is in `merged` knows the request id asked for */
@@ -76,7 +85,8 @@ struct get_coordinator {
     } answers;                 /* as of the answer; unknown: owners that had not answered */
     struct object merged;      /* views into `replies`; grows by what comes after the answer */
     struct buffer first_reply; /* memory of replies[0] */
-    struct bytes replies[PREFLIST_MAX];      /* copies; from the second on owned by themselves */
+    struct bytes replies[PREFLIST_MAX +
+                         LAYOUT_OWNERS_MAX]; /* copies; from the second on owned by themselves */
     struct get_target targets[PREFLIST_MAX]; /* owners first, then fallbacks in order */
 };
 

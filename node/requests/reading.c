@@ -20,7 +20,7 @@ static void read_here(struct requests *requests, struct request *request, unsign
 {
     struct local_read *read = &request->read;
 
-    assert(!read->op.key.key.data); /* what it answered needs no second look */
+    assert(!read->op.key.key.data || request->get.search == SEARCH_OWNERS_AGAIN);
     read->target = target;
     read->op.key = replica_key(&request->place, request->bucket, request->key);
     request->busy++;

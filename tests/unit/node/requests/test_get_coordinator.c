@@ -359,7 +359,7 @@ static void test_a_context_is_looked_for_beyond_n(void **state)
     object_fini(&b);
 }
 
-static void test_a_context_that_nobody_covers_is_stale(void **state)
+static void test_a_context_that_nobody_covers_is_stale_or_purged(void **state)
 {
     struct fixture *f = *state;
     struct context context = {0};
@@ -371,7 +371,17 @@ static void test_a_context_that_nobody_covers_is_stale(void **state)
     start(f);
     for (unsigned i = 0; i < 3; i++)
         reply(f, i, &f->a);
+    for (unsigned i = 3; i < f->get.count; i++)
+        get_coordinator_step(&f->get, &(struct get_event){.kind = GET_FAILED, .target = i},
+                             &f->effects);
     assert_int_equal(f->get.outcome, GET_E_STALE);
+    start(f); /* it was purged, if the fallbacks lack it, and after them the owners still do */
+    for (unsigned i = 0; i < f->get.count + 3; i++) {
+        assert_false(f->get.answered);
+        reply(f, i % f->get.count, &f->a);
+    }
+    assert_true(f->get.answered);
+    assert_int_equal(f->get.outcome, GET_OK);
     context_fini(&context);
     object_fini(&b);
 }
@@ -562,7 +572,7 @@ int main(void)
         TEST(test_a_store_that_is_catching_up_does_not_count),
         TEST(test_a_context_keeps_it_asking),
         TEST(test_a_context_is_looked_for_beyond_n),
-        TEST(test_a_context_that_nobody_covers_is_stale),
+        TEST(test_a_context_that_nobody_covers_is_stale_or_purged),
         TEST(test_the_deadline_answers_with_what_is_missing),
         TEST(test_a_silent_owner_is_waited_for_until_half_time),
         TEST(test_an_object_that_hangs_is_fetched_elsewhere),
