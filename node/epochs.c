@@ -49,14 +49,22 @@ static bool holds_durably(const struct replica *replica, struct sync_wait *wait,
 static uint32_t progress_flags(struct node *node)
 {
     const struct replica *replica = &node->replica;
-    const bool copied = node->cluster.epoch->stage == EPOCH_COPYING && replica->repair &&
-                        repair_copied(replica->repair);
+    const struct epoch *epoch = node->cluster.epoch;
+    const struct purge_status purge = purging_status(&node->background);
+    const bool copied =
+        epoch->stage == EPOCH_COPYING && replica->repair && repair_copied(replica->repair);
     uint32_t flags = 0;
 
     if (holds_durably(replica, &node->epochs.copied, copied))
         flags |= NOTE_COPIED;
     if (node->background.handover.done && store_hints_count(replica->store, 0) == 0)
         flags |= NOTE_HANDED_OVER;
+    if (purge.hurry)
+        flags |= NOTE_PURGE_MANY;
+    /* cluster_settled needs one more epoch after a change to survive restarts. */
+    if (purge.waiting[PURGE_ERASE] + purge.waiting[PURGE_STRIP] == 0 &&
+        (epoch->number == 1 || epoch->changed < epoch->number))
+        flags |= NOTE_PURGE_NONE;
     return flags;
 }
 

@@ -13,6 +13,8 @@ static void serve(struct node *node, uint64_t link, const struct message *messag
         requests_begin_forwarded(&node->requests, link, message);
     } else if (message->kind == MESSAGE_EXCHANGE) {
         anti_entropy_question(&node->background, link, message);
+    } else if (message->kind == MESSAGE_PURGE) {
+        purging_question(&node->background, link, message);
     } else if (message->kind == MESSAGE_PING) {
         const struct message pong = {.kind = MESSAGE_PONG,
                                      .id = message->id,
@@ -109,6 +111,9 @@ static void on_call_end(struct node *node, const struct arrival *arrival)
     case CALL_OFFER:
     case CALL_HANDOVER:
         handover_reply(&node->background, arrival->call.kind, reply);
+        break;
+    case CALL_PURGE:
+        purging_answer(&node->background, arrival->call.target, reply);
         break;
     case CALL_HANDOFF:
         hint_delivery_reply(&node->background, arrival->call.owner, reply);

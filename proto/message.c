@@ -128,6 +128,8 @@ static const struct {
     [MESSAGE_LAYOUT] = {F(ID), F(LAYOUT) | F(PAYLOAD)},
     [MESSAGE_EXCHANGE] = {F(ID) | F(LAYOUT) | F(PAYLOAD), F(EPOCH)},
     [MESSAGE_EXCHANGED] = {F(ID), F(OUTCOME) | F(FLAGS) | F(TIMEOUT_MS) | F(PAYLOAD)},
+    [MESSAGE_PURGE] = {F(ID) | F(LAYOUT) | F(PAYLOAD), F(EPOCH)},
+    [MESSAGE_PURGED] = {F(ID), F(PAYLOAD)},
 };
 
 static_assert(FIELD_END <= 64, "a set of fields is 64 bits");
@@ -187,6 +189,8 @@ static bool consistent(const struct message *message, uint64_t present)
     case MESSAGE_LAYOUT:
     case MESSAGE_EXCHANGE:
     case MESSAGE_EXCHANGED:
+    case MESSAGE_PURGE:
+    case MESSAGE_PURGED:
         return true;
     case MESSAGE_KIND_END:
         break;

@@ -33,13 +33,16 @@ enum message_kind {
     MESSAGE_LAYOUT = 12,     /* id [layout]; payload = encoded layout, none if there is none */
     MESSAGE_EXCHANGE = 13,   /* id, layout, payload = a question of repair/exchange.h */
     MESSAGE_EXCHANGED = 14,  /* id [outcome, flags, timeout_ms = pause, payload = the answer] */
+    MESSAGE_PURGE = 15,      /* id, layout, payload = a question of repair/purge.h */
+    MESSAGE_PURGED = 16,     /* id [payload = the answer] */
     MESSAGE_KIND_END
 };
 
 static inline bool message_is_reply(enum message_kind kind)
 {
     return kind == MESSAGE_PONG || kind == MESSAGE_APPLIED || kind == MESSAGE_READ_REPLY ||
-           kind == MESSAGE_FORWARDED || kind == MESSAGE_LAYOUT || kind == MESSAGE_EXCHANGED;
+           kind == MESSAGE_FORWARDED || kind == MESSAGE_LAYOUT || kind == MESSAGE_EXCHANGED ||
+           kind == MESSAGE_PURGED;
 }
 
 enum message_feature {

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-repair_lib = static_library('repair', 'budget.c', 'coverage.c', 'exchange.c', 'exchange_answer.c', 'handoff.c', 'offer.c', 'repair.c', 'tree.c',
+repair_lib = static_library('repair', 'budget.c', 'coverage.c', 'exchange.c', 'exchange_answer.c', 'handoff.c', 'offer.c', 'purge.c', 'purge_answer.c', 'repair.c', 'tree.c',
   include_directories: root,
   dependencies: ring_dep)
 repair_dep = declare_dependency(link_with: repair_lib, dependencies: ring_dep)
 
-unit_tests += {'repair/budget': repair_dep, 'repair/handoff': repair_dep, 'repair/repair': repair_dep}
+unit_tests += {'repair/budget': repair_dep, 'repair/handoff': repair_dep, 'repair/purge': repair_dep, 'repair/repair': repair_dep}

@@ -13,8 +13,9 @@ static inline unsigned purge_shard(uint64_t position)
 }
 
 enum purge_kind {
-    PURGE_ERASE, /* a deleted or expired key */
-    PURGE_STRIP, /* a live key's old clock entries, retry ids and expired siblings */
+    PURGE_ERASE,   /* a deleted or expired key */
+    PURGE_STRIP,   /* a live key's old clock entries, retry ids and expired siblings */
+    PURGE_SUSPECT, /* damage may have destroyed a newer record, which the others have purged */
     PURGE_KINDS,
 };
 

@@ -41,13 +41,14 @@ void background_tick(struct background *background, uint64_t gap_ms)
     hint_redirect_tick(background);
     hint_delivery_tick(background);
     anti_entropy_tick(background, gap_ms);
+    purging_tick(background);
     scrub(background);
     survey_tick(background);
 }
 
 uint64_t background_wake_ms(const struct background *background)
 {
-    return MIN(anti_entropy_wake_ms(background),
+    return MIN(MIN(anti_entropy_wake_ms(background), purging_wake_ms(background)),
                MIN(hint_delivery_wake_ms(background), handover_wake_ms(background)));
 }
 
@@ -55,6 +56,8 @@ void background_wake(struct background *background)
 {
     anti_entropy_wake(background);
     handover_wake(background);
+    if (background->env->now_ms >= purging_wake_ms(background))
+        purging_wake(background);
     if (background->env->now_ms >= hint_delivery_wake_ms(background))
         hint_delivery_wake(background);
 }
@@ -63,6 +66,8 @@ void background_enter_epoch(struct background *background)
 {
     const struct epoch *epoch = background->cluster->epoch;
 
+    if (background->purge)
+        purge_enter(background->purge, background->cluster->epoch);
     if (epoch->changed != epoch->number)
         return;
     memset(background->partners, 0, LAYOUT_MEMBERS_MAX * sizeof(*background->partners));
@@ -77,6 +82,7 @@ void background_fini(struct background *background)
     hint_delivery_fini(background);
     handover_fini(background);
     map_free_values(&background->redirects);
+    purging_fini(background);
     survey_fini(background);
     mem_free(background->partners);
 }

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Work that no client waits for: delivering hints, comparing with other owners, handing over former
- * partitions, scrubbing the log and surveying the copies. The pure machines in repair/ decide what
- * to do and how fast. This module owns the reads and calls that carry it out. node/node.c and
- * receive_peer.c call it. */
+ * partitions, purging, scrubbing the log and surveying the copies. The pure machines in repair/
+ * decide what to do and how fast. This module owns the reads and calls that carry it out.
+ * node/node.c and receive_peer.c call it. */
 #pragma once
 
 #include "node/replica/replica.h"
+#include "repair/purge.h"
 
 struct handoff_item;
 
@@ -60,6 +61,9 @@ struct background {
     uint64_t redirect_cursor;
     struct handover handover;
     struct survey survey;
+    struct purge *purge; /* NULL until the node serves */
+    struct strip_batch *strips;
+    uint64_t purged_ms; /* its last tick */
 };
 
 void background_init(struct background *background, struct replica *replica,
@@ -75,6 +79,8 @@ void anti_entropy_question(struct background *background, uint64_t link,
                            const struct message *message);
 void anti_entropy_answer(struct background *background, struct peer *peer,
                          const struct message *message);
+void purging_question(struct background *background, uint64_t link, const struct message *message);
+void purging_answer(struct background *background, unsigned number, const struct message *message);
 void hint_delivery_reply(struct background *background, struct handoff_item *item,
                          const struct message *message);
 void handover_reply(struct background *background, enum call_kind kind,
@@ -85,7 +91,8 @@ void survey_pong(struct background *background, struct peer *peer, const struct 
 void survey_link_gone(struct background *background, uint64_t link);
 
 uint64_t
-handover_keys(const struct background *background);    /* that are left; visits all partitions */
+handover_keys(const struct background *background); /* that are left; visits all partitions */
+struct purge_status purging_status(const struct background *background);
 void survey_demand_all(struct background *background); /* the method `repair`; needs a layout */
 struct survey_report survey_of_loop(const struct background *background);
 /* Appends two entries to a member's map in `status`. */

@@ -30,5 +30,10 @@ uint64_t hint_delivery_wake_ms(const struct background *background);
 void hint_delivery_wake(struct background *background);
 void hint_delivery_fini(struct background *background);
 
+void purging_tick(struct background *background);
+uint64_t purging_wake_ms(const struct background *background);
+void purging_wake(struct background *background);
+void purging_fini(struct background *background);
+
 void survey_tick(struct background *background);
 void survey_fini(struct background *background);

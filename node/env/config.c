@@ -36,6 +36,7 @@ static void set_defaults(struct node_config *config)
     DEFAULT(client_requests_max, CLIENT_REQUESTS_MAX_DEFAULT);
     DEFAULT(client_bytes_max, UINT64_C(8) << 20);
     DEFAULT(read_repair_per_million, READ_REPAIR_DEFAULT);
+    DEFAULT(purge_delay_ms, TIMEOUT_MS_MAX);
     DEFAULT(loops, 1);
     DEFAULT(loop_port_step, 1);
 #undef DEFAULT

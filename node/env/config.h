@@ -43,8 +43,9 @@ struct node_config {
     unsigned expect_count;
     const char *expect[NODE_EXPECT_MAX]; /* names, any order */
     bool has_seeds;
-    bool join;         /* it asks to be added to a cluster that has formed */
-    uint32_t epoch_ms; /* length of a stable epoch; 0: 60,000 */
+    bool join;               /* it asks to be added to a cluster that has formed */
+    uint32_t purge_delay_ms; /* 0: TIMEOUT_MS_MAX */
+    uint32_t epoch_ms;       /* length of a stable epoch; 0: 60,000 */
 
     struct bytes auth_file; /* content of client_auth_file; data NULL: clients need no token */
 

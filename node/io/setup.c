@@ -103,6 +103,7 @@ static void copy_settings(struct setup *setup)
     for (unsigned i = 0; i < config->expect.count; i++)
         node->expect[i] = config->expect.at[i];
     node->join = config->join;
+    node->purge_delay_ms = config->purge_delay_ms;
     node->epoch_ms = config->epoch_ms;
     node->has_seeds = config->seed.count > 0;
     node->siblings_max = config->siblings_max;

@@ -25,6 +25,10 @@ static void add_words(void *sum, const void *part, size_t size)
 void loop_status_add(struct loop_status *sum, const struct loop_status *part)
 {
     add_words(sum, part, offsetof(struct loop_status, floor));
+    if (sum->purge_since_ms == 0 ||
+        (part->purge_since_ms && part->purge_since_ms < sum->purge_since_ms))
+        sum->purge_since_ms = part->purge_since_ms;
+    sum->purge_blocker = MAX(sum->purge_blocker, part->purge_blocker);
     sum->floor = MAX(sum->floor, part->floor);
     for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)
         sum->routed_around[i] |= part->routed_around[i];
@@ -36,6 +40,7 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
 static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
 {
     sum->routed_around = sum->routed_around || part->routed_around;
+    sum->blocks_purge |= part->blocks_purge;
     sum->mean_us = MAX(sum->mean_us, part->mean_us);
     sum->p95_us = MAX(sum->p95_us, part->p95_us);
     sum->clock_difference_us = MAX(sum->clock_difference_us, part->clock_difference_us);
@@ -48,6 +53,7 @@ static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
 void metrics_add(struct metrics *sum, const struct metrics *part)
 {
     add_words(&sum->counters, &part->counters, sizeof(sum->counters));
+    sum->purge_waiting_ms = MAX(sum->purge_waiting_ms, part->purge_waiting_ms);
     loop_status_add(&sum->load, &part->load);
     survey_report_add(&sum->repair, &part->repair);
     sum->ready = sum->ready && part->ready;
@@ -225,6 +231,24 @@ static void counters_text(const struct counters *c, struct buffer *text)
     numbers_text(text, numbers, ARRAY_SIZE(numbers));
 }
 
+static void purge_text(const struct metrics *m, struct buffer *text)
+{
+    const struct number numbers[] = {
+        {"shoal_purge_waiting_keys", EXPOSITION_GAUGE,
+         "Deleted and expired keys that are not purged yet.", m->load.purge_waiting},
+        {"shoal_purge_waiting_seconds", EXPOSITION_GAUGE,
+         "How long they have waited without a complete round; at most this node's uptime.",
+         m->purge_waiting_ms / 1000},
+        {"shoal_purged_keys_total", EXPOSITION_COUNTER,
+         "Deleted and expired keys that were purged.", m->counters.purged},
+        {"shoal_stripped_keys_total", EXPOSITION_COUNTER,
+         "Live keys that lost old clock entries, retry ids or expired siblings.",
+         m->counters.stripped},
+    };
+
+    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+}
+
 static void load_text(const struct loop_status *l, struct buffer *text)
 {
     const struct number numbers[] = {
@@ -245,7 +269,7 @@ static void load_text(const struct loop_status *l, struct buffer *text)
         {"shoal_store_writes_unsynced", EXPOSITION_GAUGE, "Writes of the log not yet synced.",
          l->unsynced},
         {"shoal_memory_bytes", EXPOSITION_GAUGE, "Index and buffers, about.", l->memory_bytes},
-        {"shoal_store_keys", EXPOSITION_GAUGE, "Records of this node's own partitions.", l->keys},
+        {"shoal_store_keys", EXPOSITION_GAUGE, "Live keys of this node's own partitions.", l->keys},
         {"shoal_store_live_bytes", EXPOSITION_GAUGE, "Log bytes of records that are current.",
          l->live_bytes},
         {"shoal_store_log_bytes", EXPOSITION_GAUGE, "Size of the log.", l->log_bytes},
@@ -423,7 +447,7 @@ static uint64_t peer_value(const struct metrics_peer *peer, unsigned which)
     const uint64_t values[] = {
         peer->routed_around, peer->mean_us,           peer->p95_us,
         peer->outstanding,   peer->outstanding_bytes, peer->clock_difference_us,
-        peer->hints,         peer->hints_age_us};
+        peer->hints,         peer->hints_age_us,      peer->blocks_purge};
 
     return values[which];
 }
@@ -449,6 +473,8 @@ static void peers_text(const struct metrics *metrics, struct buffer *text)
         {"shoal_peer_hints_age_seconds",
          "How long hints have been waiting for the peer; at most this node's uptime.",
          EXPOSITION_MICROSECONDS},
+        {"shoal_peer_blocks_purge", "1 while dead keys on this node wait for the peer.",
+         EXPOSITION_NUMBER},
     };
 
     for (unsigned i = 0; i < ARRAY_SIZE(families); i++) {
@@ -470,6 +496,7 @@ void metrics_text(const struct metrics *metrics, struct buffer *text)
     counters_text(&metrics->counters, text);
     load_text(&metrics->load, text);
     replicas_text(&metrics->repair, &metrics->load.copies, text);
+    purge_text(metrics, text);
     dropped_text(metrics, text);
     peers_text(metrics, text);
 }

@@ -33,10 +33,12 @@ struct loop_status {
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
     uint64_t scrubs, scrub_pending_bytes;
     uint64_t hints, hint_bytes;
+    uint64_t purge_waiting, strip_waiting, suspects, purged;
     uint64_t disk_failed, machine_crashed; /* loops */
     struct survey_copies copies;
     /* These do not. */
     uint64_t floor;                                  /* enum store_floor */
+    uint64_t purge_since_ms, purge_blocker;          /* as in struct purge_status */
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
     struct survey_share survey;
@@ -46,7 +48,7 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part);
 
 struct metrics_peer {
     char name[NODE_NAME_SIZE_MAX + 1];
-    bool routed_around;
+    bool routed_around, blocks_purge;
     uint64_t mean_us, p95_us, outstanding, outstanding_bytes, clock_difference_us;
     uint64_t hints, hints_age_us;
 };
@@ -55,6 +57,7 @@ struct metrics {
     struct counters counters;
     struct loop_status load;
     struct survey_report repair;
+    uint64_t purge_waiting_ms;
     /* of the node as a whole, not of its parts */
     const char *commit; /* NULL: not known */
     unsigned phase;     /* enum node_phase */

@@ -90,7 +90,8 @@ struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for 
                         struct message *message, struct after after)
 {
     bool bulk = what.kind == CALL_HANDOFF || what.kind == CALL_REPAIR ||
-                what.kind == CALL_EXCHANGE || what.kind == CALL_OFFER || what.kind == CALL_HANDOVER;
+                what.kind == CALL_EXCHANGE || what.kind == CALL_PURGE || what.kind == CALL_OFFER ||
+                what.kind == CALL_HANDOVER;
 
     if (!peer || peer->ignored)
         return NULL;
@@ -169,6 +170,8 @@ static enum message_kind answer_kind(enum call_kind kind)
         return MESSAGE_FORWARDED;
     case CALL_LAYOUT:
         return MESSAGE_LAYOUT;
+    case CALL_PURGE:
+        return MESSAGE_PURGED;
     case CALL_EXCHANGE:
     case CALL_OFFER:
         return MESSAGE_EXCHANGED;

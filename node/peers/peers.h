@@ -72,6 +72,7 @@ enum call_kind {
     CALL_EXCHANGE,
     CALL_OFFER,
     CALL_HANDOVER,
+    CALL_PURGE,
     CALL_ABANDONED, /* its owner has given up; its bytes may still be queued */
 };
 

@@ -107,6 +107,7 @@ void replica_open(struct replica *replica, const struct note *note)
     options.loops = replica->env->config.loops;
     options.store_id = replica->env->store_id;
     options.machine_crashed = replica->machine_crashed;
+    options.purged_below = replica->purged_below;
     options.log_end = replica->log_end;
     replica->store = store_new(&options, replica->env->config.segments,
                                replica->env->config.segment_count, replica->env->effects);

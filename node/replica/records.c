@@ -15,6 +15,11 @@ static uint64_t lock_of(const struct store_key *key)
     return lock ? lock : 1;
 }
 
+bool replica_locked(const struct replica *replica, const struct store_key *key)
+{
+    return map_get(&replica->locks, lock_of(key)) != NULL;
+}
+
 void replica_list_add(struct replica_list *list, struct replica_op *op)
 {
     op->behind = NULL;

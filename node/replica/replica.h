@@ -105,6 +105,7 @@ struct replica {
     uint64_t note_ms;            /* when store/state was last told that history is lost */
     uint64_t stored_incarnation; /* at the start, like the next */
     struct store_log_end log_end;
+    uint64_t purged_below; /* as in struct store_options */
 };
 
 /* --- reading and writing --- */
@@ -127,6 +128,11 @@ MUST_CHECK int replica_write(struct replica *replica, const struct store_record 
 /* Removes the own records that still have the hashes of these items (R-erase). */
 MUST_CHECK int replica_erase(struct replica *replica, const struct tree_item *items,
                              unsigned count);
+
+/* R-settle: writes an own record again without old clock entries, ids and expired siblings. */
+MUST_CHECK int replica_strip(struct replica *replica, const struct store_record *found,
+                             uint64_t wall_ms);
+bool replica_locked(const struct replica *replica, const struct store_key *key);
 
 struct replica_merge {
     const struct store_key *key;
@@ -185,6 +191,7 @@ void votes_check(struct replica *replica); /* sets `catching_up`, and why */
 void votes_start(struct replica *replica); /* makes replica->repair, also when owners change */
 void votes_note(struct replica *replica, struct repair_event event); /* an event without effects */
 void votes_lose(struct replica *replica, unsigned partition);        /* the store has lost data */
+void votes_lose_key(struct replica *replica, uint64_t position);
 void votes_lose_all(struct replica *replica);
 void votes_told_older(struct replica *replica, struct bytes peer_name);
 void votes_tick(struct replica *replica);

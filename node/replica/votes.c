@@ -116,19 +116,23 @@ static void votes_whole(struct replica *replica)
     effects_log(replica->env->effects, LOG_INFO, "caught-up loop=%u", replica->env->config.loop);
 }
 
-static void lose_key(void *context, uint64_t position)
+void votes_lose_key(struct replica *replica, uint64_t position)
 {
-    struct replica *replica = context;
-
     recent_forget(replica->recent, position, replica->env->now_ms);
     votes_lose(replica, layout_partition(replica->cluster->layout, position));
+}
+
+static void lose_key(void *replica, uint64_t position)
+{
+    votes_lose_key(replica, position);
 }
 
 /* R-sync: what was fetched must survive a power loss before store/state says that it is there. */
 void votes_tick(struct replica *replica)
 {
     store_drop_lost(replica->store, lose_key, replica);
-    if (!replica->catching_up || !repair_all_vote(replica->repair))
+    if (!replica->catching_up || !repair_all_vote(replica->repair) ||
+        store_purge_source(replica->store).waiting(replica->store, PURGE_SUSPECT) > 0)
         return;
     if (!replica->recovery_syncs)
         replica->recovery_write = replica->appended;

@@ -23,10 +23,35 @@ int replica_erase(struct replica *replica, const struct tree_item *items, unsign
 {
     uint64_t write = 0;
     int r = store_erase_items(replica->store, items, count, &write);
+    const struct layout *layout = replica->cluster->layout;
 
+    for (unsigned i = 0; i < count; i++)
+        if (!layout_owns(layout, layout_partition(layout, items[i].position),
+                         (unsigned)replica->cluster->self_member))
+            store_note_held(replica->store, items[i].position);
     if (r == 0 && write)
         replica->appended = write;
     return r;
+}
+
+int replica_strip(struct replica *replica, const struct store_record *found, uint64_t wall_ms)
+{
+    struct object *object = &replica->local;
+    struct store_record record = *found;
+
+    assert(found->key.space == STORE_OWN);
+    if (!object_decode(object, found->object) || object->version_count == 0)
+        return STORE_E_UNREADABLE;
+    /* In this order: the clock must cover an expired sibling until all owners have dropped it. */
+    object_strip(object);
+    (void)object_expire(object, wall_ms);
+    if (clock_counter(&object->clock, record.mint) == 0)
+        record.mint = (struct actor){0}; /* R-actor: it would count from 1 again */
+    buffer_clear(&replica->env->scratch);
+    object_encode(object, &replica->env->scratch);
+    record.object = buffer_bytes(&replica->env->scratch);
+    record.essential = replica_makes_room(object);
+    return replica_write(replica, &record);
 }
 
 bool replica_makes_room(const struct object *object)

@@ -20,6 +20,38 @@ static void mark_routed_around(const struct node *node, uint64_t *marks)
     }
 }
 
+/* A member that holds up the epoch comes before one that only this loop has missed. */
+static uint64_t purge_blocker(const struct node *node, const struct purge_status *purge)
+{
+    enum { USUAL_MS = 5000 };
+
+    for (unsigned i = 0; purge->since_ms && i < node->progress.count; i++) {
+        const struct epoch_waiting *waiting = &node->progress.waiting[i];
+
+        if (waiting->what == WAIT_AWAY || node->env.now_ms >= waiting->since_ms + USUAL_MS)
+            return waiting->id;
+    }
+    return purge->blocker;
+}
+
+static void observe_purging(const struct node *node, struct loop_status *status)
+{
+    const struct purge_status purge = purging_status(&node->background);
+
+    status->purge_waiting = purge.waiting[PURGE_ERASE];
+    status->strip_waiting = purge.waiting[PURGE_STRIP];
+    status->suspects = purge.waiting[PURGE_SUSPECT];
+    status->purged = node->env.counters.purged;
+    status->purge_since_ms = purge.since_ms;
+    status->purge_blocker = purge_blocker(node, &purge);
+}
+
+uint64_t loops_purge_waiting_ms(const struct node *node, const struct loop_status *status)
+{
+    return status->purge_since_ms ? node->env.now_ms - MIN(status->purge_since_ms, node->env.now_ms)
+                                  : 0;
+}
+
 static void observe_store(const struct node *node, struct loop_status *status)
 {
     struct store_status store;
@@ -27,7 +59,8 @@ static void observe_store(const struct node *node, struct loop_status *status)
     if (!node->replica.store)
         return;
     store_status(node->replica.store, &store);
-    status->keys = store.keys;
+    status->keys = store.keys - store.dead_keys;
+    observe_purging(node, status);
     status->live_bytes = store.live_bytes;
     status->log_bytes = store.log_bytes;
     status->segments = store.segments;

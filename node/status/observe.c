@@ -30,6 +30,7 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
             is_shown(metrics, shown->name))
             continue;
         shown->routed_around = !peer_usable(peer);
+        shown->blocks_purge = member->id == metrics->load.purge_blocker;
         shown->hints = node->replica.store ? store_hints_count(node->replica.store, member->id) : 0;
         if (shown->hints > 0 && node->background.partners[i].hints_since_ms > 0)
             shown->hints_age_us =
@@ -60,6 +61,7 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
                                     .layout_version =
                                         node->cluster.layout ? node->cluster.layout->version : 0};
     loops_own_status(node, &ret_metrics->load);
+    ret_metrics->purge_waiting_ms = loops_purge_waiting_ms(node, &ret_metrics->load);
     observe_peers(node, ret_metrics);
     if (!node->cluster.is_out)
         ret_metrics->epoch = node->progress;

@@ -454,6 +454,22 @@ static void pack_store(const struct loop_status *sum, struct buffer *buffer)
     pack_entry_uint(buffer, "corrupt_bytes", sum->corrupt_bytes);
 }
 
+static void pack_purge(const struct node *node, const struct loop_status *sum,
+                       struct buffer *buffer)
+{
+    const struct layout *layout = node->cluster.layout;
+    const int blocker = layout ? layout_find(layout, sum->purge_blocker) : -1;
+
+    pack_str(buffer, "purge");
+    pack_map(buffer, 6);
+    pack_entry_uint(buffer, "waiting", sum->purge_waiting);
+    pack_entry_uint(buffer, "waiting_ms", loops_purge_waiting_ms(node, sum));
+    pack_entry_text(buffer, "waits_for", blocker < 0 ? "" : layout->members[blocker].name);
+    pack_entry_uint(buffer, "purged", sum->purged);
+    pack_entry_uint(buffer, "waiting_strip", sum->strip_waiting);
+    pack_entry_uint(buffer, "suspect", sum->suspects);
+}
+
 static void pack_layout_summary(const struct node *node, struct buffer *buffer)
 {
     pack_str(buffer, "layout");
@@ -488,7 +504,7 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
 
     loops_sum(node, &sum);
     observe_waiting(node, waiting);
-    pack_map(buffer, 42);
+    pack_map(buffer, 43);
     pack_entry_str(buffer, "node", node->env.config.name);
     pack_entry_str(buffer, "zone", node->env.config.zone);
     pack_entry_uint(buffer, "id", node->env.config.node_id);
@@ -519,6 +535,7 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
     pack_entry_uint(buffer, "memory_max", node->env.config.memory_max * node->env.config.loops);
     pack_entry_uint(buffer, "loops", node->env.config.loops);
     pack_entry_str(buffer, "sockets", node->env.config.io_uring ? "io_uring" : "plain");
+    pack_purge(node, &sum, buffer);
     pack_counters(&sum, buffer);
     pack_layout_summary(node, buffer);
     pack_str(buffer, "epoch");

@@ -23,6 +23,7 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer);
 /* loops.c */
 void loops_own_status(const struct node *node, struct loop_status *status);
 void loops_sum(const struct node *node, struct loop_status *ret_sum);
+uint64_t loops_purge_waiting_ms(const struct node *node, const struct loop_status *status);
 void loops_tick(struct node *node);
 void loops_take_status(struct node *node, unsigned loop, struct bytes told);
 

@@ -37,9 +37,9 @@ void store_census_describe(struct entry *entry, struct bytes object)
     struct object_outlook outlook;
     uint64_t due_ms;
 
-    entry->flags &= ENTRY_HINT | ENTRY_ERASED | ENTRY_UNREADABLE;
+    entry->flags &= ENTRY_HINT | ENTRY_SUSPECT | ENTRY_UNREADABLE;
     entry->due_s = NEVER;
-    if (entry->flags != 0 || !object_outlook(object, &outlook))
+    if ((entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE)) || !object_outlook(object, &outlook))
         return;
     if (outlook.deleted)
         entry->flags |= ENTRY_DELETED;
@@ -57,6 +57,8 @@ void store_census_describe(struct entry *entry, struct bytes object)
 /* PURGE_KINDS: it waits for nothing. */
 static enum purge_kind kind_of(const struct entry *entry)
 {
+    if (entry->flags & ENTRY_SUSPECT)
+        return PURGE_SUSPECT;
     if (!(entry->flags & (ENTRY_DELETED | ENTRY_SURPLUS | ENTRY_DUE)) ||
         (entry->flags & ENTRY_UNREADABLE))
         return PURGE_KINDS;
@@ -65,15 +67,11 @@ static enum purge_kind kind_of(const struct entry *entry)
     return PURGE_STRIP;
 }
 
-struct census_shard *store_census_hold(struct store *store, uint64_t position)
+void store_note_held(struct store *store, uint64_t position)
 {
-    struct census_shard *shard;
-
     if (!store->census.shards)
-        store->census.shards = mem_alloc(PURGE_SHARDS * sizeof(*shard));
-    shard = &store->census.shards[purge_shard(position)];
-    shard->held_sequence = store->writer.next_sequence;
-    return shard;
+        store->census.shards = mem_alloc(PURGE_SHARDS * sizeof(struct census_shard));
+    store->census.shards[purge_shard(position)].held_sequence = store->writer.next_sequence;
 }
 
 static void resize(struct store_census *census, unsigned bits)
@@ -112,8 +110,10 @@ void store_census_count(struct store *store, const struct entry *entry, bool add
     const uint64_t one = added ? 1 : -UINT64_C(1);
     const enum purge_kind kind = kind_of(entry);
 
-    if (entry->flags & ENTRY_HINT)
-        store_census_hold(store, entry->position)->hints += one;
+    if (entry->flags & ENTRY_HINT) {
+        store_note_held(store, entry->position);
+        census->shards[purge_shard(entry->position)].hints += one;
+    }
     if (kind != PURGE_KINDS) {
         census->waiting[kind] += one;
         range->waiting[kind] |= added;
@@ -201,6 +201,8 @@ static uint64_t waiting(void *context, enum purge_kind kind)
 
 static bool is_ripe(const struct entry *entry, const struct purge_search *search)
 {
+    if (search->kind == PURGE_SUSPECT)
+        return true;
     return entry->sequence < search->cut.sequence &&
            ((entry->due_s != NEVER && entry->due_s <= search->cut.wall_ms / 1000) ||
             (search->kind == PURGE_STRIP && (entry->flags & ENTRY_SURPLUS)));

@@ -39,4 +39,3 @@ void store_census_fini(struct store_census *census);
 void store_census_describe(struct entry *entry, struct bytes object);
 /* The entry came into the index, or leaves it. */
 void store_census_count(struct store *store, const struct entry *entry, bool added);
-struct census_shard *store_census_hold(struct store *store, uint64_t position);

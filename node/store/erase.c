@@ -4,8 +4,6 @@
  * from the next start. */
 #include "node/store/live.h"
 
-enum { DROPPED_MAX = 1024 };
-
 static int refusal(const struct store *store)
 {
     assert(!store->recovery);
@@ -88,15 +86,4 @@ int store_erase_items(struct store *store, const struct tree_item *items, unsign
             &(struct log_record){.kind = LOG_PURGE, .record = {.object = buffer_bytes(&list)}});
     *ret_write = write_to_await(store);
     return 0;
-}
-
-int store_drop_range(struct store *store, struct tree_range range, unsigned *ret_count,
-                     uint64_t *ret_write)
-{
-    struct tree_item items[DROPPED_MAX];
-
-    *ret_count = store_tree_source(store).items(store, range, items, ARRAY_SIZE(items));
-    for (unsigned i = 0; i < *ret_count; i++)
-        (void)store_census_hold(store, items[i].position);
-    return store_erase_items(store, items, *ret_count, ret_write);
 }

@@ -34,6 +34,7 @@ enum entry_flag {
     ENTRY_SURPLUS = 1 << 4,    /* it has clock entries or retry ids that are worth stripping */
     ENTRY_ENDS = 1 << 5,       /* at `due_s` the whole key can go, not only some siblings */
     ENTRY_DUE = 1 << 6,        /* `due_s` has passed */
+    ENTRY_SUSPECT = 1 << 7,    /* PURGE_SUSPECT: nobody may read it */
 };
 
 struct entry {

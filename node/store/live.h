@@ -62,6 +62,7 @@ struct store {
     struct store_damage *damage;      /* what recovery found; kept for a check only */
     unsigned damage_count, damage_capacity;
     bool lost_keys;
+    bool suspect_hints;   /* there may be some */
     bool mending;         /* damage was found, and has not ended yet */
     bool forgiven;        /* peers have made up for the lost keys */
     bool refused;         /* read_only: some could not be read */

@@ -23,9 +23,55 @@ void store_mend_found(struct store *store, struct segment *segment, uint64_t off
     store_mend_flaw(store, segment);
 }
 
+static void set_suspect(struct store *store, struct entry *entry, bool suspect)
+{
+    store_census_count(store, entry, false);
+    entry->flags =
+        (uint8_t)(suspect ? entry->flags | ENTRY_SUSPECT : entry->flags & ~ENTRY_SUSPECT);
+    store_census_count(store, entry, true);
+}
+
+void store_mend_suspect(struct store *store)
+{
+    struct index_cursor cursor = {0};
+
+    for (struct entry *entry;
+         store->lost_keys && (entry = store_index_next(&store->index, &cursor));)
+        set_suspect(store, entry, entry->sequence < store->options.purged_below);
+    store->suspect_hints = store->lost_keys;
+}
+
+void store_acquit(struct store *store, const struct tree_item *item)
+{
+    struct entry *entry = store_index_find(&store->index, item->position, false, item->fingerprint);
+
+    if (entry)
+        set_suspect(store, entry, false);
+}
+
+/* So old a hint was delivered: all members have been up since. */
+static void erase_suspect_hints(struct store *store)
+{
+    for (uint32_t i = store->kept.count; i-- > 0;) {
+        const struct hint *hint = &store->kept.slots[i];
+        const struct store_key key = {.space = STORE_HINT,
+                                      .partition = hint->partition,
+                                      .position = hint->position,
+                                      .bucket = bytes_of(hint->name, hint->bucket_size),
+                                      .key =
+                                          bytes_of(hint->name + hint->bucket_size, hint->key_size)};
+        uint64_t write;
+
+        if (hint->sequence < store->options.purged_below && store_erase(store, &key, &write) != 0)
+            return;
+    }
+    store->suspect_hints = false;
+}
+
 void store_forgive(struct store *store)
 {
     assert(!store->recovery && !store->options.read_only);
+    assert(store->census.waiting[PURGE_SUSPECT] == 0);
     store->forgiven = store->compaction.look = true;
     for (unsigned i = 0; i < store->segments.count; i++)
         store->segments.at[i].stuck = false; /* read once more before any entry is dropped */
@@ -73,8 +119,13 @@ void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t p
     store->lost_keys = true;
     store->forgiven = false;
     for (struct entry *entry; (entry = next_stuck(store, &cursor));) {
+        const struct tree_item item = store_tree_item(entry);
+        uint64_t write;
+
         lost(context, entry->position);
-        store_state_drop(store, entry);
+        /* R-erase: the peers may lack the key because they have purged it. */
+        if ((entry->flags & ENTRY_HINT) || store_erase_items(store, &item, 1, &write) != 0)
+            store_state_drop(store, entry);
         store_index_step_back(&cursor);
     }
 }
@@ -90,13 +141,16 @@ static bool has_damage(const struct store *store)
 
 void store_mend_tick(struct store *store, struct effects *effects)
 {
-    const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+    const struct segment *open;
 
+    if (store->suspect_hints)
+        erase_suspect_hints(store);
     if (!store->mending) {
         store->forgiven = false;
         return;
     }
     /* Compaction takes sealed segments only. A run's first list leaves out the missing ones. */
+    open = store_segments_find(&store->segments, store->writer.segment);
     if (open ? open->flawed : store->forgiven) {
         if (store_floor(store) != STORE_FLOOR_RESERVE)
             store_writer_seal(&store->writer);

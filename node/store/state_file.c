@@ -23,7 +23,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
 {
     size_t boot_size = strnlen(file->boot_id, STORE_BOOT_SIZE - 1);
 
-    small_file_begin(buffer, STORE_STATE_MAGIC);
+    small_file_begin(buffer, file->purged_below ? STORE_STATE_MAGIC_PURGED : STORE_STATE_MAGIC);
     buffer_append_u64(buffer, file->store_id);
     buffer_append_u64(buffer, file->incarnation);
     buffer_append_u64(buffer, 0); /* unused */
@@ -39,6 +39,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append_u8(buffer, file->recovered);
     buffer_append_u32(buffer, (uint32_t)file->epoch.size);
     buffer_append(buffer, file->epoch.data, file->epoch.size);
+    buffer_append_u64(buffer, file->purged_below);
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -47,7 +48,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
     struct reader reader = {0};
     struct bytes boot;
 
-    if (!small_file_open(bytes, STORE_STATE_MAGIC, &reader))
+    if (!small_file_open(bytes, STORE_STATE_MAGIC, &reader) &&
+        !small_file_open(bytes, STORE_STATE_MAGIC_PURGED, &reader))
         return STORE_FILE_E_DAMAGED;
     file.store_id = reader_u64(&reader);
     file.incarnation = reader_u64(&reader);
@@ -67,6 +69,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         file.recovered = reader_u8(&reader);
     if (reader.rest.size > 0)
         file.epoch = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size > 0)
+        file.purged_below = reader_u64(&reader);
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

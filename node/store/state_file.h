@@ -7,10 +7,13 @@
 #include "node/store/store.h"
 
 enum { STORE_BOOT_SIZE = 64 };
-#define STORE_STATE_MAGIC UINT64_C(0x3165746174737331) /* "1sstate1" */
+#define STORE_STATE_MAGIC        UINT64_C(0x3165746174737331) /* "1sstate1" */
+/* Keeps versions without purging away from a log with its removals. */
+#define STORE_STATE_MAGIC_PURGED UINT64_C(0x3265746174737331)
 
 struct store_file {
     uint64_t store_id, incarnation;
+    uint64_t purged_below; /* as in struct store_options */
     struct store_log_end log_end;
     unsigned loops; /* parts of the store; 0: an older version did not say */
     bool clean, lost_history;

@@ -198,6 +198,8 @@ int store_read(struct store *store, const struct store_key *key, uint64_t token,
     r = lookup(store, key, &entry);
     if (r != 0)
         return r;
+    if (entry->flags & ENTRY_SUSPECT)
+        return STORE_E_REFUSED;
     if (entry->size > STORE_LARGE_SIZE) {
         if (store->turn_bytes >= TURN_LARGE_BYTES)
             return STORE_E_LATER;
@@ -368,7 +370,8 @@ uint64_t store_item_hash(const struct store *store, const struct store_key *key)
     const struct entry *entry = store_state_find(store, key);
 
     assert(!store->recovery);
-    if (!entry || (entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE)) || store_stalled(store))
+    if (!entry || (entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE | ENTRY_SUSPECT)) ||
+        store_stalled(store))
         return 0;
     return entry->hash;
 }
@@ -540,6 +543,7 @@ void store_status(const struct store *store, struct store_status *ret_status)
     *ret_status = (struct store_status){
         .keys = store->own,
         .dead_keys = store->census.waiting[PURGE_ERASE],
+        .suspects = store->census.waiting[PURGE_SUSPECT],
         .kept = store->kept.count,
         .kept_bytes = store->kept.bytes,
         .live_bytes = store->segments.live,

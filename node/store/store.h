@@ -89,6 +89,7 @@ struct store_options {
     bool machine_crashed; /* since the store was open last: of what was not synced any part may be
                              gone. Until the first write is synced, also at the next start */
     struct store_log_end log_end; /* that store_status said once: a log with less has lost some */
+    uint64_t purged_below; /* owners may have purged the keys of records below this sequence */
     bool read_only; /* a check: emits nothing but reads, lists what is damaged; reads it all */
 };
 
@@ -109,6 +110,7 @@ struct store_damage {
 struct store_status {
     uint64_t keys, kept; /* own records, kept records */
     uint64_t dead_keys;  /* of `keys`: deleted or expired */
+    uint64_t suspects;   /* PURGE_SUSPECT: they read as STORE_E_REFUSED */
     uint64_t kept_bytes;
     uint64_t live_bytes, log_bytes, segments;
     uint64_t unreadable; /* records damaged with a known key */
@@ -168,6 +170,8 @@ struct tree_source store_tree_source(const struct store *store);
 
 /* What waits to be purged; for as long as the store lives. */
 struct purge_source store_purge_source(struct store *store);
+/* A suspect record is no leftover of a purged key. */
+void store_acquit(struct store *store, const struct tree_item *item);
 /* The Unix time, now and then: the store notes which values have expired, some in each call. */
 void store_expire(struct store *store, uint64_t wall_ms);
 
@@ -208,10 +212,8 @@ MUST_CHECK int store_erase(struct store *store, const struct store_key *key, uin
  * 12 bytes a key. */
 MUST_CHECK int store_erase_items(struct store *store, const struct tree_item *items, unsigned count,
                                  uint64_t *ret_write);
-/* The same for the first 1,024 own records of a range that has moved to other owners. *ret_count 0:
- * the range is empty. */
-MUST_CHECK int store_drop_range(struct store *store, struct tree_range range, unsigned *ret_count,
-                                uint64_t *ret_write);
+/* A record at this position goes to other owners: for purging it counts like a hint. */
+void store_note_held(struct store *store, uint64_t position);
 
 /* Whom copies are kept for: one of an owner's loops. */
 struct store_target {

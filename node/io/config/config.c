@@ -44,6 +44,8 @@ static const struct setting table[] = {
      "a new node adds itself to the running cluster of its seeds, as by `shoal add`"},
     {"epoch_ms", SETTING_NUMBER, AT(epoch_ms), 100, 3600000, "60000",
      "longest epoch while keys wait to be purged; a purge takes three or four epochs"},
+    {"purge_delay", SETTING_DURATION, AT(purge_delay_ms), 100, 3600000, "60 s",
+     "least time that a tombstone stays; keep it above the clients' timeout_ms"},
     {"listen_node", SETTING_HOST_PORT, AT(listen_node), 1, 0, "127.0.0.1:7501",
      "=Network\nwhere nodes reach this one (TCP and UDP)"},
     {"advertise_node", SETTING_HOST_PORT, AT(advertise_node), 0, 0, "",

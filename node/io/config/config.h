@@ -41,7 +41,7 @@ struct config {
     uint32_t weight;
     char *cluster_name, *cluster_key_file;
     bool insecure, join;
-    uint32_t epoch_ms;
+    uint32_t epoch_ms, purge_delay_ms;
     uint32_t partitions, n_max;
     uint32_t loops, loop_port_step;
     struct config_list expect, seed;

@@ -37,6 +37,7 @@ struct resharding {
     uint64_t store_ids[LOOPS_MAX]; /* of the parts there are: one that was wiped has its own */
     bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
+    uint64_t purged_below[LOOPS_MAX];
     struct buffer format, layout, epoch;
     unsigned part;  /* the one being copied */
     bool misplaced; /* it has a record that belongs to another part */
@@ -170,6 +171,7 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
                                           .partitions = resharding->options->partitions,
                                           .store_id = resharding->store_ids[index],
                                           .machine_crashed = resharding->crashed[index],
+                                          .purged_below = resharding->purged_below[index],
                                           .log_end = resharding->log_ends[index]};
     const struct copied before = resharding->copied;
     CLEANUP(store_reader_fini) struct store_reader reader = {0};
@@ -180,6 +182,8 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
     if (r < 0)
         return r;
     store_status(reader.store, &status);
+    if (status.suspects > 0 && !reader.error)
+        return -EUCLEAN;
     resharding->state.lost_history |= status.lost_keys;
     for (unsigned i = 0; i < reader.count && r == 0; i++)
         if (reader.listed[i].id < STORE_CHECKPOINT)
@@ -212,6 +216,8 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
     }
     boot_id_read(boot_id);
     resharding->store_ids[index] = file.store_id;
+    resharding->purged_below[index] = file.purged_below;
+    file.purged_below = 0; /* the copy has no old records */
     resharding->log_ends[index] = file.log_end;
     resharding->crashed[index] = !file.clean && strcmp(file.boot_id, boot_id) != 0;
     if (file.incarnation < resharding->options->kept_incarnation)
@@ -367,6 +373,8 @@ static const char *remedy(int error)
     case ENOSPC:
     case EDQUOT:
         return "make room";
+    case EUCLEAN:
+        return "its log is damaged, and only the other owners can mend it; empty the store";
     case EMFILE:
     case ENFILE:
         return "raise the limit of open files (ulimit -n, LimitNOFILE)";

@@ -139,7 +139,7 @@ const struct flag help_flags[] = {
      0, NULL, "read first and replace that: what happens anyway"},
     {"sibling", FLAG_ON, C_PUT | C_LOAD | C_BENCH, ARGUMENT(sibling), 0, 0, 0, NULL,
      "replace nothing: add the value beside the others"},
-    {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0,
+    {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0,
      UINT64_C(3155760000000), "MS", "hide the value after this time"},
     {"after-us", FLAG_NUMBER, C_PUT | C_DEL | C_LOAD, ARGUMENT(after_us), 0, 0, UINT64_C(1) << 53,
      "US", "lww: win over the write that had this timestamp_us"},

@@ -137,6 +137,19 @@ static void print_member(const json_t *member, const char *version)
     (void)fputc('\n', stdout);
 }
 
+static void print_purge(const json_t *purge)
+{
+    const char *member = json_get_string(purge, "waits_for");
+    char waited[DURATION_SIZE];
+
+    if (json_get_number(purge, "waiting") == 0)
+        return;
+    printf("  to be purged   %lld deleted or expired keys, for %s%s%s\n",
+           (long long)json_get_number(purge, "waiting"),
+           tool_duration(json_get_number(purge, "waiting_ms"), waited),
+           member[0] ? "; waits for " : "", member);
+}
+
 static void print_status(const json_t *status)
 {
     const json_t *layout = json_object_get(status, "layout");
@@ -157,6 +170,7 @@ static void print_status(const json_t *status)
            (long long)json_get_number(status, "keys"), (long long)json_get_number(status, "bytes"),
            (long long)json_get_number(status, "log_bytes"),
            (long long)json_get_number(status, "segments"));
+    print_purge(json_object_get(status, "purge"));
     printf("  hints pending  %lld\n", (long long)json_get_number(status, "hints_pending"));
     if (json_is_object(layout)) {
         printf("  layout         version %lld, %s, %lld partitions, up to %lld owners each\n",

@@ -117,11 +117,11 @@ static void test_the_index_knows_what_waits(void **state)
     }
 }
 
-static void rest(void)
+static void rest(uint64_t wall_ms)
 {
     for (unsigned i = 0; i < 8; i++) {
         rig_pass(&rig, 10000);
-        store_expire(rig.store, NOW_MS);
+        store_expire(rig.store, wall_ms);
         rig_settle(&rig, 1000);
     }
 }
@@ -130,28 +130,29 @@ static void test_erased_keys_leave_memory_and_disk(void **state)
 {
     enum { KEYS = 100000 };
     const uint64_t empty = store_memory(rig.store);
-    uint64_t full, write, disk = 0;
-    unsigned count = 1, writes;
+    uint64_t full, disk = 0;
+    unsigned writes;
 
     (void)state;
     for (unsigned key = 0; key < KEYS; key++)
-        put(key, 1, 1, &(struct version){.expires_ms = key % 4 ? 0 : NOW_MS});
-    rest();
+        put(key, 1, 1, &(struct version){.expires_ms = key % 4 ? HOUR_MS : NOW_MS});
+    rest(NOW_MS);
     full = store_memory(rig.store);
     assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), NOW_MS}, true), KEYS / 4);
-    rest();
+    rest(NOW_MS);
     assert_int_equal(status().compactions, 0);
     assert_in_range(store_memory(rig.store), 0, full - 1);
-    while (count > 0)
-        assert_int_equal(store_drop_range(rig.store, (struct tree_range){0}, &count, &write), 0);
-    rest();
+    rest(HOUR_MS);
+    assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), HOUR_MS}, true),
+                     KEYS - KEYS / 4);
+    rest(HOUR_MS);
     assert_int_equal(store_memory(rig.store), empty);
     for (unsigned i = 0; i < rig.disk.file_count; i++)
         disk += rig.disk.files[i].seen.size;
     assert_in_range(disk, 0, SEGMENT + SEGMENT / 8); /* the open segment is allocated whole */
     assert_in_range(status().log_bytes, 0, SEGMENT / 8);
     writes = rig.writes;
-    rest();
+    rest(HOUR_MS);
     assert_int_equal(rig.writes, writes);
 }
 
@@ -179,8 +180,7 @@ static bool holds(uint64_t since)
 
 static void test_hints_and_dropped_keys_count_as_held(void **state)
 {
-    uint64_t since, write;
-    unsigned count;
+    uint64_t since;
 
     (void)state;
     assert_int_equal(rig_put(&rig, STORE_HINT, 0, 10), 0);
@@ -191,7 +191,7 @@ static void test_hints_and_dropped_keys_count_as_held(void **state)
     since = mark();
     assert_int_equal(rig_put(&rig, STORE_OWN, 0, 10), 0);
     assert_false(holds(since));
-    assert_int_equal(store_drop_range(rig.store, (struct tree_range){0}, &count, &write), 0);
+    store_note_held(rig.store, 0);
     assert_true(holds(since));
 }
 

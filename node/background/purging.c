@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Drives repair/purge.h: sends its questions, answers those of other leaders, and erases or strips
+ * the records on which all have agreed. */
+#include "node/background/private.h"
+#include "proto/memory.h"
+
+/* Where an answer goes. */
+struct asker {
+    uint64_t link; /* 0: this loop has asked itself */
+    uint64_t id;   /* of the message, or the question's number */
+};
+
+/* Records that are being stripped for one question. */
+struct strip_batch {
+    struct strip_batch *next;
+    struct asker asker;
+    struct buffer answer;
+    uint64_t wall_ms;
+    unsigned waiting;
+    struct strip_op {
+        struct replica_op op;
+        struct strip_batch *batch;
+        uint64_t hash;
+    } ops[];
+};
+
+static bool is_working(const struct background *background)
+{
+    return background->purge && background->env->phase == NODE_SERVING &&
+           !background->replica->disk_failed && !background->replica->disk_stalled;
+}
+
+/* --- what the machine asks of this loop --- */
+
+static bool votes(const void *context, unsigned partition)
+{
+    const struct background *background = context;
+
+    return replica_votes(background->replica, &(struct store_key){.partition = partition});
+}
+
+static bool locked(const void *context, uint64_t position)
+{
+    const struct background *background = context;
+
+    return replica_locked(background->replica, &(struct store_key){.position = position});
+}
+
+static unsigned loops_of(const void *context, uint64_t id)
+{
+    const struct peer *peer = peer_of(((const struct background *)context)->peers, id);
+
+    return peer ? peer->loops : 0;
+}
+
+/* --- answers --- */
+
+static void take(struct background *background, unsigned number, struct bytes answer)
+{
+    const struct purge_findings findings = purge_take(background->purge, number, answer);
+
+    for (unsigned i = 0; i < findings.kept; i++)
+        store_acquit(background->replica->store, &findings.items[i]);
+    if (findings.dropped == 0 ||
+        replica_erase(background->replica, findings.items + findings.kept, findings.dropped) != 0)
+        return;
+    for (unsigned i = 0; i < findings.dropped; i++)
+        votes_lose_key(background->replica, findings.items[findings.kept + i].position);
+}
+
+static void reply(struct background *background, struct asker asker, struct bytes answer)
+{
+    const struct message message = {.kind = MESSAGE_PURGED, .id = asker.id, .payload = answer};
+
+    if (asker.link)
+        peers_send(background->peers, asker.link, &message, (struct after){0});
+    else
+        take(background, (unsigned)asker.id, answer);
+}
+
+static void batch_free(struct background *background, struct strip_batch *batch)
+{
+    struct strip_batch **at = &background->strips;
+
+    while (*at != batch)
+        at = &(*at)->next;
+    *at = batch->next;
+    buffer_fini(&batch->answer);
+    mem_free(batch);
+}
+
+static void strip_run(void *owner, struct replica_op *op, int outcome,
+                      const struct store_record *found)
+{
+    struct background *background = owner;
+    const struct strip_op *strip = CONTAINER_OF(op, struct strip_op, op);
+    struct strip_batch *batch = strip->batch;
+
+    if (outcome == 0 && is_working(background) &&
+        tree_hash(op->key.position, found->object) == strip->hash)
+        background->env->counters.stripped +=
+            replica_strip(background->replica, found, batch->wall_ms) == 0;
+    if (--batch->waiting > 0)
+        return;
+    reply(background, batch->asker, buffer_bytes(&batch->answer));
+    batch_free(background, batch);
+}
+
+/* Takes the answer's bytes. */
+static void begin_strips(struct background *background, struct asker asker,
+                         const struct purge_answer *answer)
+{
+    struct strip_batch *batch = mem_alloc(sizeof(*batch) + answer->count * sizeof(*batch->ops));
+
+    *batch = (struct strip_batch){background->strips, asker, answer->bytes, answer->wall_ms,
+                                  answer->count};
+    background->strips = batch;
+    for (unsigned i = 0; i < answer->count; i++) {
+        const struct tree_item *item = &answer->items[i];
+        const struct store_key key = {
+            .position = item->position, .fingerprint = item->fingerprint, .nameless = true};
+
+        batch->ops[i] = (struct strip_op){
+            {.key = key, .exclusive = true, .run = strip_run, .owner = background},
+            batch,
+            item->hash};
+        replica_begin(background->replica, &batch->ops[i].op);
+    }
+}
+
+static void serve(struct background *background, struct asker asker, struct bytes question)
+{
+    struct purge_answer answer = {0};
+
+    if (is_working(background))
+        purge_answer(background->purge, question, &answer);
+    if (answer.mark > background->replica->purged_below) {
+        background->replica->purged_below = answer.mark;
+        replica_save_state(background->replica, false);
+    }
+    if (answer.count > 0 && answer.kind == PURGE_STRIP) {
+        begin_strips(background, asker, &answer);
+        return;
+    }
+    if (answer.count > 0 && replica_erase(background->replica, answer.items, answer.count) == 0)
+        background->env->counters.purged += answer.count;
+    reply(background, asker, buffer_bytes(&answer.bytes));
+    buffer_fini(&answer.bytes);
+}
+
+void purging_question(struct background *background, uint64_t link, const struct message *message)
+{
+    const struct epoch *epoch = cluster_epoch_for(background->cluster, message);
+
+    assert(link != 0);
+    serve(background, (struct asker){link, message->id},
+          epoch ? message->payload : bytes_of(NULL, 0));
+}
+
+/* --- questions --- */
+
+static bool call(struct background *background, const struct purge_question *question)
+{
+    struct peer *peer = peer_find(background->peers, question->id, question->loop);
+    struct message message = {.kind = MESSAGE_PURGE,
+
+                              .payload = question->bytes};
+
+    cluster_stamp(background->cluster->epoch, &message);
+    return peer_usable(peer) &&
+           peers_call(background->peers, peer,
+                      (struct call_for){CALL_PURGE, background, question->number}, &message,
+                      (struct after){0});
+}
+
+static void ask(struct background *background)
+{
+    for (struct purge_question question; purge_ask(background->purge, &question);) {
+        if (question.id == background->env->config.node_id)
+            serve(background, (struct asker){.id = question.number}, question.bytes);
+        else if (!call(background, &question))
+            take(background, question.number, bytes_of(NULL, 0));
+    }
+}
+
+void purging_answer(struct background *background, unsigned number, const struct message *message)
+{
+    take(background, number, message ? message->payload : bytes_of(NULL, 0));
+    ask(background);
+}
+
+/* --- time --- */
+
+static void start(struct background *background)
+{
+    const struct node_config *node = &background->env->config;
+    const struct purge_config config = {.id = node->node_id,
+                                        .loop = node->loop,
+                                        .loops = node->loops,
+                                        .delay_ms = node->purge_delay_ms,
+                                        .source = store_purge_source(background->replica->store),
+                                        .budget = &background->env->budget,
+                                        .context = background,
+                                        .votes = votes,
+                                        .locked = locked,
+                                        .loops_of = loops_of};
+
+    background->purge = purge_new(&config, background->cluster->epoch);
+}
+
+uint64_t purging_wake_ms(const struct background *background)
+{
+    return is_working(background) ? MAX(purge_wake_ms(background->purge), background->purged_ms + 1)
+                                  : UINT64_MAX;
+}
+
+void purging_wake(struct background *background)
+{
+    background->purged_ms = background->env->now_ms;
+    purge_tick(background->purge, background->env->now_ms, background->env->wall_ms,
+               background->cluster->all_announced);
+    ask(background);
+}
+
+void purging_tick(struct background *background)
+{
+    if (background->env->phase != NODE_SERVING)
+        return;
+    if (!background->purge)
+        start(background);
+    store_expire(background->replica->store, background->env->wall_ms);
+    if (is_working(background))
+        purging_wake(background);
+}
+
+struct purge_status purging_status(const struct background *background)
+{
+    return background->purge ? purge_status(background->purge) : (struct purge_status){0};
+}
+
+void purging_fini(struct background *background)
+{
+    while (background->strips)
+        batch_free(background, background->strips);
+    purge_free(background->purge);
+}

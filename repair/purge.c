@@ -1,0 +1,457 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The leading side of purging: one batch at a time, erasing before stripping. */
+#include "proto/memory.h"
+#include "repair/purge_private.h"
+
+enum {
+    SEARCH_WORK = 32768,      /* entries of the index that are visited for one batch */
+    VISITED_PER_RECORD = 512, /* so many cost as much as moving a record (budget.h) */
+    ERASED_PER_RECORD = 32,
+    CONFIRM_AGAIN_MS = 250,
+    HURRIED_PERIODS = 2, /* of an epoch while many keys wait */
+};
+
+struct purge *purge_new(const struct purge_config *config, struct epoch *epoch)
+{
+    struct purge *purge = mem_alloc(sizeof(*purge));
+
+    assert(config->loop < config->loops && config->delay_ms > 0);
+    purge->config = *config;
+    purge->epoch = epoch_ref(epoch);
+    purge->layout = epoch_read_layout(epoch);
+    purge->first_epoch = epoch->number;
+    return purge;
+}
+
+void purge_free(struct purge *purge)
+{
+    if (!purge)
+        return;
+    epoch_free(purge->epoch);
+    buffer_fini(&purge->partners);
+    buffer_fini(&purge->question);
+    mem_free(purge);
+}
+
+static uint64_t mark_log(const struct purge *purge)
+{
+    return purge->config.source.mark(purge->config.source.context);
+}
+
+static uint64_t waiting(const struct purge *purge, enum purge_kind kind)
+{
+    return purge->config.source.waiting(purge->config.source.context, kind);
+}
+
+static uint64_t period_ms(const struct purge *purge)
+{
+    return (purge->config.delay_ms + PURGE_PERIODS - 1) / PURGE_PERIODS;
+}
+
+static unsigned partner_count(const struct purge *purge)
+{
+    return (unsigned)(purge->partners.size / sizeof(struct tree_owner));
+}
+
+static struct tree_owner partner_at(const struct purge *purge, unsigned number)
+{
+    assert(number < partner_count(purge));
+    return ((const struct tree_owner *)purge->partners.data)[number];
+}
+
+void purge_enter(struct purge *purge, struct epoch *epoch)
+{
+    assert(epoch->number == purge->epoch->number + 1 && purge->asked == partner_count(purge));
+    epoch_free(purge->epoch);
+    purge->epoch = epoch_ref(epoch);
+    purge->layout = epoch_read_layout(epoch);
+    purge->announced = false;
+    purge->entered_ms = purge->now_ms;
+    purge->entered[epoch->number % PURGE_EPOCHS] = mark_log(purge);
+    if (epoch->changed == epoch->number) { /* the partners' indexes mean nothing any more */
+        purge->failed = true;
+        purge->blocker = 0;
+    }
+}
+
+/* --- Questions --- */
+
+static void add_partner(struct purge *purge, uint32_t *added, unsigned member, unsigned partition,
+                        unsigned loops)
+{
+    const struct tree_owner partner = {member, partition % loops, loops};
+
+    assert(loops <= 32);
+    if (!(added[member] >> partner.loop & 1))
+        buffer_append(&purge->partners, &partner, sizeof(partner));
+    added[member] |= 1U << partner.loop;
+}
+
+/* Who may hold a key of the partition: any member; or only its owners. */
+static void add_partners(struct purge *purge, uint32_t *added, unsigned partition)
+{
+    const struct purge_config *config = &purge->config;
+    const struct layout *layout = purge->layout;
+    const bool all = purge->step == PURGE_HELD;
+
+    for (unsigned i = 0; i < (all ? layout->member_count : layout->owner_count); i++) {
+        const unsigned member = all ? i : layout->owners[partition * layout->owner_count + i];
+        const uint64_t id = layout->members[member].id;
+        const unsigned loops =
+            id == config->id ? config->loops : config->loops_of(config->context, id);
+
+        if (!layout->members[member].removed)
+            add_partner(purge, added, member, partition, MAX(loops, 1U));
+    }
+}
+
+static void begin_step(struct purge *purge, enum purge_step step)
+{
+    const struct layout *layout = purge->layout;
+    const struct tree_owner self = purge_self(purge);
+    uint32_t added[LAYOUT_MEMBERS_MAX] = {0};
+
+    purge->step = step;
+    purge->failed = false;
+    purge->asked = purge->answered = 0;
+    memset(purge->verdicts, 0, purge->count);
+    buffer_clear(&purge->partners);
+    for (unsigned p = 0; step == PURGE_HELD && p < layout->parameters.partitions; p++)
+        if (tree_place(layout, self, p) == 0)
+            add_partners(purge, added, p);
+    for (unsigned i = 0, former = UINT32_MAX; i < purge->count; i++) {
+        const unsigned partition = layout_partition(layout, purge->items[i].position);
+
+        if (partition != former)
+            add_partners(purge, added, partition);
+        former = partition;
+    }
+    if (partner_count(purge) == 0)
+        purge->step = PURGE_IDLE;
+}
+
+static bool owns(const struct purge *purge, struct tree_owner partner, unsigned item)
+{
+    const struct layout *layout = purge->layout;
+
+    return tree_place(layout, partner, layout_partition(layout, purge->items[item].position)) >= 0;
+}
+
+bool purge_ask(struct purge *purge, struct purge_question *ret_question)
+{
+    struct buffer *question = &purge->question;
+    struct tree_owner partner;
+
+    if (purge->asked == partner_count(purge))
+        return false;
+    partner = partner_at(purge, purge->asked);
+    buffer_clear(question);
+    buffer_append_u8(question, (uint8_t)purge->step);
+    buffer_append_u8(question, (uint8_t)purge->kind);
+    buffer_append_u8(question, (uint8_t)partner.loops);
+    buffer_append_u64(question, purge->k);
+    buffer_append_u64(question, purge->earliest_ms);
+    for (unsigned i = 0; i < purge->count; i++) {
+        if (!owns(purge, partner, i))
+            continue;
+        buffer_append_u64(question, purge->items[i].position);
+        buffer_append_u64(question, purge->items[i].hash);
+    }
+    *ret_question =
+        (struct purge_question){purge->asked++, purge->layout->members[partner.member].id,
+                                partner.loop, buffer_bytes(question)};
+    return true;
+}
+
+/* --- Answers --- */
+
+static void blame(struct purge *purge, struct tree_owner partner)
+{
+    purge->blocker = purge->layout->members[partner.member].id;
+    purge->blocked = true;
+}
+
+static void take_held(struct purge *purge, struct reader *reader)
+{
+    const uint64_t wall_ms = reader_u64(reader);
+
+    purge->earliest_ms = MIN(purge->earliest_ms, wall_ms);
+    while (reader->rest.size > 0 && !reader->failed) {
+        const unsigned shard = reader_u16(reader) % PURGE_SHARDS;
+
+        purge->held[shard / 8] |= (uint8_t)(1U << shard % 8);
+    }
+}
+
+static void take_verdicts(struct purge *purge, struct tree_owner partner, struct reader *reader)
+{
+    for (unsigned i = 0; i < purge->count; i++) {
+        unsigned verdict;
+
+        if (!owns(purge, partner, i))
+            continue;
+        verdict = reader_u8(reader);
+        purge->verdicts[i] |=
+            (uint8_t)(1U << (reader->failed || verdict > PURGE_NO_VOTE ? PURGE_SILENT : verdict));
+        if (verdict == PURGE_NO_VOTE)
+            blame(purge, partner);
+    }
+}
+
+/* Moves the items whose verdicts pass to `first` and behind it. Returns how many. */
+static unsigned gather(struct purge *purge, unsigned first, bool (*passes)(unsigned verdicts))
+{
+    unsigned next = first;
+
+    for (unsigned i = first; i < purge->count; i++) {
+        const struct tree_item item = purge->items[i];
+
+        if (!passes(purge->verdicts[i]))
+            continue;
+        purge->items[i] = purge->items[next];
+        purge->verdicts[i] = purge->verdicts[next];
+        purge->items[next++] = item;
+    }
+    return next - first;
+}
+
+static bool is_unanimous(unsigned verdicts)
+{
+    return verdicts == 1U << PURGE_YES;
+}
+
+/* Another owner has the same record, or none knows better. */
+static bool is_confirmed(unsigned verdicts)
+{
+    return (verdicts & 1U << PURGE_YES) || !(verdicts & (1U << PURGE_NO | 1U << PURGE_SILENT));
+}
+
+static bool all_answered(unsigned verdicts)
+{
+    return !(verdicts & 1U << PURGE_SILENT);
+}
+
+static struct purge_findings end_step(struct purge *purge)
+{
+    const enum purge_step step = purge->step;
+    struct purge_findings findings = {.items = purge->items};
+
+    purge->step = PURGE_IDLE;
+    if (purge->failed) {
+        purge->next_ms = purge->now_ms + period_ms(purge);
+    } else if (step == PURGE_HELD) {
+        purge->held_known = true;
+    } else if (step == PURGE_COMPARE) {
+        purge->count = gather(purge, 0, is_unanimous);
+        begin_step(purge, PURGE_COMMIT);
+    } else if (step == PURGE_CONFIRM) {
+        findings.kept = gather(purge, 0, is_confirmed);
+        findings.dropped = gather(purge, findings.kept, all_answered);
+    }
+    return findings;
+}
+
+static void take_answer(struct purge *purge, struct tree_owner partner, struct bytes answer)
+{
+    struct reader reader = {.rest = answer};
+
+    if (reader_u8(&reader) != purge->step)
+        reader.failed = true;
+    if (purge->step == PURGE_CONFIRM) {
+        if (partner.member != purge_self(purge).member)
+            take_verdicts(purge, partner, &reader);
+        return;
+    }
+    if (purge->step == PURGE_HELD)
+        take_held(purge, &reader);
+    else if (purge->step == PURGE_COMPARE)
+        take_verdicts(purge, partner, &reader);
+    purge->failed = reader.failed;
+    if (purge->failed)
+        blame(purge, partner);
+}
+
+struct purge_findings purge_take(struct purge *purge, unsigned number, struct bytes answer)
+{
+    assert(number < purge->asked && purge->answered < purge->asked);
+    if (!purge->failed)
+        take_answer(purge, partner_at(purge, number), answer);
+    return ++purge->answered == partner_count(purge) ? end_step(purge) : (struct purge_findings){0};
+}
+
+/* --- Batches --- */
+
+/* Fills the batch, and moves the round on. Returns how many entries it visited. */
+static unsigned search(struct purge *purge, struct purge_round *round, unsigned max)
+{
+    const struct purge_source *source = &purge->config.source;
+    const struct layout *layout = purge->layout;
+    const struct tree_owner self = purge_self(purge);
+    struct purge_search search = {
+        .kind = purge->kind,
+        .cut.sequence = MIN(purge_mark_of(purge, purge->k), purge_delayed(purge).sequence),
+        .cut.wall_ms = purge->held_known ? purge->earliest_ms : purge_wall_ms(purge),
+        .next = round->next,
+        .work = SEARCH_WORK,
+    };
+
+    for (purge->count = 0; round->running && search.work > 0 && purge->count < max;) {
+        const unsigned partition = layout_partition(layout, search.next);
+
+        search.last = tree_last(purge_partition(layout, partition));
+        search.done = purge->kind != PURGE_SUSPECT && tree_place(layout, self, partition) != 0;
+        purge->count +=
+            source->find(source->context, &search, purge->items + purge->count, max - purge->count);
+        if (search.done)
+            search.next = search.last + 1;
+        round->running = !search.done || search.last != UINT64_MAX;
+    }
+    round->next = search.next;
+    return SEARCH_WORK - search.work;
+}
+
+/* The leader books the work of all owners. They lead other partitions in turn. */
+static void book(struct purge *purge, unsigned visited)
+{
+    const unsigned owners = purge->layout->owner_count;
+    const bool strips = purge->kind == PURGE_STRIP;
+    const unsigned records = visited / VISITED_PER_RECORD +
+                             (strips ? purge->count * owners : purge->count / ERASED_PER_RECORD);
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; strips && i < purge->count; i++)
+        bytes += (uint64_t)purge->items[i].size * owners;
+    purge->next_ms =
+        purge->now_ms + budget_spend(purge->config.budget, purge->now_ms, records, bytes);
+}
+
+static void begin_batch(struct purge *purge, enum purge_kind kind)
+{
+    struct purge_round *round = &purge->rounds[kind];
+    const unsigned max =
+        kind == PURGE_ERASE ? PURGE_BATCH_MAX : budget_records(purge->config.budget);
+
+    assert(round->running && max <= PURGE_BATCH_MAX);
+    purge->kind = kind;
+    book(purge, search(purge, round, purge->held_known ? max : 1));
+    if (purge->count == 0)
+        return;
+    if (!purge->held_known) { /* only now is it worth a message */
+        round->next = purge->items[0].position;
+        round->running = true;
+        purge->count = 0;
+        purge->earliest_ms = UINT64_MAX;
+        memset(purge->held, 0, sizeof(purge->held));
+        begin_step(purge, PURGE_HELD);
+        return;
+    }
+    for (unsigned i = 0; i < purge->count; i++) {
+        const unsigned shard = purge_shard(purge->items[i].position);
+
+        purge->verdicts[i] =
+            purge->held[shard / 8] >> shard % 8 & 1 ? 1U << PURGE_NO : 1U << PURGE_YES;
+    }
+    purge->count = gather(purge, 0, is_unanimous);
+    begin_step(purge, PURGE_COMPARE);
+}
+
+/* Needs no epochs: until it is done, the suspect keys cannot be read here. */
+static void confirm_suspects(struct purge *purge)
+{
+    struct purge_round *round = &purge->rounds[PURGE_SUSPECT];
+
+    if (!round->running)
+        *round = (struct purge_round){.running = true};
+    purge->kind = PURGE_SUSPECT;
+    book(purge, search(purge, round, PURGE_BATCH_MAX));
+    if (!round->running)
+        purge->next_ms += CONFIRM_AGAIN_MS;
+    begin_step(purge, PURGE_CONFIRM);
+}
+
+/* --- Time --- */
+
+/* All members have announced the epoch before the present one, or it would not have ended. */
+static uint64_t newest_k(const struct purge *purge)
+{
+    const uint64_t announced = purge->epoch->number - !purge->announced;
+
+    return announced - MIN(announced, (uint64_t)PURGE_LAG);
+}
+
+/* One round for each k: what is left over waits for the next. */
+static bool has_round(struct purge *purge, enum purge_kind kind)
+{
+    struct purge_round *round = &purge->rounds[kind];
+
+    if (round->running)
+        return true;
+    if (kind == PURGE_ERASE && !purge->blocked) {
+        purge->blocker = 0;
+        purge->since_ms = purge->since_ms ? MAX(purge->since_ms, round->begun_ms) : 0;
+    }
+    if (round->epoch == purge->k || waiting(purge, kind) == 0 ||
+        purge->now_ms < round->begun_ms + period_ms(purge))
+        return false;
+    *round = (struct purge_round){.running = true, .epoch = purge->k, .begun_ms = purge->now_ms};
+    purge->blocked &= kind != PURGE_ERASE;
+    return true;
+}
+
+static bool has_suspects(const struct purge *purge)
+{
+    return purge->step == PURGE_IDLE && waiting(purge, PURGE_SUSPECT) > 0;
+}
+
+static bool may_begin(const struct purge *purge)
+{
+    return purge->step == PURGE_IDLE && purge_mark_of(purge, newest_k(purge)) != 0;
+}
+
+void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool announced)
+{
+    struct purge_moment *moments = purge->moments;
+
+    assert(now_ms >= purge->now_ms);
+    purge->now_ms = now_ms;
+    purge->wall_ms = wall_ms;
+    purge->announced = announced;
+    if (moments[0].sequence == 0 || now_ms >= moments[0].now_ms + period_ms(purge)) {
+        memmove(moments + 1, moments, PURGE_PERIODS * sizeof(*moments));
+        moments[0] = (struct purge_moment){now_ms, wall_ms, mark_log(purge)};
+    }
+    if (waiting(purge, PURGE_ERASE) == 0)
+        purge->since_ms = purge->blocker = 0;
+    else if (purge->since_ms == 0)
+        purge->since_ms = now_ms;
+    if (has_suspects(purge) && now_ms >= purge->next_ms)
+        confirm_suspects(purge);
+    if (!may_begin(purge) || now_ms < purge->next_ms)
+        return;
+    purge->held_known &= purge->k == newest_k(purge);
+    purge->k = newest_k(purge);
+    if (has_round(purge, PURGE_ERASE))
+        begin_batch(purge, PURGE_ERASE);
+    else if (has_round(purge, PURGE_STRIP))
+        begin_batch(purge, PURGE_STRIP);
+}
+
+uint64_t purge_wake_ms(const struct purge *purge)
+{
+    const bool running = purge->rounds[PURGE_ERASE].running || purge->rounds[PURGE_STRIP].running;
+
+    return has_suspects(purge) || (running && may_begin(purge)) ? purge->next_ms : UINT64_MAX;
+}
+
+struct purge_status purge_status(const struct purge *purge)
+{
+    return (struct purge_status){
+        .waiting = {waiting(purge, PURGE_ERASE), waiting(purge, PURGE_STRIP),
+                    waiting(purge, PURGE_SUSPECT)},
+        .since_ms = purge->since_ms,
+        .blocker = purge->blocker,
+        .hurry = waiting(purge, PURGE_ERASE) >= PURGE_MANY / purge->config.loops &&
+                 purge->now_ms >= purge->entered_ms + HURRIED_PERIODS * period_ms(purge),
+    };
+}

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Purging: the owners erase a deleted or expired key, or strip a live one, once nothing older of it
+ * exists anywhere (R-settle; node/DESIGN.md, "Purging"). One machine for each loop leads the
+ * partitions of which the loop is the first owner, and answers the other leaders.
+ *
+ * All members have announced epoch k + 2, and nothing has changed since k. The leader asks:
+ *
+ *     held?    all members   where did you hold hints since you entered k, and what is the time?
+ *     same?    all owners    which of these records have you had since before k, or not at all?
+ *     commit   all owners    purge these
+ *
+ * A loop with suspect records asks their owners a fourth question: do you have these?
+ *
+ * The leader asks itself like the others. PROTOCOL.md, "Purge", has the bytes. */
+#pragma once
+
+#include "repair/budget.h"
+#include "repair/purge_source.h"
+#include "ring/epoch.h"
+
+enum {
+    PURGE_BATCH_MAX = 1024, /* keys in a question */
+    PURGE_MANY = 10000,     /* so many dead keys are worth shorter epochs */
+};
+
+struct purge_config {
+    uint64_t id; /* of this node */
+    unsigned loop, loops;
+    uint32_t delay_ms; /* a record stays at least so long: late attempts of a write must find it */
+    struct purge_source source;
+    struct budget *budget; /* borrowed */
+    const void *context;
+    bool (*votes)(const void *context, unsigned partition);
+    bool (*locked)(const void *context, uint64_t position); /* a write of the key is under way */
+    unsigned (*loops_of)(const void *context, uint64_t id); /* of another member; 0: not known */
+};
+
+struct purge_question {
+    unsigned number; /* for purge_take */
+    uint64_t id;     /* whom to ask */
+    unsigned loop;
+    struct bytes bytes;
+};
+
+struct purge_answer {
+    struct buffer bytes;
+    /* To be carried out before the answer is sent. */
+    uint64_t mark; /* must be stored: keys of records below it may be purged from now on */
+    enum purge_kind kind;
+    uint64_t wall_ms; /* siblings that had expired by then are stripped, too */
+    unsigned count;
+    struct tree_item items[PURGE_BATCH_MAX];
+};
+
+/* What the other owners have said about suspect records. */
+struct purge_findings {
+    const struct tree_item *items; /* first those to keep, then those to drop */
+    unsigned kept, dropped;
+};
+
+struct purge_status {
+    uint64_t waiting[PURGE_KINDS];
+    uint64_t since_ms; /* dead keys wait, and no round has ended since; 0: none waits */
+    uint64_t blocker;  /* a member that did not answer or vote in the last round; 0: none */
+    bool hurry;        /* this epoch should end */
+};
+
+struct purge;
+
+/* `epoch`: the one in which the loop starts. Both calls take their own reference. */
+struct purge *purge_new(const struct purge_config *config, struct epoch *epoch);
+void purge_enter(struct purge *purge, struct epoch *epoch);
+void purge_free(struct purge *purge);
+
+/* The time, often. `announced`: all members have announced the present epoch. */
+void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool announced);
+uint64_t purge_wake_ms(const struct purge *purge); /* for the next batch; UINT64_MAX: none */
+
+/* The next question to send; its bytes live until the next call. Each needs one purge_take. */
+MUST_CHECK bool purge_ask(struct purge *purge, struct purge_question *ret_question);
+/* An empty answer: the question was refused or lost. The findings live until the next call. */
+MUST_CHECK struct purge_findings purge_take(struct purge *purge, unsigned number,
+                                            struct bytes answer);
+
+/* Appends to answer->bytes, and sets the other fields. No bytes: refused. */
+void purge_answer(const struct purge *purge, struct bytes question, struct purge_answer *answer);
+
+struct purge_status purge_status(const struct purge *purge);

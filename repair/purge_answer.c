@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The answering side of purging. It keeps nothing from one question to the next. */
+#include "repair/purge_private.h"
+
+uint64_t purge_mark_of(const struct purge *purge, uint64_t k)
+{
+    const struct epoch *epoch = purge->epoch;
+
+    if (epoch->stage != EPOCH_STABLE || epoch->changed > k)
+        return 0;
+    if (k <= purge->first_epoch || k > epoch->number || epoch->number - k >= PURGE_EPOCHS)
+        return 0;
+    return purge->entered[k % PURGE_EPOCHS];
+}
+
+struct purge_moment purge_delayed(const struct purge *purge)
+{
+    for (unsigned i = 0; i < ARRAY_SIZE(purge->moments); i++)
+        if (purge->moments[i].now_ms + purge->config.delay_ms <= purge->now_ms)
+            return purge->moments[i];
+    return (struct purge_moment){0};
+}
+
+uint64_t purge_wall_ms(const struct purge *purge)
+{
+    const struct purge_moment then = purge_delayed(purge);
+
+    return then.sequence ? MIN(purge->wall_ms, then.wall_ms + purge->now_ms - then.now_ms) : 0;
+}
+
+struct tree_owner purge_self(const struct purge *purge)
+{
+    const int member = layout_find(purge->layout, purge->config.id);
+
+    assert(member >= 0);
+    return (struct tree_owner){(unsigned)member, purge->config.loop, purge->config.loops};
+}
+
+static void answer_held(const struct purge *purge, uint64_t mark, struct buffer *answer)
+{
+    const struct purge_source *source = &purge->config.source;
+    const struct layout *layout = purge->layout;
+    const struct tree_owner self = purge_self(purge);
+
+    buffer_append_u64(answer, purge_wall_ms(purge));
+    source->held(source->context, mark, answer);
+    /* Partitions that have moved away, and are not dropped yet. */
+    for (unsigned p = self.loop; p < layout->parameters.partitions; p += self.loops) {
+        const struct tree_range range = purge_partition(layout, p);
+
+        if (tree_place(layout, self, p) >= 0 ||
+            source->tree.sum(source->tree.context, range).count == 0)
+            continue;
+        for (unsigned shard = purge_shard(range.first); shard <= purge_shard(tree_last(range));
+             shard++)
+            buffer_append_u16(answer, (uint16_t)shard);
+    }
+}
+
+static bool votes(const struct purge *purge, struct tree_owner self, uint64_t position)
+{
+    const unsigned partition = layout_partition(purge->layout, position);
+
+    return tree_place(purge->layout, self, partition) >= 0 &&
+           purge->config.votes(purge->config.context, partition);
+}
+
+static void answer_items(const struct purge *purge, enum purge_step step, uint64_t mark,
+                         struct reader *reader, struct purge_answer *answer)
+{
+    const struct purge_config *config = &purge->config;
+    const struct tree_owner self = purge_self(purge);
+
+    while (reader->rest.size >= PURGE_ITEM_SIZE) {
+        struct tree_item item = {.position = reader_u64(reader)};
+        enum purge_verdict verdict = PURGE_NO;
+        enum purge_match match = PURGE_DIFFERENT;
+
+        item.hash = reader_u64(reader);
+        if (!votes(purge, self, item.position))
+            verdict = PURGE_NO_VOTE;
+        else if (!config->locked(config->context, item.position)) /* the write may be of any age */
+            match = config->source.match(config->source.context, &item, mark);
+        if (match == PURGE_SAME || (match == PURGE_ABSENT && answer->kind == PURGE_ERASE))
+            verdict = PURGE_YES;
+        if (step == PURGE_COMPARE)
+            buffer_append_u8(&answer->bytes, (uint8_t)verdict);
+        else if (match == PURGE_SAME)
+            answer->items[answer->count++] = item;
+    }
+}
+
+static void answer_confirm(const struct purge *purge, struct reader *reader, struct buffer *answer)
+{
+    const struct purge_source *source = &purge->config.source;
+
+    while (reader->rest.size >= PURGE_ITEM_SIZE) {
+        struct tree_item item = {.position = reader_u64(reader)};
+
+        item.hash = reader_u64(reader);
+        if (source->match(source->context, &item, UINT64_MAX) == PURGE_SAME)
+            buffer_append_u8(answer, PURGE_YES);
+        else
+            buffer_append_u8(
+                answer, votes(purge, purge_self(purge), item.position) ? PURGE_NO : PURGE_NO_VOTE);
+    }
+}
+
+void purge_answer(const struct purge *purge, struct bytes question, struct purge_answer *answer)
+{
+    struct reader reader = {.rest = question};
+    const unsigned step = reader_u8(&reader);
+    const unsigned kind = reader_u8(&reader);
+    const unsigned loops = reader_u8(&reader);
+    const uint64_t mark = purge_mark_of(purge, reader_u64(&reader));
+
+    assert(answer->bytes.size == 0);
+    answer->wall_ms = reader_u64(&reader);
+    answer->mark = answer->count = 0;
+    if (reader.failed || step < PURGE_HELD || step > PURGE_CONFIRM ||
+        (step != PURGE_CONFIRM && kind > PURGE_STRIP) ||
+        reader.rest.size / PURGE_ITEM_SIZE > PURGE_BATCH_MAX)
+        return;
+    if (loops != purge->config.loops)
+        return;
+    if (step == PURGE_CONFIRM) {
+        buffer_append_u8(&answer->bytes, PURGE_CONFIRM);
+        answer_confirm(purge, &reader, &answer->bytes);
+        return;
+    }
+    if (mark == 0)
+        return;
+    answer->mark = mark;
+    answer->kind = (enum purge_kind)kind;
+    buffer_append_u8(&answer->bytes, (uint8_t)step);
+    if (step == PURGE_HELD)
+        answer_held(purge, mark, &answer->bytes);
+    else
+        answer_items(purge, (enum purge_step)step, mark, &reader, answer);
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the leading and the answering side of purging share. */
+#pragma once
+
+#include "repair/purge.h"
+
+enum {
+    PURGE_LAG = 2,      /* epochs from k to the one that all have announced */
+    PURGE_EPOCHS = 8,   /* whose marks are kept */
+    PURGE_PERIODS = 12, /* in the delay */
+    PURGE_ITEM_SIZE = 16,
+};
+
+/* Numbers are on the wire. */
+enum purge_step { PURGE_IDLE, PURGE_HELD, PURGE_COMPARE, PURGE_COMMIT, PURGE_CONFIRM };
+enum purge_verdict { PURGE_NO, PURGE_YES, PURGE_NO_VOTE, PURGE_SILENT };
+
+/* A search through all partitions that this loop leads. */
+struct purge_round {
+    bool running;
+    uint64_t next;  /* position */
+    uint64_t epoch; /* k when it began */
+    uint64_t begun_ms;
+};
+
+struct purge {
+    struct purge_config config;
+    struct epoch *epoch;
+    const struct layout *layout; /* its readers' */
+    bool announced;
+    uint64_t now_ms, wall_ms, entered_ms;
+    uint64_t first_epoch;           /* of this run */
+    uint64_t entered[PURGE_EPOCHS]; /* marks of the log, by the epoch's number */
+    struct purge_moment {
+        uint64_t now_ms, wall_ms, sequence;
+    } moments[PURGE_PERIODS + 1]; /* one a period, the newest first */
+
+    struct purge_round rounds[PURGE_KINDS];
+    uint64_t next_ms, since_ms, blocker;
+    bool blocked; /* in this round of erasing */
+
+    uint64_t k;           /* of the questions */
+    bool held_known;      /* for k: */
+    uint64_t earliest_ms; /* of the members' wall clocks */
+    uint8_t held[PURGE_SHARDS / 8];
+
+    enum purge_step step;
+    bool failed;
+    struct buffer partners; /* struct tree_owner: those of this step */
+    unsigned asked, answered;
+    enum purge_kind kind;
+    unsigned count;
+    struct tree_item items[PURGE_BATCH_MAX];
+    uint8_t verdicts[PURGE_BATCH_MAX]; /* of each item: those that were given, by bit */
+    struct buffer question;
+};
+
+/* The mark at which this run entered epoch k. 0: there is none, or owners have changed since. */
+uint64_t purge_mark_of(const struct purge *purge, uint64_t k);
+/* The newest moment that lies the whole delay back; all zeroes if there is none. */
+struct purge_moment purge_delayed(const struct purge *purge);
+/* The Unix time. A jump forward counts only when it has lasted for the delay. */
+uint64_t purge_wall_ms(const struct purge *purge);
+struct tree_owner purge_self(const struct purge *purge);
+
+static inline struct tree_range purge_partition(const struct layout *layout, unsigned partition)
+{
+    return tree_part((struct tree_range){0}, (unsigned)__builtin_ctz(layout->parameters.partitions),
+                     partition);
+}
