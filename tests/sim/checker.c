@@ -145,6 +145,7 @@ void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_
         value->lost |= value->written & bit;
         value->lost_synced |= value->synced & bit;
     }
+    checker->any_lost = true;
     lose_writes(checker, bit, wiped, silent_since_us);
     ledger_renew_due(&checker->ledger, checker->n_max);
 }
@@ -160,7 +161,7 @@ bool checker_live(const struct checker *checker, const struct object *object, un
     return false;
 }
 
-static bool dot_lives(const struct object *object, struct dot dot)
+bool checker_dot_lives(const struct object *object, struct dot dot)
 {
     for (unsigned i = 0; i < object->version_count; i++) {
         if (dot_compare(object->versions[i].dot, dot) == 0)
@@ -184,7 +185,7 @@ static void check_gone(struct checker *checker, unsigned key, const struct objec
 
             dot.counter = counter;
             value = ledger_dot_find(&checker->ledger, key, dot);
-            if (value == 0 || dot_lives(object, dot) ||
+            if (value == 0 || checker_dot_lives(object, dot) ||
                 ledger_may_be_gone(&checker->ledger, value) || checker_live(checker, object, value))
                 continue;
             checker_broken(checker, 3, (int)key,
@@ -248,6 +249,12 @@ void checker_stored(struct checker *checker, struct bytes bucket, struct bytes k
         checker_broken(checker, 4, found, "a node stores something that nobody put");
     else
         checker_object(checker, (unsigned)found, &checker->decoded, "in a store");
+    for (unsigned i = 0; i < checker->decoded.version_count && !checker->failed; i++) {
+        const struct dot *dot = &checker->decoded.versions[i].dot;
+
+        checker_not_purged(checker, (unsigned)found,
+                           ledger_dot_find(&checker->ledger, (unsigned)found, *dot), dot);
+    }
 }
 
 static void note_forward(struct checker *checker, struct bytes payload)

@@ -255,6 +255,10 @@ static void judge_key(struct sim_cluster *cluster, unsigned key, const struct bu
     checker_replicas(&cluster->checker, key, copies, count);
     if (copies[0].size > 0 && !object_decode(&object, copies[0]))
         checker_broken(&cluster->checker, 1, (int)key, "a stored object cannot be decoded");
+    /* Expiry is rounded up to a second, and noticed a tick later. */
+    if (copies[0].size > 0 && checker_all_over(&object, cluster->purged_ms - 2000))
+        checker_broken(&cluster->checker, 6, (int)key, "a dead key was not purged");
+    clock_join(&object.clock, &cluster->checker.ledger.key[key].purged);
     checker_settled(&cluster->checker, key, &object);
     if (beyond_repair(cluster, cluster->faults.victim, key))
         return;
@@ -268,7 +272,7 @@ bool cluster_judge(struct sim_cluster *cluster)
 
     /* A message that the network held back may still bring news. */
     if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US) || !cluster_ask(cluster) ||
-        !cluster_quiet(cluster))
+        !cluster_quiet(cluster) || !cluster_purged(cluster) || !cluster_quiet(cluster))
         return false;
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         cluster->checker.started_us[i] = cluster->driver.machines[i].started_us;

@@ -22,7 +22,8 @@ struct target { /* a store that is being written */
 struct resharding {
     struct driver *driver;
     struct machine *machine;
-    unsigned to; /* loops */
+    bool suspects; /* the copy would hide them */
+    unsigned to;   /* loops */
     struct store_file state;
     struct target targets[DRIVER_LOOPS_MAX];
     uint64_t records, unreadable; /* copied */
@@ -129,6 +130,7 @@ static void copy_store(struct resharding *resharding, const struct store_options
         return;
     }
     store_status(inspection.store, &status);
+    resharding->suspects |= status.suspects > 0;
     resharding->state.lost_history |= status.lost_keys;
     for (unsigned i = 0; i < count; i++)
         if (segments[i].id < STORE_CHECKPOINT)
@@ -171,6 +173,7 @@ static void write_files(struct resharding *resharding, struct target *target)
     struct store_status status;
 
     store_status(target->store, &status);
+    file.purged_below = 0;
     file.log_end = status.log_end;
     disk_replace(disk, NODE_FILE_FORMAT,
                  disk_small(&resharding->machine->parts[MACHINE_LOOP].disk, NODE_FILE_FORMAT));
@@ -203,6 +206,7 @@ static void copy_all(struct resharding *resharding)
 
         assert(r == 0);
         options.store_id = file.store_id;
+        options.purged_below = file.purged_below;
         options.log_end = file.log_end;
         options.machine_crashed =
             !file.clean && strcmp(file.boot_id, resharding->machine->boot_id) != 0;
@@ -254,6 +258,9 @@ bool driver_reshard(struct driver *driver, unsigned index, unsigned loops)
     copy_all(&resharding);
     for (unsigned i = 0; i < loops; i++)
         finish(&resharding, &resharding.targets[i]);
-    switch_over(&resharding);
-    return true;
+    for (unsigned i = 0; resharding.suspects && i < loops; i++)
+        disk_fini(&resharding.targets[i].disk);
+    if (!resharding.suspects)
+        switch_over(&resharding);
+    return !resharding.suspects;
 }

@@ -133,7 +133,8 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 bool cluster_scenarios(const struct cluster_options *options, const char *only)
 {
     static const struct scenario *const lists[] = {scenarios_basic, scenarios_library,
-                                                   scenarios_operations, scenarios_repair};
+                                                   scenarios_operations, scenarios_purge,
+                                                   scenarios_repair};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

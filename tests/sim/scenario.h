@@ -17,7 +17,7 @@ struct scenario {
 };
 
 extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_operations[],
-    scenarios_repair[];
+    scenarios_purge[], scenarios_repair[];
 
 /* A request of client 0 for KEY, with default options. */
 struct workload_order order_of(unsigned node, enum rpc_method method);

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An old value hides somewhere while its key is deleted. The checker sees if it is ever stored
+ * after the purge, and cluster_judge requires that the purge does happen. */
+#include "node/machine.h"
+#include "node/store/live.h"
+#include "tests/sim/scenario.h"
+
+enum { AMPLE_US = 10 * SECOND_US }; /* for a purge that nothing hinders */
+
+static bool delete_key(struct sim_cluster *cluster, unsigned node)
+{
+    struct workload_order order = order_of(node, RPC_DELETE);
+
+    order.token = &cluster->workload.clients[0].tokens[KEY];
+    return succeed(cluster, &order, "a delete");
+}
+
+static bool put_everywhere(struct sim_cluster *cluster)
+{
+    return put(cluster, owner_at(cluster, 0)) && rest(cluster, SECOND_US);
+}
+
+static bool is_purged(struct sim_cluster *cluster)
+{
+    return cluster_purged(cluster) &&
+           expect(cluster, cluster->checker.purges_checked > 0, "the key is purged");
+}
+
+static bool is_not_purged(struct sim_cluster *cluster)
+{
+    return rest(cluster, AMPLE_US) &&
+           expect(cluster, cluster->checker.purges_checked == 0, "purging waits");
+}
+
+static bool heal(struct sim_cluster *cluster)
+{
+    network_heal(&cluster->network);
+    return cluster_quiet(cluster) && is_purged(cluster);
+}
+
+static bool split(struct sim_cluster *cluster)
+{
+    if (!put_everywhere(cluster))
+        return false;
+    cut_off(cluster, owner_at(cluster, 2));
+    return delete_key(cluster, owner_at(cluster, 0)) && is_not_purged(cluster) && heal(cluster);
+}
+
+/* The fallback cannot reach one owner. Epochs go on, and all owners have the tombstone. */
+static bool late_hint(struct sim_cluster *cluster)
+{
+    const unsigned leader = cluster->first_owner[KEY];
+    const unsigned away = owner_at(cluster, owner_at(cluster, 0) == leader);
+
+    driver_kill(&cluster->driver, away);
+    if (!rest(cluster, 2 * SECOND_US) || !put(cluster, leader) || !rest(cluster, SECOND_US))
+        return false;
+    network_block(&cluster->network, stranger(cluster), away, true);
+    driver_start(&cluster->driver, away);
+    return rest(cluster, AMPLE_US) && delete_key(cluster, leader) && is_not_purged(cluster) &&
+           heal(cluster);
+}
+
+static bool wiped_owner(struct sim_cluster *cluster)
+{
+    if (!put_everywhere(cluster) || !delete_key(cluster, 0) || !rest(cluster, 4 * SECOND_US))
+        return false;
+    driver_kill(&cluster->driver, 1);
+    driver_wipe(&cluster->driver, 1);
+    driver_start(&cluster->driver, 1);
+    return heal(cluster);
+}
+
+static bool restore(struct sim_cluster *cluster, bool whole)
+{
+    if (!put_everywhere(cluster))
+        return false;
+    driver_clone(&cluster->driver, 1);
+    if (!delete_key(cluster, 0) || !is_purged(cluster))
+        return false;
+    driver_kill(&cluster->driver, 1);
+    driver_restore(&cluster->driver, 1, whole);
+    driver_start(&cluster->driver, 1);
+    return true;
+}
+
+static bool old_store(struct sim_cluster *cluster)
+{
+    return restore(cluster, false);
+}
+
+static bool old_directory(struct sim_cluster *cluster)
+{
+    return restore(cluster, true);
+}
+
+/* The log loses the tombstone and its removal. Another key must outlast the suspicion. */
+static bool cut_log(struct sim_cluster *cluster)
+{
+    const struct workload_order other = on_key(KEY + 1, order_of(0, RPC_PUT));
+    struct driver_part *part = &cluster->driver.machines[1].parts[MACHINE_LOOP];
+    uint64_t segment, end;
+
+    if (!succeed(cluster, &other, "a put") || !put_everywhere(cluster))
+        return false;
+    store_writer_end(&part->node->replica.store->writer, &segment, &end);
+    if (!delete_key(cluster, 0) || !is_purged(cluster))
+        return false;
+    driver_kill(&cluster->driver, 1);
+    disk_sync(&part->disk, disk_mark(&part->disk));
+    for (unsigned i = 0; i < part->disk.file_count; i++)
+        if (part->disk.files[i].id == segment)
+            part->disk.files[i].seen.size = part->disk.files[i].safe.size = end;
+    part->machine->store_harmed = true;
+    driver_start(&cluster->driver, 1);
+    return true;
+}
+
+/* The leader's clock is an hour ahead. */
+static bool wrong_clock(struct sim_cluster *cluster)
+{
+    struct machine *leader = &cluster->driver.machines[cluster->first_owner[KEY]];
+    struct workload_order order = order_of(0, RPC_PUT);
+
+    order.request.options.ttl_ms = 12000;
+    order.request.options.set |= RPC_OPTION_TTL_MS;
+    if (!succeed(cluster, &order, "a put"))
+        return false;
+    leader->skew_ms = 3600000;
+    if (!is_not_purged(cluster))
+        return false;
+    leader->skew_ms = 0;
+    return rest(cluster, 4 * SECOND_US) && is_purged(cluster);
+}
+
+/* Each owner writes in turn. Two lose their clock entries, and with them the right to mint. */
+static bool old_context(struct sim_cluster *cluster)
+{
+    struct workload_order read = order_of(owner_at(cluster, 0), RPC_GET);
+    unsigned value = 0;
+
+    for (unsigned i = 0; i < 3; i++)
+        value = put(cluster, owner_at(cluster, i));
+    read.token = &cluster->workload.clients[0].tokens[KEY];
+    return is_purged(cluster) && shows(cluster, read, value) && put(cluster, owner_at(cluster, 0));
+}
+
+const struct scenario scenarios_purge[] = {
+    {.name = "purge_split", .run = split, .nodes = 3},
+    {.name = "purge_late_hint", .run = late_hint, .nodes = 4},
+    {.name = "purge_wiped_owner", .run = wiped_owner, .nodes = 3},
+    {.name = "purge_old_store", .run = old_store, .nodes = 3},
+    {.name = "purge_old_directory", .run = old_directory, .nodes = 3},
+    {.name = "purge_cut_log", .run = cut_log, .nodes = 3, .loops = 1},
+    {.name = "purge_wrong_clock", .run = wrong_clock, .nodes = 3},
+    {.name = "purge_old_context", .run = old_context, .nodes = 4},
+    {0},
+};
