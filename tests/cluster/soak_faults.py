@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rounds of kills, pauses, wipes and flipped bits under a light load; `tests/cluster/soak` runs them.
+"""Rounds of kills, pauses, wipes, flipped bits and restored backups under a light load, while deleted
+keys are purged; `tests/cluster/soak` runs them.
 
 Every read is checked against what was acknowledged. After each round the load stops, and every key
 is read once from all its owners. They must agree at this first read, so read repair cannot help."""
 import collections
+import contextlib
 import dataclasses
 import itertools
 import os
 import random
+import shutil
 import sys
 import threading
 import time
@@ -24,6 +27,7 @@ QUIET_S = 8.  # from the last fault to the check, which leaves it 2 s of the 10 
 READ = {'r': 2, 'pr': 2, 'timeout_ms': 400}
 WRITE = {'w': 2, 'pw': 2, 'timeout_ms': 400}
 EVERY_OWNER = {'r': 'all', 'pr': 'all', 'sloppy': False, 'explain': True}
+PURGED: dict[tuple[str, int], int] = {}  # by process
 
 
 @dataclasses.dataclass
@@ -139,7 +143,32 @@ def flip(nodes, _longest_s):
     return [node.start()]
 
 
-FAULTS = [kill, pause, wipe, flip]
+def restore(nodes, longest_s):
+    """Puts back a copy of a store or of a whole data directory. It is often older than a purge."""
+    wait_recovered(nodes)
+    node = random.choice(nodes)
+    path, backup = random.choice([node.data, node.data / 'store']), node.directory / 'backup'
+    node.kill()
+    shutil.copytree(path, backup)
+    node.start()
+    wait_recovered(nodes)
+    time.sleep(random.uniform(0, longest_s))
+    node.kill()
+    shutil.rmtree(path)
+    backup.rename(path)
+    node.start()
+    wait_recovered(nodes)
+    return [node]
+
+
+def calm(nodes, longest_s):
+    """Purging needs all members for a few epochs."""
+    wait_whole(nodes)
+    time.sleep(min(longest_s, 3.))
+    return []
+
+
+FAULTS = [kill, pause, wipe, flip, restore, calm]
 
 
 def in_batches(node, requests):
@@ -149,25 +178,44 @@ def in_batches(node, requests):
 
 
 def check_replicas(node, keys):
-    keys = sorted(keys, key=lambda key: -key.changed)
+    """Returns how many keys have a value."""
+    keys, live = sorted(keys, key=lambda key: -key.changed), 0
     for key, answer in zip(keys, in_batches(node, [('get', BUCKET, key.name, EVERY_OWNER) for key in keys])):
         assert not isinstance(answer, Refused), f'{key.name}: {answer}'
         key.check(answer)
         verdicts = {each['node']: each['verdict'] for each in answer['explain'] if each['role'] == 'owner'}
-        assert list(verdicts.values()) == ['answered'] * 3, f'replicas of {key.name} differ: {verdicts}'
+        assert list(verdicts.values()) in (['answered'] * 3, ['absent'] * 3), f'{key.name} differs: {verdicts}'
+        live += bool(answer['values'])
+    return live
+
+
+def check_purged(nodes, live):
+    """Only the live keys are left, each on its three owners."""
+    wait_until('deleted keys are purged', lambda: not any(node.status()['purge']['waiting'] for node in nodes))
+    wait_until(f'{live} keys are left', lambda: sum(node.status()['keys'] for node in nodes) == 3 * live)
 
 
 def start(cluster, key_count):
     """Five nodes, one with two loops. Two have room for a few hints only."""
     nodes = loops.prepared(cluster, [1, 1, 1, 1, 2])
     for node, room in zip(nodes, ['2 KiB', '2 KiB', '1 GiB', '1 GiB', '1 GiB']):
-        node.settings.update(segment_bytes='1 MiB', kept_bytes_max=room)
+        node.settings.update(segment_bytes='1 MiB', kept_bytes_max=room, epoch_ms=300, purge_delay='1 s')
         node.start()
     wait_recovered(nodes)
     keys = [Key(f'k{number}', {new_value()}) for number in range(key_count)]
     for key in keys:
         patiently(nodes[0].call, 'put', BUCKET, key.name, *key.must, {'w': 'all', 'pw': 'all'})
     return nodes, keys
+
+
+def newly_purged(nodes):
+    """Copies of keys, since the last call."""
+    before = sum(PURGED.values())
+    for node in nodes:
+        with contextlib.suppress(OSError, Refused):
+            status = node.status()
+            PURGED[node.name, status['incarnation']] = status['purge']['purged']
+    return sum(PURGED.values()) - before
 
 
 def one_round(nodes, keys, seconds):
@@ -180,6 +228,7 @@ def one_round(nodes, keys, seconds):
     print('#', time.strftime('%H:%M:%S', time.gmtime()), end=' ')
     for fault in itertools.chain(random.sample(FAULTS, len(FAULTS)), more):
         time.sleep(random.uniform(0.05, 1.))  # often too short to recover from the last fault
+        counts['purge'] += newly_purged(nodes)
         victims = fault(nodes, seconds / 5)
         counts[fault.__name__] += 1
         print(fault.__name__, '+'.join(node.name for node in victims), end=', ', flush=True)
@@ -191,9 +240,13 @@ def one_round(nodes, keys, seconds):
         assert writer.fault is None, writer.fault
         counts['write'] += writer.acked
     assert counts['write'] > 0
+    wait_whole(nodes)
+    patiently(nodes[0].call, 'hold', 600000)  # a purge would make replicas differ for a moment
     time.sleep(max(0., last_fault + QUIET_S - time.monotonic()))
-    check_replicas(random.choice(nodes), keys)
+    live = check_replicas(random.choice(nodes), keys)
     print(f'all identical by {time.monotonic() - last_fault:.1f} s', flush=True)
+    patiently(nodes[0].call, 'hold', 0)
+    check_purged(nodes, live)
     return counts
 
 
