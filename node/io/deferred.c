@@ -72,11 +72,16 @@ void deferred_add(struct deferred *deferred, const struct effect *effect, struct
          deferred->order++);
 }
 
+static bool has_ready(const struct deferred_list *list, uint64_t reached)
+{
+    return list->count > 0 && list->first_write <= reached;
+}
+
 static unsigned count_ready(const struct deferred_list *list, uint64_t reached)
 {
     unsigned count = 0;
 
-    if (list->count == 0 || list->first_write > reached)
+    if (!has_ready(list, reached))
         return 0;
     for (unsigned i = 0; i < list->count; i++)
         count += list->at[i].effect.after.write <= reached;
@@ -128,6 +133,9 @@ bool deferred_next(struct deferred *deferred, uint64_t written, uint64_t synced,
                    const struct effect **ret_effect, struct bytes *ret_bytes)
 {
     assert(synced <= written);
+    if (deferred->ready.count == 0 && !has_ready(&deferred->written, written) &&
+        !has_ready(&deferred->synced, synced))
+        return false;
     if (deferred->ready_next == deferred->ready.count)
         refill(deferred, written, synced);
     if (deferred->ready_next == deferred->ready.count)

@@ -4,8 +4,9 @@
 #include "proto/memory.h"
 #include "proto/siphash.h"
 
-enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS };
+enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS, NEWEST_MAX = 32 };
 
+static_assert(RECENT_TABLE_IDS % NEWEST_MAX == 0, "a full table has all its ids");
 static_assert(RECENT_TABLE_IDS <= PLACES / 4 * 3, "a free place is a few steps away");
 
 struct __attribute__((packed)) place {
@@ -25,7 +26,8 @@ struct table {
 struct recent {
     uint8_t key[HASH_KEY_SIZE];
     uint64_t lost_ms; /* the newest id that is in no table any more */
-    unsigned count;
+    unsigned count, newest_count;
+    struct place newest[NEWEST_MAX];         /* counted in tables[0], and not yet placed there */
     struct table *tables[RECENT_TABLES_MAX]; /* the newest first: it is being filled */
 };
 
@@ -98,9 +100,16 @@ static void turn_over(struct recent *recent, uint64_t now_ms)
     recent->count++;
 }
 
-void recent_expect(const struct recent *recent, uint64_t position, const struct request_id *id)
+/* A table is larger than the processor's cache, so ids enter it several at a time. */
+static void place_newest(struct recent *recent)
 {
-    __builtin_prefetch(&recent->tables[0]->places[home_of(mark_of(recent, position, id))], 1);
+    struct table *table = recent->tables[0];
+
+    for (unsigned i = 0; i < recent->newest_count; i++)
+        __builtin_prefetch(&table->places[home_of(recent->newest[i].mark)], 1);
+    for (unsigned i = 0; i < recent->newest_count; i++)
+        table->places[place_of(table, recent->newest[i].mark)] = recent->newest[i];
+    recent->newest_count = 0;
 }
 
 struct recent_put recent_put_of(const struct version *version)
@@ -123,7 +132,9 @@ void recent_add(struct recent *recent, uint64_t position, const struct recent_pu
     if (recent->tables[0]->count == RECENT_TABLE_IDS)
         turn_over(recent, now_ms);
     table = recent->tables[0];
-    table->places[place_of(table, mark)] = (struct place){mark, put->variant};
+    recent->newest[recent->newest_count++] = (struct place){mark, put->variant};
+    if (recent->newest_count == NEWEST_MAX)
+        place_newest(recent);
     table->last_ms = now_ms;
     table->count++;
 }
@@ -138,6 +149,10 @@ void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)
 
 static const struct place *find(const struct recent *recent, uint64_t mark)
 {
+    for (unsigned i = recent->newest_count; i > 0; i--) {
+        if (recent->newest[i - 1].mark == mark)
+            return &recent->newest[i - 1];
+    }
     for (unsigned i = 0; i < recent->count; i++) {
         const struct table *table = recent->tables[i];
         const struct place *place = &table->places[place_of(table, mark)];

@@ -34,8 +34,6 @@ void recent_add(struct recent *recent, uint64_t position, const struct recent_pu
 /* What was applied at this position is gone: no id speaks for it any more, nor does a new one for a
  * while, which costs a retry no more than to be done again. */
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms);
-/* recent_add comes soon: fetches what it will touch. */
-void recent_expect(const struct recent *recent, uint64_t position, const struct request_id *id);
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id);
 /* The same for one variant. */
 bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put);

@@ -85,6 +85,7 @@ static void start_first(struct replica *replica)
     struct store_record record;
     int r;
 
+    store_expect(replica->store, &op->key);
     op->token = ++replica->next_token;
     if (op->deadline_ms > 0 && replica->env->now_ms >= op->deadline_ms) {
         finish(replica, op, REPLICA_E_OVERLOADED, NULL);
@@ -118,7 +119,7 @@ void replica_start(struct replica *replica, bool all)
         struct replica_op *op = replica->starting.first;
 
         for (unsigned i = 0; i < STARTED_TOGETHER && op; i++, op = op->behind)
-            store_expect(replica->store, &op->key);
+            store_prefetch(replica->store, op->key.position, op->exclusive);
         for (unsigned i = 0; i < STARTED_TOGETHER && replica->starting.first; i++)
             start_first(replica);
     }

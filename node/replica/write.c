@@ -101,7 +101,6 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
             !object_has_request(local, id, NULL) && keeps_what_it_took(replica, key) &&
             recent_has_put(replica->recent, key->position, &put))
             object_bury(local, id);
-        recent_expect(replica->recent, key->position, &put.id);
         buffer_append(&replica->news, &put, sizeof(put));
     }
 }

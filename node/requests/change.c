@@ -73,7 +73,6 @@ static void mint(struct requests *requests, struct request *request, struct obje
 {
     struct recent_put put;
 
-    recent_expect(requests->replica->recent, request->place.position, &request->name);
     /* Once a kept copy went home, only its object still says that the request was done. */
     if (request->options.retry || request->write_op.key.space == STORE_HINT)
         version->flags |= VERSION_RETRY;

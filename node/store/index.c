@@ -7,6 +7,8 @@ enum {
     CAPACITY_MIN = 8,
     OVERFLOW_SLOTS = 8, /* behind the last home, at first; grown by a quarter when they fill */
     TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
+    CACHE_LINE_SIZE = 64,
+    EXPECTED_BYTES = 5 * CACHE_LINE_SIZE, /* entries lie about three slots behind their homes */
     TABLE_OVERFLOW_MAX = 32,
     SPARSE_MS = 15000,    /* new keys may fill the gaps of removed ones in this time */
     SHRINK_SLOTS = 65536, /* moved in one call */
@@ -78,7 +80,7 @@ static bool is_below(const struct index_shard *shard, uint32_t slot, uint64_t po
 }
 
 /* First slot from its home on that is a gap or whose position is not below `position`; nor is any
- * behind it. Nearly always the first or the second; but clients know the ring, and can choose keys
+ * behind it. Mostly one of the first few; but clients know the ring, and can choose keys
  * that crowd: so steps double, and are halved again. */
 static uint32_t seek(const struct index_shard *shard, uint64_t position)
 {
@@ -94,13 +96,13 @@ static uint32_t seek(const struct index_shard *shard, uint64_t position)
 void store_index_expect(const struct store_index *index, uint64_t position)
 {
     const struct index_shard *shard = shard_of(index, position);
-    const struct entry *home;
+    const uint8_t *home;
 
     if (shard->count == 0)
         return;
-    home = &shard->at[home_of(shard, position)];
-    __builtin_prefetch(home);
-    __builtin_prefetch(home + 1); /* in the next line of the cache, as often as not */
+    home = (const uint8_t *)&shard->at[home_of(shard, position)];
+    for (size_t at = 0; at < EXPECTED_BYTES; at += CACHE_LINE_SIZE)
+        __builtin_prefetch(home + at);
 }
 
 static bool holds(const struct index_shard *shard, uint32_t slot, uint64_t position)

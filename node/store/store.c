@@ -181,9 +181,15 @@ static int lookup(const struct store *store, const struct store_key *key, struct
     return *ret_entry ? 0 : STORE_E_ABSENT;
 }
 
+void store_prefetch(const struct store *store, uint64_t position, bool writes)
+{
+    store_index_expect(&store->index, position);
+    if (writes)
+        __builtin_prefetch(&store->tree.leaves[position >> (64 - store->tree.bits)], 1);
+}
+
 void store_expect(const struct store *store, struct store_key *key)
 {
-    store_index_expect(&store->index, key->position);
     key->fingerprint = store_state_fingerprint(store, key);
 }
 

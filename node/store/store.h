@@ -156,7 +156,9 @@ bool store_has_work(const struct store *store);
  * True once that is done, or cannot be; call it again after each event. */
 MUST_CHECK bool store_stop(struct store *store);
 
-/* The key will be read soon: its place in the index is fetched meanwhile. */
+/* A key at this position is looked up soon. Calls in a tight loop wait for memory together. */
+void store_prefetch(const struct store *store, uint64_t position, bool writes);
+/* Sets the key's fingerprint, which each later call would compute again. */
 void store_expect(const struct store *store, struct store_key *key);
 
 /* 0: *ret_record is filled; else STORE_E_ABSENT, STORE_E_PENDING (under `token`, top bit clear,

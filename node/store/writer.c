@@ -9,9 +9,10 @@ enum { BUFFER_KEPT_MAX = 64 << 10 };
 /* A segment is at least so many times as large as the list that opens it. */
 enum { LIST_FACTOR = 16 };
 
+/* The capacity is a power of two. */
 static struct write *nth(const struct store_writer *writer, unsigned index)
 {
-    return &writer->queue[(writer->first + index) % writer->capacity];
+    return &writer->queue[(writer->first + index) & (writer->capacity - 1)];
 }
 
 void store_writer_fini(struct store_writer *writer)
@@ -344,6 +345,9 @@ static const struct write *find_write(const struct store_writer *writer, uint64_
 {
     unsigned low = 0, high = writer->count;
 
+    if (high == 0 || segment < nth(writer, 0)->segment ||
+        (segment == nth(writer, 0)->segment && offset < nth(writer, 0)->offset))
+        return NULL; /* most records were synced long ago */
     while (low < high) {
         unsigned middle = low + (high - low) / 2;
         const struct write *write = nth(writer, middle);
