@@ -27,6 +27,13 @@ MUST_CHECK bool mem_available(size_t size);
  * write to its user's streams; a program may define one that says so. */
 void mem_refused(size_t size) __attribute__((noreturn));
 
+/* Starts to bring these bytes into the processor's cache. `data` may be NULL. */
+static inline void mem_prefetch(const void *data, size_t size)
+{
+    for (size_t at = 0; data && at < size + 63; at += 64)
+        __builtin_prefetch((const uint8_t *)data + MIN(at, size - 1));
+}
+
 /* A copy of `size` bytes at `data`; `data` may be NULL when `size` is 0. */
 void *mem_copy(const void *data, size_t size) __attribute__((returns_nonnull, malloc));
 

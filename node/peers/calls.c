@@ -20,6 +20,7 @@ static struct call *call_new(struct peers *peers)
 
     if (call) {
         peers->free_call = call->next;
+        mem_prefetch(peers->free_call, sizeof(*call));
         call->id += UINT64_C(1) << CALL_SLOT_BITS;
     } else {
         if (peers->call_count == peers->call_capacity) {
@@ -126,6 +127,8 @@ void call_end(struct peers *peers, struct call *call)
         call->next->previous = call->previous;
     else
         lane->last_call = call->previous;
+    if (call->next) /* replies mostly come in the order of their calls */
+        mem_prefetch(call->next->next, sizeof(*call));
     assert(lane->outstanding > 0);
     lane->outstanding--;
     lane->outstanding_bytes -= call->bytes;

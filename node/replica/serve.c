@@ -38,6 +38,7 @@ static struct peer_op *peer_op_new(struct replica *replica, size_t size)
     if (!spare)
         return mem_resize(NULL, 1, sizeof(struct peer_op) + SPARE_BLOCK_SIZE);
     replica->free_op = spare->next;
+    mem_prefetch(replica->free_op, sizeof(struct peer_op) + size);
     replica->free_op_count--;
     return CONTAINER_OF(spare, struct peer_op, op);
 }

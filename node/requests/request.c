@@ -31,6 +31,21 @@ static void own_message(struct request *request, const struct rpc_request *decod
     request->options.context = move_view(decoded->options.context, message, block);
 }
 
+void request_prefetch(const struct request *request, enum rpc_method method)
+{
+    enum { TARGETS = 3 };
+
+    if (!request)
+        return;
+    mem_prefetch(request, offsetof(struct request, get.replies[1]));
+    if (method == RPC_GET)
+        mem_prefetch(request->get.targets, TARGETS * sizeof(struct get_target));
+    else
+        mem_prefetch(&request->put, offsetof(struct put_coordinator, targets[TARGETS]));
+    __builtin_prefetch(request->get_calls);
+    __builtin_prefetch(request->put_calls);
+}
+
 /* `message` is what the request was decoded from. */
 struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
                             struct bytes message, uint64_t charge)
@@ -40,6 +55,8 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     if (request) {
         requests->free_request = request->next;
         requests->free_count--;
+        mem_prefetch(request->block.data, MIN(message.size, request->block.capacity));
+        request_prefetch(requests->free_request, decoded->method);
         memset(request, 0, offsetof(struct request, context));
     } else {
         request = mem_alloc(sizeof(*request));

@@ -106,6 +106,9 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
                             struct bytes message, uint64_t charge);
 /* Ends an answered request. It is freed as soon as the store has no operation of it. */
 void request_release(struct requests *requests, struct request *request);
+/* Hundreds of requests do not fit the processor's cache: fetches the one (or NULL) that comes next.
+ */
+void request_prefetch(const struct request *request, enum rpc_method method);
 void request_memory_free(struct request *request);
 void request_charge(struct requests *requests, struct request *request, uint64_t bytes);
 void request_arm(struct requests *requests, struct request *request);

@@ -143,6 +143,9 @@ void requests_reply(struct requests *requests, const struct call_for *call,
     enum request_next next;
 
     assert(!request->done);
+    __builtin_prefetch(request->method == RPC_GET ? request->get.first_reply.data
+                                                  : request->body.data);
+    request_prefetch(request->previous, request->method); /* it began next */
     if (call->kind == CALL_FORWARD) {
         request->forward_call = NULL;
         next = forwarding_reply(requests, request, message);

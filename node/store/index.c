@@ -7,8 +7,7 @@ enum {
     CAPACITY_MIN = 8,
     OVERFLOW_SLOTS = 8, /* behind the last home, at first; grown by a quarter when they fill */
     TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
-    CACHE_LINE_SIZE = 64,
-    EXPECTED_BYTES = 5 * CACHE_LINE_SIZE, /* entries lie about three slots behind their homes */
+    EXPECTED_SLOTS = 7,             /* most entries lie fewer slots behind their homes */
     TABLE_OVERFLOW_MAX = 32,
     SPARSE_MS = 15000,    /* new keys may fill the gaps of removed ones in this time */
     SHRINK_SLOTS = 65536, /* moved in one call */
@@ -96,13 +95,9 @@ static uint32_t seek(const struct index_shard *shard, uint64_t position)
 void store_index_expect(const struct store_index *index, uint64_t position)
 {
     const struct index_shard *shard = shard_of(index, position);
-    const uint8_t *home;
 
-    if (shard->count == 0)
-        return;
-    home = (const uint8_t *)&shard->at[home_of(shard, position)];
-    for (size_t at = 0; at < EXPECTED_BYTES; at += CACHE_LINE_SIZE)
-        __builtin_prefetch(home + at);
+    if (shard->count > 0)
+        mem_prefetch(&shard->at[home_of(shard, position)], EXPECTED_SLOTS * sizeof(struct entry));
 }
 
 static bool holds(const struct index_shard *shard, uint32_t slot, uint64_t position)

@@ -155,6 +155,9 @@ static struct write *open_write(struct store_writer *writer, size_t size)
     }
     write = add_write(writer);
     begin_write(writer, write, size);
+    if (writer->count > 1) /* as large as the last one: growing would copy it several times */
+        buffer_reserve(&write->bytes, MIN(nth(writer, writer->count - 2)->bytes.size,
+                                          (size_t)BUFFER_KEPT_MAX / 2));
     writer->open = true;
     return write;
 }
