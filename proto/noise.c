@@ -132,14 +132,15 @@ static int cipher_seal(struct noise_cipher *cipher, struct bytes associated, str
         return NOISE_E_EXHAUSTED;
     nonce_encode(cipher, nonce);
     buffer_reserve(sealed, plaintext.size + NOISE_TAG_SIZE);
-    if (cipher->aes)
+    if (cipher->aes) {
         r = crypto_aead_aes256gcm_encrypt_afternm(
             sealed->data + sealed->size, &size, plaintext.data, plaintext.size, associated.data,
             associated.size, NULL, nonce, (const void *)cipher->aes_state);
-    else
+    } else {
         r = crypto_aead_chacha20poly1305_ietf_encrypt(
             sealed->data + sealed->size, &size, plaintext.data, plaintext.size, associated.data,
             associated.size, NULL, nonce, cipher->key);
+    }
     assert(r == 0);
     assert(size == plaintext.size + NOISE_TAG_SIZE);
     sealed->size += (size_t)size;
@@ -159,14 +160,15 @@ static int cipher_open(struct noise_cipher *cipher, struct bytes associated, str
     if (cipher->nonce == UINT64_MAX)
         return NOISE_E_EXHAUSTED;
     nonce_encode(cipher, nonce);
-    if (cipher->aes)
+    if (cipher->aes) {
         r = crypto_aead_aes256gcm_decrypt_afternm(ret_plaintext, NULL, NULL, sealed.data,
                                                   sealed.size, associated.data, associated.size,
                                                   nonce, (const void *)cipher->aes_state);
-    else
+    } else {
         r = crypto_aead_chacha20poly1305_ietf_decrypt(ret_plaintext, NULL, NULL, sealed.data,
                                                       sealed.size, associated.data, associated.size,
                                                       nonce, cipher->key);
+    }
     if (r != 0)
         return NOISE_E_DAMAGED;
     cipher->nonce++;
