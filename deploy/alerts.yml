@@ -34,6 +34,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The members have not agreed on a change; `shoal status` says why"
+      - alert: ShoalMoveStalled
+        expr: (shoal_partitions_uncopied > 0 and increase(shoal_repair_records_total[10m]) == 0) or (shoal_handover_keys > 0 and changes(shoal_handover_keys[10m]) == 0)
+        for: 20m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has data to move and makes no progress; `shoal status` says why"
       - alert: ShoalDiskFailed
         expr: shoal_disk_failed == 1
         labels: {severity: page}
@@ -70,7 +76,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have good copies on less than a quorum of owners: see shoal status"
       - alert: ShoalComparisonOld
-        expr: shoal_repair_oldest_comparison_seconds > 3600
+        expr: shoal_repair_oldest_comparison_seconds > 3600 unless shoal_epoch_stage == 1
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not compared a partition for an hour: shoal repair --wait says why"

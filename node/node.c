@@ -71,7 +71,7 @@ static void tell_facts(struct node *node)
                               .flags = (node->replica.store ? NOTE_BEGUN : 0) |
                                        (node->replica.has_state ? NOTE_HAS_STATE : 0) |
                                        (node->env.phase != NODE_OPENING ? NOTE_OPEN : 0) |
-                                       (node->replica.catching_up ? NOTE_CATCHING_UP : 0) |
+                                       (node->replica.catching_up_why[0] ? NOTE_CATCHING_UP : 0) |
                                        (node->stopping.drained ? NOTE_DRAINED : 0) |
                                        (node->env.phase == NODE_STOPPED ? NOTE_ENDED : 0) |
                                        (node->stopping.clean ? NOTE_CLEAN : 0),

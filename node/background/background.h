@@ -16,6 +16,7 @@ struct survey {
     struct buffer behind; /* a bit for each partition without a good copy here */
     struct map told;      /* link: what the peer said in its last pong */
     uint64_t taken_ms;
+    bool was_behind;                        /* at that time */
     bool outdated;                          /* a peer has reported a change since */
     uint64_t demanded_ms;                   /* the last `repair` that came to this loop */
     uint64_t fetched_before, failed_before; /* the counters when it began */
@@ -95,5 +96,7 @@ handover_keys(const struct background *background); /* that are left; visits all
 struct purge_status purging_status(const struct background *background);
 void survey_demand_all(struct background *background); /* the method `repair`; needs a layout */
 struct survey_report survey_of_loop(const struct background *background);
+/* Adds up the members' reports of the present stage. False: some are missing. */
+bool survey_of_cluster(const struct background *background, struct survey_report *ret_sum);
 /* Appends two entries to a member's map in `status`. */
 void survey_pack_member(const struct background *background, uint64_t id, struct buffer *buffer);

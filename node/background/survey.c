@@ -49,6 +49,18 @@ static bool is_catching_up(const struct background *background, const struct pee
     return cluster_find(background->cluster, peer->id)->meta.flags & MEMBER_CATCHING_UP;
 }
 
+static uint64_t last_change(const struct background *background)
+{
+    const struct epoch *epoch = background->cluster->epoch;
+
+    return epoch && epoch->changed > 1 ? epoch->changed : 0;
+}
+
+static bool moves_data(const struct survey_report *report)
+{
+    return report->of[SURVEY_UNCOPIED] || report->of[SURVEY_HANDOVER_KEYS];
+}
+
 /* --- this loop's partitions --- */
 
 enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
@@ -106,12 +118,14 @@ static void survey_partition(struct background *background, unsigned partition)
         best = MAX(best, copy);
         if ((int)member == background->cluster->self_member)
             mine = copy;
-        else if (!anti_entropy_reaches(background, member, partition))
+        else if (!background->cluster->layout->members[member].removed &&
+                 !anti_entropy_reaches(background, member, partition))
             waits_for = member + 1;
     }
     if (mine == COPY_BEHIND)
         set_bit(&background->survey.behind, partition);
-    if (mine != COPY_AWAY && waits_for)
+    if (waits_for && epoch_owns(background->cluster->epoch, partition,
+                                (unsigned)background->cluster->self_member))
         own->report.of[SURVEY_WAITS_FOR] = waits_for;
     if (good == owners)
         return;
@@ -127,22 +141,29 @@ static void survey_partition(struct background *background, unsigned partition)
 static void take_survey(struct background *background)
 {
     struct survey *survey = &background->survey;
+    const struct cluster *cluster = background->cluster;
     struct repair_status status;
 
     repair_status(background->replica->repair, &status);
+    survey->was_behind = status.behind > 0;
+    if (cluster->layout->members[cluster->self_member].weight == 0) /* no read asks this member */
+        status.behind_since_ms = status.behind = status.recovering = 0;
     survey->taken_ms = background->env->now_ms;
     survey->outdated = false;
     survey->own = (struct survey_share){
-        .report.of = {[SURVEY_PARTITIONS] = status.partitions,
-                      [SURVEY_BEHIND] = status.behind,
-                      [SURVEY_RECOVERING] = status.recovering,
-                      [SURVEY_UNCOMPARED] = status.demanded,
-                      [SURVEY_BEHIND_BYTES] = status.behind_bytes,
-                      [SURVEY_FETCHED] =
-                          background->env->counters.repair_records - survey->fetched_before,
-                      [SURVEY_FAILED] =
-                          background->env->counters.repair_failures - survey->failed_before,
-                      [SURVEY_STALLED_LOOPS] = refuses_copies(background)},
+        .report.of =
+            {[SURVEY_PARTITIONS] = status.partitions,
+             [SURVEY_BEHIND] = status.behind,
+             [SURVEY_RECOVERING] = status.recovering,
+             [SURVEY_UNCOMPARED] = status.demanded,
+             [SURVEY_BEHIND_BYTES] = status.behind_bytes,
+             [SURVEY_FETCHED] = background->env->counters.repair_records - survey->fetched_before,
+             [SURVEY_FAILED] = background->env->counters.repair_failures - survey->failed_before,
+             [SURVEY_CHANGED] = last_change(background),
+             [SURVEY_INCOMING] = status.incoming,
+             [SURVEY_UNCOPIED] = status.uncopied,
+             [SURVEY_HANDOVER_KEYS] = background->handover.done ? 0 : handover_keys(background),
+             [SURVEY_STALLED_LOOPS] = refuses_copies(background)},
         .behind_since_ms = status.behind_since_ms,
         .compared_ms = status.compared_ms,
         .demanded_ms = survey->own.demanded_ms,
@@ -187,6 +208,8 @@ static void survey_own(struct background *background)
 {
     struct survey *survey = &background->survey;
     const uint64_t *own = survey->own.report.of;
+    const bool busy =
+        own[SURVEY_BEHIND] || own[SURVEY_UNCOMPARED] || moves_data(&survey->own.report);
 
     if (!background->replica->repair)
         return;
@@ -204,9 +227,8 @@ static void survey_own(struct background *background)
         votes_note(background->replica, (struct repair_event){.kind = REPAIR_DEMAND});
     }
     if (!survey->own.valid || survey->outdated ||
-        repair_any_behind(background->replica->repair) != (own[SURVEY_BEHIND] > 0) ||
-        background->env->now_ms >=
-            survey->taken_ms + (own[SURVEY_BEHIND] || own[SURVEY_UNCOMPARED] ? BUSY_MS : QUIET_MS))
+        repair_any_behind(background->replica->repair) != survey->was_behind ||
+        background->env->now_ms >= survey->taken_ms + (busy ? BUSY_MS : QUIET_MS))
         take_survey(background);
 }
 
@@ -226,6 +248,8 @@ static struct survey_report report_of(const struct background *background,
     report.of[SURVEY_OLDEST_MS] = age_of(background, share->compared_ms);
     if (share->demanded_ms < last_demand_ms(background))
         show_not_begun(&report);
+    if (report.of[SURVEY_CHANGED] != last_change(background))
+        report.of[SURVEY_CHANGED] = UINT64_MAX; /* then the whole node's report fits no epoch */
     return report;
 }
 
@@ -287,8 +311,10 @@ static bool ping_due(const struct background *background, const struct peer *pee
         return !cluster_is_stray(background->cluster, peer->id);
     if (demand_for(background, peer))
         return true;
+    if (told->report.of[SURVEY_CHANGED] != last_change(background))
+        return !cluster_is_stray(background->cluster, peer->id);
     return background->env->now_ms >= told->at_ms + ASK_MS &&
-           (peer->behind || told->report.of[SURVEY_BEHIND] ||
+           (moves_data(&told->report) || peer->behind || told->report.of[SURVEY_BEHIND] ||
             told->report.of[SURVEY_STALLED_LOOPS]);
 }
 
@@ -389,6 +415,33 @@ static bool report_of_peer(const struct background *background, const struct pee
     return true;
 }
 
+static bool report_of_member(const struct background *background, uint64_t id,
+                             struct survey_report *ret_report)
+{
+    return id == background->env->config.node_id
+               ? report_of_node(background, ret_report)
+               : report_of_peer(background, peer_of(background->peers, id), ret_report);
+}
+
+bool survey_of_cluster(const struct background *background, struct survey_report *ret_sum)
+{
+    const struct layout *layout = background->cluster->layout;
+    bool complete = true;
+
+    assert(layout);
+    *ret_sum = (struct survey_report){0};
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        struct survey_report report;
+
+        if (report_of_member(background, layout->members[i].id, &report) &&
+            report.of[SURVEY_CHANGED] == last_change(background))
+            survey_report_add(ret_sum, &report);
+        else
+            complete &= layout->members[i].removed;
+    }
+    return complete;
+}
+
 void survey_pack_member(const struct background *background, uint64_t id, struct buffer *buffer)
 {
     static const char *const names[] = {
@@ -396,9 +449,7 @@ void survey_pack_member(const struct background *background, uint64_t id, struct
         "fetched",    "failed", "stalled_loops", "behind_ms",  "oldest_comparison_ms"};
     const struct peer *peer = peer_of(background->peers, id);
     struct survey_report report;
-    const bool known = id == background->env->config.node_id
-                           ? report_of_node(background, &report)
-                           : report_of_peer(background, peer, &report);
+    const bool known = report_of_member(background, id, &report);
     uint64_t waits_for;
 
     static_assert(ARRAY_SIZE(names) == SURVEY_WAITS_FOR, "a name for each number");
@@ -409,13 +460,18 @@ void survey_pack_member(const struct background *background, uint64_t id, struct
         pack_nil(buffer);
         return;
     }
-    pack_map(buffer, ARRAY_SIZE(names) + 1);
+    pack_map(buffer, ARRAY_SIZE(names) + 4);
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
         pack_str(buffer, names[i]);
         pack_uint(buffer, report.of[i]);
     }
+    pack_entry_uint(buffer, "incoming", report.of[SURVEY_INCOMING]);
+    pack_entry_uint(buffer, "uncopied", report.of[SURVEY_UNCOPIED]);
+    pack_entry_uint(buffer, "handover_keys", report.of[SURVEY_HANDOVER_KEYS]);
     pack_str(buffer, "waits_for");
-    waits_for = report.of[SURVEY_WAITS_FOR];
+    /* An index, which may mean another member in another epoch. */
+    waits_for =
+        report.of[SURVEY_CHANGED] == last_change(background) ? report.of[SURVEY_WAITS_FOR] : 0;
     if (waits_for > 0 && waits_for <= background->cluster->layout->member_count)
         pack_text(buffer, background->cluster->layout->members[waits_for - 1].name);
     else

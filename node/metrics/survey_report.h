@@ -16,10 +16,14 @@ enum survey_field {
     SURVEY_FETCHED, /* records, since the last `repair` */
     SURVEY_FAILED,
     SURVEY_STALLED_LOOPS,
-    /* The fields above add up over a node's loops. Of those below the highest counts. */
+    /* Of the next four the highest of a node's loops counts. The others add up. */
     SURVEY_BEHIND_MS, /* ages; 0: none */
     SURVEY_OLDEST_MS,
     SURVEY_WAITS_FOR, /* 1 + the index of an owner that it cannot compare with; 0: none */
+    SURVEY_CHANGED,   /* the epoch in which stage or members last changed; 0: they never did */
+    SURVEY_INCOMING,  /* partitions that it gets in this copying epoch */
+    SURVEY_UNCOPIED,
+    SURVEY_HANDOVER_KEYS,
     SURVEY_FIELDS,
 };
 

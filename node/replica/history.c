@@ -177,7 +177,7 @@ void replica_start_serving(struct replica *replica)
         replica->has_served = true;
         replica_save_state(replica, false);
     }
-    if (replica->catching_up) {
+    if (replica->catching_up_why[0]) {
         effects_log(replica->env->effects, LOG_WARNING,
                     "catching-up reason=\"%s\" loop=%u hint=\"it takes writes, and each "
                     "partition counts again once it was compared with its other owners\"",

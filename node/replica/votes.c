@@ -20,6 +20,8 @@ void votes_check(struct replica *replica)
     else if (self && self->store_id != replica->env->store_id && !replica->recovered)
         why = "the store is new: it was wiped, or it came after the layout";
     replica->catching_up = why[0] != '\0';
+    if (self && self->weight == 0 && !replica->lost_history)
+        why = ""; /* a new member: no read asks it yet, so this is no alarm */
     (void)snprintf(replica->catching_up_why, sizeof(replica->catching_up_why), "%s", why);
 }
 

@@ -12,6 +12,20 @@ static const char *const advice[WAIT_KINDS] = {
     [WAIT_HAND_OVER] = "keep it running until it has handed over its data",
 };
 
+static void pack_moves(const struct node *node, struct buffer *buffer)
+{
+    const struct epoch_progress *progress = &node->progress;
+    struct survey_report sum;
+    const bool reported = survey_of_cluster(&node->background, &sum);
+    const uint64_t copied = sum.of[SURVEY_INCOMING] - sum.of[SURVEY_UNCOPIED];
+
+    pack_entry_uint(buffer, "copied",
+                    progress->stage == EPOCH_COPYING ? MIN(copied, (uint64_t)progress->copies)
+                                                     : progress->copies);
+    pack_entry_uint(buffer, "handover_keys", sum.of[SURVEY_HANDOVER_KEYS]);
+    pack_entry_bool(buffer, "reported", reported);
+}
+
 void status_pack_epoch(const struct node *node, struct buffer *buffer)
 {
     const struct epoch_progress *progress = &node->progress;
@@ -21,12 +35,13 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
         pack_nil(buffer);
         return;
     }
-    pack_map(buffer, 9);
+    pack_map(buffer, 12);
     pack_entry_uint(buffer, "number", progress->number);
     pack_entry_str(buffer, "stage", epoch_stage_names[progress->stage]);
     pack_entry_uint(buffer, "age_ms", now_ms - MIN(now_ms, progress->entered_ms));
     pack_entry_bool(buffer, "changing", progress->changing);
     pack_entry_uint(buffer, "copies", progress->copies);
+    pack_moves(node, buffer); /* 3 */
     pack_entry_uint(buffer, "wanted", progress->wanted);
     pack_entry_bool(buffer, "needs_force", progress->needs_force);
     pack_entry_uint(buffer, "held_ms",

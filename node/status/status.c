@@ -165,6 +165,13 @@ static void pack_cluster(const struct node *node, struct buffer *buffer)
     pack_entry_text(buffer, "cluster_id", node->env.cluster_id);
 }
 
+static const char *own_zone(const struct node *node)
+{
+    const int self = node->cluster.self_member;
+
+    return self < 0 ? node->env.config.zone : node->cluster.layout->members[self].zone;
+}
+
 void status_pack_hello(struct node *node, const struct client *client, struct buffer *buffer)
 {
     pack_map(buffer, 15);
@@ -174,7 +181,7 @@ void status_pack_hello(struct node *node, const struct client *client, struct bu
     pack_entry_uint(buffer, "protocol_min", RPC_PROTOCOL_VERSION);
     pack_entry_uint(buffer, "protocol_max", RPC_PROTOCOL_VERSION);
     pack_entry_str(buffer, "node", node->env.config.name);
-    pack_entry_str(buffer, "zone", node->env.config.zone);
+    pack_entry_str(buffer, "zone", own_zone(node));
     pack_cluster(node, buffer);
     pack_entry_uint(buffer, "id", node->env.config.node_id);
     pack_str(buffer, "methods");
@@ -195,6 +202,9 @@ static const char *state_of(const struct node *node, uint64_t id)
 
     if (id == node->env.config.node_id)
         return states[GOSSIP_ALIVE];
+    if (node->cluster.epoch && !cluster_is_stray(&node->cluster, id) &&
+        !epoch_has_member(node->cluster.epoch, id))
+        return "removed";
     return known ? states[known->state] : "unseen";
 }
 
@@ -373,17 +383,18 @@ static bool is_unseen(const struct node *node, const struct layout_member *membe
            !cluster_find(&node->cluster, member->id);
 }
 
-/* Who was not heard of, or has not said who it is, is called what the layout calls it. */
+/* A member's zone and weight are the layout's: its configuration counts only when it is added. */
 static void pack_known(const struct node *node, const struct loop_status *sum,
                        struct cluster_member known, const unsigned *owned, struct buffer *buffer)
 {
     int at = node->cluster.layout ? layout_find(node->cluster.layout, known.id) : -1;
 
-    if (!known.has_meta && at >= 0) {
+    if (at >= 0) {
         const struct layout_member *member = &node->cluster.layout->members[at];
 
         known.meta.weight = member->weight;
-        memcpy(known.meta.name, member->name, sizeof(known.meta.name));
+        if (!known.has_meta)
+            memcpy(known.meta.name, member->name, sizeof(known.meta.name));
         memcpy(known.meta.zone, member->zone, sizeof(known.meta.zone));
     }
     pack_member(node, sum, &known, at < 0 ? 0 : owned[at], buffer);
@@ -506,7 +517,7 @@ void status_pack(struct node *node, const struct auth_token *token, struct buffe
     observe_waiting(node, waiting);
     pack_map(buffer, 43);
     pack_entry_str(buffer, "node", node->env.config.name);
-    pack_entry_str(buffer, "zone", node->env.config.zone);
+    pack_entry_str(buffer, "zone", own_zone(node));
     pack_entry_uint(buffer, "id", node->env.config.node_id);
     pack_cluster(node, buffer);
     pack_entry_str(buffer, "version", SHOAL_VERSION);
