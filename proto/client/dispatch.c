@@ -290,7 +290,15 @@ static void shun(struct endpoint *endpoint, enum rpc_error error, uint64_t now_u
         endpoint->shunned_us[true] = now_us + CLIENT_SHUN_US;
 }
 
-/* Takes a node's error for a get, put or delete. False: the error is final. */
+/* A member's refusal of a change is final. A node that is no member cannot judge it. */
+static bool others_may_help(const struct pending *pending, enum rpc_error error)
+{
+    if (rpc_changes_members(pending->request.method))
+        return error == RPC_NOT_READY;
+    return pending->request.method == RPC_GET || pending_writes(pending);
+}
+
+/* Takes a node's error. False: the error is final. */
 static bool try_again(struct client_turn *turn, struct pending *pending, unsigned index,
                       struct link *link, enum rpc_error error)
 {
@@ -299,6 +307,7 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
         if (error == RPC_NOT_READY) /* perhaps its clock has jumped past the deadline */
             timing_ask(turn, link);
     }
+    turn->client->layout_wanted |= error == RPC_NOT_READY; /* the node may have been removed */
     shun(&turn->client->endpoints.at[index], error, turn->now_us);
     if (!may_repeat(turn, pending))
         return false;
@@ -337,7 +346,7 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
-    if (response->failed && (pending->request.method == RPC_GET || pending_writes(pending)) &&
+    if (response->failed && others_may_help(pending, rpc_error_of(response->code)) &&
         try_again(turn, pending, index, link, rpc_error_of(response->code)))
         return;
     if (notes.layout && notes.layout != client->route.digest) {

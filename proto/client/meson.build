@@ -35,7 +35,8 @@ tool_lib = static_library('shoal_tool', 'tool/arguments.c', 'tool/dialect.c', 't
   dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack])
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
-shoal = executable('shoal', commit_c, 'tool/main.c', 'tool/bench.c', 'tool/inspect.c', 'tool/key_commands.c',
+shoal = executable('shoal', commit_c, 'tool/main.c', 'tool/bench.c', 'tool/change.c',
+  'tool/change_view.c', 'tool/change_wait.c', 'tool/inspect.c', 'tool/key_commands.c',
   'tool/load.c', 'tool/repair.c', 'tool/rotate.c', 'tool/top.c', dependencies: tool_dep, install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.

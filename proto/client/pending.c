@@ -6,18 +6,24 @@
 
 #include <errno.h>
 
-enum { PLACE_BITS = 15, COPIES_MAX = RPC_COPIES_MAX, OPTIONS_ALL = (RPC_OPTION_TTL_MS << 1) - 1 };
+enum {
+    PLACE_BITS = 15,
+    COPIES_MAX = RPC_COPIES_MAX,
+    OPTIONS_ALL =
+        ((RPC_OPTION_TTL_MS << 1) - 1) | RPC_OPTION_PLAN | RPC_OPTION_FORCE | RPC_OPTION_LOST,
+};
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
 enum { REQUEST_SIZE_LARGE = 4 << 10 };
 
 static_assert((int)SHOAL_OPTION_N == (int)RPC_OPTION_N &&
                   (int)SHOAL_OPTION_TTL_MS == (int)RPC_OPTION_TTL_MS &&
+                  (int)SHOAL_OPTION_LOST == (int)RPC_OPTION_LOST &&
                   (int)SHOAL_OPTION_CONTEXT == (int)RPC_OPTION_CONTEXT,
               "the library's option bits are the protocol's");
 static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL,
               "and so are its words");
-static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_TOP == (int)RPC_TOP,
+static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_HOLD == (int)RPC_HOLD,
               "and its methods");
 static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
 static_assert((int)SHOAL_BUCKET_SIZE_MAX == (int)BUCKET_SIZE_MAX &&
@@ -120,12 +126,24 @@ static bool view_valid(struct shoal_bytes view)
     return view.data || view.size == 0;
 }
 
+/* It is sent as it is, so it must be exactly one value. */
+static bool parameter_valid(const struct shoal_request *request)
+{
+    const struct bytes packed = bytes_of(request->value.data, request->value.size);
+    size_t size;
+
+    if (!rpc_changes_members((enum rpc_method)request->method) || request->method == SHOAL_CANCEL)
+        return true;
+    return packed.size > 0 && message_size(packed, &scan_request, &size, NULL) == 0 &&
+           size == packed.size;
+}
+
 static int check_sizes(const struct shoal_request *request)
 {
     const struct shoal_bytes *context = &request->options.context;
 
     if (!view_valid(request->bucket) || !view_valid(request->key) || !view_valid(request->value) ||
-        !view_valid(*context))
+        !view_valid(*context) || !parameter_valid(request))
         return SHOAL_E_ARGUMENT;
     if (request->bucket.size > SHOAL_BUCKET_SIZE_MAX || request->key.size > SHOAL_KEY_SIZE_MAX ||
         request->value.size > SHOAL_VALUE_SIZE_MAX || context->size > SHOAL_VALUE_SIZE_MAX)
@@ -151,7 +169,7 @@ int pending_check(const struct shoal_request *request)
     int r;
 
     /* As a number: a caller may have put anything there. */
-    if ((unsigned)request->method < SHOAL_HELLO || (unsigned)request->method > SHOAL_TOP)
+    if ((unsigned)request->method < SHOAL_HELLO || (unsigned)request->method > SHOAL_HOLD)
         return SHOAL_E_ARGUMENT;
     r = check_sizes(request);
     if (r)
@@ -197,6 +215,9 @@ static void copy_options(struct rpc_options *options, const struct shoal_options
     options->explain = from->explain;
     options->overwrite = from->overwrite;
     options->retry = from->retry;
+    options->plan = from->set & SHOAL_OPTION_PLAN;
+    options->force = from->set & SHOAL_OPTION_FORCE;
+    options->lost = from->set & SHOAL_OPTION_LOST;
     options->ttl_ms = from->ttl_ms;
     if (from->set & SHOAL_OPTION_TIMEOUT_MS)
         options->timeout_ms = from->timeout_ms;

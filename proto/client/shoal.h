@@ -153,7 +153,15 @@ enum shoal_method {
     SHOAL_LAYOUT,    /* who owns everything */
     SHOAL_RELOAD,    /* the node reads its files of keys and tokens again */
     SHOAL_REPAIR,    /* all members compare their replicas now */
-    SHOAL_TOP        /* the busiest keys and slowest clients of one loop */
+    SHOAL_TOP,       /* the busiest keys and slowest clients of one loop */
+    /* These change the members (PROTOCOL.md). `value` is their parameter, as MessagePack. */
+    SHOAL_ADD,     /* [name, ...] */
+    SHOAL_REMOVE,  /* [name, ...] */
+    SHOAL_REPLACE, /* [old name, new name] */
+    SHOAL_WEIGHT,  /* {name: weight, ...} */
+    SHOAL_ZONE,    /* {name: zone, ...} */
+    SHOAL_CANCEL,  /* nothing */
+    SHOAL_HOLD     /* milliseconds */
 };
 
 /* A view of bytes that belong to somebody else. */
@@ -206,6 +214,10 @@ enum shoal_option {
     SHOAL_OPTION_REQUEST_ID = 1 << 15,
     SHOAL_OPTION_RETRY = 1 << 16,
     SHOAL_OPTION_TTL_MS = 1 << 17,
+    /* For changes of members; the bit alone turns them on. */
+    SHOAL_OPTION_PLAN = 1 << 24,  /* change nothing, only answer with the plan */
+    SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost */
+    SHOAL_OPTION_LOST = 1 << 26,  /* remove: the nodes will not return */
     /* Has no member. The read before an `overwrite` or a delete is left to the node, which saves a
      * round trip. Danger: if the request is repeated, its first attempt may arrive after the reply
      * (though within the timeout) and remove a newer value. */

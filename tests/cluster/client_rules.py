@@ -14,6 +14,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from auth import start as start_with_tokens
+from changes import move_twice
 from cluster import SLOW_S, environment, free_port, wait_until, wait_whole
 from loops import started
 from proxy import WITHHOLD, Proxy
@@ -235,3 +236,16 @@ def test_another_cluster_gets_neither_the_token_nor_a_request(cluster, connect):
     assert all(request == ('hello', [{}]) for request in stranger.requests), stranger.requests
     with connect(nodes[0].address) as db:
         fails('Unauthorized', 'token', db.get, 'b', 'k')
+
+
+def test_it_outlives_all_its_seeds(cluster, connect):
+    node, = cluster.start('a', n_max=1, partitions=64)
+    values = (b'%d' % number for number in itertools.count())
+
+    def step():
+        value = next(values)
+        db.put('b', 'k', value, overwrite=True)
+        assert db.get('b', 'k').values == [value]
+
+    with connect(node.address, timeout_ms=20000) as db:
+        move_twice(cluster, node, step)

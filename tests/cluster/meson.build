@@ -19,6 +19,7 @@ cluster_tests = {
   'fast_paths': 'io_uring and AES are used where they can be',
   'dashboard': 'the dashboard shows what happens',
   'foreign_clients': 'clients of others need no help',
+  'grow': 'members change under load',
   'guards': 'mistakes do not widen access',
   'hostile': 'what no client sends does no harm',
   'libshoal': 'the client library is fit for strangers',

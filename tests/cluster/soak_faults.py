@@ -45,13 +45,13 @@ class Key:
         assert not revived, f'{self.name} revived {[value[:30] for value in revived]}'
         return shown
 
-    def change(self, client):
+    def change(self, client, read=READ, write=WRITE):
         """Replaces or deletes what a read shows, or adds a sibling to it."""
-        answer = client.call('get', BUCKET, self.name, READ)
-        old, new, options = self.check(answer), {new_value()}, {**WRITE, 'context': answer['context']}
+        answer = client.call('get', BUCKET, self.name, read)
+        old, new, options = self.check(answer), {new_value()}, {**write, 'context': answer['context']}
         kind, = random.choices(['replace', 'delete', 'sibling'], [6, 3, 1])
         if kind == 'sibling':
-            old, options = set(), WRITE
+            old, options = set(), write
         elif kind == 'delete' and old:
             new = set()
         self.changed = time.monotonic()

@@ -137,3 +137,9 @@ void terminal_erase_line(void)
     (void)fflush(stderr);
     write_all(&standard_error, bytes_of_string("\r\x1b[K"));
 }
+
+void terminal_new_page(void)
+{
+    (void)fflush(stdout);
+    write_all(&standard_output, bytes_of_string(standard_output.terminal ? "\x1b[H\x1b[J" : "\n"));
+}

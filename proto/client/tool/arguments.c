@@ -239,6 +239,10 @@ static bool check(struct arguments *arguments, uint64_t seen)
         complain("put takes one value: as an argument, as '-' for standard input, or with --file");
         return false;
     }
+    if (arguments->watch && arguments->wait) {
+        complain("--watch and --wait exclude each other");
+        return false;
+    }
     if (arguments->sibling && arguments->options.context.size) {
         complain("--sibling and --context exclude each other");
         return false;

@@ -20,11 +20,18 @@ enum command {
     COMMAND_BENCH,
     COMMAND_KEY,
     COMMAND_REPAIR,
+    COMMAND_ADD,
+    COMMAND_REMOVE,
+    COMMAND_REPLACE,
+    COMMAND_WEIGHT,
+    COMMAND_ZONE,
+    COMMAND_CANCEL,
+    COMMAND_HOLD,
 };
 
 enum exit_code { TOOL_OK = 0, TOOL_NOT_FOUND = 1, TOOL_ERROR = 2, TOOL_SIBLINGS = 3 };
 
-enum { ARGUMENTS_POSITIONAL_MAX = 3 };
+enum { ARGUMENTS_POSITIONAL_MAX = 120 }; /* as many names as a request takes */
 
 struct arguments {
     enum command command;
@@ -45,10 +52,10 @@ struct arguments {
     const char *format, *delimiter, *key; /* load; NULL: not given */
     bool header;
 
-    uint64_t seconds, requests; /* bench: bounds; health, repair: how long to wait */
+    uint64_t seconds, requests; /* bench: bounds; others: how long to wait */
     uint64_t connections, depth, rate, keys, value_size, get_percent;
     const char *bucket, *mode;
-    bool runs, wait;
+    bool runs, wait, watch, plan, force, lost;
 };
 
 /* Fills `arguments` from the command line and the value of SHOAL_NODES (NULL: unset). False: a

@@ -11,12 +11,22 @@ enum {
     C_BENCH = 1 << COMMAND_BENCH,
     C_HEALTH = 1 << COMMAND_HEALTH,
     C_REPAIR = 1 << COMMAND_REPAIR,
+    C_STATUS = 1 << COMMAND_STATUS,
+    C_REMOVE = 1 << COMMAND_REMOVE,
+    C_HOLD = 1 << COMMAND_HOLD,
+    C_CHANGE = C_HOLD - (1 << COMMAND_ADD), /* add to cancel */
+    C_WAITS = C_REPAIR | C_STATUS | C_CHANGE | C_HOLD,
     C_ALL = ~0,
     C_WRITE = C_PUT | C_DEL | C_LOAD | C_BENCH,
     C_KEY = C_GET | C_WRITE,
     C_ONE = C_GET | C_PUT | C_DEL,
     COPIES_MAX = 64,
 };
+
+#define CHANGE_MORE                                                                                \
+    "Requests go on meanwhile. The change waits while a member is away. Interrupting\n"            \
+    "the tool does not stop it. Needs an admin token where nodes ask for tokens.\n"                \
+    "Exit code 0: begun, or with --wait done; 2: refused, or not done in --seconds.\n"
 
 const struct command_text help_commands[] = {
     [COMMAND_NONE] = {"", "", 0, 0, "", ""},
@@ -37,7 +47,8 @@ const struct command_text help_commands[] = {
          "member is what the cluster says of it. 'routed around': this node gets no\n"
          "answer from it at present, and asks others in its place. 'answers in': what it\n"
          "takes lately to answer this node. 'behind': partitions in which the member may\n"
-         "lack writes; it fetches them by itself.\n"},
+         "lack writes; it fetches them by itself. 'stray': a node that is no member.\n"
+         "--wait follows a change of members to its end.\n"},
     [COMMAND_LOCATE] = {"locate", "BUCKET KEY", 2, 2, "shows which nodes own a key", ""},
     [COMMAND_HEALTH] = {"health", "", 0, 0, "asks each node named whether it serves",
                         "Exit code 0: all of them do, and have reached another member since they\n"
@@ -86,6 +97,30 @@ const struct command_text help_commands[] = {
          "the next node. It waits for members that are down or run an older version, and\n"
          "names them. Needs an admin token where nodes ask for tokens.\n"
          "Exit code 0: begun, or with --wait done; 2: error, or not done in --seconds.\n"},
+    [COMMAND_ADD] = {"add", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX, "makes running nodes members",
+                     "Start each node first, with an empty data_dir, the cluster's key and a "
+                     "seed.\n" CHANGE_MORE},
+    [COMMAND_REMOVE] =
+        {"remove", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX,
+         "moves the data off members, then removes them",
+         "Keep the nodes running until the change is complete. With --lost they are given\n"
+         "up at once, and the other members restore the missing copies.\n" CHANGE_MORE},
+    [COMMAND_REPLACE] =
+        {"replace", "OLD NEW", 2, 2, "puts a new node in the place of a lost member",
+         "Switch OLD off, and start NEW as for add. Both may have the same name.\n" CHANGE_MORE},
+    [COMMAND_WEIGHT] =
+        {"weight", "NAME=WEIGHT...", 1, ARGUMENTS_POSITIONAL_MAX,
+         "changes the members' shares of the data",
+         "A weight is 0 to 1000, at first 100. A member of weight 0 owns no data.\n" CHANGE_MORE},
+    [COMMAND_ZONE] =
+        {"zone", "NAME=ZONE...", 1, ARGUMENTS_POSITIONAL_MAX, "moves members to other zones",
+         "The copies of a key are in different zones, if there are enough zones.\n" CHANGE_MORE},
+    [COMMAND_CANCEL] = {"cancel", "", 0, 0, "takes back a change that is still copying",
+                        "Nodes that were being added are removed. A member that was given up stays "
+                        "so.\n" CHANGE_MORE},
+    [COMMAND_HOLD] = {"hold", "TIME", 1, 1, "pauses purging and changes of members, for a backup",
+                      "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
+                      "Returns when all members have agreed. Requests go on.\n"},
 };
 const unsigned help_command_count = ARRAY_SIZE(help_commands);
 
@@ -161,9 +196,16 @@ const struct flag help_flags[] = {
      SHOAL_CONNECTIONS_MAX, "NUMBER", "connections to each node (1)"},
     {"depth", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(depth), 0, 1, 512, "NUMBER",
      "requests under way for each of them (16)"},
-    {"seconds", FLAG_NUMBER, C_BENCH | C_HEALTH | C_REPAIR, ARGUMENT(seconds), 0, 1, 86400,
-     "NUMBER", "bench: how long (10); health, repair: wait at most so long"},
-    {"wait", FLAG_ON, C_REPAIR, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress, then a report"},
+    {"seconds", FLAG_NUMBER, C_BENCH | C_HEALTH | C_WAITS, ARGUMENT(seconds), 0, 1, 86400, "NUMBER",
+     "bench: how long (10); others: wait or watch at most so long"},
+    {"wait", FLAG_ON, C_WAITS, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress until it is done"},
+    {"watch", FLAG_ON, C_STATUS, ARGUMENT(watch), 0, 0, 0, NULL, "show it again every second"},
+    {"plan", FLAG_ON, C_CHANGE, ARGUMENT(plan), SHOAL_OPTION_PLAN, 0, 0, NULL,
+     "only show what would move"},
+    {"force", FLAG_ON, C_CHANGE, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,
+     "accept the risk that the refusal named"},
+    {"lost", FLAG_ON, C_REMOVE, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
+     "the nodes are switched off and will not return"},
     {"requests", FLAG_NUMBER, C_BENCH, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",
      "how many"},
     {"rate", FLAG_NUMBER, C_BENCH, ARGUMENT(rate), 0, 1, 10000000, "NUMBER",

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * status and health. */
+#include "proto/client/tool/change_view.h"
+#include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
 
 #include <stdio.h>
 
-enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100 };
+enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
 
 const char *tool_duration(json_int_t ms, char text[static DURATION_SIZE])
 {
@@ -120,6 +122,8 @@ static void print_member(const json_t *member, const char *version)
         printf("%12s", "");
     if (json_get_bool(member, "stray"))
         printf("stray ");
+    if (json_get_number(member, "weight") != WEIGHT_DEFAULT)
+        printf("weight %lld ", (long long)json_get_number(member, "weight"));
     if (json_get_bool(member, "routed_around"))
         printf("routed around ");
     if (json_get_bool(member, "catching_up"))
@@ -178,6 +182,7 @@ static void print_status(const json_t *status)
                (long long)json_get_number(layout, "partitions"),
                (long long)json_get_number(layout, "n_max"));
     }
+    change_print_status(status, members);
     print_alarms(status, layout);
     json_array_foreach(members, i, member) print_member_alarms(member);
     printf("\n  %-12s %-8s %-8s %-22s %-22s %10s\n", "member", "zone", "state", "clients", "nodes",
@@ -188,7 +193,7 @@ static void print_status(const json_t *status)
     json_decref(members);
 }
 
-enum exit_code tool_status(struct tool *tool)
+static enum exit_code show_status(struct tool *tool)
 {
     struct shoal_request request = {.method = SHOAL_STATUS};
     struct shoal_reply reply;
@@ -201,11 +206,55 @@ enum exit_code tool_status(struct tool *tool)
         json_print(json_of_reply(&reply));
     } else {
         status = json_of_packed(reply.result);
+        if (tool->arguments.watch)
+            terminal_new_page();
         print_status(status);
         json_decref(status);
     }
     shoal_reply_fini(&reply);
     return TOOL_OK;
+}
+
+/* A node that does not answer may be restarting, so an error does not end it. */
+static enum exit_code watch_status(struct tool *tool)
+{
+    const uint64_t end_us = shoal_now_us() + tool->arguments.seconds * 1000000;
+
+    for (;;) {
+        const enum exit_code code = show_status(tool);
+        const uint64_t next_us = shoal_now_us() + WATCH_MS * UINT64_C(1000);
+
+        if (fflush(stdout) != 0 || ferror(stdout) || (tool->arguments.seconds && next_us > end_us))
+            return code;
+        while (shoal_now_us() < next_us) {
+            const int r = shoal_step(tool->shoal, HEALTH_PAUSE_MS);
+
+            if (r)
+                return tool_refused(r);
+        }
+    }
+}
+
+static enum exit_code wait_for_change(struct tool *tool)
+{
+    json_auto_t *result = json_object();
+    struct shoal_reply reply;
+    enum exit_code code = tool_call(tool, &(struct shoal_request){.method = SHOAL_PING}, &reply);
+
+    if (code != TOOL_OK)
+        return code;
+    code = tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result);
+    shoal_reply_fini(&reply);
+    return code;
+}
+
+enum exit_code tool_status(struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
+
+    if (arguments->watch)
+        return watch_status(tool);
+    return arguments->wait || arguments->seconds ? wait_for_change(tool) : show_status(tool);
 }
 
 json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_serving)

@@ -82,6 +82,21 @@ enum exit_code tool_call(struct tool *tool, struct shoal_request *request,
     return TOOL_ERROR;
 }
 
+int tool_stay_with(struct tool *tool, const char *node)
+{
+    const struct shoal_config config = {
+        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
+    struct shoal *shoal;
+    int r = shoal_open(&config, &shoal);
+
+    if (r)
+        return r;
+    r = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal));
+    shoal_close(tool->shoal);
+    tool->shoal = shoal;
+    return r;
+}
+
 static enum exit_code run(struct tool *tool)
 {
     switch (tool->arguments.command) {
@@ -107,6 +122,14 @@ static enum exit_code run(struct tool *tool)
         return tool_key(tool);
     case COMMAND_REPAIR:
         return tool_repair(tool);
+    case COMMAND_ADD:
+    case COMMAND_REMOVE:
+    case COMMAND_REPLACE:
+    case COMMAND_WEIGHT:
+    case COMMAND_ZONE:
+    case COMMAND_CANCEL:
+    case COMMAND_HOLD:
+        return tool_change(tool);
     case COMMAND_NONE:
         break;
     }

@@ -151,7 +151,7 @@ static enum exit_code look(struct run *run)
     return TOOL_ERROR;
 }
 
-static void print_waiting(FILE *file, json_t *waiting)
+void tool_print_waiting(FILE *file, json_t *waiting)
 {
     const char *name;
     const json_t *why;
@@ -169,7 +169,7 @@ static void show_progress(struct run *run)
     if (now_us >= run->progress.begun_us + PATIENCE_US && !json_equal(run->waiting, run->told)) {
         if (run->progress.terminal)
             terminal_erase_line();
-        print_waiting(stderr, run->waiting);
+        tool_print_waiting(stderr, run->waiting);
         json_decref(run->told);
         run->told = json_copy(run->waiting);
     }
@@ -245,25 +245,9 @@ static enum exit_code follow(struct run *run)
             print_report(run);
         else
             puts("the nodes compare all replicas now; shoal status shows the result");
-        print_waiting(stdout, run->waiting);
+        tool_print_waiting(stdout, run->waiting);
     }
     return run->done || !waits ? TOOL_OK : TOOL_ERROR;
-}
-
-/* Only the node that took the demand knows which members have got it. */
-static int stay_with(struct tool *tool, const char *node)
-{
-    const struct shoal_config config = {
-        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
-    struct shoal *shoal;
-    int r = shoal_open(&config, &shoal);
-
-    if (r)
-        return r;
-    r = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal));
-    shoal_close(tool->shoal);
-    tool->shoal = shoal;
-    return r;
 }
 
 enum exit_code tool_repair(struct tool *tool)
@@ -276,7 +260,7 @@ enum exit_code tool_repair(struct tool *tool)
 
     if (tool_call(tool, &request, &reply) != TOOL_OK)
         return TOOL_ERROR;
-    r = stay_with(tool, reply.node);
+    r = tool_stay_with(tool, reply.node); /* only it knows which members have got the demand */
     shoal_reply_fini(&reply);
     if (r)
         return tool_refused(r);

@@ -19,3 +19,4 @@ MUST_CHECK bool terminal_end(void);
 bool terminal_is(FILE *file);    /* `file` is stdout or stderr */
 unsigned terminal_columns(void); /* of standard error; 80 if it is no terminal */
 void terminal_erase_line(void);  /* of standard error, which must be a terminal */
+void terminal_new_page(void);    /* standard output: clears a terminal; else an empty line */

@@ -7,6 +7,8 @@
 #include "proto/client/tool/arguments.h"
 #include "proto/client/tool/json.h"
 
+#include <stdio.h>
+
 struct tool {
     struct arguments arguments;
     struct shoal *shoal;
@@ -24,8 +26,17 @@ enum exit_code tool_load(struct tool *tool);
 enum exit_code tool_bench(struct tool *tool);
 enum exit_code tool_key(struct tool *tool);
 enum exit_code tool_repair(struct tool *tool);
+enum exit_code tool_change(struct tool *tool);
 
-void tool_print_replicas(const json_t *members); /* of a status */
+enum change_goal { CHANGE_COMPLETE, CHANGE_HELD, CHANGE_RELEASED };
+/* `plan` is the answer of `node`, or an empty map. The result is added to it, and printed. */
+enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum change_goal goal,
+                                    json_t *plan);
+/* From now on the handle asks only this node. Returns an outcome of libshoal. */
+int tool_stay_with(struct tool *tool, const char *node);
+
+void tool_print_waiting(FILE *file, json_t *waiting); /* a map from names to reasons */
+void tool_print_replicas(const json_t *members);      /* of a status */
 enum { DURATION_SIZE = 48 };
 const char *tool_duration(json_int_t ms, char text[static DURATION_SIZE]); /* "3 min 5 s" */
 

@@ -94,6 +94,7 @@ export class Cluster {
 
   /** For a while, requests prefer other nodes. @param {string} address @param {Use[]} uses */
   shun(address, uses) {
+    this.#layoutDoubted = true; // the node may have been removed
     const node = this.#nodes.get(address);
     if (node) for (const use of uses) node.shunnedUntil[use] = performance.now() + SHUN_MS;
   }

@@ -83,6 +83,7 @@ class Cluster:
 
     def shun(self, address: str, reads_too: bool) -> None:
         """For a while, requests prefer other nodes."""
+        self._layout_doubted = True  # the node may have been removed
         if node := self._nodes.get(address):
             node.shunned_until[True] = monotonic() + _SHUN_S
             if reads_too:

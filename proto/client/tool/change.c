@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * add, remove, replace, weight, zone, cancel and hold. The node checks names and plans. */
+#include "proto/client/tool/change_view.h"
+#include "proto/client/tool/lines.h"
+#include "proto/client/tool/tool.h"
+#include "proto/pack.h"
+
+#include <stdlib.h>
+
+enum { WEIGHT_MAX = 1000, HOLD_S_MAX = 7 * 86400 };
+
+static bool complain(const char *expected, const char *word)
+{
+    (void)fprintf(stderr, "shoal: expected %s, not '%s'\n", expected, word);
+    return false;
+}
+
+/* Returns the text behind the number; NULL: there is no number up to `max`. */
+static const char *read_number(const char *text, uint64_t max, uint64_t *ret_number)
+{
+    char *end;
+
+    *ret_number = strtoull(text, &end, 10);
+    return *text >= '0' && *text <= '9' && *ret_number <= max ? end : NULL;
+}
+
+static bool read_duration(const char *text, uint64_t *ret_ms)
+{
+    static const struct {
+        const char *name;
+        uint64_t seconds;
+    } units[] = {{"", 1}, {"s", 1}, {"m", 60}, {"min", 60}, {"h", 3600}, {"d", 86400}};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(units); i++) {
+        const char *unit = read_number(text, HOLD_S_MAX / units[i].seconds, ret_ms);
+
+        if (unit && strcmp(unit, units[i].name) == 0) {
+            *ret_ms *= units[i].seconds * 1000;
+            return true;
+        }
+    }
+    return complain("a time of up to seven days, such as 90s, 30m, 2h or 1d", text);
+}
+
+static bool pack_setting(struct buffer *buffer, const char *word, bool is_weight)
+{
+    const char *equals = strrchr(word, '=');
+    const char *form = is_weight ? "NAME=WEIGHT with a whole number from 0 to 1000" : "NAME=ZONE";
+    const char *rest;
+    uint64_t weight;
+
+    if (!equals || equals == word || !equals[1])
+        return complain(form, word);
+    pack_str_bytes(buffer, line_trim(bytes_of(word, (size_t)(equals - word))));
+    if (!is_weight) {
+        pack_str_bytes(buffer, line_trim(bytes_of_string(equals + 1)));
+        return true;
+    }
+    rest = read_number(equals + 1, WEIGHT_MAX, &weight);
+    pack_uint(buffer, weight);
+    return (rest && line_trim(bytes_of_string(rest)).size == 0) || complain(form, word);
+}
+
+static bool pack_names(const struct arguments *arguments, struct buffer *buffer)
+{
+    const bool settings =
+        arguments->command == COMMAND_WEIGHT || arguments->command == COMMAND_ZONE;
+
+    (settings ? pack_map : pack_array)(buffer, arguments->positional_count);
+    for (unsigned i = 0; i < arguments->positional_count; i++) {
+        const char *word = arguments->positional[i];
+
+        if (!settings)
+            pack_str_bytes(buffer, line_trim(bytes_of_string(word)));
+        else if (!pack_setting(buffer, word, arguments->command == COMMAND_WEIGHT))
+            return false;
+    }
+    return true;
+}
+
+static const char *result_of(const struct arguments *arguments, const json_t *plan)
+{
+    if (arguments->plan)
+        return "this is only the plan: nothing was changed";
+    if (json_get_number(plan, "changes") == 0)
+        return "this was asked for already";
+    return "the change has begun; shoal status --watch shows it";
+}
+
+static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
+                           enum change_goal goal)
+{
+    const struct arguments *arguments = &tool->arguments;
+    const bool waits = goal != CHANGE_COMPLETE || arguments->wait || arguments->seconds;
+    json_auto_t *plan = json_of_reply(reply);
+
+    if (!arguments->json && goal == CHANGE_COMPLETE)
+        change_print_plan(plan);
+    if (waits && !arguments->plan)
+        return tool_wait_for_change(tool, reply->node, goal, plan);
+    if (arguments->json)
+        json_print(json_incref(plan));
+    else
+        puts(result_of(arguments, plan));
+    return TOOL_OK;
+}
+
+enum exit_code tool_change(struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
+    struct shoal_request request = {.method = SHOAL_ADD + (arguments->command - COMMAND_ADD)};
+    CLEANUP(buffer_fini) struct buffer parameter = {0};
+    enum change_goal goal = CHANGE_COMPLETE;
+    struct shoal_reply reply;
+    enum exit_code code;
+    uint64_t hold_ms;
+
+    static_assert(SHOAL_HOLD - SHOAL_ADD == COMMAND_HOLD - COMMAND_ADD, "the same order");
+    if (request.method == SHOAL_HOLD) {
+        if (!read_duration(arguments->positional[0], &hold_ms))
+            return TOOL_ERROR;
+        pack_uint(&parameter, hold_ms);
+        goal = hold_ms ? CHANGE_HELD : CHANGE_RELEASED;
+    } else if (!pack_names(arguments, &parameter)) {
+        return TOOL_ERROR;
+    }
+    request.value = shoal_view(parameter.data, parameter.size);
+    if (tool_call(tool, &request, &reply) != TOOL_OK)
+        return TOOL_ERROR;
+    code = show(tool, &reply, goal);
+    shoal_reply_fini(&reply);
+    return code;
+}

@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * --wait: follows a change of members in the status of the node that took it. If that node leaves
+ * or fails, the tool goes on with the other members. */
+#include "proto/client/tool/change_view.h"
+#include "proto/client/tool/progress.h"
+#include "proto/client/tool/terminal.h"
+#include "proto/client/tool/tool.h"
+
+enum { POLL_MS = 200, SILENCE_S = 60 };
+
+struct wait {
+    struct tool *tool;
+    enum change_goal goal;
+    json_int_t first_epoch; /* an earlier one does not have the change yet */
+    json_t *status;         /* the last one of a member */
+    json_t *obstacles;      /* as last printed */
+    unsigned turn;
+    uint64_t begun_us, heard_us;
+    struct progress progress;
+    bool done;
+};
+
+/* Of the members that are refilling a store, as a replacement does. */
+static json_int_t sum_recovering(const json_t *status, const char *key)
+{
+    const json_t *member;
+    json_int_t sum = 0;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "members"), i, member)
+    {
+        const json_t *report = json_object_get(member, "repair");
+
+        if (json_get_number(report, "recovering") &&
+            json_get_number(report, "oldest_comparison_ms"))
+            sum += json_get_number(report, key);
+    }
+    return sum;
+}
+
+static bool all_have_entered(const json_t *epoch)
+{
+    const json_t *waiting;
+    size_t i;
+
+    json_array_foreach(json_object_get(epoch, "waits_for"), i, waiting)
+    {
+        const char *reason = json_get_string(waiting, "reason");
+
+        if (strcmp(reason, "copy") != 0 && strcmp(reason, "hand_over") != 0)
+            return false;
+    }
+    return true;
+}
+
+static bool is_done(const struct wait *wait, const json_t *epoch)
+{
+    if (json_get_number(epoch, "number") < wait->first_epoch || json_get_number(epoch, "wanted"))
+        return false;
+    if (wait->goal != CHANGE_COMPLETE)
+        return all_have_entered(epoch);
+    return !json_get_bool(epoch, "changing") && json_get_bool(epoch, "reported") &&
+           json_get_number(epoch, "handover_keys") == 0 &&
+           sum_recovering(wait->status, "recovering") == 0;
+}
+
+static void draw(struct progress *progress, const char *what, json_int_t left, json_int_t total)
+{
+    uint64_t done;
+
+    if (strcmp(progress->what, what) != 0)
+        progress_begin(progress, what, 0, shoal_now_us());
+    progress->total = total ? (uint64_t)total : MAX(progress->total, (uint64_t)left);
+    done = progress->total - MIN(progress->total, (uint64_t)left);
+    progress_show(progress, done, done, shoal_now_us());
+}
+
+static void show_progress(struct wait *wait, const json_t *epoch)
+{
+    const json_int_t copies = json_get_number(epoch, "copies");
+    const json_int_t recovering = sum_recovering(wait->status, "recovering");
+    json_t *obstacles = change_obstacles(wait->status);
+
+    if (!json_equal(obstacles, wait->obstacles)) {
+        if (wait->progress.terminal)
+            terminal_erase_line();
+        tool_print_waiting(stderr, obstacles);
+    }
+    json_decref(wait->obstacles);
+    wait->obstacles = obstacles;
+    if (copies > 0)
+        draw(&wait->progress, "copying", copies - json_get_number(epoch, "copied"), copies);
+    else if (recovering > 0)
+        draw(&wait->progress, "refilling", recovering, sum_recovering(wait->status, "partitions"));
+    else if (json_get_number(epoch, "handover_keys") > 0)
+        draw(&wait->progress, "handing over", json_get_number(epoch, "handover_keys"), 0);
+}
+
+/* Named nodes come first: the members' own addresses may be unreachable from here. */
+static void try_next_node(struct wait *wait, const json_t *status)
+{
+    const struct arguments *arguments = &wait->tool->arguments;
+    const json_t *members = json_object_get(status, "members");
+    const size_t at = wait->turn++ % (arguments->node_count + json_array_size(members));
+    const char *node =
+        at < arguments->node_count
+            ? arguments->nodes[at]
+            : json_get_string(json_array_get(members, at - arguments->node_count), "address");
+
+    (void)tool_stay_with(wait->tool, node); /* without an address the next one follows */
+}
+
+static void look(struct wait *wait)
+{
+    const struct shoal_request request = {.method = SHOAL_STATUS};
+    json_auto_t *status = NULL;
+    struct shoal_reply reply;
+    const json_t *epoch;
+
+    if (shoal_call(wait->tool->shoal, &request, &reply) == 0) {
+        status = json_of_reply(&reply);
+        shoal_reply_fini(&reply);
+    }
+    epoch = json_object_get(status, "epoch");
+    if (!json_is_object(epoch)) {
+        try_next_node(wait, wait->status ? wait->status : status);
+        return;
+    }
+    json_decref(wait->status);
+    wait->status = json_incref(status);
+    wait->heard_us = shoal_now_us();
+    wait->done = is_done(wait, epoch);
+    show_progress(wait, epoch);
+}
+
+static void follow(struct wait *wait)
+{
+    const uint64_t limit_us = wait->tool->arguments.seconds * 1000000;
+
+    for (look(wait); !wait->done; look(wait)) {
+        const uint64_t now_us = shoal_now_us();
+
+        if (now_us >= wait->heard_us + SILENCE_S * UINT64_C(1000000)) {
+            (void)fprintf(stderr, "shoal: no member has answered for %d s\n", SILENCE_S);
+            break;
+        }
+        if ((limit_us && now_us >= wait->begun_us + limit_us) ||
+            shoal_step(wait->tool->shoal, POLL_MS)) /* nothing is under way: only waits */
+            break;
+    }
+    if (wait->progress.terminal)
+        terminal_erase_line();
+}
+
+static void print_result(const struct wait *wait)
+{
+    const json_t *epoch = json_object_get(wait->status, "epoch");
+    const double seconds = (double)(shoal_now_us() - wait->begun_us) / 1e6;
+    char time[DURATION_SIZE];
+
+    if (!wait->done)
+        printf("not complete after %.1f s; the nodes go on, and shoal status shows it\n", seconds);
+    else if (wait->goal == CHANGE_COMPLETE)
+        printf("the change is complete after %.1f s\n", seconds);
+    else if (wait->goal == CHANGE_HELD)
+        printf("epoch %lld is held for %s; shoal hold 0 ends the hold\n",
+               (long long)json_get_number(epoch, "number"),
+               tool_duration(json_get_number(epoch, "held_ms"), time));
+    else
+        puts("the epoch is not held");
+}
+
+enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum change_goal goal,
+                                    json_t *plan)
+{
+    struct wait wait = {.tool = tool, .goal = goal, .obstacles = json_object()};
+
+    wait.first_epoch = json_get_number(plan, "epoch") + (json_get_number(plan, "changes") > 0);
+    wait.begun_us = wait.heard_us = shoal_now_us();
+    progress_begin(&wait.progress, "", 0, wait.begun_us);
+    (void)fflush(stdout);
+    (void)tool_stay_with(tool, node);
+    follow(&wait);
+    if (wait.done && goal == CHANGE_HELD &&
+        json_get_number(json_object_get(wait.status, "epoch"), "held_ms") == 0) {
+        (void)fputs("shoal: the hold ended before all members had agreed to it\n", stderr);
+        wait.done = false;
+    } else if (!tool->arguments.json) {
+        print_result(&wait);
+    }
+    (void)json_object_set_new(plan, "done", json_boolean(wait.done));
+    (void)json_object_set_new(plan, "waiting_for", wait.obstacles);
+    if (tool->arguments.json)
+        json_print(json_incref(plan));
+    json_decref(wait.status);
+    return wait.done ? TOOL_OK : TOOL_ERROR;
+}
