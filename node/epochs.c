@@ -14,6 +14,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
     cluster_enter(&node->cluster, epoch);
     node->epochs.ended = node->epochs.copied = (struct sync_wait){0};
     if (changed) {
+        node->requests.leaving = false;
         (void)snprintf(node->env.cluster_id, sizeof(node->env.cluster_id), "%016" PRIx64,
                        epoch->cluster);
         peers_follow_layout(&node->peers);
@@ -46,6 +47,21 @@ static bool holds_durably(const struct replica *replica, struct sync_wait *wait,
     return condition && replica->synced >= wait->write;
 }
 
+/* The members refuse a node that has left before that node learns of it. So it first sends new
+ * requests elsewhere, and completes those under way. */
+static bool has_drained(struct node *node)
+{
+    const struct epoch *epoch = node->cluster.epoch;
+    const int self = node->cluster.self_member;
+
+    assert(self >= 0);
+    if (!node->background.handover.done || store_hints_count(node->replica.store, 0) > 0)
+        return false;
+    node->requests.leaving = epoch->stage == EPOCH_STABLE && epoch->goals[self].leaving &&
+                             epoch->from->members[self].weight == 0;
+    return !node->requests.leaving || node->requests.count == 0;
+}
+
 static uint32_t progress_flags(struct node *node)
 {
     const struct replica *replica = &node->replica;
@@ -57,7 +73,7 @@ static uint32_t progress_flags(struct node *node)
 
     if (holds_durably(replica, &node->epochs.copied, copied))
         flags |= NOTE_COPIED;
-    if (node->background.handover.done && store_hints_count(replica->store, 0) == 0)
+    if (has_drained(node))
         flags |= NOTE_HANDED_OVER;
     if (purge.hurry)
         flags |= NOTE_PURGE_MANY;

@@ -40,6 +40,10 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
         *ret_why = requests->cluster->forming;
         return requests->cluster->has_twin ? RPC_REFUSED : RPC_NOT_READY;
     }
+    if (requests->leaving) {
+        *ret_why = "this node has handed over its data and is leaving the cluster; use another";
+        return RPC_NOT_READY;
+    }
     if (!requests->cluster->layout || requests->env->phase != NODE_SERVING) {
         *ret_why = requests->env->phase == NODE_OPENING
                        ? "this node is still reading its store"
@@ -192,7 +196,7 @@ void requests_begin(struct requests *requests, struct client *client,
                     const struct rpc_request *decoded, const struct event *event)
 {
     uint64_t charge = event->bytes.size + REQUEST_OVERHEAD_BYTES;
-    struct peer *hop = hop_target(requests, decoded);
+    struct peer *hop = requests->leaving ? NULL : hop_target(requests, decoded);
     const char *why = NULL;
     enum rpc_error error;
     struct request *request;

@@ -27,6 +27,7 @@ struct requests {
     struct request *first_synced, *last_synced;   /* ... or synced */
     struct timers timers;
     struct overload overload;
+    bool leaving;            /* the node is about to leave the cluster, and admits no more */
     uint64_t expected_bytes; /* what those that have begun may take besides, until their answers */
     uint64_t hedge_credit;   /* in thousandths of a request */
     uint64_t heal_ms;        /* the next requests_heal not before */

@@ -75,7 +75,7 @@ def plain_load(nodes, keys, pace_s=0.02, quorum=2):
         yield stack.enter_context(repeating(*map(step, range(len(nodes))), pace_s=pace_s))
 
 
-def check_members(nodes, keys):
+def check_members(nodes, keys, other_keys=0):
     """The nodes are the members. Each owner has the right values at the first read, so read repair
     cannot help, and no node has more than it owns."""
     command(nodes[0], 'status --wait')
@@ -84,18 +84,17 @@ def check_members(nodes, keys):
         assert sorted(each['name'] for each in node.call('layout')['members']) == sorted(
             each.name for each in nodes)
     assert len({node.call('layout')['digest'] for node in nodes}) == 1
-    owned = {node.name: [] for node in nodes}
+    copies, live = min(3, len(nodes)), other_keys
     gets = [('get', BUCKET, key.name, {**EVERY_OWNER, 'timeout_ms': 20000}) for key in keys]
     for key, answer in zip(keys, in_batches(nodes[0], gets)):
         assert not isinstance(answer, Refused), f'{key.name}: {answer}'
         values = key.check(answer)
         owners = {each['node']: each['verdict'] for each in answer['explain'] if each['role'] == 'owner'}
-        assert len(owners) == min(3, len(nodes)), owners
-        for name, verdict in owners.items():
+        assert len(owners) == copies, owners
+        for verdict in owners.values():
             assert verdict == 'answered' or (verdict == 'absent' and not values), (key.name, owners)
-            owned[name].append(bool(values))
-    wait_until('each node has just its own keys', lambda: all(
-        sum(owned[node.name]) <= node.status()['keys'] <= len(owned[node.name]) for node in nodes))
+        live += bool(values)
+    wait_until('only owners have copies', lambda: sum(node.status()['keys'] for node in nodes) == copies * live)
 
 
 def grow_and_shrink(cluster, nodes):

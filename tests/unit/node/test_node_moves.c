@@ -262,6 +262,30 @@ static void test_a_node_that_is_being_removed_counts_for_nothing(void **state)
     assert_string_not_equal(put(f, A), "");
 }
 
+static void test_a_leaving_node_completes_its_requests_and_refuses_new_ones(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    struct fixture *f = formed(state);
+    uint32_t request;
+
+    assert_string_equal(put(f, A), "");
+    pack_array(&names, 1);
+    pack_str(&names, node_of(f, OLD)->env.config.name);
+    (void)node_rig_command(&f->rig, A, RPC_REMOVE, buffer_bytes(&names), NULL);
+    RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
+    for (unsigned i = A; i <= NEW; i++)
+        f->rig.machines[i].reads_stall = true;
+    request = node_rig_get(&f->rig, OLD, key, NULL);
+    RUN_UNTIL(f, node_of(f, OLD)->requests.leaving)
+    assert_string_equal(put(f, OLD), "not_ready");
+    node_rig_run(&f->rig, 200);
+    for (unsigned i = A; i <= NEW; i++)
+        f->rig.machines[i].reads_stall = false;
+    node_rig_release(&f->rig);
+    assert_int_equal(node_rig_values(&f->rig, request), 1);
+    RUN_UNTIL(f, node_of(f, OLD)->cluster.is_out)
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -274,6 +298,7 @@ int main(void)
         TEST(test_a_request_of_an_old_epoch_is_refused),
         TEST(test_a_request_waits_for_its_epoch_only_if_owners_change),
         TEST(test_a_node_that_is_being_removed_counts_for_nothing),
+        TEST(test_a_leaving_node_completes_its_requests_and_refuses_new_ones),
     };
 
     if (hash_start() < 0)
