@@ -309,6 +309,7 @@ static void step(struct background *background, struct repair_event event)
         event.now_ms = background->env->now_ms;
         repair_step(background->replica->repair, &event, &effects);
         background->env->counters.repair_tree_bytes += event.bytes.size - effects.records.size;
+        background->env->counters.repair_record_bytes += effects.records.size;
         event = (struct repair_event){0};
         if (effects.records.size > 0 && !begin_merge(background, effects.records))
             event.kind = REPAIR_MERGED;

@@ -159,8 +159,12 @@ static void send_run(void *owner, struct replica_op *op, int outcome,
                                   .key = found->key.key,
                                   .object = found->object,
                                   .timeout_ms = CALL_TIMEOUT_MS};
+        const unsigned waiting = batch->waiting;
 
         call_owners(background, CALL_HANDOVER, &message);
+        background->env->counters.repair_record_bytes +=
+            (batch->waiting - waiting) *
+            (message.bucket.size + message.key.size + message.object.size);
         background->env->counters.handover_records++;
     } else if (outcome != STORE_E_UNREADABLE) {
         batch->offer.lacking[op - batch->reads] = true;

@@ -31,7 +31,8 @@ struct counters {
     uint64_t fallback_reads, fallback_writes; /* fallbacks asked, by this coordinator */
     uint64_t hints_stored, hints_refused, hints_redirected;
     uint64_t purged, stripped; /* keys */
-    uint64_t repair_records, repair_failures, repair_tree_bytes, handover_records;
+    uint64_t repair_records, repair_failures, repair_tree_bytes, repair_record_bytes,
+        handover_records;
     uint64_t slow;
     uint64_t garbage; /* clients cut off because they spoke another protocol */
     uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT]; /* of clients, answered with this code */

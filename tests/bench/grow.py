@@ -1,0 +1,179 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""What a change of members costs: run by `tests/bench/run grow`.
+
+Prints the table for FIGURES.md. Exits with 1 if a figure misses its required bound."""
+import argparse
+import collections
+import contextlib
+import json
+import os
+import pathlib
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+from repair import PATIENCE_S, RECORDS, TREE_BYTES, insert, start, total, wait_copies
+
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
+from changes import (check_members, command, filled, grow_and_shrink, newcomers,  # noqa: E402
+                     plain_load, repeating)
+from cluster import SHOAL, Cluster, environment, free_port, wait_until  # noqa: E402
+
+LINK_BYTES = 'shoal_peer_bytes_total{direction="sent"}'
+RECORD_BYTES = 'shoal_repair_record_bytes_total'
+Figure = collections.namedtuple('Figure', 'what value unit required target note', defaults=[None, None, ''])
+
+
+class Load:
+    """One `shoal bench` that knows one node. It keeps its connections from run to run."""
+
+    def __init__(self, node, flags):
+        self.flags, self.requests, self.errors = flags, 0, collections.Counter()
+        self.process = subprocess.Popen([SHOAL, 'bench', '--runs', '--node', node.address], text=True,
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment())
+
+    def run(self, limit='--requests 1000'):
+        print('--json --r 2 --w 2', self.flags, limit, file=self.process.stdin, flush=True)
+        result = json.loads(self.process.stdout.readline())
+        self.requests += result['all']['requests']
+        self.errors += collections.Counter(result['all']['errors'], not_found=result['not_found'])
+        return result['all']
+
+    def running(self):
+        return repeating(self.run, pace_s=0)
+
+    def close(self):
+        self.process.communicate()
+
+
+def with_fourth(cluster, keys, **settings):
+    """Three members with the keys, and a node that waits to be added."""
+    nodes, port = start(cluster, 'abc'), free_port()
+    insert(nodes, keys, '--w all')
+    new, = newcomers(cluster, nodes[0], 'd', listen_admin=f'127.0.0.1:{port}', segment_bytes=None, **settings)
+    new.admin_port = port
+    return [*nodes, new]
+
+
+def row_shrink(cluster, arguments):
+    nodes, count = start(cluster, 'abc'), arguments.busy_keys // 4
+    insert(nodes, count, '--w all')
+    keys = filled(nodes[0], 2000)
+    with contextlib.closing(Load(nodes[0], f'--keys {count} --depth 8')) as load:
+        with load.running(), plain_load(nodes[:2], keys, pace_s=0.002) as checked:
+            members = grow_and_shrink(cluster, nodes)
+    check_members(members, keys, other_keys=count)
+    yield Figure('3 to 6 to 4 nodes under load, one killed: failed requests', load.errors.total(), '', 0,
+                 note=f'of {load.requests + 2 * sum(checked):,}; {dict(load.errors) or "nothing lost or revived"}')
+
+
+def row_fourth(cluster, arguments):
+    nodes = first, *_, new = with_fourth(cluster, arguments.keys)
+    sent, begun = total(nodes, LINK_BYTES), time.monotonic()
+    plan = command(first, 'add d --json')
+    wait_until('reads ask the new owners', lambda: not first.status()['epoch']['changing'], PATIENCE_S)
+    copied = time.monotonic()
+    command(first, 'status --wait', seconds=PATIENCE_S)
+    ended, sent = time.monotonic(), total(nodes, LINK_BYTES) - sent
+    wait_copies(nodes, arguments.keys)
+    share = new.status()
+    yield Figure(f'a fourth node receives its share of {arguments.keys:,} keys', copied - begun, ' s', 60, 20,
+                 f'planned: {plan["seconds"]} s; old copies erased after {ended - begun:.0f} s')
+    yield Figure('all bytes on links over the minimum, idle', sent / share['bytes'], '', 1.2, 1.1,
+                 f'{sent / share["keys"]:.0f} B a record')
+
+
+def row_writes(cluster, arguments):
+    """The load replaces a tenth of the keys all the time, so the change must move the others."""
+    count = arguments.busy_keys
+    nodes = first, *_, new = with_fourth(cluster, count)
+    with contextlib.closing(Load(first, f'--keys {count // 10} --gets 0 --depth 64')) as load, load.running():
+        wait_until('the load has begun', lambda: load.requests > count // 2)
+        moved = total(nodes, TREE_BYTES) + total(nodes, RECORD_BYTES)
+        begun, before = time.monotonic(), load.requests
+        command(first, 'add d --wait', seconds=PATIENCE_S)
+        seconds, requests = time.monotonic() - begun, load.requests - before
+        moved = total(nodes, TREE_BYTES) + total(nodes, RECORD_BYTES) - moved
+    assert not load.errors, load.errors
+    wait_copies(nodes, count)
+    yield Figure(f'a fourth node joins {count:,} keys under full write load', seconds, ' s',
+                 note=f'{requests / seconds:,.0f} puts/s')
+    yield Figure('bytes of repair and handover over the minimum, meanwhile', moved / new.status()['bytes'],
+                 '', 1.2, 1.1)
+
+
+def row_latency(cluster, arguments):
+    """In every second window the fourth member copies. The load never pauses, as an idle cluster
+    would complete the change at once."""
+    first, *_, new = with_fourth(cluster, 20000 + 10000 * arguments.window, weight=0)
+    command(first, 'add d --wait')
+    ratios, calm, window = [], [], f'--seconds {arguments.window}'
+    with contextlib.closing(Load(first, '--keys 10000 --depth 8')) as load:
+        load.run(window)
+        for _ in range(arguments.pairs):
+            calm.append(load.run(window)['p99_us'])
+            with load.running():
+                before = total([new], RECORDS)
+                command(first, 'weight d=100')
+                wait_until('records move', lambda before=before: total([new], RECORDS) > before)
+            ratios.append(load.run(window)['p99_us'] / calm[-1])
+            with load.running():
+                command(first, 'cancel')  # refused if the copying ended before the window did
+            command(first, 'status --wait')
+    assert not load.errors, load.errors
+    yield Figure('p99 of requests while data moves, over p99 without', statistics.median(ratios), '', 1.25, 1.1,
+                 f'{min(ratios):.2f} to {max(ratios):.2f} of {statistics.median(calm):,.0f} us')
+
+
+def row_agree(_cluster, arguments):
+    done = subprocess.run([os.environ['BENCH_AGREE'], str(arguments.nodes)], capture_output=True, text=True)
+    rows = re.findall(r'(\d+ %) of datagrams lost: (\d+) ms', done.stdout)
+    assert rows, done
+    yield Figure(f'{arguments.nodes} simulated nodes agree on a change', max(int(ms) for _, ms in rows) / 1000,
+                 ' s', 5, 1, 'by datagrams lost: ' + ', '.join(f'{lost} {ms} ms' for lost, ms in rows))
+
+
+ROWS = {row.__name__.removeprefix('row_'): row for row in (
+    row_shrink, row_fourth, row_writes, row_latency, row_agree)}
+
+
+def show(row, figure):
+    """Returns whether the figure meets its required bound."""
+    met = figure.required is None or figure.value <= figure.required
+    value, required, target = ('' if number is None else f'{number:.3g}{figure.unit}'
+                               for number in (figure.value, figure.required, figure.target))
+    print(f'| `{row}` | {figure.what} | {value}{"" if met else " MISSED"} | {required} | {target} | {figure.note} |',
+          flush=True)
+    return met
+
+
+def main():
+    parser = argparse.ArgumentParser(prog='tests/bench/run grow', description=__doc__)
+    parser.add_argument('rows', nargs='*', metavar='ROW', help=f'of {", ".join(ROWS)} (all)')
+    parser.add_argument('--keys', type=int, default=5000000, help='fourth (%(default)s)')
+    parser.add_argument('--busy-keys', type=int, default=20000, help='writes; shrink has a quarter (%(default)s)')
+    parser.add_argument('--pairs', type=int, default=10, help='latency: pairs of windows (%(default)s)')
+    parser.add_argument('--window', type=int, default=2, help='latency: seconds of a window (%(default)s)')
+    parser.add_argument('--nodes', type=int, default=256, help='agree (%(default)s)')
+    arguments = parser.parse_args()
+    for name in set(arguments.rows) - set(ROWS):
+        parser.error(f'there is no row "{name}"; choose from {", ".join(ROWS)}')
+    print('| row | what | measured | required | target | |\n|---|---|---|---|---|---|')
+    met = []
+    for name in arguments.rows or ROWS:
+        with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
+            cluster = Cluster(directory)
+            try:
+                met += [show(name, figure) for figure in ROWS[name](cluster, arguments)]
+            finally:
+                faults = cluster.end()
+            assert not faults, faults
+    sys.exit(0 if all(met) else 1)
+
+
+if __name__ == '__main__':
+    main()
