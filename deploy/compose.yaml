@@ -24,6 +24,7 @@ x-settings: &settings
   SHOAL_CLUSTER_NAME: compose
   SHOAL_CLUSTER_KEY_FILE: /etc/shoal/cluster.key
   SHOAL_EXPECT: node1,node2,node3,node4,node5,node6
+  SHOAL_JOIN: "true"
   SHOAL_SEED: node1:7501,node2:7501,node3:7501
   SHOAL_LISTEN_NODE: 0.0.0.0:7501
   SHOAL_CLIENT_OPEN: "true"   # to the containers; the ports below are only published on localhost
@@ -164,6 +165,22 @@ services:
     ports: ["127.0.0.1:${SHOAL_PORT_6:-7406}:${SHOAL_PORT_6:-7406}"]
     volumes: ["key:/etc/shoal:ro", "data6:/var/lib/shoal"]
 
+  # A seventh node, which joins the running cluster: docker compose up -d node7
+  node7:
+    <<: *node
+    profiles: [grow]
+    environment:
+      <<: *settings
+      SHOAL_NAME: node7
+      SHOAL_ZONE: a
+      SHOAL_EXPECT: ""
+      SHOAL_ADVERTISE_NODE: node7:7501
+      SHOAL_LISTEN_CLIENT: 0.0.0.0:${SHOAL_PORT_7:-7407}
+      SHOAL_ADVERTISE_CLIENT: 127.0.0.1:${SHOAL_PORT_7:-7407}
+      SHOAL_NODES: 127.0.0.1:${SHOAL_PORT_7:-7407}
+    ports: ["127.0.0.1:${SHOAL_PORT_7:-7407}:${SHOAL_PORT_7:-7407}"]
+    volumes: ["key:/etc/shoal:ro", "data7:/var/lib/shoal"]
+
 volumes:
   key:
   data1:
@@ -172,3 +189,4 @@ volumes:
   data4:
   data5:
   data6:
+  data7:

@@ -25,6 +25,7 @@ cluster_tests = {
   'libshoal': 'the client library is fit for strangers',
   'limits': 'what passes a limit is refused',
   'kill': 'kill -9 loses nothing acknowledged',
+  'local_cluster': 'the local cluster grows and shrinks',
   'loops': 'loops share a node and answer as one',
   'node_client': 'the Node.js client keeps the rules',
   'members': 'copies, strays and differing members are noticed',
