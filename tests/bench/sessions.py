@@ -14,7 +14,7 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from cluster import Cluster, wait_until  # noqa: E402
+from cluster import Cluster, Refused, wait_until  # noqa: E402
 from repair import PATIENCE_S, figure, insert  # noqa: E402
 from speed import cpu_s  # noqa: E402
 
@@ -50,15 +50,17 @@ def sample(node):
             'waiting keys': status['purge']['waiting'], 'log bytes': status['log_bytes']}
 
 
-def watch(nodes, rate):
-    """Each second, reads a fifth of the sessions of the second before, and yields a sample."""
+def watch(nodes):
+    """Each second, writes 100 more sessions, reads those of the last three seconds, and yields a sample."""
+    written = []
     with nodes[1].connect() as client:
-        while True:
+        for second in itertools.count():
+            expiry, keys = time.monotonic() + TTL_S, [f'{second}-{number}' for number in range(100)]
+            puts = client.pipeline([('put', 'sessions', key, bytes(1000), {'ttl_ms': TTL_S * 1000}) for key in keys])
+            written = written[-200:] + [(key, expiry) for key, put in zip(keys, puts) if isinstance(put, dict)]
             time.sleep(1)
-            written = sum(each['puts'] - each['forwarded'] for each in (node.status()['counters'] for node in nodes))
-            answers = client.pipeline([('get', 'sessions', f'key{number:013}')
-                                       for number in range(max(0, written - 2 * rate), written - rate, 5)])
-            assert all(answer['values'] for answer in answers), 'a session is gone before it expired'
+            for (key, expiry), get in zip(written, client.pipeline([('get', 'sessions', key) for key, _ in written])):
+                assert isinstance(get, Refused) or get['values'] or time.monotonic() > expiry, f'{key} is gone early'
             yield sample(nodes[0])
 
 
@@ -68,7 +70,7 @@ def row_steady(cluster, arguments):
              f'--rate {arguments.rate} --value-size 1000 --ttl-ms {TTL_S * 1000}')
     with subprocess.Popen([os.environ['SHOAL'], 'bench', *flags.split()], stdout=subprocess.DEVNULL) as writer:
         try:
-            begun, samples = time.monotonic(), watch(nodes, arguments.rate)
+            begun, samples = time.monotonic(), watch(nodes)
             wait_until('sessions are purged', lambda: next(samples) and purged(nodes), PATIENCE_S)
             seconds = round(time.monotonic() - begun)
             yield figure('from a put to its purge', seconds, 's', 300, 90)

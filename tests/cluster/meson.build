@@ -31,6 +31,7 @@ cluster_tests = {
   'members': 'copies, strays and differing members are noticed',
   'pause': 'a node that hangs is routed around',
   'protocol': 'answers are as documented',
+  'purge': 'dead keys are purged',
   'python_client': 'the Python client keeps the rules',
   'released': 'data of released versions opens whole',
   'repair_view': 'operators see and demand repair',

@@ -62,6 +62,19 @@ static bool late_hint(struct sim_cluster *cluster)
            heal(cluster);
 }
 
+/* The put's copy for one owner hangs in the network until the key is purged. */
+static bool late_message(struct sim_cluster *cluster)
+{
+    const unsigned leader = cluster->first_owner[KEY], from = (leader + 1) % 3,
+                   to = (leader + 2) % 3;
+
+    cluster->network.stream_timeout_us = 60 * SECOND_US;
+    if (!rest(cluster, SECOND_US))
+        return false;
+    network_block(&cluster->network, from, to, true);
+    return put(cluster, from) && delete_key(cluster, leader) && is_purged(cluster) && heal(cluster);
+}
+
 static bool wiped_owner(struct sim_cluster *cluster)
 {
     if (!put_everywhere(cluster) || !delete_key(cluster, 0) || !rest(cluster, 4 * SECOND_US))
@@ -149,6 +162,7 @@ static bool old_context(struct sim_cluster *cluster)
 const struct scenario scenarios_purge[] = {
     {.name = "purge_split", .run = split, .nodes = 3},
     {.name = "purge_late_hint", .run = late_hint, .nodes = 4},
+    {.name = "purge_late_message", .run = late_message, .nodes = 3},
     {.name = "purge_wiped_owner", .run = wiped_owner, .nodes = 3},
     {.name = "purge_old_store", .run = old_store, .nodes = 3},
     {.name = "purge_old_directory", .run = old_directory, .nodes = 3},

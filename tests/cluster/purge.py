@@ -1,0 +1,86 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Deleted and expired keys go by themselves, and operators see what purging waits for."""
+import os
+import time
+
+import released
+from admin import metrics, started
+from cluster import mounted, refused, run, shoal, wait_until, wait_whole
+from disk import fill_up
+
+BUCKET = 'sessions'
+FAST = {'epoch_ms': 100, 'purge_delay': '200 ms'}
+
+
+def wait_purged(nodes, count):
+    wait_until(f'{count} keys are purged', lambda: all(
+        purge['purged'] >= count and purge['waiting'] == purge['waiting_strip'] == 0
+        for purge in (node.status()['purge'] for node in nodes)))
+
+
+def test_purging_waits_for_a_member_that_is_away_and_says_so(cluster):
+    nodes = a, _, c = started(cluster, **FAST)
+    for key in 'live', 'deleted', 'last':
+        a.call('put', BUCKET, key, b'v', {'w': 'all'})
+    c.stop()
+    a.call('delete', BUCKET, 'deleted')
+    a.call('delete', BUCKET, 'last', {'lww': True})
+    a.call('put', BUCKET, 'expired', b'v', {'ttl_ms': 1})
+    wait_until('keys wait', lambda: metrics(a)['shoal_purge_waiting_seconds'] >= 2 and a.status()['keys'] == 1)
+    assert metrics(a)['shoal_purge_waiting_keys'] == 3
+    assert [metrics(a)[f'shoal_peer_blocks_purge{{peer="{name}"}}'] for name in 'bc'] == [0, 1]
+    line, = (line for line in shoal('status', '--node', a.address).stdout.splitlines() if 'to be purged' in line)
+    assert '3 deleted or expired keys' in line and line.endswith('waits for c'), line
+    c.start()
+    wait_whole(nodes)
+    wait_purged(nodes, 2)
+    assert [node.status()['keys'] for node in nodes] == [1, 1, 1]
+
+
+def test_old_contexts_and_retries_outlive_a_purge(cluster):
+    nodes = cluster.start('abc', **FAST)
+    named = {'request_id': int(time.time() * 1000).to_bytes(6, 'big') + os.urandom(10), 'w': 'all'}
+    deleted = nodes[0].call('put', BUCKET, 'deleted', b'v', named)['context']
+    context = None
+    for node in nodes:
+        context = node.call('put', BUCKET, 'live', b'old', {'context': context, 'w': 'all'})['context']
+    nodes[0].call('delete', BUCKET, 'deleted', {'context': deleted, 'w': 'all'})
+    wait_purged(nodes, 1)
+    refused('unknown', 'too long ago', nodes[1].call, 'put', BUCKET, 'deleted', b'v', {**named, 'retry': True})
+    assert nodes[1].call('get', BUCKET, 'deleted', {'context': deleted})['values'] == []
+    assert len(nodes[1].call('get', BUCKET, 'live', {'context': context})['context']) < len(context)
+    assert nodes[0].call('put', BUCKET, 'live', b'new', {'context': context})['siblings'] == 1
+
+
+def test_an_expired_sibling_goes_and_the_other_stays(cluster):
+    node, = cluster.start('a', **FAST)
+    node.call('put', BUCKET, 'key', b'stays')
+    node.call('put', BUCKET, 'key', bytes(10000), {'ttl_ms': 1})
+    wait_until('the sibling is gone', lambda: node.status()['bytes'] < 1000)
+    assert node.call('get', BUCKET, 'key')['values'] == [b'stays']
+
+
+def test_tombstones_of_a_released_version_are_purged(cluster):
+    nodes = released.unpacked(cluster)
+    for node in nodes:
+        node.settings.update(FAST)
+    released.start(nodes)
+    wait_purged(nodes, 1)
+    released.check_values(nodes[2], {'r': 'all'})
+
+
+def test_expiry_alone_ends_a_full_disk(cluster):
+    with mounted(cluster.directory / 'small', '-t', 'tmpfs', '-o', 'size=24m', 'none') as place:
+        node = cluster.add('a', segment_bytes='1 MiB', data_dir=place / 'data').start()
+        wait_until('it serves', node.serves)
+        assert fill_up(node, {'ttl_ms': 1})[1].code == 'disk_full'
+        node.kill()
+        node.settings.update(FAST)
+        wait_until('it serves', node.start().serves)
+        wait_until('space returns', lambda: node.status()['log_bytes'] < 2 << 20 and not node.status()['disk_full'])
+        node.stop()
+
+
+if __name__ == '__main__':
+    run(globals())
