@@ -5,6 +5,7 @@
 #pragma once
 
 #include "node/background/background.h"
+#include "node/listing/listing.h"
 #include "node/node.h"
 #include "node/requests/requests.h"
 #include "ring/progress.h"
@@ -21,6 +22,7 @@ struct node {
     struct clients clients;
     struct replica replica;
     struct requests requests;
+    struct listing listing;
     struct background background;
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */

@@ -9,6 +9,7 @@ subdir('peers')
 subdir('clients')
 subdir('replica')
 subdir('requests')
+subdir('listing')
 subdir('background')
 subdir('control')
 subdir('status')
@@ -20,6 +21,6 @@ node_lib = static_library('node',
   'receive_client.c',
   'receive_control.c',
   'receive_peer.c',
-  dependencies: [status_dep, control_dep])
-node_dep = declare_dependency(link_with: node_lib, dependencies: [status_dep, control_dep])
+  dependencies: [status_dep, listing_dep, control_dep])
+node_dep = declare_dependency(link_with: node_lib, dependencies: [status_dep, listing_dep, control_dep])
 subdir('io')

@@ -40,6 +40,7 @@ int node_new(const struct node_config *config, struct node **ret_node,
     node->clients.env = &node->env;
     replica_init(&node->replica, &node->env, &node->cluster, &node->peers);
     requests_init(&node->requests, &node->replica, &node->clients);
+    listing_init(&node->listing, &node->replica, &node->clients);
     background_init(&node->background, &node->replica, node->loops);
     if (!load_files(node, ret_error)) {
         node_free(node);
@@ -56,6 +57,7 @@ void node_free(struct node *node)
     replica_fini(
         &node->replica); /* first: the modules above own some of the operations that it walks */
     requests_fini(&node->requests);
+    listing_fini(&node->listing);
     background_fini(&node->background);
     clients_fini(&node->clients);
     peers_fini(&node->peers);
@@ -136,7 +138,8 @@ void node_drain(struct node *node)
  * not read the log. */
 static void check_drained(struct node *node)
 {
-    bool idle = node->requests.count == 0 && replica_idle(&node->replica);
+    bool idle =
+        node->requests.count == 0 && node->listing.pages.count == 0 && replica_idle(&node->replica);
     bool late = node->env.now_ms >= node->stopping.until_ms;
 
     if (node->env.phase != NODE_STOPPING || node->stopping.drained || (!idle && !late))
@@ -169,6 +172,7 @@ static void tick(struct node *node)
     const uint64_t gap_ms = node->env.now_ms - node->peers.ticked_ms;
 
     requests_wake(&node->requests);
+    listing_wake(&node->listing);
     background_wake(&node->background);
     if (node->env.now_ms < peers_wake_ms(&node->peers))
         return;
@@ -306,6 +310,7 @@ uint64_t node_wake_ms(const struct node *node)
 {
     uint64_t wake_ms = MIN(timers_next_ms(&node->requests.timers), peers_wake_ms(&node->peers));
 
+    wake_ms = MIN(wake_ms, listing_wake_ms(&node->listing));
     return MIN(wake_ms, background_wake_ms(&node->background));
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decodes and authorises what clients send. Gets, puts and deletes go on to node/requests; the
- * other methods are answered here. */
+ * Decodes and authorises what clients send. Gets, puts and deletes go on to node/requests, lists
+ * and drops to node/listing; the other methods are answered here. */
 #include "node/machine.h"
 #include "node/status/status.h"
 #include "proto/key_ring.h"
@@ -149,6 +149,8 @@ static void pack_answer(struct node *node, const struct client *client,
     case RPC_GET:
     case RPC_PUT:
     case RPC_DELETE:
+    case RPC_LIST:
+    case RPC_DROP:
     case RPC_RELOAD:
     case RPC_ADD:
     case RPC_REMOVE:
@@ -209,6 +211,8 @@ void receive_client(struct node *node, const struct event *event)
         requests_begin(&node->requests, client, &decoded, event);
     else if (rpc_changes_members(decoded.method))
         ask_control(node, client, &decoded, event->bytes);
+    else if (decoded.method == RPC_LIST || decoded.method == RPC_DROP)
+        listing_begin(&node->listing, client, &decoded, event->waited_ms);
     else if (decoded.method == RPC_RELOAD)
         reload_request(node, client, &decoded);
     else

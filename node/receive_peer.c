@@ -11,6 +11,8 @@ static void serve(struct node *node, uint64_t link, const struct message *messag
         replica_serve(&node->replica, link, message);
     } else if (message->kind == MESSAGE_FORWARD) {
         requests_begin_forwarded(&node->requests, link, message);
+    } else if (message->kind == MESSAGE_LIST) {
+        listing_question(&node->listing, link, message);
     } else if (message->kind == MESSAGE_EXCHANGE) {
         anti_entropy_question(&node->background, link, message);
     } else if (message->kind == MESSAGE_PURGE) {
@@ -117,6 +119,11 @@ static void on_call_end(struct node *node, const struct arrival *arrival)
         break;
     case CALL_HANDOFF:
         hint_delivery_reply(&node->background, arrival->call.owner, reply);
+        break;
+    case CALL_PAGE:
+    case CALL_SCAN:
+    case CALL_DROP:
+        listing_reply(&node->listing, &arrival->call, reply);
         break;
     case CALL_PING:
         if (reply && arrival->link == arrival->peer->interactive.link)

@@ -28,8 +28,8 @@ enum {
 
 /* Each may do what those before it may. */
 enum auth_role {
-    AUTH_READ = 1, /* get, locate, layout, status, ping */
-    AUTH_WRITE,    /* put, delete */
+    AUTH_READ = 1, /* get, list, locate, layout, status, ping */
+    AUTH_WRITE,    /* put, delete, drop */
     AUTH_ADMIN,    /* reload */
 };
 

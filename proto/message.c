@@ -130,6 +130,8 @@ static const struct {
     [MESSAGE_EXCHANGED] = {F(ID), F(OUTCOME) | F(FLAGS) | F(TIMEOUT_MS) | F(PAYLOAD)},
     [MESSAGE_PURGE] = {F(ID) | F(LAYOUT) | F(PAYLOAD), F(EPOCH)},
     [MESSAGE_PURGED] = {F(ID), F(PAYLOAD)},
+    [MESSAGE_LIST] = {F(ID) | F(LAYOUT) | F(PAYLOAD), F(EPOCH) | F(FLAGS) | F(TIMEOUT_MS)},
+    [MESSAGE_LISTED] = {F(ID) | F(OUTCOME), F(PAYLOAD)},
 };
 
 static_assert(FIELD_END <= 64, "a set of fields is 64 bits");
@@ -185,6 +187,8 @@ static bool consistent(const struct message *message, uint64_t present)
     case MESSAGE_APPLY:
     case MESSAGE_APPLIED:
     case MESSAGE_FORWARD:
+    case MESSAGE_LIST:
+    case MESSAGE_LISTED:
     case MESSAGE_LAYOUT_GET:
     case MESSAGE_LAYOUT:
     case MESSAGE_EXCHANGE:

@@ -35,6 +35,8 @@ enum message_kind {
     MESSAGE_EXCHANGED = 14,  /* id [outcome, flags, timeout_ms = pause, payload = the answer] */
     MESSAGE_PURGE = 15,      /* id, layout, payload = a question of repair/purge.h */
     MESSAGE_PURGED = 16,     /* id [payload = the answer] */
+    MESSAGE_LIST = 17,       /* id, layout, payload = a query of node/listing/slice.h [flags] */
+    MESSAGE_LISTED = 18,     /* id, outcome [payload = the slice] */
     MESSAGE_KIND_END
 };
 
@@ -42,12 +44,13 @@ static inline bool message_is_reply(enum message_kind kind)
 {
     return kind == MESSAGE_PONG || kind == MESSAGE_APPLIED || kind == MESSAGE_READ_REPLY ||
            kind == MESSAGE_FORWARDED || kind == MESSAGE_LAYOUT || kind == MESSAGE_EXCHANGED ||
-           kind == MESSAGE_PURGED;
+           kind == MESSAGE_PURGED || kind == MESSAGE_LISTED;
 }
 
 enum message_feature {
     MESSAGE_FEATURE_EXCHANGE = 1 << 0,
     MESSAGE_FEATURE_AES = 1 << 1,
+    MESSAGE_FEATURE_LIST = 1 << 4,
 };
 
 enum message_flag {
@@ -68,7 +71,7 @@ enum message_flag {
 /* APPLIED, READ_REPLY, FORWARDED: why not. */
 enum message_outcome {
     MESSAGE_DONE = 0,
-    MESSAGE_ABSENT, /* READ: this replica has nothing for the key */
+    MESSAGE_ABSENT, /* READ: this replica has nothing for the key; LIST: it does not vote */
     MESSAGE_STALE,  /* of another cluster or an old epoch, or from a node that is no member */
     MESSAGE_OVERLOADED,
     MESSAGE_DISK_FULL,

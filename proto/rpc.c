@@ -20,6 +20,7 @@ static const struct method methods[] = {
     [RPC_REPAIR] = {"repair", 0},   [RPC_ADD] = {"add", 1},       [RPC_REMOVE] = {"remove", 1},
     [RPC_REPLACE] = {"replace", 1}, [RPC_WEIGHT] = {"weight", 1}, [RPC_ZONE] = {"zone", 1},
     [RPC_CANCEL] = {"cancel", 0},   [RPC_HOLD] = {"hold", 1},     [RPC_TOP] = {"top", 0},
+    [RPC_LIST] = {"list", 1},       [RPC_DROP] = {"drop", 1},
 };
 static_assert(ARRAY_SIZE(methods) == RPC_METHOD_LAST + 1, "RPC_METHOD_LAST is the last");
 
@@ -143,6 +144,17 @@ static int decode_packed(struct reader *reader, struct bytes *ret_value)
     return 0;
 }
 
+static bool skip_nil(struct reader *reader)
+{
+    struct reader behind = *reader;
+    struct packed value;
+
+    if (!packed_next(&behind, &value) || value.type != PACKED_NIL)
+        return false;
+    *reader = behind;
+    return true;
+}
+
 static int decode_parameters(struct reader *reader, unsigned count, struct rpc_request *ret_request,
                              struct rpc_refusal *ret_refusal)
 {
@@ -150,6 +162,8 @@ static int decode_parameters(struct reader *reader, unsigned count, struct rpc_r
 
     if (count == 1 && rpc_changes_members(ret_request->method))
         return decode_packed(reader, &ret_request->value);
+    if (ret_request->method == RPC_LIST && skip_nil(reader)) /* all buckets */
+        return 0;
     if (count > 0)
         r = decode_name(reader, "bucket", BUCKET_SIZE_MAX, &ret_request->bucket, ret_refusal);
     if (r == 0 && count > 1)
@@ -242,6 +256,8 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
     pack_array(buffer, method->parameter_count + options);
     if (method->parameter_count == 1 && rpc_changes_members(request->method))
         pack_raw(buffer, request->value);
+    else if (request->method == RPC_LIST && request->bucket.size == 0)
+        pack_nil(buffer);
     else if (method->parameter_count > 0)
         pack_bin(buffer, request->bucket);
     if (method->parameter_count > 1)

@@ -18,6 +18,8 @@ enum rpc_method {
     RPC_LAYOUT,
     RPC_RELOAD,
     RPC_REPAIR,
+    RPC_LIST,
+    RPC_DROP,
     RPC_TOP,
     RPC_ADD,
     RPC_REMOVE,
@@ -39,6 +41,8 @@ enum {
     RPC_PROTOCOL_VERSION = 1,
     TIMEOUT_MS_DEFAULT = 5000,
     TIMEOUT_MS_MAX = 60000,
+    RPC_PAGE_KEYS_MAX = 1000,
+    RPC_CURSOR_SIZE_MAX = 64,
     RPC_COPIES_MAX = 255, /* what n, r, w, ... may say at all; the layout allows less */
 };
 #define TTL_MS_MAX   UINT64_C(3155760000000) /* 100 years: sums with the time never overflow */
@@ -46,6 +50,9 @@ enum {
 
 /* Quorum options hold a number, or one of these. */
 enum rpc_quorum { RPC_QUORUM_ONE = -1, RPC_QUORUM_MAJORITY = -2, RPC_QUORUM_ALL = -3 };
+
+/* The number that a quorum option means for n copies. */
+int32_t rpc_quorum_of(int32_t value, unsigned n);
 
 /* Which options a request names (`set`), by bit. */
 enum rpc_option {
@@ -73,6 +80,9 @@ enum rpc_option {
     RPC_OPTION_SENT_MS = 1 << 21,
     RPC_OPTION_AFTER_US = 1 << 22,
     RPC_OPTION_STRING_ERRORS = 1 << 23,
+    RPC_OPTION_PREFIX = 1 << 27,
+    RPC_OPTION_CURSOR = 1 << 28,
+    RPC_OPTION_LIMIT = 1 << 29,
     RPC_OPTION_PLAN = 1 << 24,
     RPC_OPTION_FORCE = 1 << 25,
     RPC_OPTION_LOST = 1 << 26,
@@ -85,8 +95,10 @@ struct rpc_options {
     bool sloppy;              /* default true */
     bool lww, notfound_ok, return_body, head, explain, overwrite, retry;
     uint32_t timeout_ms;
-    uint64_t ttl_ms;      /* 0: never expires */
-    struct bytes context; /* data NULL: none (or nil) */
+    uint32_t limit;              /* list, drop: keys in a page */
+    struct bytes prefix, cursor; /* list, drop */
+    uint64_t ttl_ms;             /* 0: never expires */
+    struct bytes context;        /* data NULL: none (or nil) */
     struct request_id request_id;
     struct bytes token;            /* of a client; data NULL: none */
     bool string_errors;            /* hello: see rpc_with_string_error */

@@ -14,6 +14,9 @@ enum {
     M_WRITE = M_PUT | M_DELETE,
     M_KEY = M_GET | M_WRITE,
     M_MEMBERS = (2 << RPC_HOLD) - (1 << RPC_ADD),
+    M_LIST = 1 << RPC_LIST,
+    M_DROP = 1 << RPC_DROP,
+    M_PAGE = M_LIST | M_DROP,
     M_ALL = -1,
 };
 
@@ -33,17 +36,18 @@ struct option {
 /* In the order of their bits: encoding follows it. */
 static const struct option table[] = {
     {NAME("n"), RPC_OPTION_N, OPTION_COUNT, M_KEY, AT(n), 1, RPC_COPIES_MAX},
-    {NAME("r"), RPC_OPTION_R, OPTION_QUORUM, M_KEY, AT(r), 1, RPC_COPIES_MAX},
-    {NAME("w"), RPC_OPTION_W, OPTION_QUORUM, M_WRITE, AT(w), 1, RPC_COPIES_MAX},
+    {NAME("r"), RPC_OPTION_R, OPTION_QUORUM, M_KEY | M_PAGE, AT(r), 1, RPC_COPIES_MAX},
+    {NAME("w"), RPC_OPTION_W, OPTION_QUORUM, M_WRITE | M_DROP, AT(w), 1, RPC_COPIES_MAX},
     {NAME("pr"), RPC_OPTION_PR, OPTION_QUORUM, M_KEY, AT(pr), 0, RPC_COPIES_MAX},
-    {NAME("pw"), RPC_OPTION_PW, OPTION_QUORUM, M_WRITE, AT(pw), 0, RPC_COPIES_MAX},
-    {NAME("dw"), RPC_OPTION_DW, OPTION_QUORUM, M_WRITE, AT(dw), 0, RPC_COPIES_MAX},
+    {NAME("pw"), RPC_OPTION_PW, OPTION_QUORUM, M_WRITE | M_DROP, AT(pw), 0, RPC_COPIES_MAX},
+    {NAME("dw"), RPC_OPTION_DW, OPTION_QUORUM, M_WRITE | M_DROP, AT(dw), 0, RPC_COPIES_MAX},
     {NAME("sloppy"), RPC_OPTION_SLOPPY, OPTION_BOOL, M_KEY, AT(sloppy), 0, 0},
     {NAME("lww"), RPC_OPTION_LWW, OPTION_BOOL, M_KEY, AT(lww), 0, 0},
     {NAME("notfound_ok"), RPC_OPTION_NOTFOUND_OK, OPTION_BOOL, M_GET, AT(notfound_ok), 0, 0},
     {NAME("timeout_ms"), RPC_OPTION_TIMEOUT_MS, OPTION_TIME, M_ALL, AT(timeout_ms), 1,
      TIMEOUT_MS_MAX},
-    {NAME("return_body"), RPC_OPTION_RETURN_BODY, OPTION_BOOL, M_WRITE, AT(return_body), 0, 0},
+    {NAME("return_body"), RPC_OPTION_RETURN_BODY, OPTION_BOOL, M_WRITE | M_LIST, AT(return_body), 0,
+     0},
     {NAME("head"), RPC_OPTION_HEAD, OPTION_BOOL, M_GET, AT(head), 0, 0},
     {NAME("explain"), RPC_OPTION_EXPLAIN, OPTION_BOOL, M_KEY, AT(explain), 0, 0},
     {NAME("context"), RPC_OPTION_CONTEXT, OPTION_TOKEN, M_KEY, AT(context), 1, TOKEN_SIZE_MAX},
@@ -53,7 +57,7 @@ static const struct option table[] = {
     {NAME("ttl_ms"), RPC_OPTION_TTL_MS, OPTION_TIME, M_PUT, AT(ttl_ms), 0, TTL_MS_MAX},
     {NAME("token"), RPC_OPTION_TOKEN, OPTION_TOKEN, M_HELLO, AT(token), 1, AUTH_TOKEN_SIZE_MAX},
     {NAME("clock"), RPC_OPTION_CLOCK, OPTION_BOOL, 1 << RPC_PING, AT(clock), 0, 0},
-    {NAME("deadline_ms"), RPC_OPTION_DEADLINE_MS, OPTION_TIME, M_WRITE, AT(deadline_ms), 1,
+    {NAME("deadline_ms"), RPC_OPTION_DEADLINE_MS, OPTION_TIME, M_WRITE | M_DROP, AT(deadline_ms), 1,
      RPC_TIME_MAX},
     {NAME("sent_ms"), RPC_OPTION_SENT_MS, OPTION_TIME, M_WRITE, AT(sent_ms), 1, RPC_TIME_MAX},
     {NAME("after_us"), RPC_OPTION_AFTER_US, OPTION_TIME, M_WRITE, AT(after_us), 0, RPC_TIME_MAX},
@@ -62,12 +66,29 @@ static const struct option table[] = {
     {NAME("plan"), RPC_OPTION_PLAN, OPTION_BOOL, M_MEMBERS, AT(plan), 0, 0},
     {NAME("force"), RPC_OPTION_FORCE, OPTION_BOOL, M_MEMBERS, AT(force), 0, 0},
     {NAME("lost"), RPC_OPTION_LOST, OPTION_BOOL, 1 << RPC_REMOVE, AT(lost), 0, 0},
+    {NAME("prefix"), RPC_OPTION_PREFIX, OPTION_TOKEN, M_PAGE, AT(prefix), 0, KEY_SIZE_MAX},
+    {NAME("cursor"), RPC_OPTION_CURSOR, OPTION_TOKEN, M_PAGE, AT(cursor), 0, RPC_CURSOR_SIZE_MAX},
+    {NAME("limit"), RPC_OPTION_LIMIT, OPTION_COUNT, M_PAGE, AT(limit), 1, RPC_PAGE_KEYS_MAX},
 };
 
 static const struct {
     const char *name;
     enum rpc_quorum value;
 } words[] = {{"one", RPC_QUORUM_ONE}, {"quorum", RPC_QUORUM_MAJORITY}, {"all", RPC_QUORUM_ALL}};
+
+int32_t rpc_quorum_of(int32_t value, unsigned n)
+{
+    switch (value) {
+    case RPC_QUORUM_ONE:
+        return 1;
+    case RPC_QUORUM_MAJORITY:
+        return (int32_t)n / 2 + 1;
+    case RPC_QUORUM_ALL:
+        return (int32_t)n;
+    default:
+        return value;
+    }
+}
 
 void rpc_options_default(struct rpc_options *options)
 {
@@ -78,6 +99,7 @@ void rpc_options_default(struct rpc_options *options)
         .pw = 1,
         .sloppy = true,
         .timeout_ms = TIMEOUT_MS_DEFAULT,
+        .limit = RPC_PAGE_KEYS_MAX,
     };
 }
 
@@ -252,7 +274,7 @@ static int decode_option(struct reader *reader, enum rpc_method method, struct r
  */
 static bool reads(const struct rpc_options *options, enum rpc_method method)
 {
-    return method == RPC_GET || (method == RPC_PUT && options->overwrite) ||
+    return (1 << method & (M_GET | M_PAGE)) || (method == RPC_PUT && options->overwrite) ||
            (method == RPC_DELETE && !options->context.data);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The options of a request: one table says their names, types, bounds and methods; PROTOCOL.md,
- * "Options" shows it. Only rpc.c calls this. */
+ * "Options" shows it. Only rpc.c decodes and encodes them. */
 #pragma once
 
 #include "proto/packed.h"

@@ -32,7 +32,8 @@ struct tree_item {
 struct tree_source {
     const void *context;
     struct tree_sum (*sum)(const void *context, struct tree_range range);
-    /* The range's first `max` items in ring order; returns how many. */
+    /* The range's first `max` items in ring order; returns how many. Here `range.first` may
+     * have bits below the prefix: the items before it are left out. */
     unsigned (*items)(const void *context, struct tree_range range, struct tree_item *ret_items,
                       unsigned max);
 };

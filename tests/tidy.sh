@@ -33,9 +33,10 @@ BEGIN {
     module("clients", "node/env")
     module("replica", "node/peers")
     module("requests", "node/replica node/clients")
+    module("listing", "node/replica node/clients")
     module("background", "node/replica")
     module("control", "node/cluster")
-    allowed["node"] = " node node/status" allowed["node/requests"] allowed["node/background"]
+    allowed["node"] = " node node/status node/listing" allowed["node/requests"] allowed["node/background"]
     module("status", "node")
     module("io", "node node/control")
 
@@ -210,7 +211,7 @@ self_test()
     plant node/a.c '#include "node/io/loop.h"' 'node includes node/io'
     for pair in metrics:base base:store store:env env:cluster cluster:peers peers:replica \
         clients:cluster replica:requests requests:background background:requests control:peers \
-        status:io; do
+        listing:requests status:io; do
         plant "node/${pair%:*}/a.c" "#include \"node/${pair#*:}/a.h\"" "includes node/${pair#*:}"
     done
     plant node/requests/a.c '#include "node/machine.h"' 'node/requests includes node/machine.h'

@@ -172,6 +172,7 @@ static enum auth_role role_for(enum rpc_method method)
     case RPC_HELLO:
     case RPC_PING:
     case RPC_GET:
+    case RPC_LIST:
     case RPC_STATUS:
     case RPC_LOCATE:
     case RPC_LAYOUT:
@@ -179,6 +180,7 @@ static enum auth_role role_for(enum rpc_method method)
         return AUTH_READ;
     case RPC_PUT:
     case RPC_DELETE:
+    case RPC_DROP:
         return AUTH_WRITE;
     case RPC_ADD:
     case RPC_REMOVE:

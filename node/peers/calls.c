@@ -96,6 +96,7 @@ struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for 
 
     if (!peer || peer->ignored)
         return NULL;
+    bulk |= what.kind == CALL_SCAN && peer->bulk.greeted;
     return lane_call(peers, bulk && !peer->sibling ? &peer->bulk : &peer->interactive, what,
                      message, after);
 }
@@ -169,6 +170,10 @@ static enum message_kind answer_kind(enum call_kind kind)
     case CALL_HANDOFF:
     case CALL_HANDOVER:
         return MESSAGE_APPLIED;
+    case CALL_PAGE:
+    case CALL_SCAN:
+        return MESSAGE_LISTED;
+    case CALL_DROP:
     case CALL_FORWARD:
         return MESSAGE_FORWARDED;
     case CALL_LAYOUT:

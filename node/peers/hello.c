@@ -19,7 +19,8 @@ void hello_send(struct peers *peers, struct link *link, uint64_t greeter_id)
     const struct last_hello *greeter = greeter_id ? map_get(&peers->last_hellos, greeter_id) : NULL;
     struct message hello = {
         .kind = MESSAGE_HELLO,
-        .features = (peers->env->config.aes ? MESSAGE_FEATURE_AES : 0) | MESSAGE_FEATURE_EXCHANGE,
+        .features = (peers->env->config.aes ? MESSAGE_FEATURE_AES : 0) | MESSAGE_FEATURE_EXCHANGE |
+                    MESSAGE_FEATURE_LIST,
         .flags = greeter && greeter->older ? MESSAGE_OLDER : 0,
         .version_min = LINK_VERSION,
         .version_max = LINK_VERSION,

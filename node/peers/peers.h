@@ -67,6 +67,9 @@ enum call_kind {
     CALL_PUT,
     CALL_REPAIR,
     CALL_FORWARD,
+    CALL_PAGE, /* for a merged slice */
+    CALL_SCAN, /* for one owner's slice */
+    CALL_DROP, /* a delete for `drop` */
     CALL_HANDOFF,
     CALL_LAYOUT,
     CALL_EXCHANGE,
@@ -157,6 +160,8 @@ struct peer *peer_of(const struct peers *peers, uint64_t id);
 uint64_t peers_link_node(const struct peers *peers, uint64_t link);
 /* The sibling that has this partition; NULL: this loop has it. */
 struct peer *sibling_for(struct peers *peers, unsigned partition);
+/* The same, but never NULL: a loop can send messages to itself. */
+struct peer *loop_for(struct peers *peers, unsigned partition);
 
 /* The loop of a member of the layout that has this partition; NULL: this node, or unknown. */
 static inline struct peer *peer_for_partition(const struct peers *peers, unsigned member,

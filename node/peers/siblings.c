@@ -27,6 +27,11 @@ void siblings_init(struct peers *peers)
     }
 }
 
+struct peer *loop_for(struct peers *peers, unsigned partition)
+{
+    return &peers->siblings[partition % peers->env->config.loops];
+}
+
 struct peer *sibling_for(struct peers *peers, unsigned partition)
 {
     unsigned loop = partition % peers->env->config.loops;

@@ -31,26 +31,12 @@ void options_apply_defaults(const struct requests *requests, struct request *req
     }
 }
 
-static int32_t resolve(int32_t value, unsigned n)
-{
-    switch (value) {
-    case RPC_QUORUM_ONE:
-        return 1;
-    case RPC_QUORUM_MAJORITY:
-        return (int32_t)n / 2 + 1;
-    case RPC_QUORUM_ALL:
-        return (int32_t)n;
-    default:
-        return value;
-    }
-}
-
 static bool resolve_option(struct requests *requests, struct request *request,
                            enum rpc_option option, const char *name, int32_t value,
                            unsigned *ret_value)
 {
     int32_t least = name[0] == 'p' || name[0] == 'd' ? 0 : 1;
-    int32_t resolved = resolve(value, request->n);
+    int32_t resolved = rpc_quorum_of(value, request->n);
 
     if (!(request->options.set & option))
         resolved = MIN(resolved, (int32_t)request->n);
@@ -89,12 +75,12 @@ void options_for_other_owners(const struct request *request, struct put_options 
 
     assert(n > 0);
     if (request->options.n != 0)
-        n = MIN(resolve(request->options.n, (unsigned)n), n);
-    options->other =
-        (struct put_quorum){.owners = request->place.other_owners,
-                            .w = (unsigned)MIN(resolve(request->options.w, (unsigned)n), n),
-                            .pw = (unsigned)MIN(resolve(request->options.pw, (unsigned)n), n),
-                            .dw = (unsigned)MIN(resolve(request->options.dw, (unsigned)n), n)};
+        n = MIN(rpc_quorum_of(request->options.n, (unsigned)n), n);
+    options->other = (struct put_quorum){
+        .owners = request->place.other_owners,
+        .w = (unsigned)MIN(rpc_quorum_of(request->options.w, (unsigned)n), n),
+        .pw = (unsigned)MIN(rpc_quorum_of(request->options.pw, (unsigned)n), n),
+        .dw = (unsigned)MIN(rpc_quorum_of(request->options.dw, (unsigned)n), n)};
 }
 
 bool options_open_context(struct requests *requests, struct request *request)

@@ -153,6 +153,8 @@ enum shoal_method {
     SHOAL_LAYOUT,    /* who owns everything */
     SHOAL_RELOAD,    /* the node reads its files of keys and tokens again */
     SHOAL_REPAIR,    /* all members compare their replicas now */
+    SHOAL_LIST,      /* one page of keys: see struct shoal_page */
+    SHOAL_DROP,      /* deletes one page of keys */
     SHOAL_TOP,       /* the busiest keys and slowest clients of one loop */
     /* These change the members (PROTOCOL.md). `value` is their parameter, as MessagePack. */
     SHOAL_ADD,     /* [name, ...] */
@@ -253,7 +255,7 @@ struct shoal_options {
     /* get: "not found" needs r answers from anybody, not from owners. Danger: not found may be
      * answered for what exists. Without it such a get fails as `incomplete`. */
     bool notfound_ok;
-    bool return_body; /* put, delete: the reply has the values that are there now */
+    bool return_body; /* put, delete, list: the reply has the values that are there now */
     bool head;        /* get: sizes only; values[i].data is NULL, values[i].size is the size */
     bool explain;     /* get, put, delete: the reply says who was asked and what became of it */
     /* put: reads first (at r) and replaces what it saw. Danger: so values disappear that
@@ -412,6 +414,50 @@ SHOAL_MUST_CHECK int shoal_put(struct shoal *shoal, struct shoal_bytes bucket,
 SHOAL_MUST_CHECK int shoal_delete(struct shoal *shoal, struct shoal_bytes bucket,
                                   struct shoal_bytes key, const struct shoal_options *options,
                                   struct shoal_reply *ret_reply);
+
+/* LISTING. In a request for SHOAL_LIST or SHOAL_DROP, `key` is a prefix and `value` is the cursor
+ * of the previous page; both may be empty. A list with an empty `bucket` covers all buckets. Keys
+ * come in no useful order, and a page may be empty although more follow.
+ *
+ *     struct shoal_request request = {.method = SHOAL_LIST, .bucket = bucket};
+ *     struct shoal_page page;
+ *     struct shoal_entry entry;
+ *     do {
+ *         if (shoal_call(shoal, &request, &reply) || !shoal_page_open(&reply, &page))
+ *             ...                                      // the same request may be sent again
+ *         while (shoal_page_next(&page, &entry))
+ *             use(entry.key);
+ *         request.value = shoal_view(page.cursor, page.cursor_size);
+ *         shoal_reply_fini(&reply);
+ *     } while (page.cursor_size > 0);
+ *
+ * If the connection of a drop breaks, the drop is not repeated, and fails only when its timeout is
+ * over. So it never removes what you write after its reply. */
+struct shoal_page {
+    uint8_t cursor[64];
+    size_t cursor_size;      /* 0: this is the last page */
+    uint64_t done_ppm;       /* how much of the listing is done, in millionths */
+    uint64_t count;          /* keys that this page lists, or has dropped */
+    struct shoal_bytes rest; /* private */
+};
+
+/* Its views, and those of its values, live as long as the reply. */
+struct shoal_entry {
+    struct shoal_bytes bucket, key;
+    struct shoal_bytes rest; /* private */
+};
+
+struct shoal_value {
+    struct shoal_bytes bytes;
+    uint64_t expires_ms; /* Unix time; 0: never */
+    bool lww;            /* it was written with `lww`, and is the key's last such write */
+};
+
+/* False: the reply is a failure, or no page; `ret_page` is unchanged. */
+SHOAL_MUST_CHECK bool shoal_page_open(const struct shoal_reply *reply, struct shoal_page *ret_page);
+/* False: there are no more. An entry has values only with the option `return_body`. */
+SHOAL_MUST_CHECK bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry);
+SHOAL_MUST_CHECK bool shoal_entry_next(struct shoal_entry *entry, struct shoal_value *ret_value);
 
 /* The handle's cluster: 16 hexadecimal digits, or "" until a node has told it. Lives as long as the
  * handle. */

@@ -49,7 +49,7 @@ static struct message example(enum message_kind kind, bool full)
         message.outcome = full ? MESSAGE_STALE : MESSAGE_DONE;
         message.layout = full ? 4 : 0;
         message.payload = full ? bytes_of(NULL, 0) : text("answer");
-    } else if (kind == MESSAGE_EXCHANGE || kind == MESSAGE_PURGE ||
+    } else if (kind == MESSAGE_EXCHANGE || kind == MESSAGE_PURGE || kind == MESSAGE_LIST ||
                (kind == MESSAGE_LAYOUT && full)) {
         message.layout = 4;
         message.payload = text("layout");

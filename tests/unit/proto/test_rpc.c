@@ -46,7 +46,7 @@ static struct buffer *begin(struct draft *draft, const char *method, unsigned mo
                      : strcmp(method, "get") == 0 || strcmp(method, "delete") == 0 ||
                              strcmp(method, "locate") == 0
                          ? 2
-                         : 0;
+                         : strcmp(method, "list") == 0 || strcmp(method, "drop") == 0;
 
     buffer_clear(to);
     pack_array(to, 4);
@@ -88,7 +88,8 @@ static void test_reads_each_method(void **state)
         [RPC_HELLO] = "hello",   [RPC_PING] = "ping",     [RPC_GET] = "get",
         [RPC_PUT] = "put",       [RPC_DELETE] = "delete", [RPC_STATUS] = "status",
         [RPC_LOCATE] = "locate", [RPC_LAYOUT] = "layout", [RPC_RELOAD] = "reload",
-        [RPC_REPAIR] = "repair", [RPC_TOP] = "top"};
+        [RPC_REPAIR] = "repair", [RPC_LIST] = "list",     [RPC_DROP] = "drop",
+        [RPC_TOP] = "top"};
     struct draft *draft = *state;
 
     for (unsigned i = RPC_HELLO; i < ARRAY_SIZE(names); i++) {

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a page makes of one merged record: an entry of the answer, or a delete. */
+#include "node/listing/private.h"
+#include "proto/memory.h"
+#include "proto/token.h"
+
+/* One page covers keys of many writers, so the key and its bucket decide, not an option. */
+static bool last_write_wins(const struct page_entry *entry, const struct node_config *config)
+{
+    for (unsigned i = 0; i < config->bucket_count; i++)
+        if (config->buckets[i].options.lww &&
+            bytes_equal(bytes_of_string(config->buckets[i].name), entry->record.bucket))
+            return true;
+    for (unsigned i = 0; i < entry->object.version_count; i++)
+        if (!(entry->object.versions[i].flags & VERSION_LWW))
+            return false;
+    return true;
+}
+
+bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice)
+{
+    bool decoded;
+
+    if (!slice_next(slice, &entry->record))
+        return false;
+    decoded = object_decode(&entry->object, entry->record.object);
+    assert(decoded); /* the merge has checked it */
+    if (entry->shown_capacity <= entry->object.version_count) {
+        entry->shown_capacity = entry->object.version_count + 1;
+        entry->shown = mem_resize(entry->shown, entry->shown_capacity, sizeof(struct version *));
+    }
+    entry->shown_count = object_shown(&entry->object, env->wall_ms,
+                                      last_write_wins(entry, &env->config), entry->shown);
+    return true;
+}
+
+static void pack_version(const struct version *version, bool lww, struct buffer *buffer)
+{
+    pack_map(buffer, 1U + (version->expires_ms != 0) + lww);
+    pack_str(buffer, "value");
+    pack_bin(buffer, version->value);
+    if (version->expires_ms != 0) {
+        pack_str(buffer, "expires_ms");
+        pack_uint(buffer, version->expires_ms);
+    }
+    if (lww) {
+        pack_str(buffer, "lww");
+        pack_bool(buffer, true);
+    }
+}
+
+void entry_pack(const struct page_entry *entry, bool values, struct buffer *buffer)
+{
+    const struct version *winner = NULL;
+
+    assert(entry->shown_count > 0);
+    pack_map(buffer, 2U + values);
+    pack_str(buffer, "bucket");
+    pack_bin(buffer, entry->record.bucket);
+    pack_str(buffer, "key");
+    pack_bin(buffer, entry->record.key);
+    if (!values)
+        return;
+    (void)object_shown(&entry->object, 0, true, &winner);
+    pack_str(buffer, "values");
+    pack_array(buffer, entry->shown_count);
+    for (unsigned i = 0; i < entry->shown_count; i++) {
+        const struct version *version = entry->shown[i];
+
+        pack_version(version, version->flags & VERSION_LWW && version == winner, buffer);
+    }
+}
+
+/* A tombstone that some owners lack may be of a delete that missed its quorum: it is repeated. */
+bool entry_needs_delete(const struct page_entry *entry)
+{
+    for (unsigned i = 0; i < entry->object.version_count; i++)
+        if (!(entry->object.versions[i].flags & VERSION_DELETED))
+            return true;
+    return entry->record.differs && !object_empty(&entry->object);
+}
+
+void entry_encode_delete(const struct page_entry *entry, const struct env *env,
+                         const struct rpc_options *drop, struct buffer *buffer)
+{
+    CLEANUP(context_fini) struct context context = {0};
+    CLEANUP(buffer_fini) struct buffer token = {0};
+    struct rpc_request request = {.method = RPC_DELETE,
+                                  .bucket = entry->record.bucket,
+                                  .key = entry->record.key,
+                                  .options = *drop};
+
+    assert(!drop->lww);
+    context_of(&context, &entry->object);
+    token_seal(&env->keys, request.bucket, request.key, &context, &token);
+    request.options.context = buffer_bytes(&token);
+    request.options.set &= RPC_OPTION_W | RPC_OPTION_PW | RPC_OPTION_DW;
+    request.options.set |= RPC_OPTION_CONTEXT;
+    request.options.set |= RPC_OPTION_LWW; /* false: a bucket's `lww` would remove unseen writes */
+    rpc_request_encode(&request, buffer);
+}
+
+void entry_fini(struct page_entry *entry)
+{
+    object_fini(&entry->object);
+    mem_free(entry->shown);
+}

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/listing/merge.h"
+
+#include <stdlib.h>
+
+unsigned merge_count(const struct merge *merge, enum merge_owner state)
+{
+    unsigned count = 0;
+
+    assert(merge->needed > 0 && merge->needed <= merge->owner_count);
+    for (unsigned i = 0; i < merge->owner_count; i++)
+        count += merge->owners[i] == state;
+    return count;
+}
+
+enum merge_state merge_state(const struct merge *merge)
+{
+    if (merge_count(merge, MERGE_ANSWERED) >= merge->needed)
+        return MERGE_DONE;
+    return merge->owner_count - merge_count(merge, MERGE_REFUSED) < merge->needed ? MERGE_FAILED
+                                                                                  : MERGE_WAITS;
+}
+
+int merge_next_owner(struct merge *merge)
+{
+    if (merge_count(merge, MERGE_ANSWERED) + merge_count(merge, MERGE_ASKED) >= merge->needed)
+        return -1;
+    for (unsigned i = 0; i < merge->owner_count; i++) {
+        if (merge->owners[i] == MERGE_UNASKED) {
+            merge->owners[i] = MERGE_ASKED;
+            return (int)i;
+        }
+    }
+    return -1;
+}
+
+void merge_hedge(struct merge *merge)
+{
+    for (unsigned i = 0; i < merge->owner_count; i++)
+        if (merge->owners[i] == MERGE_ASKED)
+            merge->owners[i] = MERGE_LATE;
+}
+
+static bool is_well_formed(struct bytes slice, uint64_t first)
+{
+    CLEANUP(object_fini) struct object object = {0};
+    struct reader reader = slice_records(slice);
+    struct slice_record record;
+
+    for (unsigned count = 1; slice_next(&reader, &record); count++)
+        if (count > SLICE_RECORDS_MAX || record.position < first ||
+            !object_decode(&object, record.object))
+            return false;
+    return !reader.failed && slice_last(slice) >= first;
+}
+
+void merge_answer(struct merge *merge, unsigned owner, struct bytes slice)
+{
+    assert(merge->owners[owner] == MERGE_ASKED || merge->owners[owner] == MERGE_LATE);
+    merge->owners[owner] = is_well_formed(slice, merge->first) ? MERGE_ANSWERED : MERGE_REFUSED;
+    if (merge->owners[owner] == MERGE_ANSWERED)
+        buffer_append(&merge->slices[owner], slice.data, slice.size);
+}
+
+/* Two keys may share a position. */
+static int compare_keys(const void *left, const void *right)
+{
+    const struct slice_record *a = left, *b = right;
+    int order;
+
+    if (a->position != b->position)
+        return a->position < b->position ? -1 : 1;
+    order = bytes_compare(a->bucket, b->bucket);
+    return order ? order : bytes_compare(a->key, b->key);
+}
+
+/* Fills `ret_records` with all owners' records, sorted. Returns the end of the shortest slice. */
+static uint64_t collect(const struct merge *merge, struct buffer *ret_records)
+{
+    struct slice_record record;
+    uint64_t last = UINT64_MAX;
+
+    for (unsigned i = 0; i < merge->owner_count; i++) {
+        const struct bytes slice = buffer_bytes(&merge->slices[i]);
+
+        if (merge->owners[i] != MERGE_ANSWERED)
+            continue;
+        last = MIN(last, slice_last(slice));
+        for (struct reader reader = slice_records(slice); slice_next(&reader, &record);)
+            buffer_append(ret_records, &record, sizeof(record));
+    }
+    if (ret_records->size > 0)
+        qsort(ret_records->data, ret_records->size / sizeof(record), sizeof(record), compare_keys);
+    return last;
+}
+
+/* A view into `scratch`; empty: more than an object may hold. */
+static struct bytes join(const struct slice_record *copies, size_t count, struct buffer *scratch)
+{
+    CLEANUP(object_fini) struct object joined = {0};
+    CLEANUP(object_fini) struct object copy = {0};
+
+    for (size_t i = 0; i < count; i++) {
+        const bool decoded = object_decode(&copy, copies[i].object);
+
+        assert(decoded);
+        object_join(&joined, &copy);
+    }
+    buffer_clear(scratch);
+    if (object_within_limits(&joined))
+        object_encode(&joined, scratch);
+    return buffer_bytes(scratch);
+}
+
+bool merge_result(const struct merge *merge, struct buffer *ret_slice,
+                  struct slice_record *ret_oversized)
+{
+    CLEANUP(buffer_fini) struct buffer collected = {0};
+    CLEANUP(buffer_fini) struct buffer scratch = {0};
+    const uint64_t last = collect(merge, &collected);
+    const struct slice_record *all = (const struct slice_record *)collected.data;
+    const size_t count = collected.size / sizeof(*all);
+    const unsigned answers = merge_count(merge, MERGE_ANSWERED);
+
+    assert(merge_state(merge) == MERGE_DONE && ret_slice->size == 0);
+    buffer_append_u64(ret_slice, last);
+    for (size_t at = 0, end = 0; at < count && all[at].position <= last; at = end) {
+        struct slice_record record = all[at];
+        unsigned equal = 0;
+
+        for (; end < count && compare_keys(&record, &all[end]) == 0; end++)
+            equal += bytes_equal(record.object, all[end].object);
+        record.differs = equal < answers;
+        if (equal < end - at)
+            record.object = join(&all[at], end - at, &scratch);
+        if (at > 0 && all[at - 1].position < record.position &&
+            ret_slice->size + record.object.size > SLICE_BYTES) {
+            slice_shorten(ret_slice, slice_end_between(all[at - 1].position, record.position));
+            break;
+        }
+        if (record.object.size == 0 || ret_slice->size + record.object.size > SLICE_SIZE_MAX) {
+            *ret_oversized = all[at];
+            return false;
+        }
+        slice_append(ret_slice, &record);
+    }
+    return true;
+}
+
+void merge_fini(struct merge *merge)
+{
+    for (unsigned i = 0; i < merge->owner_count; i++)
+        buffer_fini(&merge->slices[i]);
+}

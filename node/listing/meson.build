@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: Apache-2.0
+listing_lib = static_library('listing',
+  'entry.c',
+  'gather.c',
+  'listing.c',
+  'merge.c',
+  'page.c',
+  'scan.c',
+  'slice.c',
+  dependencies: [replica_dep, clients_dep])
+listing_dep = declare_dependency(link_with: listing_lib, dependencies: [replica_dep, clients_dep])
+unit_tests += {'node/listing/merge': listing_dep}

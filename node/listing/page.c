@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One `list` or `drop` of a client. It walks the ring from the cursor, one merged slice at a time,
+ * until the page is full. If it fails after some progress, the client gets that progress. */
+#include "node/listing/private.h"
+#include "proto/memory.h"
+#include "proto/rpc_options.h"
+
+enum {
+    PAGES_MAX = 32, /* under way in one loop */
+    PAGE_SLICES_MAX = 64,
+    PAGE_BYTES = 1 << 20,
+    PAGE_VALUES = 4096, /* clients refuse answers with too many parts */
+    SLICE_RECORDS_MIN = 32,
+    CURSOR_SIZE = 16,
+    RETRY_MS = 200,
+};
+
+struct page {
+    struct timer timer;
+    uint64_t client, half_ms, deadline_ms;
+    struct rpc_request request; /* without its views */
+    struct auth_token token;
+    struct slice_query query; /* all before `first` is done */
+    struct call *call;        /* for the next slice */
+    uint64_t last;            /* of the present slice, as far as it is taken */
+    bool full, ended;         /* the page; the ring */
+    unsigned slices, keys, values;
+    struct buffer entries; /* counted in env->request_bytes */
+    struct rpc_refusal failure;
+
+    /* drop: the deletes for the present slice */
+    unsigned delete_count, deletes_waiting;
+    bool deleted; /* some delete was begun */
+    struct {
+        struct call *call;
+        bool live;
+    } deletes[SLICE_RECORDS_MAX * LAYOUT_OWNERS_MAX];
+    uint8_t names[]; /* for `query` */
+};
+
+/* --- cursors: a ring position, and a checksum that binds it to cluster, bucket and prefix --- */
+
+static uint64_t cursor_check(const struct listing *listing, const struct slice_query *query)
+{
+    return tree_mix(query->first, ring_position(listing->cluster->layout->parameters.ring_seed,
+                                                query->bucket, query->prefix));
+}
+
+static bool cursor_open(const struct listing *listing, struct bytes cursor,
+                        struct slice_query *query)
+{
+    if (cursor.size != CURSOR_SIZE)
+        return cursor.size == 0;
+    query->first = bytes_load64(cursor.data);
+    return bytes_load64(cursor.data + 8) == cursor_check(listing, query);
+}
+
+static void cursor_pack(const struct listing *listing, const struct slice_query *query,
+                        struct buffer *answer)
+{
+    pack_bin_head(answer, CURSOR_SIZE);
+    buffer_append_u64(answer, query->first);
+    buffer_append_u64(answer, cursor_check(listing, query));
+}
+
+/* --- the answer --- */
+
+static void pack_result(const struct listing *listing, const struct page *page,
+                        struct buffer *answer)
+{
+    rpc_answer_begin(answer, page->request.id);
+    pack_map(answer, 4);
+    pack_str(answer, "cursor");
+    if (page->ended)
+        pack_nil(answer);
+    else
+        cursor_pack(listing, &page->query, answer);
+    pack_str(answer, "done_ppm");
+    pack_uint(answer, page->ended ? 1000000 : (page->query.first >> 32) * 1000000 >> 32);
+    pack_str(answer, "layout");
+    pack_uint(answer, listing->cluster->layout->digest);
+    if (page->request.method == RPC_DROP) {
+        pack_str(answer, "dropped");
+        pack_uint(answer, page->keys);
+        return;
+    }
+    pack_str(answer, "entries");
+    pack_array(answer, page->keys);
+    pack_raw(answer, buffer_bytes(&page->entries));
+}
+
+static void pack_failure(struct listing *listing, const struct page *page, struct buffer *answer)
+{
+    const enum rpc_error error = page->failure.error;
+    const bool lasting = error == RPC_BAD_REQUEST || error == RPC_TOO_LARGE;
+    const struct rpc_details details = {
+        -1, -1, page->request.method == RPC_DROP ? page->deleted : -1, lasting ? -1 : RETRY_MS};
+
+    rpc_error_encode(answer, page->request.id, error, page->failure.message, &details);
+    client_note_error(listing->clients, error, page->failure.message, page->client);
+}
+
+static void page_free(struct listing *listing, struct page *page)
+{
+    if (page->call)
+        call_abandon(page->call);
+    for (unsigned i = 0; i < page->delete_count; i++)
+        if (page->deletes[i].call)
+            call_abandon(page->deletes[i].call);
+    timers_cancel(&listing->pages, &page->timer);
+    assert(listing->env->request_bytes >= page->entries.size);
+    listing->env->request_bytes -= page->entries.size;
+    buffer_fini(&page->entries);
+    mem_free(page);
+}
+
+static void finish(struct listing *listing, struct page *page)
+{
+    struct client *client = map_get(&listing->clients->connections, page->client);
+    const enum rpc_error error = page->slices + page->keys > 0 ? RPC_OK : page->failure.error;
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+
+    if (error == RPC_OK)
+        pack_result(listing, page, &answer);
+    else
+        pack_failure(listing, page, &answer);
+    listing->env->counters.requests[page->request.method][error]++;
+    clients_send(listing->clients, page->client, &answer, (struct after){0});
+    if (client)
+        client_answered(listing->clients, client);
+    page_free(listing, page);
+}
+
+static void finish_late(struct listing *listing, struct page *page)
+{
+    (void)rpc_refuse(&page->failure, RPC_TIMEOUT, "this node could not finish a page in time");
+    finish(listing, page);
+}
+
+/* --- slices --- */
+
+/* Asks this node's loop for the present partition. That gets less time than is left, so that its
+ * error, which names the cause, comes before the page's own timeout. */
+static struct call *hop(struct listing *listing, struct call_for what, struct message *message)
+{
+    struct page *page = what.owner;
+    const unsigned partition = layout_partition(listing->cluster->layout, page->query.first);
+    const uint32_t left_ms = (uint32_t)(page->deadline_ms - listing->env->now_ms);
+    struct call *call;
+
+    assert(listing->env->now_ms < page->deadline_ms);
+    cluster_stamp(listing->cluster->epoch, message);
+    message->flags = MESSAGE_HOP;
+    message->timeout_ms = left_ms - left_ms / 10;
+    call = peers_call(listing->peers, loop_for(listing->peers, partition), what, message,
+                      (struct after){0});
+    if (!call)
+        (void)rpc_refuse(&page->failure, RPC_OVERLOADED, "this node has too much under way");
+    return call;
+}
+
+static void ask_slice(struct listing *listing, struct page *page)
+{
+    const unsigned room = page->request.options.limit - page->keys;
+    struct message message = {.kind = MESSAGE_LIST};
+
+    assert(!page->call && page->keys < page->request.options.limit);
+    page->query.records_max = MIN(MAX(room, SLICE_RECORDS_MIN), SLICE_RECORDS_MAX);
+    slice_query_encode(&page->query, &listing->env->scratch);
+    message.payload = buffer_bytes(&listing->env->scratch);
+    page->call = hop(listing, (struct call_for){CALL_PAGE, page, 0}, &message);
+    if (!page->call)
+        finish(listing, page);
+}
+
+/* The cursor passes a slice only if all its deletes have met their quorum. */
+static void end_slice(struct listing *listing, struct page *page)
+{
+    assert(page->deletes_waiting == 0);
+    page->delete_count = 0;
+    if (page->failure.error != RPC_OK) {
+        finish(listing, page);
+        return;
+    }
+    page->slices++;
+    page->ended = page->last == UINT64_MAX;
+    page->query.first = page->last + !page->ended;
+    if (page->ended || page->full || page->keys >= page->request.options.limit ||
+        page->slices == PAGE_SLICES_MAX || listing->env->now_ms >= page->half_ms ||
+        !map_get(&listing->clients->connections, page->client))
+        finish(listing, page);
+    else
+        ask_slice(listing, page);
+}
+
+static void begin_delete(struct listing *listing, struct page *page, const struct page_entry *entry)
+{
+    struct message message = {.kind = MESSAGE_FORWARD, .clock_ms = listing->env->now_ms};
+    const unsigned index = page->delete_count++;
+
+    assert(index < ARRAY_SIZE(page->deletes));
+    buffer_clear(&listing->env->scratch);
+    entry_encode_delete(entry, listing->env, &page->request.options, &listing->env->scratch);
+    message.payload = buffer_bytes(&listing->env->scratch);
+    page->deletes[index].call = hop(listing, (struct call_for){CALL_DROP, page, index}, &message);
+    page->deletes[index].live = entry->shown_count > 0;
+    page->deletes_waiting += page->deletes[index].call != NULL;
+    page->deleted = true;
+}
+
+void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer)
+{
+    struct page *page = call->owner;
+    struct rpc_response response;
+
+    assert(page->deletes[call->target].call && page->deletes_waiting > 0);
+    page->deletes[call->target].call = NULL;
+    if (rpc_response_decode(answer, &response) != 0) {
+        (void)rpc_refuse(&page->failure, RPC_UNKNOWN, "a delete got no answer");
+    } else if (response.failed) {
+        const enum rpc_error error = rpc_error_of(response.code);
+
+        (void)rpc_refuse(&page->failure, error ? error : RPC_UNKNOWN, "%.*s",
+                         (int)response.message.size, (const char *)response.message.data);
+    } else {
+        page->keys += page->deletes[call->target].live;
+    }
+    if (--page->deletes_waiting == 0)
+        end_slice(listing, page);
+}
+
+static void add_entry(struct listing *listing, struct page *page, const struct page_entry *entry)
+{
+    const size_t before = page->entries.size;
+
+    entry_pack(entry, page->query.values, &page->entries);
+    listing->env->request_bytes += page->entries.size - before;
+    page->keys++;
+    page->values += page->query.values ? entry->shown_count : 0;
+}
+
+static bool has_room(const struct page *page, const struct page_entry *entry)
+{
+    const struct slice_record *record = &entry->record;
+    const size_t size = record->bucket.size + record->key.size + record->object.size;
+    const unsigned taken = page->keys + page->delete_count;
+
+    return taken == 0 || (taken < page->request.options.limit && page->values < PAGE_VALUES &&
+                          page->entries.size + size <= PAGE_BYTES);
+}
+
+/* A cursor cannot point between two keys of one position, so these go into the same page. */
+static void take_entries(struct listing *listing, struct page *page, struct bytes slice)
+{
+    CLEANUP(entry_fini) struct page_entry entry = {0};
+    const bool drops = page->request.method == RPC_DROP;
+    struct reader reader = slice_records(slice);
+    uint64_t taken = page->last; /* the position of the last entry, or the end of the last slice */
+
+    page->last = slice_last(slice);
+    while (entry_next(&entry, listing->env, &reader)) {
+        if (!auth_reaches(&page->token, entry.record.bucket) ||
+            !(drops ? entry_needs_delete(&entry) : entry.shown_count > 0))
+            continue;
+        if (entry.record.position != taken && !has_room(page, &entry)) {
+            page->last = entry.record.position - 1;
+            page->full = true;
+            return;
+        }
+        taken = entry.record.position;
+        if (drops)
+            begin_delete(listing, page, &entry);
+        else
+            add_entry(listing, page, &entry);
+    }
+}
+
+void page_take_slice(struct listing *listing, struct page *page, const struct message *reply)
+{
+    assert(page->call);
+    page->call = NULL;
+    /* R-deadline: a late slice may have values that were written after the client gave up. */
+    if (listing->env->now_ms >= page->deadline_ms) {
+        finish_late(listing, page);
+        return;
+    }
+    if (reply->outcome == MESSAGE_DONE) {
+        take_entries(listing, page, reply->payload);
+    } else {
+        assert(reply->payload.size == sizeof(page->failure));
+        memcpy(&page->failure, reply->payload.data, sizeof(page->failure));
+    }
+    if (page->deletes_waiting == 0)
+        end_slice(listing, page);
+}
+
+/* --- the beginning --- */
+
+/* Not 0: page->failure says why it cannot begin. */
+static int admit(const struct listing *listing, struct page *page,
+                 const struct rpc_options *options)
+{
+    const struct env *env = listing->env;
+    struct rpc_refusal *why = &page->failure;
+
+    if (listing->cluster->is_out)
+        return rpc_refuse(why, listing->cluster->has_twin ? RPC_REFUSED : RPC_NOT_READY, "%s",
+                          listing->cluster->forming);
+    if (env->phase != NODE_SERVING)
+        return rpc_refuse(why, RPC_NOT_READY, "this node is not serving; use another");
+    if (!cursor_open(listing, options->cursor, &page->query))
+        return rpc_refuse(why, RPC_BAD_REQUEST,
+                          "`cursor` is not one that this cluster gave out for this bucket and "
+                          "prefix");
+    if (options->r > (int32_t)listing->cluster->layout->owner_count)
+        return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
+                          listing->cluster->layout->owner_count);
+    if (listing->pages.count >= PAGES_MAX ||
+        env->request_bytes > env->config.inflight_bytes_max / 2)
+        return rpc_refuse(why, RPC_OVERLOADED,
+                          "this node has too much under way; try again later or use another");
+    if (page->deadline_ms <= env->now_ms)
+        return rpc_refuse(why, options->deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
+                          "the timeout of this drop had passed when the node read it");
+    return 0;
+}
+
+void listing_begin(struct listing *listing, struct client *client,
+                   const struct rpc_request *request, uint64_t waited_ms)
+{
+    const struct rpc_options *options = &request->options;
+    const struct auth_token *token = client_token(listing->clients, client);
+    struct page *page = mem_alloc(sizeof(*page) + request->bucket.size + options->prefix.size);
+    uint8_t *names = page->names;
+
+    assert(request->method == RPC_LIST || request->bucket.size > 0);
+    client->requests++;
+    page->client = client->id;
+    page->request = *request;
+    page->request.bucket = page->request.options.prefix = page->request.options.cursor =
+        bytes_of(NULL, 0);
+    if (token)
+        page->token = *token;
+    page->query = (struct slice_query){.r = options->r, .values = options->return_body};
+    page->query.bucket = bytes_place(&names, request->bucket);
+    page->query.prefix = bytes_place(&names, options->prefix);
+    page->deadline_ms = listing->env->now_ms + options->timeout_ms;
+    if (options->deadline_ms)
+        page->deadline_ms = MIN(page->deadline_ms, options->deadline_ms);
+    else if (request->method == RPC_DROP)
+        page->deadline_ms -= MIN(waited_ms, (uint64_t)options->timeout_ms);
+    if (admit(listing, page, options) != 0) {
+        finish(listing, page);
+        return;
+    }
+    page->half_ms = (listing->env->now_ms + page->deadline_ms) / 2;
+    client_check_limits(listing->clients, client);
+    timers_set(&listing->pages, &page->timer, page->deadline_ms);
+    ask_slice(listing, page);
+}
+
+void pages_wake(struct listing *listing)
+{
+    for (struct timer *timer; (timer = timers_pop(&listing->pages, listing->env->now_ms));)
+        finish_late(listing, CONTAINER_OF(timer, struct page, timer));
+}
+
+void pages_fini(struct listing *listing)
+{
+    for (struct timer *timer; (timer = timers_pop(&listing->pages, UINT64_MAX));)
+        page_free(listing, CONTAINER_OF(timer, struct page, timer));
+    timers_fini(&listing->pages);
+}

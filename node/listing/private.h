@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+
+#include "node/listing/listing.h"
+#include "node/listing/slice.h"
+
+struct page;
+struct gather;
+
+void page_take_slice(struct listing *listing, struct page *page, const struct message *reply);
+void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer);
+void pages_wake(struct listing *listing);
+void pages_fini(struct listing *listing);
+
+/* If a gather fails, the payload of its reply is a struct rpc_refusal. It never leaves the node. */
+void gather_begin(struct listing *listing, uint64_t link, const struct message *message);
+void gather_reply(struct listing *listing, const struct call_for *call,
+                  const struct message *reply);
+void gathers_wake(struct listing *listing);
+void gathers_fini(struct listing *listing);
+
+void scan_begin(struct listing *listing, uint64_t link, const struct message *message);
+void scans_fini(struct listing *listing);
+
+/* entry.c: one merged record as a client sees it. */
+struct page_entry {
+    struct slice_record record;
+    struct object object;
+    const struct version **shown;
+    unsigned shown_count, shown_capacity;
+};
+
+/* Takes the next record of a merged slice. False: there is none. */
+MUST_CHECK bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice);
+void entry_pack(const struct page_entry *entry, bool values, struct buffer *buffer);
+bool entry_needs_delete(const struct page_entry *entry);
+/* Encodes the request that deletes exactly this entry's versions, at the quorum of `drop`. */
+void entry_encode_delete(const struct page_entry *entry, const struct env *env,
+                         const struct rpc_options *drop, struct buffer *buffer);
+void entry_fini(struct page_entry *entry);

@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads one slice from this loop's store. The index has no names, so every record in the range is
+ * read, whichever bucket it belongs to. */
+#include "node/listing/private.h"
+#include "proto/memory.h"
+
+struct scan {
+    struct scan *next;
+    struct epoch *epoch; /* R-end */
+    uint64_t link, call;
+    uint64_t charged; /* in env->peer_bytes */
+    struct buffer question, slice;
+    struct slice_query query; /* looks into `question` */
+    bool unreadable;          /* at its first position */
+    unsigned waiting;
+    struct scan_read {
+        struct replica_op op;
+        struct scan *scan;
+    } reads[];
+};
+
+/* R-vote: a slice also says that all other keys are absent, so its partition must vote. */
+static enum message_outcome refusal(const struct listing *listing, uint64_t position)
+{
+    const struct cluster *cluster = listing->cluster;
+    struct store_key key = {.space = STORE_OWN};
+
+    if (listing->env->phase != NODE_SERVING || cluster->self_member < 0)
+        return MESSAGE_NOT_READY;
+    if (listing->replica->disk_failed)
+        return MESSAGE_DISK_FAILED;
+    key.partition = layout_partition(cluster->layout, position);
+    if (sibling_for(listing->peers, key.partition) ||
+        !(layout_owns(cluster->epoch->from, key.partition, (unsigned)cluster->self_member) ||
+          layout_owns(cluster->epoch->to, key.partition, (unsigned)cluster->self_member)))
+        return MESSAGE_STALE;
+    return replica_votes(listing->replica, &key) ? MESSAGE_DONE : MESSAGE_ABSENT;
+}
+
+static void scan_free(struct listing *listing, struct scan *scan)
+{
+    struct scan **at = &listing->scans;
+
+    while (*at != scan)
+        at = &(*at)->next;
+    *at = scan->next;
+    assert(listing->env->peer_bytes >= scan->charged);
+    listing->env->peer_bytes -= scan->charged;
+    epoch_free(scan->epoch);
+    buffer_fini(&scan->question);
+    buffer_fini(&scan->slice);
+    mem_free(scan);
+}
+
+/* The partition may have lost its vote, or moved, while the disk was reading. */
+static void scan_end(struct listing *listing, struct scan *scan)
+{
+    struct message reply = {.kind = MESSAGE_LISTED, .id = scan->call};
+    struct after after = {0};
+
+    assert(scan->waiting == 0);
+    reply.outcome = scan->unreadable ? MESSAGE_UNREADABLE : refusal(listing, scan->query.first);
+    if (reply.outcome == MESSAGE_DONE) {
+        reply.payload = buffer_bytes(&scan->slice);
+        after = replica_after(listing->replica, false);
+    }
+    peers_send(listing->peers, scan->link, &reply, after);
+    scan_free(listing, scan);
+}
+
+/* False: the record cannot be sent. */
+static bool take_record(struct listing *listing, struct scan *scan, struct slice_record record)
+{
+    struct object *object = &listing->object;
+
+    if (!slice_query_matches(&scan->query, record.bucket, record.key))
+        return true;
+    if (!scan->query.values) {
+        if (!object_decode(object, record.object))
+            return false;
+        for (unsigned i = 0; i < object->version_count; i++)
+            object->versions[i].value.size = 0;
+        buffer_clear(&listing->env->scratch);
+        object_encode(object, &listing->env->scratch);
+        record.object = buffer_bytes(&listing->env->scratch);
+    }
+    if (scan->slice.size + record.object.size > SLICE_SIZE_MAX)
+        return false;
+    slice_append(&scan->slice, &record);
+    return true;
+}
+
+/* The slice ends before a record that cannot be read. The next one then begins with that record and
+ * is refused, so that another owner is asked for it. */
+static void read_run(void *owner, struct replica_op *op, int outcome,
+                     const struct store_record *found)
+{
+    struct scan *scan = CONTAINER_OF(op, struct scan_read, op)->scan;
+    const uint64_t position = op->key.position;
+    bool whole = outcome == STORE_E_ABSENT;
+
+    if (found)
+        whole = take_record(owner, scan,
+                            (struct slice_record){position, false, found->key.bucket,
+                                                  found->key.key, found->object});
+    if (!whole && position == scan->query.first)
+        scan->unreadable = true;
+    else if (!whole)
+        slice_shorten(&scan->slice, position - 1);
+    assert(scan->waiting > 0);
+    if (--scan->waiting == 0)
+        scan_end(owner, scan);
+}
+
+/* How many of the items fit into a slice. Those of one position stay together. */
+static unsigned count_fitting(const struct tree_item *items, unsigned count, unsigned max)
+{
+    unsigned fitting = 0;
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < MIN(count, max); i++) {
+        bytes += items[i].size;
+        if (fitting > 0 && bytes > SLICE_BYTES)
+            break;
+        if (i + 1 == count || items[i + 1].position != items[i].position)
+            fitting = i + 1;
+    }
+    return fitting;
+}
+
+/* Begins the reads; they end in a later step. */
+static struct scan *scan_new(struct listing *listing, const struct slice_query *query)
+{
+    const struct layout *layout = listing->cluster->layout;
+    const struct tree_source source = store_tree_source(listing->replica->store);
+    const struct tree_range rest = {query->first,
+                                    (unsigned)__builtin_ctz(layout->parameters.partitions)};
+    struct tree_item items[SLICE_RECORDS_MAX + 1];
+    const unsigned found = source.items(source.context, rest, items, query->records_max + 1);
+    const unsigned count = count_fitting(items, found, query->records_max);
+    const size_t size = sizeof(struct scan) + count * sizeof(struct scan_read);
+    struct scan *scan = mem_alloc(size);
+
+    *scan = (struct scan){.next = listing->scans,
+                          .charged = size,
+                          .unreadable = count == 0 && found > 0,
+                          .waiting = count};
+    listing->scans = scan;
+    buffer_append_u64(&scan->slice, tree_last(rest));
+    if (count > 0 && count < found)
+        slice_shorten(&scan->slice,
+                      slice_end_between(items[count - 1].position, items[count].position));
+    for (unsigned i = 0; i < count; i++) {
+        const struct store_key key = {.partition = layout_partition(layout, query->first),
+                                      .position = items[i].position,
+                                      .fingerprint = items[i].fingerprint,
+                                      .nameless = true};
+
+        scan->reads[i] = (struct scan_read){{.key = key, .run = read_run, .owner = listing}, scan};
+        scan->charged += items[i].size;
+        replica_begin(listing->replica, &scan->reads[i].op);
+    }
+    listing->env->peer_bytes += scan->charged;
+    return scan;
+}
+
+void scan_begin(struct listing *listing, uint64_t link, const struct message *message)
+{
+    struct message reply = {
+        .kind = MESSAGE_LISTED, .id = message->id, .outcome = MESSAGE_NOT_READY};
+    struct buffer question = {0};
+    struct slice_query query;
+    struct scan *scan;
+
+    buffer_append(&question, message->payload.data, message->payload.size);
+    if (listing->env->peer_bytes > listing->env->config.inflight_bytes_max / 4)
+        reply.outcome = MESSAGE_OVERLOADED; /* puts and gets come first */
+    else if (slice_query_decode(buffer_bytes(&question), &query))
+        reply.outcome = refusal(listing, query.first);
+    if (reply.outcome == MESSAGE_DONE && !cluster_epoch_for(listing->cluster, message))
+        reply.outcome = MESSAGE_STALE;
+    if (reply.outcome != MESSAGE_DONE) {
+        peers_send(listing->peers, link, &reply, (struct after){0});
+        buffer_fini(&question);
+        return;
+    }
+    scan = scan_new(listing, &query);
+    scan->epoch = epoch_ref(listing->cluster->epoch);
+    scan->link = link;
+    scan->call = message->id;
+    scan->question = question;
+    scan->query = query;
+    if (scan->waiting == 0)
+        scan_end(listing, scan);
+}
+
+void scans_fini(struct listing *listing)
+{
+    while (listing->scans)
+        scan_free(listing, listing->scans);
+}

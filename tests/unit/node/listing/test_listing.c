@@ -1,0 +1,335 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `list` and `drop` among whole nodes. */
+#include "node/listing/slice.h"
+#include "node/machine.h"
+#include "proto/unpack.h"
+#include "tests/sim/node_fixture.h"
+
+enum { KEYS = 40, LIMIT = 3 };
+
+#define ALL  ((UINT64_C(1) << KEYS) - 1) /* a set of keys: key i is the letter 'A' + i */
+#define EVEN (ALL / 3)
+
+struct walk {
+    enum rpc_method method;
+    struct bytes cursor; /* data NULL: at the beginning, or the end */
+    uint64_t keys, dropped;
+};
+
+static const char *await(struct fixture *f, uint32_t request)
+{
+    for (unsigned ms = 0; ms <= TIMEOUT_MS_DEFAULT && !node_rig_code(&f->rig, request); ms++)
+        node_rig_run(&f->rig, 1);
+    return code(f, request);
+}
+
+/* `value` NULL: deletes. */
+static void write_keys(struct fixture *f, unsigned machine, uint64_t keys, const char *value)
+{
+    for (; keys; keys &= keys - 1) {
+        const char key[] = {(char)('A' + __builtin_ctzll(keys)), 0};
+        const uint32_t request = value
+                                     ? node_rig_put(&f->rig, machine, key, text(value), &f->options)
+                                     : node_rig_delete(&f->rig, machine, key, &f->options);
+
+        assert_string_equal(await(f, request), "");
+    }
+}
+
+static struct fixture *filled(void **state)
+{
+    form_without_exchange(*state, 3, 3);
+    write_keys(*state, 0, ALL, "v");
+    return *state;
+}
+
+static uint32_t ask_page(struct fixture *f, unsigned machine, const struct walk *walk)
+{
+    const struct rpc_options options = {
+        .set = RPC_OPTION_CURSOR | RPC_OPTION_LIMIT, .cursor = walk->cursor, .limit = LIMIT};
+
+    return node_rig_ask(&f->rig, machine, walk->method, &options);
+}
+
+/* False: it failed, or was the last. */
+static bool take_page(struct fixture *f, uint32_t request, struct walk *walk)
+{
+    CLEANUP(unpacked_fini) struct unpacked page = {0};
+    const msgpack_object *entries;
+    struct rpc_response response;
+    struct bytes key;
+
+    if (await(f, request)[0])
+        return false;
+    assert_int_equal(rpc_response_decode(buffer_bytes(&f->rig.answers[request].bytes), &response),
+                     0);
+    assert_true(unpack_part(&page, response.result));
+    entries = unpack_find(&page.root, "entries");
+    if (!entries)
+        walk->dropped += (uint64_t)node_rig_number(&f->rig, request, "dropped", NULL);
+    for (unsigned i = 0; entries && i < entries->via.array.size; i++) {
+        assert_true(i < LIMIT);
+        assert_true(unpack_bytes(unpack_find(&entries->via.array.ptr[i], "key"), &key));
+        assert_false(walk->keys >> (key.data[0] - 'A') & 1);
+        walk->keys |= UINT64_C(1) << (key.data[0] - 'A');
+    }
+    walk->cursor = bytes_of(NULL, 0);
+    return unpack_bytes(unpack_find(&page.root, "cursor"), &walk->cursor);
+}
+
+/* Returns the code of the last page. */
+static const char *walk_on(struct fixture *f, unsigned machine, struct walk *walk)
+{
+    while (take_page(f, ask_page(f, machine, walk), walk)) {
+    }
+    return code(f, f->rig.requests);
+}
+
+static uint64_t listed(struct fixture *f, unsigned machine)
+{
+    struct walk walk = {.method = RPC_LIST};
+
+    assert_string_equal(walk_on(f, machine, &walk), "");
+    return walk.keys;
+}
+
+static void assert_list_fails(struct fixture *f, const char *error, const char *words)
+{
+    const struct buffer *answer;
+
+    assert_string_equal(walk_on(f, 0, &(struct walk){.method = RPC_LIST}), error);
+    answer = &f->rig.answers[f->rig.requests].bytes;
+    assert_non_null(memmem(answer->data, answer->size, words, strlen(words)));
+}
+
+static void kill_node(struct fixture *f, unsigned machine)
+{
+    node_rig_kill(&f->rig, machine);
+    node_rig_run(&f->rig, 100);
+}
+
+static void start_node(struct fixture *f, unsigned machine)
+{
+    node_rig_start(&f->rig, machine);
+    node_rig_run(&f->rig, 3000);
+}
+
+static void test_deleted_and_expired_keys_are_hidden_at_a_stale_owner(void **state)
+{
+    struct fixture *f = filled(state);
+
+    kill_node(f, 2);
+    write_keys(f, 0, EVEN, NULL);
+    f->options.set = RPC_OPTION_TTL_MS;
+    f->options.ttl_ms = 1000;
+    write_keys(f, 0, 1, "brief");
+    assert_int_equal(listed(f, 0), (ALL ^ EVEN) | 1);
+    start_node(f, 2);
+    assert_int_equal(listed(f, 2), ALL ^ EVEN);
+}
+
+static void test_a_later_lww_delete_hides_a_concurrent_put(void **state)
+{
+    struct fixture *f = filled(state);
+
+    f->options.set = RPC_OPTION_LWW;
+    f->options.lww = true;
+    kill_node(f, 2);
+    write_keys(f, 0, 1, "earlier");
+    start_node(f, 2);
+    write_keys(f, 2, 1, NULL);
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "A", NULL)), 1);
+    assert_int_equal(listed(f, 0), ALL ^ 1);
+}
+
+static void test_an_owner_without_a_vote_does_not_count(void **state)
+{
+    struct fixture *f = filled(state);
+
+    kill_node(f, 1);
+    disk_wipe(&f->rig.machines[1].disk);
+    f->rig.machines[1].wipes++;
+    start_node(f, 1);
+    assert_int_equal(listed(f, 1), ALL);
+    kill_node(f, 2);
+    assert_list_fails(f, "unavailable", "is catching up");
+}
+
+static void test_a_damaged_record_is_not_taken_for_absent(void **state)
+{
+    struct fixture *f = filled(state);
+
+    write_keys(f, 0, 1, "first victim");
+    write_keys(f, 0, 2, "second victim");
+    node_rig_run(&f->rig, 1000);
+    damage(f, 0, "first victim");
+    damage(f, 1, "second victim");
+    assert_int_equal(listed(f, 0), ALL);
+    kill_node(f, 2);
+    assert_list_fails(f, "unavailable", "cannot read a record");
+}
+
+static void test_slow_disks_cost_one_hedge_or_a_timeout(void **state)
+{
+    struct fixture *f = filled(state);
+    uint64_t begun_ms;
+
+    node_rig_run(&f->rig, 1000);
+    begun_ms = f->rig.now_ms;
+    f->rig.machines[0].reads_stall = true;
+    assert_int_equal(listed(f, 0), ALL);
+    assert_in_range(f->rig.now_ms - begun_ms, 100, 299);
+    f->rig.machines[1].reads_stall = true;
+    assert_list_fails(f, "timeout", "has not answered");
+    for (unsigned i = 0; i <= 32; i++)
+        (void)ask_page(f, 0, &(struct walk){.method = RPC_LIST});
+    assert_string_equal(code(f, f->rig.requests), "overloaded");
+}
+
+static void test_older_members_are_not_asked(void **state)
+{
+    struct fixture *f = filled(state);
+
+    peer_of(&f->rig.machines[0].node->peers, node_rig_id(1))->features = 0;
+    assert_int_equal(listed(f, 0), ALL);
+    kill_node(f, 2);
+    assert_list_fails(f, "unavailable", "upgrade it");
+}
+
+static void test_a_question_with_a_wrong_stamp_is_refused(void **state)
+{
+    struct fixture *f = filled(state);
+    CLEANUP(buffer_fini) struct buffer query = {0};
+
+    slice_query_encode(&(struct slice_query){.records_max = 1}, &query);
+    say(f, 1, 0,
+        &(struct message){
+            .kind = MESSAGE_LIST, .id = 7, .layout = 1, .payload = buffer_bytes(&query)});
+    assert_int_equal(f->rig.last[MESSAGE_LISTED].outcome, MESSAGE_STALE);
+}
+
+static void test_cursors_work_at_any_node_while_owners_change(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer weights = {0};
+    struct walk slow = {.method = RPC_LIST}, walk = slow;
+    struct fixture *f = *state;
+    struct store_status left = {.keys = 1};
+    struct epoch *held = NULL; /* so that a whole listing falls into each stage (R-end) */
+    unsigned stages = 0;
+
+    form(f, 4, 3);
+    write_keys(f, 0, ALL, "v");
+    write_keys(f, 0, EVEN, NULL);
+    assert_true(take_page(f, ask_page(f, 3, &slow), &slow));
+    pack_map(&weights, 1);
+    pack_str(&weights, f->rig.machines[3].node->env.config.name);
+    pack_uint(&weights, 0);
+    (void)node_rig_command(&f->rig, 0, RPC_WEIGHT, buffer_bytes(&weights), NULL);
+    for (unsigned turn = 0; left.keys > 0 || walk.cursor.data; turn++) {
+        if (!walk.cursor.data) {
+            epoch_free(held);
+            held = epoch_ref(f->rig.machines[0].node->cluster.epoch);
+        }
+        stages |= 1U << f->rig.machines[turn % 4].node->cluster.epoch->stage;
+        if (!take_page(f, ask_page(f, turn % 4, &walk), &walk)) {
+            assert_string_equal(code(f, f->rig.requests), "");
+            assert_int_equal(walk.keys, ALL ^ EVEN);
+            walk.keys = 0;
+        }
+        node_rig_run(&f->rig, 5);
+        store_status(f->rig.machines[3].node->replica.store, &left);
+    }
+    epoch_free(held);
+    assert_int_equal(__builtin_popcount(stages), 3);
+    assert_string_equal(walk_on(f, 1, &slow), "");
+    assert_int_equal(slow.keys, ALL ^ EVEN);
+}
+
+static bool lose_applies(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context, (void)from, (void)to;
+    return message->kind != MESSAGE_APPLY;
+}
+
+/* Machine 0 has read its slice and waits for the other owner's, when a client writes. */
+static void test_a_drop_keeps_a_write_that_it_has_not_seen_even_with_lww(void **state)
+{
+    static const struct node_bucket bucket = {"b", {.set = RPC_OPTION_LWW, .lww = true}};
+    struct walk walk = {.method = RPC_DROP};
+    struct fixture *f = *state;
+    uint32_t drop;
+
+    node_rig_init(&f->rig, 2, 2);
+    f->rig.machines[0].bucket = f->rig.machines[1].bucket = &bucket;
+    node_rig_form(&f->rig);
+    f->rig.no_exchange = true;
+    write_keys(f, 0, 1, "seen");
+    node_rig_run(&f->rig, 1000);
+    f->rig.machines[1].reads_stall = true;
+    drop = ask_page(f, 0, &walk);
+    node_rig_run(&f->rig, 10);
+    f->rig.filter = lose_applies;
+    set_quorum(f, RPC_OPTION_W, 1);
+    write_keys(f, 0, 1, "unseen");
+    f->rig.filter = NULL;
+    f->rig.machines[1].reads_stall = false;
+    node_rig_release(&f->rig);
+    (void)take_page(f, drop, &walk);
+    assert_int_equal(walk.dropped, 1);
+    assert_int_equal(listed(f, 0), 1);
+}
+
+static void test_a_drop_repeats_deletes_that_missed_their_quorum(void **state)
+{
+    struct walk walk = {.method = RPC_DROP};
+    struct fixture *f = filled(state);
+
+    f->rig.filter = lose_applies;
+    assert_string_not_equal(walk_on(f, 0, &walk), "");
+    assert_int_equal(walk.dropped, 0);
+    f->rig.filter = NULL;
+    node_rig_run(&f->rig, 3000);
+    assert_string_equal(walk_on(f, 0, &walk), "");
+    kill_node(f, 0);
+    assert_int_equal(listed(f, 1), 0);
+}
+
+static void test_a_late_drop_deletes_nothing(void **state)
+{
+    struct fixture *f = filled(state);
+    const struct rpc_options late = {.set = RPC_OPTION_DEADLINE_MS, .deadline_ms = f->rig.now_ms};
+
+    assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_DROP, &late)), "not_ready");
+    assert_int_equal(listed(f, 0), ALL);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_deleted_and_expired_keys_are_hidden_at_a_stale_owner,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_later_lww_delete_hides_a_concurrent_put, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_an_owner_without_a_vote_does_not_count, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_damaged_record_is_not_taken_for_absent, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_slow_disks_cost_one_hedge_or_a_timeout, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_older_members_are_not_asked, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_question_with_a_wrong_stamp_is_refused, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_cursors_work_at_any_node_while_owners_change, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(
+            test_a_drop_keeps_a_write_that_it_has_not_seen_even_with_lww, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_drop_repeats_deletes_that_missed_their_quorum, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_late_drop_deletes_nothing, setup, teardown),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
