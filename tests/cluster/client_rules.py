@@ -170,6 +170,23 @@ def test_a_late_attempt_removes_nothing_newer(cluster, connect):
             assert db.get('b', 'k', r=3).values == [b'newer']
 
 
+def test_a_listing_goes_on_past_an_older_node_and_a_dead_one(cluster, connect):
+    first, older, _ = behind_proxies(cluster)
+    keys = sorted(b'\xff%d' % i for i in range(40))
+    for bucket, key in ('other', keys[0]), ('b', 'k'), ('b', 'k'), *(('b', key) for key in keys):
+        first.node.call('put', bucket, key, key, {'w': 3})
+    older.faults = {'list': ['unknown_method', 'older', {}]}
+    with connect(first.address, timeout_ms=30000) as db:
+        assert [(each.bucket, each.key, each.values)
+                for each in db.list(None, prefix='k', values=True)] == [(b'b', b'k', [b'k', b'k'])]
+        listing = db.list('b', prefix=b'\xff', limit=2)
+        begun = next(listing)
+        first.node.kill()
+        assert sorted(each.key for each in [begun, *listing]) == keys and begun.values == []
+        fails('BadRequest', 'bucket has 0', next, db.list(''))
+        fails('TypeError', 'prefx', next, db.list('b', prefx='k'))
+
+
 def test_silent_addresses_do_not_hide_a_node_that_answers(cluster, connect):
     node, = cluster.start('a')
     with contextlib.ExitStack() as stack:

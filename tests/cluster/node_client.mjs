@@ -5,6 +5,7 @@ import { Client } from 'shoal-client';
 
 const db = new Client(...JSON.parse(process.argv[2]));
 const merges = new Map();
+let listing;
 
 function say(...message) {
   console.log(JSON.stringify(message, (_, value) =>
@@ -22,7 +23,9 @@ createInterface(process.stdin).on('line', async (line) => {
     });
   }
   try {
-    say(id, 'done', await db[method](...args) ?? {});
+    if (method === 'list') listing = db.list(...args);
+    const result = ['list', 'next'].includes(method) ? listing.next() : db[method](...args);
+    say(id, 'done', await result ?? {});
   } catch ({ name, message, code, mayApply }) {
     say(id, 'failed', { name, message, code, may_apply: mayApply });
   }

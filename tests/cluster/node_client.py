@@ -58,6 +58,12 @@ class Client:
     def __getattr__(self, method):
         return lambda *arguments, **options: self._call(method, *arguments, camel_case(options))
 
+    def list(self, bucket, **options):
+        step = self._call('list', bucket, camel_case(options))
+        while not step.done:
+            yield types.SimpleNamespace(**step.value)
+            step = self._call('next')
+
     def _receive(self):
         for line in self.process.stdout:
             thread, *message = json.loads(

@@ -49,6 +49,7 @@ def test_tasks_are_pipelined_and_may_be_cancelled(cluster):
             await asyncio.sleep(0)
             cancelled.cancel()
             await asyncio.gather(*(db.put('b', key, key) for key in keys))
+            assert {entry.key async for entry in db.list('b')} == {*keys, b'k'}
             return await asyncio.gather(*(db.get('b', key) for key in [*keys, 'k']))
 
     db = shoal.AsyncClient(node.address, timeout_ms=30000)

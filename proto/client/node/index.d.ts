@@ -47,6 +47,24 @@ export interface DeleteOptions extends WriteOptions {
   context?: Uint8Array;
 }
 
+export interface ListOptions {
+  prefix?: Data;
+  /** Fetch the values too. */
+  values?: boolean;
+  r?: Quorum;
+  /** Keys in a page. Default and maximum: 1000. */
+  limit?: number;
+  /** For each page. */
+  timeoutMs?: number;
+}
+
+export interface Entry {
+  bucket: Buffer;
+  key: Buffer;
+  /** Empty without the option `values`. */
+  values: Buffer[];
+}
+
 export interface Read {
   /** None if the key was not found, several if they are siblings. */
   values: Buffer[];
@@ -79,6 +97,8 @@ export class Client {
    */
   update(bucket: Data, key: Data, merge: (values: Buffer[]) => Data | Promise<Data>,
     options?: UpdateOptions): Promise<Written>;
+  /** Yields the keys of a bucket, or with `null` of all buckets, unsorted. */
+  list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
   /** Requests that are under way fail with the code 'closed'. */
   close(): void;
 }

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster } from './cluster.js';
 import { ShoalError } from './errors.js';
 import { splitAddress } from './layout.js';
-import { protocolOptions, splitOptions } from './options.js';
+import { protocolOptions, splitOptions, toBytes } from './options.js';
 import { Request } from './request.js';
 
 export {
@@ -69,12 +69,24 @@ export class Client {
     }
   }
 
+  /** @type {Api['list']} */
+  async* list(bucket, options = {}) {
+    const name = bucket === null ? null : toBytes('bucket', bucket, 1, 255);
+    const { values = false, ...checked } = protocolOptions('list', options);
+    const sent = { timeout_ms: this.#timeoutMs, ...checked, return_body: values };
+    for (let cursor = Buffer.alloc(0); cursor !== null;) {
+      const page = await new Request(this.#cluster, null, { ...sent, cursor }).page(name);
+      cursor = page.cursor;
+      yield* page.entries;
+    }
+  }
+
   close() {
     this.#cluster.close();
   }
 
   /** @param {Data} bucket @param {Data} key @param {import('./options.js').Options} options */
   #request(bucket, key, options) {
-    return new Request(this.#cluster, bucket, key, { timeout_ms: this.#timeoutMs, ...options });
+    return new Request(this.#cluster, [bucket, key], { timeout_ms: this.#timeoutMs, ...options });
   }
 }

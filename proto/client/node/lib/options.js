@@ -12,6 +12,7 @@ const KNOWN = {
   get: [...READ, 'context', 'notfoundOk'],
   put: [...WRITE, 'context', 'overwrite', 'ttlMs'],
   delete: [...WRITE, 'context'],
+  list: ['prefix', 'values', 'r', 'limit', 'timeoutMs'],
   update: [...WRITE, 'ttlMs'],
 };
 
@@ -43,6 +44,8 @@ export function protocolOptions(method, options) {
       // Not even undefined: a delete that lost its context would remove values that nobody read.
       if (!isUint8Array(value)) throw new TypeError("option 'context' must be a Uint8Array");
       result.context = value.length > 0 ? toBytes(name, value, 1, 1 << 19) : null;
+    } else if (name === 'prefix') {
+      result.prefix = toBytes(name, value ?? '', 0, 1024);
     } else if (['string', 'number', 'boolean'].includes(typeof value)) {
       result[name.replace(/[A-Z]/, (letter) => `_${letter.toLowerCase()}`)] = value;
     } else if (value !== undefined) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One get, put or delete, from its first attempt to its result.
-import { randomFillSync } from 'node:crypto';
+// One get, put, delete or page of a listing, from its first attempt to its result.
+import { randomBytes, randomFillSync } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asShoalError, errorOf } from './errors.js';
 import { splitOptions, toBytes } from './options.js';
@@ -16,16 +16,22 @@ const REFUSALS_MAX = 3;
 const PAUSE_MS = 10; // before the second attempt; doubles
 const GRACE_MS = 500; // after the deadline, for the node's own answer
 
+const WRITES = ['put', 'delete'];
 const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
 // Another node may not have these troubles. Not `overloaded`: overload must not create load.
 const CANNOT_WRITE = ['disk_full', 'disk_failed', 'memory_full', 'clock_skew'];
-const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused'];
+const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'];
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
 
 /** So that a small result does not keep a large receive buffer alive. @param {Buffer?} bytes */
 function copy(bytes) {
   return Buffer.from(bytes ?? '');
+}
+
+/** @param {{bucket: Buffer, key: Buffer, values?: {value: Buffer}[]}} entry */
+function entryOf({ bucket, key, values = [] }) {
+  return { bucket: copy(bucket), key: copy(key), values: values.map(({ value }) => copy(value)) };
 }
 
 export class Request {
@@ -38,14 +44,19 @@ export class Request {
   #afterUs;
   #mayApply = false;
 
-  /** @param {Cluster} cluster @param {Data} bucket @param {Data} key @param {Options} options */
-  constructor(cluster, bucket, key, options) {
+  /**
+   * `names` are bucket and key; a listing has none.
+   * @param {Cluster} cluster @param {[Data, Data]?} names @param {Options} options
+   */
+  constructor(cluster, names, options) {
     const timeoutMs = options.timeout_ms;
     if (!(typeof timeoutMs === 'number' && timeoutMs >= 1 && timeoutMs <= 60_000)) {
       throw errorOf('bad_request', 'timeoutMs must be a number from 1 to 60000');
     }
     this.#cluster = cluster;
-    this.#key = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
+    this.#key = names
+      ? [toBytes('bucket', names[0], 1, 255), toBytes('key', names[1], 1, 1024)]
+      : [Buffer.alloc(0), randomBytes(8)]; // any node can list
     this.#options = options;
     this.#deadline = this.#submitted + timeoutMs;
     // Fixed now: a repeated attempt must not overtake writes that were submitted later.
@@ -54,7 +65,7 @@ export class Request {
 
   get() {
     return this.#run(async () => {
-      const { values, context } = await this.#call('get', this.#options, []);
+      const { values, context } = await this.#call('get', this.#options, this.#key);
       return { values: values.map(copy), context: copy(context) };
     });
   }
@@ -77,6 +88,15 @@ export class Request {
       // Nothing was read, so nothing may be removed.
       if (this.#options.context === null) return { siblings: 0, context: copy(null) };
       return this.#write('delete', []);
+    });
+  }
+
+  /** @param {Buffer?} bucket */
+  page(bucket) {
+    return this.#run(async () => {
+      const { entries, cursor } = await this.#call('list', this.#options, [bucket]);
+      if (cursor === undefined) throw errorOf('malformed', 'a page has no cursor');
+      return { entries: entries.map(entryOf), cursor };
     });
   }
 
@@ -124,7 +144,7 @@ export class Request {
     for (const quorum of [{}, { r: 1, pr: 0 }]) {
       const options = { ...read, ...quorum, head: true, notfound_ok: overwrite };
       try {
-        write.context = (await this.#call('get', options, [])).context ?? null;
+        write.context = (await this.#call('get', options, this.#key)).context ?? null;
         return;
       } catch (error) {
         if (!overwrite || !READ_INCOMPLETE.includes(asShoalError(error).code)) throw error;
@@ -136,21 +156,22 @@ export class Request {
   async #write(method, value) {
     const id = randomFillSync(Buffer.allocUnsafe(16));
     id.writeUIntBE(Date.now(), 0, 6);
-    const answer = await this.#call(method, { ...this.#options, request_id: id }, value);
+    const answer = await this.#call(method, { ...this.#options, request_id: id },
+      [...this.#key, ...value]);
     const [stamp, known] = [Number(answer.timestamp_us ?? 0), this.#cluster.timestampUs];
     // A node answers below `after_us` if that came from a clock that was far ahead.
     if (stamp && (stamp > known || known === this.#afterUs)) this.#cluster.timestampUs = stamp;
     return { siblings: Number(answer.siblings), context: copy(answer.context) };
   }
 
-  /** @param {string} method @param {Options} options @param {Buffer[]} value */
-  async #call(method, options, value) {
+  /** @param {string} method @param {Options} options @param {(Buffer | null)[]} params */
+  async #call(method, options, params) {
     /** @type {Map<string, ShoalError>} */
     const refusals = new Map();
     for (let attempt = 1; ; attempt++) {
-      const connection = await this.#pick(method === 'get' ? 'read' : 'write', refusals);
+      const connection = await this.#pick(WRITES.includes(method) ? 'write' : 'read', refusals);
       try {
-        return await this.#attempt(connection, method, options, value);
+        return await this.#attempt(connection, method, options, params);
       } catch (cause) {
         const error = asShoalError(cause);
         if (!REPEATABLE.includes(error.code)) throw error;
@@ -179,10 +200,10 @@ export class Request {
 
   /**
    * @param {Connection} connection @param {string} method @param {Options} options
-   * @param {Buffer[]} value
+   * @param {(Buffer | null)[]} params
    */
-  async #attempt(connection, method, options, value) {
-    const [writes, retry] = [method !== 'get', this.#mayApply];
+  async #attempt(connection, method, options, params) {
+    const [writes, retry] = [WRITES.includes(method), this.#mayApply];
     const sent = Object.assign({}, options);
     if (writes) {
       const times = await connection.timeOptions(this.#submitted, this.#deadline, this.#afterUs);
@@ -193,7 +214,7 @@ export class Request {
     if (sent.timeout_ms === 0) throw this.#timeout();
     this.#mayApply = writes;
     try {
-      const answer = await connection.call(method, ...this.#key, ...value, sent);
+      const answer = await connection.call(method, ...params, sent);
       this.#cluster.sawLayout(BigInt(answer.layout));
       return answer;
     } catch (error) {

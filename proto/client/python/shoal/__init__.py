@@ -4,8 +4,8 @@ from ._async import AsyncClient
 from ._errors import (BadRequest, ContextExpired, Full, Overloaded, ShoalError, Timeout,
                       TooLarge, TooManySiblings, Unauthorized, Unavailable)
 from ._sync import Client
-from ._types import Quorum, Read, Written
+from ._types import Entry, Quorum, Read, Written
 
-__all__ = ['AsyncClient', 'BadRequest', 'Client', 'ContextExpired', 'Full', 'Overloaded', 'Quorum',
-           'Read', 'ShoalError', 'Timeout', 'TooLarge', 'TooManySiblings', 'Unauthorized',
+__all__ = ['AsyncClient', 'BadRequest', 'Client', 'ContextExpired', 'Entry', 'Full', 'Overloaded',
+           'Quorum', 'Read', 'ShoalError', 'Timeout', 'TooLarge', 'TooManySiblings', 'Unauthorized',
            'Unavailable', 'Written']

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The client for asyncio."""
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from typing import Self, Unpack
 
 from ._cluster import Cluster
 from ._layout import split_address
 from ._request import Request, check_options
-from ._types import Data, DeleteOptions, GetOptions, PutOptions, Read, UpdateOptions, Written
+from ._types import (Data, DeleteOptions, Entry, GetOptions, ListOptions, Page, PutOptions, Read,
+                     UpdateOptions, Written)
 from ._update import Update
 
 
@@ -41,17 +42,17 @@ class AsyncClient:
 
     async def get(self, bucket: Data, key: Data, **options: Unpack[GetOptions]) -> Read:
         """Reads all values of a key."""
-        return await self._request(bucket, key, options, GetOptions).get()
+        return await self._request((bucket, key), options, GetOptions).get()
 
     async def put(self, bucket: Data, key: Data, value: Data,
                   **options: Unpack[PutOptions]) -> Written:
         """Stores a value. It replaces what `context` covers, with `overwrite` what is there now,
         and otherwise nothing."""
-        return await self._request(bucket, key, options, PutOptions).put(value)
+        return await self._request((bucket, key), options, PutOptions).put(value)
 
     async def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
         """Removes what `context` covers, or without one what is there now."""
-        return await self._request(bucket, key, options, DeleteOptions).delete()
+        return await self._request((bucket, key), options, DeleteOptions).delete()
 
     async def update(self, bucket: Data, key: Data,
                      merge: Callable[[list[bytes]], Data | Awaitable[Data]],
@@ -68,6 +69,15 @@ class AsyncClient:
                                              **update.write)
         return update.done
 
+    async def list(self, bucket: Data | None = None, *, prefix: Data = b'', values: bool = False,
+                   **options: Unpack[ListOptions]) -> AsyncIterator[Entry]:
+        """Yields the keys of a bucket, or of all buckets, unsorted. It fetches a page at a time."""
+        cursor: bytes | None = b''
+        while cursor is not None:
+            entries, cursor = await self._page(bucket, prefix, values, options, cursor)
+            for entry in entries:
+                yield entry
+
     async def close(self) -> None:
         """Requests that are under way fail with the code 'closed'."""
         await self._cluster.close()
@@ -78,10 +88,14 @@ class AsyncClient:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    def _request(self, bucket: Data, key: Data, options: Mapping[str, object],
+    async def _page(self, bucket: Data | None, prefix: Data, values: bool, options: ListOptions,
+                    cursor: bytes) -> Page:
+        return await self._request(None, options, ListOptions).page(bucket, prefix, values, cursor)
+
+    def _request(self, names: tuple[Data, Data] | None, options: Mapping[str, object],
                  known: type) -> Request:
         self._loop = self._loop or asyncio.get_running_loop()
         if self._loop is not asyncio.get_running_loop():
             raise RuntimeError('this AsyncClient belongs to another event loop')
         check_options(options, known)
-        return Request(self._cluster, bucket, key, {'timeout_ms': self._timeout_ms, **options})
+        return Request(self._cluster, names, {'timeout_ms': self._timeout_ms, **options})

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One get, put or delete, from its first attempt to its result."""
+"""One get, put, delete or page of a listing, from its first attempt to its result."""
 import asyncio
 import contextlib
 import math
@@ -11,17 +11,18 @@ from typing import Any
 from ._cluster import Cluster
 from ._connection import Answer, Connection
 from ._errors import MALFORMED, ShoalError, error_of
-from ._types import Data, Read, ReadOptions, Written
+from ._types import Data, Entry, Page, Read, ReadOptions, Written
 
 _ATTEMPTS_MAX = 8
 _REFUSALS_MAX = 3
 _PAUSE_S = 0.01  # before the second attempt; doubles
 _GRACE_S = 0.5  # after the deadline, for the node's own answer
 
+_WRITES = {'put', 'delete'}
 _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
 # Another node may not have these troubles. Not `overloaded`: overload must not create load.
 _CANNOT_WRITE = {'disk_full', 'disk_failed', 'memory_full', 'clock_skew'}
-_CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused'}
+_CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'}
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
 
@@ -51,9 +52,14 @@ def split_options(options: Mapping[str, object]) -> tuple[dict[str, Any], dict[s
 
 
 class Request:
-    def __init__(self, cluster: Cluster, bucket: Data, key: Data, options: dict[str, Any]) -> None:
+    def __init__(self, cluster: Cluster, names: tuple[Data, Data] | None,
+                 options: dict[str, Any]) -> None:
+        """`names` are bucket and key; a listing has none."""
         self._cluster = cluster
-        self._key = to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
+        if names:
+            self._key = to_bytes('bucket', names[0], 1, 255), to_bytes('key', names[1], 1, 1024)
+        else:
+            self._key = b'', os.urandom(8)  # any node can list
         self._options = options
         if not 1 <= options['timeout_ms'] <= 60000:
             raise error_of('bad_request', 'timeout_ms must be 1 to 60000')
@@ -67,7 +73,7 @@ class Request:
 
     async def get(self) -> Read:
         async with self._under_way():
-            answer = await self._call('get', self._options)
+            answer = await self._call('get', self._options, *self._key)
             return Read(list(answer['values']), answer['context'] or b'')
 
     async def put(self, value: Data) -> Written:
@@ -86,6 +92,15 @@ class Request:
             if 'context' in self._options and not self._options['context']:
                 return Written(0, b'')  # nothing was read, so nothing may be removed
             return await self._write('delete')
+
+    async def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes) -> Page:
+        name = None if bucket is None else to_bytes('bucket', bucket, 1, 255)
+        options = {**self._options, 'prefix': to_bytes('prefix', prefix, 0, 1024),
+                   'return_body': values, 'cursor': cursor}
+        async with self._under_way():
+            answer = await self._call('list', options, name)
+            return [Entry(each['bucket'], each['key'], [v['value'] for v in each.get('values', ())])
+                    for each in answer['entries']], answer['cursor']
 
     @contextlib.asynccontextmanager
     async def _under_way(self) -> AsyncIterator[None]:
@@ -120,7 +135,7 @@ class Request:
         read.update(head=True, notfound_ok=overwrite)
         for options in read, {**read, 'r': 1, 'pr': 0}:
             try:
-                self._options['context'] = (await self._call('get', options))['context']
+                self._options['context'] = (await self._call('get', options, *self._key))['context']
                 return
             except ShoalError as error:
                 if not overwrite or error.code not in _READ_INCOMPLETE:
@@ -128,19 +143,20 @@ class Request:
 
     async def _write(self, method: str, *value: bytes) -> Written:
         request_id = (time_ns() // 1_000_000).to_bytes(6, 'big') + os.urandom(10)
-        answer = await self._call(method, {**self._options, 'request_id': request_id}, *value)
+        answer = await self._call(method, {**self._options, 'request_id': request_id},
+                                  *self._key, *value)
         stamp, known = answer.get('timestamp_us'), self._cluster.timestamp_us
         # A node answers below `after_us` if that came from a clock that was far ahead.
         if stamp and (stamp > known or known == self._after_us):
             self._cluster.timestamp_us = stamp
         return Written(answer['siblings'], answer['context'] or b'')
 
-    async def _call(self, method: str, options: dict[str, Any], *value: bytes) -> Answer:
+    async def _call(self, method: str, options: dict[str, Any], *params: bytes | None) -> Answer:
         refusals: dict[str, ShoalError] = {}
         for attempt in range(_ATTEMPTS_MAX):
-            connection = await self._pick(method != 'get', refusals)
+            connection = await self._pick(method in _WRITES, refusals)
             try:
-                return await self._attempt(connection, method, options, *value)
+                return await self._attempt(connection, method, options, *params)
             except ShoalError as error:
                 failure = error
             if failure.code not in _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE:
@@ -163,8 +179,8 @@ class Request:
             raise next(reversed(refusals.values()), error) from None
 
     async def _attempt(self, connection: Connection, method: str, options: dict[str, Any],
-                       *value: bytes) -> Answer:
-        writes, retry = method != 'get', self._may_apply
+                       *params: bytes | None) -> Answer:
+        writes, retry = method in _WRITES, self._may_apply
         if writes:
             times = await connection.time_options(self._submitted, self._deadline, self._after_us)
             options = {**options, **times, 'retry': retry}
@@ -174,8 +190,7 @@ class Request:
             raise self._timeout()
         self._may_apply = writes
         try:
-            answer = await connection.call(method, *self._key, *value,
-                                           {**options, 'timeout_ms': timeout_ms})
+            answer = await connection.call(method, *params, {**options, 'timeout_ms': timeout_ms})
         except ShoalError as error:
             if error.details.get('may_apply') is False and error.code != 'unknown':
                 self._may_apply = retry

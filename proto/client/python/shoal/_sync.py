@@ -1,16 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """The blocking client: an AsyncClient on a thread of its own."""
 import asyncio
+import functools
 import os
 import threading
 import time
 import weakref
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from typing import Any, Self, TypeVar, Unpack
 
 from ._async import AsyncClient, parse_nodes
 from ._errors import error_of
-from ._types import Data, DeleteOptions, GetOptions, PutOptions, Read, UpdateOptions, Written
+from ._types import (Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions, Read,
+                     UpdateOptions, Written)
 from ._update import Update
 
 T = TypeVar('T')
@@ -108,6 +110,16 @@ class Client:
                 value = merge(seen.values)
                 update.done = self.put(bucket, key, value, context=seen.context, **update.write)
         return update.done
+
+    def list(self, bucket: Data | None = None, *, prefix: Data = b'', values: bool = False,
+             **options: Unpack[ListOptions]) -> Iterator[Entry]:
+        """Yields the keys of a bucket, or of all buckets, unsorted. It fetches a page at a time."""
+        cursor: bytes | None = b''
+        while cursor is not None:
+            entries, cursor = self._runner().run(functools.partial(
+                AsyncClient._page, bucket=bucket, prefix=prefix, values=values, options=options,
+                cursor=cursor))
+            yield from entries
 
     def close(self) -> None:
         """Requests that are under way fail with the code 'closed'."""

@@ -40,6 +40,23 @@ class DeleteOptions(WriteOptions, total=False):
     context: bytes
 
 
+class ListOptions(TypedDict, total=False):
+    r: Quorum
+    limit: int
+    timeout_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A listed key. `values` is empty unless they were asked for."""
+    bucket: bytes
+    key: bytes
+    values: list[bytes]
+
+
+Page = tuple[list[Entry], bytes | None]  # with the cursor of the next one
+
+
 @dataclass(frozen=True, slots=True)
 class Read:
     """The values of a key: none if it was not found, several if they are siblings. A put or delete
