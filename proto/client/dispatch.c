@@ -68,6 +68,11 @@ static void give_request_id(struct client *client, struct rpc_options *options, 
     options->set |= RPC_OPTION_REQUEST_ID;
 }
 
+static bool has_deadline(const struct pending *pending)
+{
+    return pending_sends_write(pending) || pending->request.method == RPC_DROP;
+}
+
 static void send_on(struct client_turn *turn, struct pending *pending, struct link *link)
 {
     struct rpc_options *options = &pending->request.options;
@@ -77,7 +82,7 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     if (pending_writes(pending))
         give_request_id(turn->client, options, turn->now_us);
     read_first_decide(pending, link);
-    if (pending_sends_write(pending)) {
+    if (has_deadline(pending)) {
         if (timing_postpones(turn, pending, link))
             return;
         timing_set_options(turn, pending, link);
@@ -118,6 +123,9 @@ static void finish(struct client_turn *turn, struct pending *pending)
     pending->reply.method = (enum shoal_method)pending->request.method;
     if (pending->reply.failed && (pending->maybe_applied || pending_reads_first(pending)))
         pending->reply.may_apply = pending->maybe_applied;
+    if (pending->reply.failed && pending->request.method == RPC_DROP &&
+        (pending->attempts > 1 || pending->reply.may_apply < 0))
+        pending->reply.may_apply = pending->attempts > 0;
     pending->reply.attempts = pending->attempts + pending->read_repeats;
     pending->reply.latency_us = turn->now_us - pending->submitted_us;
     if (pending_writes(pending))
@@ -295,18 +303,18 @@ static bool others_may_help(const struct pending *pending, enum rpc_error error)
 {
     if (rpc_changes_members(pending->request.method))
         return error == RPC_NOT_READY;
-    return pending->request.method == RPC_GET || pending_writes(pending);
+    return pending->request.method == RPC_GET || pending_writes(pending) ||
+           pending_is_page(pending);
 }
 
 /* Takes a node's error. False: the error is final. */
 static bool try_again(struct client_turn *turn, struct pending *pending, unsigned index,
                       struct link *link, enum rpc_error error)
 {
-    if (pending_sends_write(pending)) {
+    if (pending_sends_write(pending))
         pending->maybe_applied |= error == RPC_UNKNOWN || pending->reply.may_apply == 1;
-        if (error == RPC_NOT_READY) /* perhaps its clock has jumped past the deadline */
-            timing_ask(turn, link);
-    }
+    if (error == RPC_NOT_READY && has_deadline(pending))
+        timing_ask(turn, link); /* perhaps its clock has jumped past the deadline */
     turn->client->layout_wanted |= error == RPC_NOT_READY; /* the node may have been removed */
     shun(&turn->client->endpoints.at[index], error, turn->now_us);
     if (!may_repeat(turn, pending))
@@ -315,7 +323,7 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
         repeat(turn, pending, index, false);
         return true;
     }
-    if (!(cannot_write(error) || cannot_serve(error)) ||
+    if (!(cannot_write(error) || cannot_serve(error) || error == RPC_UNKNOWN_METHOD) ||
         pending->refusal_count == PENDING_REFUSALS_MAX)
         return false;
     pending->refused_by[pending->refusal_count++] = (int)index;
@@ -361,6 +369,12 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
                    const char *reason)
 {
+    if (pending->request.method == RPC_DROP) { /* the node may still begin it, until its deadline */
+        pending->avoid = (int)index;
+        dispatch_pause(turn, pending,
+                       pending->deadline_us - MIN(pending->deadline_us, turn->now_us));
+        return;
+    }
     pending->maybe_applied |= pending_sends_write(pending);
     if (may_repeat(turn, pending)) {
         repeat(turn, pending, index, true);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 client_lib = static_library('shoal_client', 'client.c', 'dispatch.c', 'endpoint.c', 'greeting.c',
-  'outcome.c', 'pending.c', 'pick.c', 'read_first.c', 'refresh.c', 'reply.c', 'route.c', 'timing.c',
+  'outcome.c', 'page.c', 'pending.c', 'pick.c', 'read_first.c', 'refresh.c', 'reply.c', 'route.c', 'timing.c',
   include_directories: root,
   dependencies: [proto_dep, dep_msgpack], gnu_symbol_visibility: 'hidden')
 client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
@@ -31,12 +31,13 @@ endforeach
 
 tool_lib = static_library('shoal_tool', 'tool/arguments.c', 'tool/dialect.c', 'tool/help.c',
   'tool/histogram.c', 'tool/json.c', 'tool/lines.c', 'tool/progress.c', 'tool/rows.c', 'tool/tally.c',
-  'io/secret_file.c', 'io/terminal.c', 'io/wait.c', include_directories: root,
+  'tool/export_file.c', 'io/secret_file.c', 'io/terminal.c', 'io/wait.c', include_directories: root,
   dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack])
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
 shoal = executable('shoal', commit_c, 'tool/main.c', 'tool/bench.c', 'tool/change.c',
   'tool/change_view.c', 'tool/change_wait.c', 'tool/inspect.c', 'tool/key_commands.c',
+  'tool/import.c', 'tool/list.c', 'tool/patience.c',
   'tool/load.c', 'tool/repair.c', 'tool/rotate.c', 'tool/top.c', dependencies: tool_dep, install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.

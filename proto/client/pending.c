@@ -241,6 +241,12 @@ static void copy_request(struct pending *pending, const struct shoal_request *fr
     request->value = copy_part(&at, from->value);
     if (from->options.context.size)
         request->options.context = copy_part(&at, from->options.context);
+    if (pending_is_page(pending)) {
+        request->options.set |= RPC_OPTION_PREFIX | RPC_OPTION_CURSOR;
+        request->options.prefix = request->key;
+        request->options.cursor = request->value;
+        request->key = request->value = bytes_of(NULL, 0);
+    }
 }
 
 static int grow(struct pending_table *table)
@@ -331,6 +337,11 @@ void pending_take(struct pending_table *table, struct pending *pending,
     table->used--;
     table->bytes -= pending->size;
     table->reply_bytes -= ret_reply->result.size;
+}
+
+bool pending_is_page(const struct pending *pending)
+{
+    return pending->request.method == RPC_LIST || pending->request.method == RPC_DROP;
 }
 
 bool pending_writes(const struct pending *pending)

@@ -98,7 +98,8 @@ uint32_t pending_msgid(const struct pending_table *table, const struct pending *
 void pending_take(struct pending_table *table, struct pending *pending,
                   struct shoal_reply *ret_reply);
 
-bool pending_writes(const struct pending *pending); /* put or delete */
+bool pending_is_page(const struct pending *pending); /* a list or a drop */
+bool pending_writes(const struct pending *pending);  /* put or delete */
 /* Empties the reply for the answer to the next attempt. */
 void pending_clear_reply(struct pending *pending);
 

@@ -74,8 +74,11 @@ void timing_set_options(struct client_turn *turn, struct pending *pending, struc
     if (remote_clock_due(&link->clock, turn->now_us / 1000))
         timing_ask(turn, link);
     options->deadline_ms = remote_clock_earliest(&link->clock, pending->deadline_us / 1000);
+    options->set |= RPC_OPTION_DEADLINE_MS;
+    if (pending->request.method == RPC_DROP)
+        return;
     options->sent_ms = remote_clock_latest(&link->clock, pending->submitted_us / 1000);
-    options->set |= RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS;
+    options->set |= RPC_OPTION_SENT_MS;
     if (options->after_us)
         options->set |= RPC_OPTION_AFTER_US;
 }

@@ -23,6 +23,7 @@ cluster_tests = {
   'guards': 'mistakes do not widen access',
   'hostile': 'what no client sends does no harm',
   'libshoal': 'the client library is fit for strangers',
+  'listing': 'list, drop, export and import agree',
   'limits': 'what passes a limit is refused',
   'kill': 'kill -9 loses nothing acknowledged',
   'local_cluster': 'the local cluster grows and shrinks',

@@ -4,6 +4,7 @@ fuzzers = {
   'auth': proto_dep,
   'channel': proto_dep,
   'client': client_dep,
+  'export': tool_dep,
   'gossip': gossip_dep,
   'http': io_dep,
   'message': proto_dep,

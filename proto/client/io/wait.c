@@ -10,3 +10,11 @@ void wait_readable(int fd, uint64_t us)
 
     (void)ppoll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, &limit, NULL);
 }
+
+uint64_t unix_now_ms(void)
+{
+    struct timespec now = {0};
+
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}

@@ -280,6 +280,7 @@ static void set_defaults(struct arguments *arguments)
 {
     *arguments = (struct arguments){.connections = 1,
                                     .depth = 16,
+                                    .retry_seconds = 30,
                                     .keys = 100000,
                                     .value_size = 100,
                                     .get_percent = 50,

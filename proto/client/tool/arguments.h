@@ -17,6 +17,10 @@ enum command {
     COMMAND_HEALTH,
     COMMAND_TOP,
     COMMAND_LOAD,
+    COMMAND_LIST,
+    COMMAND_DROP,
+    COMMAND_EXPORT,
+    COMMAND_IMPORT,
     COMMAND_BENCH,
     COMMAND_KEY,
     COMMAND_REPAIR,
@@ -51,6 +55,10 @@ struct arguments {
 
     const char *format, *delimiter, *key; /* load; NULL: not given */
     bool header;
+
+    const char *prefix; /* list, drop, export */
+    bool count;
+    uint64_t retry_seconds;
 
     uint64_t seconds, requests; /* bench: bounds; others: how long to wait */
     uint64_t connections, depth, rate, keys, value_size, get_percent;

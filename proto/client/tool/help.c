@@ -8,6 +8,11 @@ enum {
     C_PUT = 1 << COMMAND_PUT,
     C_DEL = 1 << COMMAND_DEL,
     C_LOAD = 1 << COMMAND_LOAD,
+    C_LIST = 1 << COMMAND_LIST,
+    C_DROP = 1 << COMMAND_DROP,
+    C_EXPORT = 1 << COMMAND_EXPORT,
+    C_IMPORT = 1 << COMMAND_IMPORT,
+    C_PAGES = C_LIST | C_DROP | C_EXPORT,
     C_BENCH = 1 << COMMAND_BENCH,
     C_HEALTH = 1 << COMMAND_HEALTH,
     C_REPAIR = 1 << COMMAND_REPAIR,
@@ -70,6 +75,25 @@ const struct command_text help_commands[] = {
          "  lines      any other file: fields end at ';', and quotes are text\n"
          "  keys       the whole line is the key\n"
          "Empty rows are ignored. Rows without a usable key are skipped: exit code 2.\n"},
+    [COMMAND_LIST] =
+        {"list", "BUCKET", 1, 1, "prints the keys of a bucket",
+         "One key on each line, unsorted. With --json each line is an object with the key\n"
+         "in base64: use that for keys that may contain line ends. The nodes read the\n"
+         "records of all buckets for this, also with --prefix.\n"},
+    [COMMAND_DROP] =
+        {"drop", "BUCKET", 1, 1, "deletes all keys of a bucket",
+         "Does not ask first. Like del, it removes only the values that it has read:\n"
+         "values that are written meanwhile may stay. If it stops early, run it again.\n"},
+    [COMMAND_EXPORT] =
+        {"export", "[BUCKET]", 0, 1, "prints all keys and values, for import",
+         "Redirect the output to a file. It has one line of JSON for each key, with all\n"
+         "siblings and their expiry. It is no snapshot: keys are read one after another.\n"},
+    [COMMAND_IMPORT] =
+        {"import", "FILE", 1, 1, "stores the keys of an export",
+         "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
+         "of a key stay as siblings, unless --overwrite is given. An lww value is left\n"
+         "out if its key has another value. The whole FILE is checked before the first\n"
+         "write. Standard input ('-') and pipes are checked while they are stored.\n"},
     [COMMAND_BENCH] =
         {"bench", "", 0, 0, "measures gets and puts",
          "Each of NODES x CONNECTIONS x DEPTH places has one request under way all the\n"
@@ -144,16 +168,16 @@ const struct flag help_flags[] = {
 
     {"n", FLAG_NUMBER32, C_KEY, OPTION(n), SHOAL_OPTION_N, 1, COPIES_MAX, "NUMBER",
      "how many copies quorum and all refer to"},
-    {"r", FLAG_QUORUM, C_KEY, OPTION(r), SHOAL_OPTION_R, 1, COPIES_MAX, "QUORUM",
-     "answers to wait for when reading"},
-    {"w", FLAG_QUORUM, C_WRITE, OPTION(w), SHOAL_OPTION_W, 1, COPIES_MAX, "QUORUM",
-     "acks to wait for when writing"},
+    {"r", FLAG_QUORUM, C_KEY | C_PAGES | C_IMPORT, OPTION(r), SHOAL_OPTION_R, 1, COPIES_MAX,
+     "QUORUM", "answers to wait for when reading"},
+    {"w", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(w), SHOAL_OPTION_W, 1, COPIES_MAX,
+     "QUORUM", "acks to wait for when writing"},
     {"pr", FLAG_QUORUM, C_KEY, OPTION(pr), SHOAL_OPTION_PR, 0, COPIES_MAX, "QUORUM",
      "how many of the answers must be owners'"},
-    {"pw", FLAG_QUORUM, C_WRITE, OPTION(pw), SHOAL_OPTION_PW, 0, COPIES_MAX, "QUORUM",
-     "how many of the acks must be owners'"},
-    {"dw", FLAG_QUORUM, C_WRITE, OPTION(dw), SHOAL_OPTION_DW, 0, COPIES_MAX, "QUORUM",
-     "how many of the acks must say: synced to disk"},
+    {"pw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(pw), SHOAL_OPTION_PW, 0, COPIES_MAX,
+     "QUORUM", "how many of the acks must be owners'"},
+    {"dw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(dw), SHOAL_OPTION_DW, 0, COPIES_MAX,
+     "QUORUM", "how many of the acks must say: synced to disk"},
     {"timeout-ms", FLAG_NUMBER32, C_ALL, OPTION(timeout_ms), SHOAL_OPTION_TIMEOUT_MS, 1,
      SHOAL_TIMEOUT_MS_MAX, "MS", "time for the request (5000; of health 1000)"},
     {"no-sloppy", FLAG_OFF, C_KEY, OPTION(sloppy), SHOAL_OPTION_SLOPPY, 0, 0, NULL,
@@ -170,8 +194,9 @@ const struct flag help_flags[] = {
      "list who was asked and what became of it"},
     {"return-body", FLAG_ON, C_PUT | C_DEL, OPTION(return_body), SHOAL_OPTION_RETURN_BODY, 0, 0,
      NULL, "print the values that are there afterwards"},
-    {"overwrite", FLAG_ON, C_PUT | C_LOAD | C_BENCH, OPTION(overwrite), SHOAL_OPTION_OVERWRITE, 0,
-     0, NULL, "read first and replace that: what happens anyway"},
+    {"overwrite", FLAG_ON, C_PUT | C_LOAD | C_BENCH | C_IMPORT, OPTION(overwrite),
+     SHOAL_OPTION_OVERWRITE, 0, 0, NULL,
+     "read first and replace that: the default, except for import"},
     {"sibling", FLAG_ON, C_PUT | C_LOAD | C_BENCH, ARGUMENT(sibling), 0, 0, 0, NULL,
      "replace nothing: add the value beside the others"},
     {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0,
@@ -192,6 +217,11 @@ const struct flag help_flags[] = {
      "a number from 1, a name in the header, or a JSON member"},
     {"header", FLAG_ON, C_LOAD, ARGUMENT(header), 0, 0, 0, NULL,
      "the first row names the columns and is not stored"},
+    {"prefix", FLAG_TEXT, C_PAGES, ARGUMENT(prefix), 0, 0, 0, "TEXT",
+     "only keys that begin with this"},
+    {"count", FLAG_ON, C_LIST, ARGUMENT(count), 0, 0, 0, NULL, "print only the number of keys"},
+    {"retry-seconds", FLAG_NUMBER, C_PAGES | C_IMPORT, ARGUMENT(retry_seconds), 0, 0, 86400,
+     "NUMBER", "repeat a failed request for so long (30)"},
     {"connections", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(connections), 0, 1,
      SHOAL_CONNECTIONS_MAX, "NUMBER", "connections to each node (1)"},
     {"depth", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(depth), 0, 1, 512, "NUMBER",

@@ -55,7 +55,7 @@ static void detect_encoding(struct lines *lines)
     if (memcmp(head, "\xff\xfe\0\0", 4) == 0 || memcmp(head, "\0\0\xfe\xff", 4) == 0)
         lines->error = "the file is UTF-32; save it as UTF-8";
     else if (memcmp(head, "PK\3\4", 4) == 0 || memcmp(head, "\xd0\xcf\x11\xe0", 4) == 0)
-        lines->error = "the file is a workbook or an archive; save it as CSV";
+        lines->error = "the file is a workbook or an archive; unpack it, or save it as CSV";
     else if (memcmp(head, "\x1f\x8b\x08", 3) == 0)
         lines->error = "the file is compressed; unpack it with gunzip";
     else if (memcmp(head, "\xff\xfe", 2) == 0 || (head[0] && !head[1] && head[2] && !head[3]))
@@ -131,10 +131,15 @@ struct bytes lines_peek(struct lines *lines, size_t size)
     return bytes_of(lines->text.data + lines->at, lines->text.size - lines->at);
 }
 
+static size_t size_max(const struct lines *lines)
+{
+    return lines->long_lines ? LONG_LINE_SIZE_MAX : LINE_SIZE_MAX;
+}
+
 /* Reads on until `end` occurs. False: the file ends before that, or the line is too long. */
 static bool find_end(struct lines *lines, char end, size_t *ret_size)
 {
-    for (*ret_size = 0; *ret_size <= LINE_SIZE_MAX;) {
+    for (*ret_size = 0; *ret_size <= size_max(lines);) {
         const struct bytes text = lines_peek(lines, *ret_size + 1);
         const uint8_t *found = memchr(text.data + *ret_size, end, text.size - *ret_size);
 
@@ -155,8 +160,9 @@ bool lines_next(struct lines *lines, struct bytes *ret_line)
     if (!lines->line_end)
         lines->line_end = find_end(lines, '\n', &size) ? '\n' : '\r';
     found = find_end(lines, lines->line_end, &size);
-    if (size > LINE_SIZE_MAX)
-        lines->error = "a line is longer than 9 MiB";
+    if (size > size_max(lines))
+        lines->error =
+            lines->long_lines ? "a line is longer than 100 MiB" : "a line is longer than 9 MiB";
     if (lines->error || size + found == 0)
         return false;
     *ret_line = bytes_of(lines->text.data + lines->at, size);
@@ -167,6 +173,17 @@ bool lines_next(struct lines *lines, struct bytes *ret_line)
     while (ret_line->size > 0 && ret_line->data[ret_line->size - 1] == '\r')
         ret_line->size--;
     return true;
+}
+
+uint64_t lines_file_size(FILE *file)
+{
+    long size = -1;
+
+    if (fseek(file, 0, SEEK_END) == 0)
+        size = ftell(file);
+    if (size < 0 || fseek(file, 0, SEEK_SET))
+        return 0;
+    return (uint64_t)size;
 }
 
 void lines_fini(struct lines *lines)

@@ -9,13 +9,14 @@
 
 #include <stdio.h>
 
-enum { LINE_SIZE_MAX = 9 << 20 };
+enum { LINE_SIZE_MAX = 9 << 20, LONG_LINE_SIZE_MAX = 100 << 20 };
 
 enum lines_encoding { LINES_UNREAD, LINES_BYTES, LINES_UTF16_LE, LINES_UTF16_BE };
 
-/* All zeroes but `file`. */
+/* All zeroes but the first two members. */
 struct lines {
     FILE *file;
+    bool long_lines; /* up to LONG_LINE_SIZE_MAX */
     enum lines_encoding encoding;
     struct buffer raw;  /* read, and not yet converted */
     struct buffer text; /* converted */
@@ -32,6 +33,9 @@ MUST_CHECK bool lines_next(struct lines *lines, struct bytes *ret_line);
 
 /* The text from the next line on: at least `size` bytes, if there are so many. A view, likewise. */
 struct bytes lines_peek(struct lines *lines, size_t size);
+
+/* For a file that was just opened; 0: it has no size, like a pipe. */
+uint64_t lines_file_size(FILE *file);
 
 void lines_fini(struct lines *lines); /* leaves the file open */
 

@@ -237,18 +237,6 @@ static void report(const struct load *load)
                                    : tally_errors(&load->tally, errors, sizeof(errors)));
 }
 
-/* The size of a file that has one, for the progress bar. */
-static uint64_t size_of(FILE *file)
-{
-    long size = -1;
-
-    if (fseek(file, 0, SEEK_END) == 0)
-        size = ftell(file);
-    if (size < 0 || fseek(file, 0, SEEK_SET))
-        return 0;
-    return (uint64_t)size;
-}
-
 static enum exit_code load_file(struct tool *tool, FILE *file)
 {
     struct load load = {.tool = tool,
@@ -256,7 +244,8 @@ static enum exit_code load_file(struct tool *tool, FILE *file)
     enum exit_code code = TOOL_OK;
     int r = 0;
 
-    progress_begin(&load.progress, "loading", file == stdin ? 0 : size_of(file), shoal_now_us());
+    progress_begin(&load.progress, "loading", file == stdin ? 0 : lines_file_size(file),
+                   shoal_now_us());
     load.progress.quiet = tool->arguments.json;
     rows_init(&load.rows, file, &tool->arguments);
     while (r == 0 && read_batch(&load))

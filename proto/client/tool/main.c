@@ -39,7 +39,11 @@ static const char *advice(const struct shoal_reply *reply)
     };
     const char *code = reply->code;
 
-    if (strcmp(code, "timeout") == 0 && reply->may_apply == 1)
+    if (reply->method == SHOAL_LIST && strcmp(code, "unavailable") == 0)
+        return "try again when more nodes answer; --r 1 needs fewer, but may miss recent changes";
+    if (reply->method == SHOAL_DROP && reply->retry_after_ms >= 0)
+        return NULL;
+    if (strcmp(code, "timeout") == 0 && reply->method != SHOAL_DROP && reply->may_apply == 1)
         code = "unknown";
     for (unsigned i = 0; i < ARRAY_SIZE(advices); i++) {
         if (strcmp(code, advices[i].code) == 0)
@@ -116,6 +120,14 @@ static enum exit_code run(struct tool *tool)
         return tool_top(tool);
     case COMMAND_LOAD:
         return tool_load(tool);
+    case COMMAND_LIST:
+        return tool_list(tool);
+    case COMMAND_DROP:
+        return tool_drop(tool);
+    case COMMAND_EXPORT:
+        return tool_export(tool);
+    case COMMAND_IMPORT:
+        return tool_import(tool);
     case COMMAND_BENCH:
         return tool_bench(tool);
     case COMMAND_KEY:
@@ -189,7 +201,9 @@ static enum exit_code open_and_run(struct tool *tool)
     const struct arguments *arguments = &tool->arguments;
     const bool learns = arguments->command == COMMAND_GET || arguments->command == COMMAND_PUT ||
                         arguments->command == COMMAND_DEL || arguments->command == COMMAND_LOAD ||
-                        arguments->command == COMMAND_BENCH;
+                        arguments->command == COMMAND_LIST || arguments->command == COMMAND_DROP ||
+                        arguments->command == COMMAND_EXPORT ||
+                        arguments->command == COMMAND_IMPORT || arguments->command == COMMAND_BENCH;
     const struct shoal_config config = {.nodes = arguments->nodes,
                                         .node_count = arguments->node_count,
                                         .connections = (unsigned)arguments->connections,

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes and reads the file of `shoal export`: JSON Lines with a header, a line for each key, and
+ * an end line (CLIENTS.md, "The export file"). */
+#pragma once
+
+#include "proto/client/shoal.h"
+#include "proto/client/tool/lines.h"
+
+struct export_totals {
+    uint64_t keys;
+    uint64_t check; /* the sum of the keys' checksums */
+};
+
+void export_write_header(FILE *file);
+void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry);
+void export_write_end(FILE *file, const struct export_totals *totals);
+
+/* One key of the file, in one piece of memory. */
+struct export_key {
+    uint64_t line;
+    size_t size; /* of that memory */
+    struct shoal_bytes bucket, key;
+    unsigned value_count;
+    struct shoal_value values[];
+};
+
+struct export_reader {
+    struct lines lines;
+    struct export_totals totals;
+    bool begun, inside; /* a header was read; and its end line was not */
+    char error[384];    /* "": none */
+};
+
+void export_reader_init(struct export_reader *reader, FILE *file);
+/* The caller frees the key with mem_free. NULL: the file has ended, or `error`. */
+struct export_key *export_read(struct export_reader *reader);
+void export_reader_fini(struct export_reader *reader); /* leaves the file open */

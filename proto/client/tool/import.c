@@ -1,0 +1,363 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * import: stores the keys of an export. It uses only `get` and `put`, so every version of the nodes
+ * can take it. For each key it reads the values that are there, and then puts the missing ones, one
+ * after another. So a second run writes only what the first one left. */
+#include "proto/client/tool/export_file.h"
+#include "proto/client/tool/patience.h"
+#include "proto/client/tool/progress.h"
+#include "proto/client/tool/wait.h"
+#include "proto/memory.h"
+#include "proto/rpc.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+enum { JOBS_MAX = 64, JOBS_BYTES = 8 << 20, REFUSALS_SHOWN = 10 };
+
+/* What became of a key. */
+enum fate { FATE_STORED, FATE_PRESENT, FATE_EXPIRED, FATE_KEPT, FATE_REFUSED, FATE_COUNT };
+
+/* One key that is under way. Its values are put from the last to the first. */
+struct job {
+    struct export_key *key; /* NULL: the job is free */
+    struct shoal_request request;
+    struct buffer context; /* what the first put replaces */
+    enum fate fate;
+    uint64_t failing_us;
+    bool paused; /* its request failed, and will be repeated */
+};
+
+struct import {
+    struct tool *tool;
+    struct job jobs[JOBS_MAX];
+    unsigned job_count, paused_count;
+    size_t job_bytes;
+    struct patience patience;
+    uint64_t done, fates[FATE_COUNT];
+    uint64_t conflicts; /* keys that had other values, and have siblings now */
+    bool failed;
+};
+
+static bool same(struct shoal_bytes a, struct shoal_bytes b)
+{
+    return bytes_equal(bytes_of(a.data, a.size), bytes_of(b.data, b.size));
+}
+
+static void job_end(struct import *import, struct job *job)
+{
+    import->done++;
+    import->fates[job->fate]++;
+    import->job_count--;
+    import->job_bytes -= job->key->size;
+    mem_free(TAKE(job->key));
+    buffer_fini(&job->context);
+}
+
+static void check_outcome(struct import *import, int outcome)
+{
+    if (outcome && !import->failed)
+        (void)tool_refused(outcome);
+    import->failed |= outcome != 0;
+}
+
+/* `lww` and `ttl_ms` are always named, so that the bucket's defaults do not change the data. */
+static void prepare(const struct import *import, struct job *job, enum shoal_method method)
+{
+    struct shoal_options options = import->tool->arguments.options;
+    const uint32_t quorums =
+        method == SHOAL_GET ? SHOAL_OPTION_R : SHOAL_OPTION_W | SHOAL_OPTION_PW | SHOAL_OPTION_DW;
+
+    options.overwrite = false;
+    options.set &= quorums | SHOAL_OPTION_TIMEOUT_MS;
+    options.set |= SHOAL_OPTION_LWW;
+    if (method == SHOAL_PUT)
+        options.set |= SHOAL_OPTION_CONTEXT | SHOAL_OPTION_TTL_MS;
+    job->request = (struct shoal_request){.method = method,
+                                          .bucket = job->key->bucket,
+                                          .key = job->key->key,
+                                          .options = options,
+                                          .tag = (uint64_t)(job - import->jobs)};
+}
+
+static void submit(struct import *import, struct job *job)
+{
+    if (job->request.method == SHOAL_PUT) {
+        const uint64_t expires_ms = job->key->values[job->key->value_count - 1].expires_ms;
+
+        if (expires_ms) {
+            const uint64_t now_ms = unix_now_ms();
+
+            job->request.options.ttl_ms =
+                expires_ms > now_ms ? MIN(expires_ms - now_ms, TTL_MS_MAX) : 1;
+        }
+    }
+    check_outcome(import, shoal_submit(import->tool->shoal, &job->request, NULL));
+}
+
+static void put_next(struct import *import, struct job *job)
+{
+    const struct shoal_value *value;
+
+    if (job->key->value_count == 0) {
+        job_end(import, job);
+        return;
+    }
+    value = &job->key->values[job->key->value_count - 1];
+    prepare(import, job, SHOAL_PUT);
+    job->request.value = value->bytes;
+    job->request.options.lww = value->lww;
+    job->request.options.context = shoal_view(job->context.data, job->context.size);
+    submit(import, job);
+}
+
+/* Keeps the order of the others. */
+static void remove_value(struct export_key *key, unsigned index)
+{
+    assert(index < key->value_count);
+    key->value_count--;
+    memmove(&key->values[index], &key->values[index + 1],
+            (key->value_count - index) * sizeof(*key->values));
+}
+
+/* Equal siblings count one by one. False: the file does not have this value. */
+static bool remove_equal(struct export_key *key, struct shoal_bytes stored)
+{
+    for (unsigned i = key->value_count; i-- > 0;) {
+        if (same(key->values[i].bytes, stored)) {
+            remove_value(key, i);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void keep_missing(struct import *import, struct job *job, const struct shoal_reply *found)
+{
+    struct export_key *key = job->key;
+    bool others = false;
+
+    for (unsigned i = 0; i < found->value_count; i++)
+        others |= !remove_equal(key, found->values[i]);
+    if (key->value_count == 0) {
+        job->fate = FATE_PRESENT;
+    } else if (key->values[key->value_count - 1].lww) { /* it would replace what may be newer */
+        job->fate = FATE_KEPT;
+        key->value_count--;
+    }
+    import->conflicts += others && key->value_count > 0;
+}
+
+static void take_result(struct import *import, struct job *job, const struct shoal_reply *reply)
+{
+    if (reply->method == SHOAL_PUT) {
+        job->key->value_count--;
+        buffer_clear(&job->context);
+    } else if (reply->value_count == 0 || import->tool->arguments.options.overwrite) {
+        buffer_append(&job->context, reply->context.data, reply->context.size);
+    } else {
+        keep_missing(import, job, reply);
+    }
+    put_next(import, job);
+}
+
+static void pause_job(struct import *import, struct job *job, const struct shoal_reply *reply)
+{
+    struct shoal_options *options = &job->request.options;
+
+    if (reply->method == SHOAL_PUT && reply->may_apply != 0) {
+        options->set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
+        options->retry = true;
+        memcpy(options->request_id, reply->request_id, sizeof(options->request_id));
+    }
+    job->paused = true;
+    import->paused_count++;
+}
+
+/* A key that passes a limit of this cluster does not stop the others. */
+static void take_failure(struct import *import, struct job *job, const struct shoal_reply *reply)
+{
+    import->failed =
+        strcmp(reply->code, "too_large") != 0 && strcmp(reply->code, "too_many_siblings") != 0;
+    if (import->failed || import->fates[FATE_REFUSED] < REFUSALS_SHOWN)
+        (void)fprintf(stderr, "shoal: line %" PRIu64 ": %s: %s\n", job->key->line, reply->code,
+                      reply->message);
+    job->fate = FATE_REFUSED;
+    job_end(import, job);
+}
+
+static void resume_jobs(struct import *import)
+{
+    wait_readable(-1, PATIENCE_PAUSE_US);
+    for (unsigned i = 0; i < JOBS_MAX; i++) {
+        if (import->jobs[i].paused)
+            submit(import, &import->jobs[i]);
+        import->jobs[i].paused = false;
+    }
+    import->paused_count = 0;
+}
+
+static void await_replies(struct import *import)
+{
+    struct shoal *shoal = import->tool->shoal;
+    struct shoal_reply reply;
+
+    assert(import->job_count > 0);
+    if (import->paused_count == import->job_count)
+        resume_jobs(import);
+    check_outcome(import, shoal_step(shoal, shoal_under_way(shoal) ? -1 : 0));
+    while (!import->failed && shoal_next(shoal, &reply)) {
+        struct job *job = &import->jobs[reply.tag];
+
+        if (patience_repeats(&import->patience, import->tool, &reply, &job->failing_us))
+            pause_job(import, job, &reply);
+        else if (reply.failed)
+            take_failure(import, job, &reply);
+        else
+            take_result(import, job, &reply);
+        shoal_reply_fini(&reply);
+    }
+}
+
+/* NULL: the key must wait. Two jobs for one key would both find its values missing. */
+static struct job *free_job_for(struct import *import, const struct export_key *key)
+{
+    struct job *found = NULL;
+
+    if (import->paused_count > 0 || import->job_bytes > JOBS_BYTES)
+        return NULL;
+    for (struct job *job = import->jobs; job < import->jobs + JOBS_MAX; job++) {
+        if (!job->key)
+            found = job;
+        else if (same(job->key->key, key->key) && same(job->key->bucket, key->bucket))
+            return NULL;
+    }
+    return found;
+}
+
+/* Removes the expired values. The lww value is put first, because it replaces all others. */
+static void arrange_values(struct export_key *key)
+{
+    for (unsigned i = key->value_count; i-- > 0;) {
+        const struct shoal_value value = key->values[i];
+
+        if (value.expires_ms && value.expires_ms <= unix_now_ms()) {
+            remove_value(key, i);
+        } else if (value.lww) {
+            remove_value(key, i);
+            key->values[key->value_count++] = value;
+        }
+    }
+}
+
+/* Takes over the key. */
+static void begin_key(struct import *import, struct export_key *key)
+{
+    struct job *job = NULL;
+
+    while (!import->failed && !(job = free_job_for(import, key)))
+        await_replies(import);
+    if (!job) {
+        mem_free(key);
+        return;
+    }
+    arrange_values(key);
+    *job = (struct job){.key = key, .fate = key->value_count > 0 ? FATE_STORED : FATE_EXPIRED};
+    import->job_count++;
+    import->job_bytes += key->size;
+    if (job->fate == FATE_EXPIRED) {
+        job_end(import, job);
+        return;
+    }
+    prepare(import, job, SHOAL_GET);
+    submit(import, job);
+}
+
+/* Reads the file once; without `stores` it only checks it. False: the cause was printed. */
+static bool read_file(struct import *import, FILE *file, uint64_t size, bool stores)
+{
+    const struct arguments *arguments = &import->tool->arguments;
+    CLEANUP(export_reader_fini) struct export_reader reader;
+    struct progress progress;
+    uint64_t count = 0;
+
+    export_reader_init(&reader, file);
+    progress_begin(&progress, stores ? "importing" : "checking", size, shoal_now_us());
+    progress.quiet = arguments->json;
+    for (struct export_key *key; !import->failed && (key = export_read(&reader));) {
+        if (stores)
+            begin_key(import, key);
+        else
+            mem_free(key);
+        progress_show(&progress, MIN(reader.lines.consumed, size), ++count, shoal_now_us());
+    }
+    while (!import->failed && import->job_count > 0)
+        await_replies(import);
+    if (reader.error[0])
+        (void)fprintf(stderr, "%sshoal: %s: %s\n", progress.shown_us ? "\n" : "",
+                      arguments->positional[0], reader.error);
+    if (reader.error[0] || import->failed)
+        return false;
+    progress_end(&progress, count, shoal_now_us());
+    return true;
+}
+
+static void report(const struct import *import, bool complete)
+{
+    static const char *const names[] = {[FATE_STORED] = "stored",
+                                        [FATE_PRESENT] = "present",
+                                        [FATE_EXPIRED] = "expired",
+                                        [FATE_KEPT] = "kept",
+                                        [FATE_REFUSED] = "refused"};
+
+    if (import->tool->arguments.json) {
+        json_t *json = json_pack("{s:b, s:I}", "complete", complete, "conflicts",
+                                 (json_int_t)import->conflicts);
+
+        for (unsigned i = 0; i < FATE_COUNT; i++)
+            (void)json_object_set_new(json, names[i], json_integer((json_int_t)import->fates[i]));
+        json_print(json);
+        return;
+    }
+    if (import->conflicts > 0)
+        (void)fprintf(stderr,
+                      "shoal: keys that had other values, and have siblings now: %" PRIu64
+                      "; --overwrite leaves only the file's values\n",
+                      import->conflicts);
+    if (import->fates[FATE_KEPT] > 0)
+        (void)fprintf(stderr,
+                      "shoal: lww keys that keep the value they had: %" PRIu64
+                      "; --overwrite replaces it\n",
+                      import->fates[FATE_KEPT]);
+    printf("%" PRIu64 " stored, %" PRIu64 " already there, %" PRIu64 " expired, %" PRIu64
+           " refused%s\n",
+           import->fates[FATE_STORED], import->fates[FATE_PRESENT] + import->fates[FATE_KEPT],
+           import->fates[FATE_EXPIRED], import->fates[FATE_REFUSED],
+           complete ? "" : "; stopped early");
+}
+
+enum exit_code tool_import(struct tool *tool)
+{
+    const char *name = tool->arguments.positional[0];
+    FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
+    struct import import = {.tool = tool};
+    bool complete;
+    uint64_t size;
+
+    if (!file) {
+        (void)fprintf(stderr, "shoal: cannot open %s: %s\n", name, strerror(errno));
+        return TOOL_ERROR;
+    }
+    size = file == stdin ? 0 : lines_file_size(file);
+    complete =
+        size == 0 || (read_file(&import, file, size, false) && fseek(file, 0, SEEK_SET) == 0);
+    complete = complete && read_file(&import, file, size, true);
+    report(&import, complete);
+    for (unsigned i = 0; i < JOBS_MAX; i++) {
+        mem_free(import.jobs[i].key);
+        buffer_fini(&import.jobs[i].context);
+    }
+    if (file != stdin)
+        (void)fclose(file);
+    return complete && import.fates[FATE_REFUSED] == 0 ? TOOL_OK : TOOL_ERROR;
+}
