@@ -88,13 +88,17 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         dead.kill()
         page.wait_for('#verdict', 'c is dead')
         page.wait_for('#verdict', 'Degraded')
+        first.call('delete', 'b', 'k')
+        first.call('weight', {'a': 50})
+        page.wait_for('#movement', 'a has 1 deleted or expired key to purge')
+        page.wait_for('#movement', 'Member change')
+        page.wait_for('#movement', 'waits for c: ')
         page.check('dead')
 
         wiped.kill()
         wiped.wipe()
         wiped.start()
         page.wait_for('#movement', 'b refills its store')
-        page.wait_for('#movement', 'waits for c')
         page.wait_for('#verdict', 'Alarm')
         page.check('recovering')
 

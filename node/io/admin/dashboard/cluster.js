@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The upper half of the page: the cluster, as this node sees it.
+// The verdict and the members, as this node sees them.
 
 /** @param {Status} status */
 const membersOf = (status) => status.members.filter((member) => member.state !== 'removed')
@@ -58,6 +58,7 @@ function verdictOf(answer) {
   if (down) return ['warn', 'Degraded', others];
   if (status.partitions_degraded > 0) return ['warn', 'Recovering', others];
   if (others.length > 0) return ['warn', 'Needs attention', others];
+  if (status.epoch?.changing) return ['good', 'Healthy', ['A member change is in progress.']];
   return ['good', 'Healthy', ['All nodes answer, and every copy is good.']];
 }
 
@@ -82,38 +83,10 @@ function memberRow(member, status) {
 function showZones(status) {
   const { layout } = status;
   const members = membersOf(status);
-  show('layout', facts(`as ${status.node} sees them`,
+  show('layout', facts(`as ${status.node} sees them`, status.epoch && `epoch ${exact(status.epoch.number)}`,
     layout && `${counted(layout.partitions, 'partition')} · up to ${counted(layout.n_max, 'owner')} each`));
   show('zones', ...[...new Set(members.map(({ zone }) => zone))].map((zone) => element('div.card',
     element('h3', element('span.quiet', zone ? 'Zone ' : 'No zone'), zone),
     element('ul.rows', ...members.filter((member) => member.zone === zone)
       .map((member) => memberRow(member, status))))));
-}
-
-/** @param {string} title @param {string} detail @param {number} [done] a fraction */
-function task(title, detail, done) {
-  if (done === undefined) return element('li', element('div', element('b', title)), element('small', detail));
-  return element('li', element('div.spread', element('b', title), percent(done)), bar(done),
-    element('small', detail));
-}
-
-/** @param {Member} member */
-function recovery({ name, repair }) {
-  if (!repair?.behind) return [];
-  return task(`${name} ${repair.recovering ? 'refills its store' : 'fetches missed writes'}`, facts(
-    `${exact(repair.behind)} of ${counted(repair.partitions, 'partition')} to go`,
-    repair.behind_bytes && `about ${bytes(repair.behind_bytes)}`,
-    `${counted(repair.fetched, 'record')} fetched`,
-    `for ${duration(repair.behind_ms * 1000)}`,
-    repair.waits_for && `waits for ${repair.waits_for}`), 1 - repair.behind / repair.partitions);
-}
-
-/** @param {Status} status */
-function showMovement(status) {
-  const tasks = membersOf(status).flatMap(recovery);
-  if (status.hints_pending > 0) {
-    tasks.push(task(`${status.node} keeps ${counted(status.hints_pending, 'write')} for other nodes`,
-      'It delivers them when their owners are back.'));
-  }
-  show('movement', ...(tasks.length > 0 ? tasks : [element('li.quiet', 'Nothing is in progress.')]));
 }

@@ -11,9 +11,14 @@ type Member = Texts<'name' | 'zone' | 'address' | 'state' | 'version' | 'refusal
   & {
     id: unknown;
     differs: string[];
-    repair: null | { waits_for: string | null } & Numbers<
-      'partitions' | 'behind' | 'recovering' | 'behind_bytes' | 'behind_ms' | 'fetched' | 'stalled_loops'>;
+    repair: null | { waits_for: string | null } & Numbers<'partitions' | 'uncopied' | 'behind'
+      | 'recovering' | 'behind_bytes' | 'behind_ms' | 'fetched' | 'stalled_loops'>;
   };
+
+type Epoch = Texts<'stage'>
+  & Numbers<'number' | 'copies' | 'copied' | 'handover_keys' | 'held_ms'>
+  & Flags<'changing' | 'needs_force'>
+  & { waits_for: Texts<'name' | 'reason' | 'advice'>[] };
 
 type Status = Texts<'node' | 'cluster' | 'state' | 'version' | 'commit'>
   & Numbers<'uptime_ms' | 'keys' | 'bytes' | 'log_bytes' | 'memory_bytes' | 'memory_max' | 'hints_pending'>
@@ -23,6 +28,8 @@ type Status = Texts<'node' | 'cluster' | 'state' | 'version' | 'commit'>
     id: unknown;
     tokens_error: string | null;
     layout: null | Numbers<'partitions' | 'n_max'> & Flags<'zones_shared'>;
+    epoch: Epoch | null;
+    purge: Numbers<'waiting' | 'purged'> & { waits_for: string | null };
     members: Member[];
   };
 
