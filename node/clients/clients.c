@@ -24,10 +24,11 @@ void client_check_limits(struct clients *clients, struct client *client)
 
 static void close_if_half_closed(struct clients *clients, const struct client *client)
 {
-    if (client->half_closed && client->requests == 0)
+    if (client->half_closed && client->requests == 0) {
         effects_add(clients->env->effects,
                     &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
                     bytes_of(NULL, 0));
+    }
 }
 
 void client_answered(struct clients *clients, struct client *client)
@@ -106,10 +107,11 @@ void clients_close_all(struct clients *clients)
     struct map_entry entry;
     unsigned cursor = 0;
 
-    while (map_next(&clients->connections, &cursor, &entry))
+    while (map_next(&clients->connections, &cursor, &entry)) {
         effects_add(clients->env->effects,
                     &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = entry.key},
                     bytes_of(NULL, 0));
+    }
 }
 
 void clients_sample(struct clients *clients, uint64_t client, struct top_request request)

@@ -415,11 +415,13 @@ static void pack_members(const struct node *node, const struct loop_status *sum,
     pack_array(buffer, node->cluster.member_count + unseen);
     for (unsigned i = 0; i < node->cluster.member_count; i++)
         pack_known(node, sum, node->cluster.members[i], owned, buffer);
-    for (unsigned i = 0; i < layout_count; i++)
-        if (is_unseen(node, &node->cluster.layout->members[i]))
+    for (unsigned i = 0; i < layout_count; i++) {
+        if (is_unseen(node, &node->cluster.layout->members[i])) {
             pack_known(node, sum,
                        (struct cluster_member){.id = node->cluster.layout->members[i].id}, owned,
                        buffer);
+        }
+    }
 }
 
 static void pack_refused(const struct node *node, struct buffer *buffer)

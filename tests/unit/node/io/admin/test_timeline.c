@@ -25,11 +25,12 @@ static void test_the_last_intervals_show_only_their_own_requests(void **state)
         counters.requests[RPC_GET][RPC_OK] += step;
         counters.requests[RPC_PUT][RPC_OVERLOADED] += 2;
         counters.requests[RPC_DELETE][RPC_TIMEOUT]++;
-        for (unsigned i = 0; i < 100; i++)
+        for (unsigned i = 0; i < 100; i++) {
             histogram_add(&counters.request_us[0], &histogram_time,
                           step < 400 ? 59000000
                           : i < 98   ? 70
                                      : 7000);
+        }
         timeline_add(&timeline, &counters, step * 2000);
     }
     timeline_pack(&timeline, 800500, &packed);
