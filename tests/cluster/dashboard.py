@@ -3,13 +3,14 @@
 """The dashboard in Chromium. SCREENSHOTS=DIRECTORY saves a picture of each state."""
 import json
 import os
+import re
 import shutil
 
 from selenium import webdriver
 from selenium.webdriver import ActionChains, Keys
 from selenium.webdriver.chrome.service import Service
 
-from admin import ask, started
+from admin import ROOT, ask, started
 from cluster import run, wait_until
 
 MARKUP = '<img/src>'
@@ -69,6 +70,15 @@ def use_the_keyboard(page):
     page.press(Keys.END)
 
 
+def check_fields(node):
+    """The node sends each field that the page declares, also those of states that pass quickly."""
+    types = (ROOT / 'node/io/admin/dashboard/types.d.ts').read_text().partition('type Tone')[0]
+    declared = set(re.findall(r"'(\w+)'", re.sub('`.*`', '', types)))
+    node.call('get', 'b', 'k')
+    wait_until('all fields are sent',
+               lambda: declared <= set(re.findall(r'"(\w+)":', ask(node, '/dashboard.json')[1])))
+
+
 def test_the_page_follows_a_failure_and_the_recovery(cluster):
     first, wiped, dead = started(cluster, 'abc', zones=['east', MARKUP, 'w' * 30], admin_shows_names='true')
     first.call('put', 'b', 'k', 'v', {'w': 'all'})
@@ -93,6 +103,7 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         page.wait_for('#movement', 'a has 1 deleted or expired key to purge')
         page.wait_for('#movement', 'Member change')
         page.wait_for('#movement', 'waits for c: ')
+        check_fields(first)
         page.check('dead')
 
         wiped.kill()

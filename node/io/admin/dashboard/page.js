@@ -110,6 +110,8 @@ async function poll() {
   else showAnswer(answer);
 }
 
+// For example after an upgrade of the node. Old numbers must not pass for live ones.
+window.onunhandledrejection = () => showOutage('This page cannot read its answer: reload the page.');
 byId('pause').onclick = () => {
   paused = !paused;
   show('pause', paused ? 'Resume' : 'Pause');
