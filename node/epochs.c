@@ -29,9 +29,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
 
 void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids)
 {
-    assert(ids.size % sizeof(uint64_t) == 0);
-    buffer_clear(&node->cluster.ignored);
-    buffer_append(&node->cluster.ignored, ids.data, ids.size);
+    cluster_ignore(&node->cluster, ids);
     node->epochs.serial = serial;
     peers_follow_layout(&node->peers);
     receive_peer(node); /* their calls end before the control hears of it */

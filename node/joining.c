@@ -6,7 +6,7 @@
 
 enum { LAYOUT_ASK_MS = 500 };
 
-/* Each in turn: the first may serve in a cluster that leaves this node out. */
+/* Asks the peers in turn, because one of them may serve in a cluster that leaves this node out. */
 static void ask_for_layout(struct node *node)
 {
     struct message ask = {.kind = MESSAGE_LAYOUT_GET};
@@ -14,12 +14,12 @@ static void ask_for_layout(struct node *node)
     if (node->env.now_ms < node->joining.asked_ms + LAYOUT_ASK_MS)
         return;
     for (unsigned i = 0; i < node->cluster.member_count; i++) {
-        const struct cluster_member *known =
+        const struct cluster_member *member =
             &node->cluster.members[node->joining.turn++ % node->cluster.member_count];
-        struct peer *peer = peer_of(&node->peers, known->id);
+        struct peer *peer = peer_of(&node->peers, member->id);
 
-        if (!(known->meta.flags & MEMBER_SERVING) || known->meta.flags & MEMBER_EPOCHS ||
-            !known->meta.layout_digest || !peer_usable(peer))
+        if (!(member->meta.flags & MEMBER_SERVING) || member->meta.flags & MEMBER_EPOCHS ||
+            !member->meta.layout_digest || !peer_usable(peer))
             continue;
         node->joining.asked_ms = node->env.now_ms;
         (void)peers_call(&node->peers, peer, (struct call_for){.kind = CALL_LAYOUT}, &ask,

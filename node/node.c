@@ -10,7 +10,7 @@
 
 enum {
     DRAIN_MS = 5000, /* how long a stopping node waits for its requests */
-    END_MS = 1000,   /* and then, that it left, for a last sync */
+    END_MS = 1000,   /* and then for its last sync */
 };
 
 static bool load_files(struct node *node, char ret_error[static NODE_ERROR_SIZE])
@@ -37,7 +37,7 @@ int node_new(const struct node_config *config, struct node **ret_node,
     env_init(&node->env, config);
     cluster_init(&node->cluster, &node->env);
     peers_init(&node->peers, &node->env, &node->cluster);
-    node->clients.env = &node->env;
+    clients_init(&node->clients, &node->env);
     replica_init(&node->replica, &node->env, &node->cluster, &node->peers);
     requests_init(&node->requests, &node->replica, &node->clients);
     listing_init(&node->listing, &node->replica, &node->clients);
@@ -54,8 +54,8 @@ void node_free(struct node *node)
 {
     if (!node)
         return;
-    replica_fini(
-        &node->replica); /* first: the modules above own some of the operations that it walks */
+    /* First, because the modules above own some of the operations that it walks. */
+    replica_fini(&node->replica);
     requests_fini(&node->requests);
     listing_fini(&node->listing);
     background_fini(&node->background);
@@ -85,7 +85,7 @@ static void tell_facts(struct node *node)
 }
 
 /* Tells the other modules what the store has reached. */
-static void follow_store(struct node *node, bool had_failed)
+static void spread_store_news(struct node *node, bool had_failed)
 {
     if (node->replica.disk_failed && !had_failed) {
         clients_close_all(&node->clients);
@@ -102,7 +102,7 @@ static void step_store(struct node *node, const struct event *event)
     const bool had_failed = node->replica.disk_failed;
 
     replica_disk_event(&node->replica, event);
-    follow_store(node, had_failed);
+    spread_store_news(node, had_failed);
 }
 
 void node_open_store(struct node *node, const struct note *note)
@@ -110,10 +110,10 @@ void node_open_store(struct node *node, const struct note *note)
     assert(note->incarnation != 0);
     node->env.incarnation = note->incarnation;
     replica_open(&node->replica, note);
-    follow_store(node, false);
+    spread_store_news(node, false);
 }
 
-static void start(struct node *node)
+static void greet_control(struct node *node)
 {
     const struct note note = {.kind = NOTE_HELLO,
                               .flags = node->replica.has_state ? NOTE_HAS_STATE : 0,
@@ -153,8 +153,8 @@ static void check_drained(struct node *node)
 /* Peers may still have written until they heard that this node leaves. */
 static void check_ended(struct node *node)
 {
-    bool synced = node->replica.synced >= node->replica.appended,
-         clean = synced && !node->replica.disk_failed;
+    bool synced = node->replica.synced >= node->replica.appended;
+    bool clean = synced && !node->replica.disk_failed;
 
     if (!node->stopping.ending || node->env.phase == NODE_STOPPED ||
         (!clean && !node->replica.disk_failed && node->env.now_ms < node->stopping.until_ms))
@@ -167,7 +167,7 @@ static void check_ended(struct node *node)
     effects_add(node->env.effects, &(struct effect){.kind = EFFECT_STOPPED}, bytes_of(NULL, 0));
 }
 
-static void tick(struct node *node)
+static void tick_modules(struct node *node)
 {
     const uint64_t gap_ms = node->env.now_ms - node->peers.ticked_ms;
 
@@ -212,7 +212,7 @@ static inline void settle(struct node *node, bool turn_ends)
         tell_facts(node);
 }
 
-/* What is read from memory is answered, and written, in this turn. */
+/* Operations on records in memory finish in this turn, and their writes leave with it. */
 static void end_turn(struct node *node, bool again)
 {
     if (node->replica.store && !again)
@@ -228,10 +228,10 @@ static void dispatch(struct node *node, const struct event *event)
 {
     switch (event->kind) {
     case EVENT_START:
-        start(node);
+        greet_control(node);
         break;
     case EVENT_TICK:
-        tick(node);
+        tick_modules(node);
         break;
     case EVENT_CLIENT_OPEN:
         clients_opened(&node->clients, event);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The data machine of one loop: coordinators, replica and store for the partitions p with p modulo
- * `loops` equal to `loop`. Requests for others it hands to the sibling that has them. Who is there
- * and which layout is in force it hears from the control (node/control/control.h). Pure; driven by
- * node/io and by tests/sim through node/base/effect.h.
+ * `loops` equal to `loop`. It hands other requests to the sibling that has their partition. The
+ * control (node/control/control.h) tells it the members and the epoch. Pure; driven by node/io and
+ * by tests/sim through node/base/effect.h.
  *
  * Life cycle: node_new reads what the driver found on disk, EVENT_START says so to the control,
  * whose NOTE_BEGIN begins recovery; the machine answers clients from EVENT_START on, with
@@ -26,15 +26,14 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
 uint64_t node_wake_ms(const struct node *node); /* monotonic; UINT64_MAX: nothing is due */
 /* Something is to be done in the next turn, which should begin without waiting for events. */
 bool node_has_work(const struct node *node);
-/* It has refused requests just now, being overloaded: the less it reads from clients in a turn, the
- * more of its time goes into what it has begun. */
+/* True if it has just refused requests as overloaded. The driver then reads less from clients,
+ * which leaves more time for the requests under way. */
 bool node_refuses(const struct node *node);
 
-/* What can be seen of it, without asking the network (node/status/observe.c): all numbers; whether
- * it takes requests, else why not; what `status` answers, packed. */
+/* For the admin port (node/status/observe.c): metrics, readiness, and the packed `status`. */
 void node_metrics(const struct node *node, struct metrics *ret_metrics);
 bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
-void node_status(struct node *node, struct buffer *packed);
+void node_status(const struct node *node, struct buffer *packed);
 void node_top_samples(const struct node *node, struct buffer *samples); /* node/clients/top.h */
 
 /* For the simulator's checkers and the tests: what this node holds, without asking the network. */

@@ -10,7 +10,7 @@
 
 enum { RELOAD_PAUSE_MS = 100 };
 
-static void take_keys(struct node *node, struct bytes secrets)
+static void replace_keys(struct node *node, struct bytes secrets)
 {
     cluster_keys_replace(&node->env.keys, bytes_of_string(node->env.config.cluster_name), secrets);
     node->env.key_count = key_ring_ids(secrets, node->env.key_ids);
@@ -23,15 +23,15 @@ static void reload_request(struct node *node, struct client *client,
     const char *why = "the files were read a moment ago; try again";
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
-    if (node->env.now_ms < node->clients.reload_ms) {
+    if (node->env.now_ms < node->reload_ms) {
         rpc_error_encode(&answer, request->id, RPC_OVERLOADED, why, &details);
         client_note_error(&node->clients, RPC_OVERLOADED, why, client->id);
         node->env.counters.requests[RPC_RELOAD][RPC_OVERLOADED]++;
         clients_send(&node->clients, client->id, &answer, (struct after){0});
         return;
     }
-    node->clients.reload_ms = node->env.now_ms + RELOAD_PAUSE_MS;
-    client->requests++;
+    node->reload_ms = node->env.now_ms + RELOAD_PAUSE_MS;
+    client_owe_answer(client);
     effects_add(node->env.effects,
                 &(struct effect){.kind = EFFECT_RELOAD, .to = client->id, .offset = request->id},
                 bytes_of(NULL, 0));
@@ -61,15 +61,13 @@ static void answer_reload(struct node *node, const struct event *event)
 void receive_reload(struct node *node, const struct event *event)
 {
     if (event->kind == EVENT_KEYS)
-        take_keys(node, event->bytes);
-    else if (event->kind == EVENT_TOKENS && event->error != 0) {
-        (void)snprintf(node->clients.tokens_error, sizeof(node->clients.tokens_error), "%.*s",
-                       (int)event->bytes.size, (const char *)event->bytes.data);
-    } else if (event->kind == EVENT_TOKENS) {
+        replace_keys(node, event->bytes);
+    else if (event->kind == EVENT_TOKENS && event->error != 0)
+        tokens_reload_failed(&node->clients, event->bytes);
+    else if (event->kind == EVENT_TOKENS)
         tokens_reload(&node->clients, event->bytes);
-    } else {
+    else
         answer_reload(node, event);
-    }
 }
 
 /* One at a time: a plan takes the time of the control, which must also answer probes. */
@@ -84,7 +82,7 @@ static void ask_control(struct node *node, struct client *client, const struct r
         return;
     }
     node->asks_control = true;
-    client->requests++;
+    client_owe_answer(client);
     loops_sum(node, &sum);
     note_tell(
         node->env.effects, MACHINE_CONTROL,
@@ -107,7 +105,7 @@ void receive_answer(struct node *node, const struct note *note, struct bytes byt
         client_answered(&node->clients, client);
 }
 
-/* hello, ping, status, locate and layout are answered at once, whatever the node's state. */
+/* For the methods that are answered at once, in any state of the node. */
 static void pack_answer(struct node *node, const struct client *client,
                         const struct rpc_request *request, struct buffer *answer)
 {

@@ -26,8 +26,7 @@ static void take_layout(struct node *node, struct bytes encoded)
 
 static void take_state(struct node *node, const struct note *note, struct bytes forming)
 {
-    (void)snprintf(node->cluster.forming, sizeof(node->cluster.forming), "%.*s", (int)forming.size,
-                   (const char *)forming.data);
+    cluster_note_forming(&node->cluster, forming);
     if (note->flags & NOTE_SERVING && node->env.phase == NODE_JOINING) {
         assert(node->cluster.layout);
         node->env.phase = NODE_SERVING;
@@ -36,8 +35,7 @@ static void take_state(struct node *node, const struct note *note, struct bytes 
     }
     if (!(note->flags & (NOTE_TWIN | NOTE_OUT)) || node->cluster.is_out)
         return;
-    node->cluster.is_out = true;
-    node->cluster.has_twin = note->flags & NOTE_TWIN;
+    cluster_leave(&node->cluster, note->flags & NOTE_TWIN);
     if (node->env.phase == NODE_SERVING)
         node->env.phase = NODE_JOINING;
     peers_close(&node->peers);
@@ -66,7 +64,7 @@ void receive_control(struct node *node, const struct event *event)
         take_epoch(node, bytes);
         break;
     case NOTE_ALL_ANNOUNCED:
-        node->cluster.all_announced |= note.epoch == node->cluster.epoch->number;
+        cluster_note_announced(&node->cluster, note.epoch);
         break;
     case NOTE_IGNORE:
         epochs_ignore(node, note.serial, bytes);

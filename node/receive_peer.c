@@ -5,7 +5,7 @@
 
 enum { HOLD_MS = 500, HELD_BYTES_MAX = 16 << 20, LATER_TELL_MS = 20 };
 
-static void serve(struct node *node, uint64_t link, const struct message *message)
+static void dispatch_request(struct node *node, uint64_t link, const struct message *message)
 {
     if (message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ) {
         replica_serve(&node->replica, link, message);
@@ -32,7 +32,8 @@ static void serve(struct node *node, uint64_t link, const struct message *messag
 
 /* The sender may have entered an epoch with other owners before this loop has. True: the request
  * waits for that epoch. */
-static bool hold(struct node *node, uint64_t link, const struct message *request, uint64_t since_ms)
+static bool hold_for_epoch(struct node *node, uint64_t link, const struct message *request,
+                           uint64_t since_ms)
 {
     const uint64_t number = cluster_stamp_number(request->epoch);
     const struct epoch *epoch = node->cluster.epoch;
@@ -65,14 +66,14 @@ static void on_request(struct node *node, const struct arrival *arrival, uint64_
     const struct message *request = arrival->message;
     struct message foreign;
 
-    if (request->epoch && hold(node, arrival->link, request, since_ms))
+    if (request->epoch && hold_for_epoch(node, arrival->link, request, since_ms))
         return;
     if (!arrival->from_member) { /* each module refuses what is not of this cluster */
         foreign = *request;
         foreign.layout = 0;
         request = &foreign;
     }
-    serve(node, arrival->link, request);
+    dispatch_request(node, arrival->link, request);
 }
 
 void receive_peer_held(struct node *node)

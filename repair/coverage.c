@@ -14,7 +14,7 @@ static bool owns(const struct coverage *coverage, unsigned partition)
 }
 
 /* Sets a flag of a partition, and keeps the count of such partitions. */
-static void set(bool *flag, unsigned *count, bool value)
+static void set_flag(bool *flag, unsigned *count, bool value)
 {
     *count += (unsigned)value - (unsigned)*flag;
     *flag = value;
@@ -47,23 +47,23 @@ void coverage_lose(struct coverage *coverage, unsigned partition)
 {
     if (!owns(coverage, partition))
         return;
-    set(&coverage->partitions[partition].recovering, &coverage->recovering, true);
+    set_flag(&coverage->partitions[partition].recovering, &coverage->recovering, true);
     forget_comparisons(coverage, partition);
 }
 
 void coverage_away(struct coverage *coverage)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
-        set(&coverage->partitions[p].stale, &coverage->stale,
-            coverage_oldest_ms(coverage, p) != UINT64_MAX);
+        set_flag(&coverage->partitions[p].stale, &coverage->stale,
+                 coverage_oldest_ms(coverage, p) != UINT64_MAX);
         coverage->partitions[p].spoiled = true;
     }
 }
 
 static void complete(struct coverage *coverage, struct coverage_partition *partition)
 {
-    set(&partition->recovering, &coverage->recovering, false);
-    set(&partition->uncopied, &coverage->uncopied, false);
+    set_flag(&partition->recovering, &coverage->recovering, false);
+    set_flag(&partition->uncopied, &coverage->uncopied, false);
 }
 
 void coverage_inherit(struct coverage *coverage, const struct coverage *former)
@@ -73,8 +73,8 @@ void coverage_inherit(struct coverage *coverage, const struct coverage *former)
 
         if (former->partitions[p].recovering)
             coverage_lose(coverage, p);
-        set(&coverage->partitions[p].stale, &coverage->stale,
-            former->partitions[p].stale && !alone);
+        set_flag(&coverage->partitions[p].stale, &coverage->stale,
+                 former->partitions[p].stale && !alone);
     }
 }
 
@@ -83,7 +83,7 @@ void coverage_expect(struct coverage *coverage, const struct layout *from)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
         if (tree_place(from, coverage->self, p) < 0 && coverage_oldest_ms(coverage, p) == 0)
-            set(&coverage->partitions[p].uncopied, &coverage->uncopied, true);
+            set_flag(&coverage->partitions[p].uncopied, &coverage->uncopied, true);
     }
     coverage->incoming = coverage->uncopied;
 }
@@ -118,7 +118,7 @@ void coverage_end(struct coverage *coverage, struct tree_owner other, struct tre
         if (place < 0 || partition->spoiled)
             continue;
         row_of(coverage, p)[place] = begun_ms;
-        set(&partition->stale, &coverage->stale, false);
+        set_flag(&partition->stale, &coverage->stale, false);
         if ((partition->recovering || partition->uncopied) && !coverage->unsettled &&
             coverage_oldest_ms(coverage, p) > 0)
             complete(coverage, partition);

@@ -131,7 +131,7 @@ static void begin_step(struct purge *purge, enum purge_step step)
         purge->step = PURGE_IDLE;
 }
 
-static bool owns(const struct purge *purge, struct tree_owner partner, unsigned item)
+static bool partner_owns(const struct purge *purge, struct tree_owner partner, unsigned item)
 {
     const struct layout *layout = purge->layout;
 
@@ -153,7 +153,7 @@ bool purge_ask(struct purge *purge, struct purge_question *ret_question)
     buffer_append_u64(question, purge->k);
     buffer_append_u64(question, purge->earliest_ms);
     for (unsigned i = 0; i < purge->count; i++) {
-        if (!owns(purge, partner, i))
+        if (!partner_owns(purge, partner, i))
             continue;
         buffer_append_u64(question, purge->items[i].position);
         buffer_append_u64(question, purge->items[i].hash);
@@ -189,7 +189,7 @@ static void take_verdicts(struct purge *purge, struct tree_owner partner, struct
     for (unsigned i = 0; i < purge->count; i++) {
         unsigned verdict;
 
-        if (!owns(purge, partner, i))
+        if (!partner_owns(purge, partner, i))
             continue;
         verdict = reader_u8(reader);
         purge->verdicts[i] |=
@@ -252,7 +252,7 @@ static struct purge_findings end_step(struct purge *purge)
     return findings;
 }
 
-static void take_answer(struct purge *purge, struct tree_owner partner, struct bytes answer)
+static void read_answer(struct purge *purge, struct tree_owner partner, struct bytes answer)
 {
     struct reader reader = {.rest = answer};
 
@@ -276,7 +276,7 @@ struct purge_findings purge_take(struct purge *purge, unsigned number, struct by
 {
     assert(number < purge->asked && purge->answered < purge->asked);
     if (!purge->failed)
-        take_answer(purge, partner_at(purge, number), answer);
+        read_answer(purge, partner_at(purge, number), answer);
     return ++purge->answered == partner_count(purge) ? end_step(purge) : (struct purge_findings){0};
 }
 
@@ -326,7 +326,7 @@ static void book(struct purge *purge, unsigned visited)
         purge->now_ms + budget_spend(purge->config.budget, purge->now_ms, records, bytes);
 }
 
-static void begin_batch(struct purge *purge, enum purge_kind kind)
+static void begin_purge_batch(struct purge *purge, enum purge_kind kind)
 {
     struct purge_round *round = &purge->rounds[kind];
     const unsigned max =
@@ -404,7 +404,7 @@ static bool has_suspects(const struct purge *purge)
     return purge->step == PURGE_IDLE && waiting(purge, PURGE_SUSPECT) > 0;
 }
 
-static bool may_begin(const struct purge *purge)
+static bool may_purge(const struct purge *purge)
 {
     return purge->step == PURGE_IDLE && purge_mark_of(purge, newest_k(purge)) != 0;
 }
@@ -427,21 +427,21 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
         purge->since_ms = now_ms;
     if (has_suspects(purge) && now_ms >= purge->next_ms)
         confirm_suspects(purge);
-    if (!may_begin(purge) || now_ms < purge->next_ms)
+    if (!may_purge(purge) || now_ms < purge->next_ms)
         return;
     purge->held_known &= purge->k == newest_k(purge);
     purge->k = newest_k(purge);
     if (has_round(purge, PURGE_ERASE))
-        begin_batch(purge, PURGE_ERASE);
+        begin_purge_batch(purge, PURGE_ERASE);
     else if (has_round(purge, PURGE_STRIP))
-        begin_batch(purge, PURGE_STRIP);
+        begin_purge_batch(purge, PURGE_STRIP);
 }
 
 uint64_t purge_wake_ms(const struct purge *purge)
 {
     const bool running = purge->rounds[PURGE_ERASE].running || purge->rounds[PURGE_STRIP].running;
 
-    return has_suspects(purge) || (running && may_begin(purge)) ? purge->next_ms : UINT64_MAX;
+    return has_suspects(purge) || (running && may_purge(purge)) ? purge->next_ms : UINT64_MAX;
 }
 
 struct purge_status purge_status(const struct purge *purge)

@@ -158,7 +158,7 @@ static struct tree_range sixteenth_of(unsigned index)
 
 /* A difference may be one that no pass can mend, as with a full disk. Then passes become rare
  * enough to spend at most 1,000 records a second on it. */
-static void end_turn(struct repair *repair)
+static void end_partner_turn(struct repair *repair)
 {
     struct partner *partner = &repair->partners[repair->turn];
     const uint64_t rest_ms =
@@ -217,7 +217,7 @@ static void ask_next(struct repair *repair)
         repair->partners[repair->turn].differing &= (uint16_t) ~(1U << repair->sixteenth);
         coverage_end(&repair->coverage, repair->exchange.view.other,
                      sixteenth_of(repair->sixteenth), repair->begun_ms);
-        end_turn(repair);
+        end_partner_turn(repair);
     }
     if (repair->now_ms < repair->resume_ms)
         return;
@@ -249,7 +249,7 @@ static bool take_root(struct repair *repair, struct bytes answer)
     }
     partner->differing = root.differing;
     partner->bytes_more = root.bytes_more / (unsigned)MAX(__builtin_popcount(root.differing), 1);
-    end_turn(repair);
+    end_partner_turn(repair);
     return true;
 }
 

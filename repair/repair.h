@@ -86,5 +86,5 @@ bool repair_copied(const struct repair *repair);
 /* Whether reads should ask this loop last: for this partition, for some partition. */
 bool repair_behind(const struct repair *repair, unsigned partition);
 bool repair_any_behind(const struct repair *repair);
-void repair_status(const struct repair *repair,
-                   struct repair_status *ret_status); /* visits all partitions */
+/* Visits all partitions. */
+void repair_status(const struct repair *repair, struct repair_status *ret_status);

@@ -8,8 +8,7 @@
 enum {
     SILENCE_MS = 5000, /* without a byte of the answer */
     AWAY_MS = 1000,    /* after such a stall peers have routed around this node */
-    ANSWER_SIZE_MAX =
-        FRAME_SIZE_MAX - (32 << 10), /* the largest object fits; the rest is for heads */
+    ANSWER_SIZE_MAX = FRAME_SIZE_MAX - (32 << 10), /* the largest object fits */
 };
 
 /* Records that are read for one answer, or merged from one. */
@@ -28,9 +27,10 @@ struct repair_batch {
     } ops[];
 };
 
-static void step(struct background *background, struct repair_event event);
+static void step_repair(struct background *background, struct repair_event event);
 
-static struct repair_batch *batch_new(struct background *background, unsigned count, uint64_t bytes)
+static struct repair_batch *repair_batch_new(struct background *background, unsigned count,
+                                             uint64_t bytes)
 {
     const size_t size = sizeof(struct repair_batch) + count * sizeof(struct repair_op);
     struct repair_batch *batch = mem_alloc(size);
@@ -43,8 +43,8 @@ static struct repair_batch *batch_new(struct background *background, unsigned co
 }
 
 /* Its `run` is called later, never from here. */
-static void batch_add(struct background *background, struct repair_batch *batch,
-                      struct replica_op op, struct bytes object)
+static void repair_batch_add(struct background *background, struct repair_batch *batch,
+                             struct replica_op op, struct bytes object)
 {
     struct repair_op *added = &batch->ops[batch->waiting++];
 
@@ -54,7 +54,7 @@ static void batch_add(struct background *background, struct repair_batch *batch,
     replica_begin(background->replica, &added->op);
 }
 
-static void batch_free(struct background *background, struct repair_batch *batch)
+static void repair_batch_free(struct background *background, struct repair_batch *batch)
 {
     struct repair_batch **at = &background->batches;
 
@@ -69,7 +69,8 @@ static void batch_free(struct background *background, struct repair_batch *batch
 
 /* --- answering --- */
 
-static void reply(struct background *background, uint64_t link, struct message message, bool synced)
+static void send_exchanged(struct background *background, uint64_t link, struct message message,
+                           bool synced)
 {
     message.kind = MESSAGE_EXCHANGED;
     message.flags = !background->replica->repair || repair_any_behind(background->replica->repair)
@@ -83,16 +84,16 @@ static void end_answer(struct background *background, struct repair_batch *batch
     const struct message message = {
         .id = batch->call, .timeout_ms = batch->pause_ms, .payload = buffer_bytes(&batch->bytes)};
 
-    if (!background->replica
-             ->disk_failed) /* else the link is closed, and the records may not be written */
-        reply(background, batch->link, message, batch->synced);
-    batch_free(background, batch);
+    /* After a disk failure the link is closed, and the records may not be written. */
+    if (!background->replica->disk_failed)
+        send_exchanged(background, batch->link, message, batch->synced);
+    repair_batch_free(background, batch);
 }
 
 /* A damaged record is lost, and is left out. One that the disk refuses to read may be whole: the
  * asker must not count this comparison. */
-static void read_run(void *owner, struct replica_op *op, int outcome,
-                     const struct store_record *found)
+static void append_to_answer(void *owner, struct replica_op *op, int outcome,
+                             const struct store_record *found)
 {
     struct background *background = owner;
     struct repair_batch *batch = CONTAINER_OF(op, struct repair_op, op)->batch;
@@ -111,7 +112,7 @@ static void begin_answer(struct background *background, uint64_t link,
 {
     const struct tree_item *items = (const struct tree_item *)answer->reads.data;
     const unsigned count = (unsigned)(answer->reads.size / sizeof(*items));
-    struct repair_batch *batch = batch_new(background, count, answer->work.bytes);
+    struct repair_batch *batch = repair_batch_new(background, count, answer->work.bytes);
 
     batch->link = link;
     batch->call = question->id;
@@ -124,8 +125,9 @@ static void begin_answer(struct background *background, uint64_t link,
         const struct store_key key = {
             .position = items[i].position, .fingerprint = items[i].fingerprint, .nameless = true};
 
-        batch_add(background, batch, (struct replica_op){.key = key, .run = read_run},
-                  bytes_of(NULL, 0));
+        repair_batch_add(background, batch,
+                         (struct replica_op){.key = key, .run = append_to_answer},
+                         bytes_of(NULL, 0));
     }
     if (count == 0)
         end_answer(background, batch);
@@ -142,8 +144,8 @@ void anti_entropy_question(struct background *background, uint64_t link,
         repair_answer(background->replica->repair, message->payload, &answer) == 0)
         begin_answer(background, link, message, &answer);
     else
-        reply(background, link, (struct message){.id = message->id, .outcome = MESSAGE_NOT_READY},
-              false);
+        send_exchanged(background, link,
+                       (struct message){.id = message->id, .outcome = MESSAGE_NOT_READY}, false);
     buffer_fini(&answer.bytes);
     buffer_fini(&answer.reads);
 }
@@ -184,7 +186,7 @@ static int replace_damaged(struct background *background, struct replica_merge *
 }
 
 /* The owners have changed, and the machine that asked for these records is gone. */
-static bool is_outdated(const struct background *background, const struct repair_batch *batch)
+static bool merge_is_outdated(const struct background *background, const struct repair_batch *batch)
 {
     return batch->epoch->changed != background->cluster->epoch->changed;
 }
@@ -198,12 +200,12 @@ static void not_merged(struct background *background, unsigned partition)
 static void end_merge(struct background *background, struct repair_batch *batch)
 {
     const unsigned changed = batch->changed;
-    const bool outdated = is_outdated(background, batch);
+    const bool outdated = merge_is_outdated(background, batch);
 
     background->env->counters.repair_records += changed;
-    batch_free(background, batch);
+    repair_batch_free(background, batch);
     if (!outdated)
-        step(background, (struct repair_event){.kind = REPAIR_MERGED, .changed = changed});
+        step_repair(background, (struct repair_event){.kind = REPAIR_MERGED, .changed = changed});
 }
 
 static void merge_run(void *owner, struct replica_op *op, int outcome,
@@ -213,7 +215,7 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
     struct repair_op *own = CONTAINER_OF(op, struct repair_op, op);
     struct replica_merge merge = {.key = &op->key, .object = own->object};
 
-    if (is_outdated(background, own->batch))
+    if (merge_is_outdated(background, own->batch))
         outcome = 0;
     else if (!background_works(background))
         outcome = STORE_E_FAILED;
@@ -245,7 +247,7 @@ static bool begin_merge(struct background *background, struct bytes records)
 
     while (exchange_record_next(&reader, &record))
         count++;
-    batch = batch_new(background, count, records.size);
+    batch = repair_batch_new(background, count, records.size);
     batch->epoch = epoch_ref(background->exchange_epoch);
     buffer_append(&batch->bytes, records.data, records.size);
     reader = (struct reader){.rest = buffer_bytes(&batch->bytes)};
@@ -261,35 +263,36 @@ static bool begin_merge(struct background *background, struct bytes records)
             not_merged(background, place.partition);
             continue;
         }
-        batch_add(background, batch,
-                  (struct replica_op){.key = replica_key(&place, record.bucket, record.key),
-                                      .exclusive = true,
-                                      .run = merge_run},
-                  record.object);
+        repair_batch_add(background, batch,
+                         (struct replica_op){.key = replica_key(&place, record.bucket, record.key),
+                                             .exclusive = true,
+                                             .run = merge_run},
+                         record.object);
     }
     if (batch->waiting > 0)
         return true;
-    batch_free(background, batch);
+    repair_batch_free(background, batch);
     return false;
 }
 
 /* --- asking --- */
 
 /* The link on which the peer can be asked; 0: none. */
-static uint64_t link_of(const struct peer *peer)
+static uint64_t exchange_link(const struct peer *peer)
 {
     return peer_usable(peer) && peer->bulk.greeted && (peer->features & MESSAGE_FEATURE_EXCHANGE)
                ? peer->bulk.link
                : 0;
 }
 
-static bool ask(struct background *background, struct tree_owner partner, struct bytes question)
+static bool ask_partner(struct background *background, struct tree_owner partner,
+                        struct bytes question)
 {
     struct peer *peer = background->peers->by_member[partner.member].at[partner.loop];
     struct message message = {.kind = MESSAGE_EXCHANGE, .payload = question};
 
     assert(!background->exchange_call);
-    if (!background_works(background) || !link_of(peer) || peer->loops != partner.loops)
+    if (!background_works(background) || !exchange_link(peer) || peer->loops != partner.loops)
         return false;
     background->env->counters.repair_tree_bytes += question.size;
     cluster_stamp(background->cluster->epoch, &message);
@@ -301,7 +304,7 @@ static bool ask(struct background *background, struct tree_owner partner, struct
     return background->exchange_call != NULL;
 }
 
-static void step(struct background *background, struct repair_event event)
+static void step_repair(struct background *background, struct repair_event event)
 {
     while (event.kind) {
         struct repair_effects effects;
@@ -313,7 +316,8 @@ static void step(struct background *background, struct repair_event event)
         event = (struct repair_event){0};
         if (effects.records.size > 0 && !begin_merge(background, effects.records))
             event.kind = REPAIR_MERGED;
-        else if (effects.question.size > 0 && !ask(background, effects.partner, effects.question))
+        else if (effects.question.size > 0 &&
+                 !ask_partner(background, effects.partner, effects.question))
             event.kind = REPAIR_NO_ANSWER;
     }
     if (!background->exchange_call)
@@ -328,12 +332,12 @@ void anti_entropy_answer(struct background *background, struct peer *peer,
     if (message)
         peer->behind = message->flags & MESSAGE_BEHIND;
     if (!message || message->outcome != MESSAGE_DONE) {
-        step(background, (struct repair_event){.kind = REPAIR_NO_ANSWER});
+        step_repair(background, (struct repair_event){.kind = REPAIR_NO_ANSWER});
         return;
     }
-    step(background, (struct repair_event){.kind = REPAIR_ANSWER,
-                                           .bytes = message->payload,
-                                           .pause_ms = message->timeout_ms});
+    step_repair(background, (struct repair_event){.kind = REPAIR_ANSWER,
+                                                  .bytes = message->payload,
+                                                  .pause_ms = message->timeout_ms});
 }
 
 /* --- time --- */
@@ -342,7 +346,7 @@ static void follow_partner(struct background *background, struct tree_owner part
 {
     uint64_t *links = background->partners[partner.member].links;
     struct peer *peer = background->peers->by_member[partner.member].at[partner.loop];
-    const uint64_t former = links[partner.loop], link = link_of(peer);
+    const uint64_t former = links[partner.loop], link = exchange_link(peer);
 
     if (link == former)
         return;
@@ -375,11 +379,11 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
                 background,
                 (struct tree_owner){member, loop, background->peers->by_member[member].loops});
     }
-    if (call && (!link_of(call->owner) ||
+    if (call && (!exchange_link(call->owner) ||
                  background->peers->awake_ms >=
                      MAX(call->sent_awake_ms, call->lane->heard_awake_ms) + SILENCE_MS)) {
         call_abandon(TAKE(background->exchange_call));
-        step(background, (struct repair_event){.kind = REPAIR_NO_ANSWER});
+        step_repair(background, (struct repair_event){.kind = REPAIR_NO_ANSWER});
     }
     votes_tick(background->replica);
 }
@@ -403,12 +407,12 @@ uint64_t anti_entropy_wake_ms(const struct background *background)
 void anti_entropy_wake(struct background *background)
 {
     if (background->env->now_ms >= anti_entropy_wake_ms(background))
-        step(background, (struct repair_event){.kind = REPAIR_TICK});
+        step_repair(background, (struct repair_event){.kind = REPAIR_TICK});
 }
 
 void anti_entropy_fini(struct background *background)
 {
     epoch_free(background->exchange_epoch);
     while (background->batches)
-        batch_free(background, background->batches);
+        repair_batch_free(background, background->batches);
 }

@@ -91,8 +91,8 @@ struct bytes survey_answer(struct background *background, const struct message *
 void survey_pong(struct background *background, struct peer *peer, const struct message *pong);
 void survey_link_gone(struct background *background, uint64_t link);
 
-uint64_t
-handover_keys(const struct background *background); /* that are left; visits all partitions */
+/* The keys that are left to hand over. Visits all partitions. */
+uint64_t handover_keys(const struct background *background);
 struct purge_status purging_status(const struct background *background);
 void survey_demand_all(struct background *background); /* the method `repair`; needs a layout */
 struct survey_report survey_of_loop(const struct background *background);

@@ -25,7 +25,7 @@ struct handover_batch {
     struct replica_op reads[];
 };
 
-static struct tree_range range_of(const struct layout *layout, unsigned partition)
+static struct tree_range partition_range(const struct layout *layout, unsigned partition)
 {
     return tree_part((struct tree_range){0}, (unsigned)__builtin_ctz(layout->parameters.partitions),
                      partition);
@@ -38,7 +38,8 @@ static uint64_t keys_left_in(const struct background *background, unsigned parti
     if (epoch_owns(background->cluster->epoch, partition,
                    (unsigned)background->cluster->self_member))
         return 0;
-    return source.sum(source.context, range_of(background->cluster->layout, partition)).count;
+    return source.sum(source.context, partition_range(background->cluster->layout, partition))
+        .count;
 }
 
 uint64_t handover_keys(const struct background *background)
@@ -52,7 +53,8 @@ uint64_t handover_keys(const struct background *background)
     return keys;
 }
 
-static bool is_outdated(const struct background *background, const struct handover_batch *batch)
+static bool handover_is_outdated(const struct background *background,
+                                 const struct handover_batch *batch)
 {
     return batch->epoch->changed != background->cluster->epoch->changed;
 }
@@ -64,7 +66,7 @@ static void call_owners(struct background *background, enum call_kind kind, stru
     const struct epoch *epoch = batch->epoch;
     const unsigned partition = layout_partition(epoch->from, batch->last);
 
-    batch->failed |= is_outdated(background, batch);
+    batch->failed |= handover_is_outdated(background, batch);
     cluster_stamp(epoch, message);
     for (unsigned member = 0; member < epoch->from->member_count && !batch->failed; member++) {
         struct peer *peer = peer_for_partition(background->peers, member, partition);
@@ -107,7 +109,7 @@ static void move_on(struct handover *handover, uint64_t last)
 }
 
 /* Once nothing of the batch is outstanding. */
-static void end_step(struct background *background)
+static void continue_handover(struct background *background)
 {
     struct handover *handover = &background->handover;
     struct handover_batch *batch = handover->batch;
@@ -116,7 +118,7 @@ static void end_step(struct background *background)
 
     if (batch->waiting > 0)
         return;
-    if (!batch->failed && !is_outdated(background, batch))
+    if (!batch->failed && !handover_is_outdated(background, batch))
         batch->failed =
             replica_erase(background->replica, items, offer_sort_out(&batch->offer, items)) != 0;
     if (!batch->failed && !singly && batch->offer.count > 0)
@@ -125,7 +127,7 @@ static void end_step(struct background *background)
         return;
     if (batch->failed)
         handover->wake_ms = background->env->now_ms + RETRY_MS;
-    if (!is_outdated(background, batch) && (!batch->failed || handover->sending))
+    if (!handover_is_outdated(background, batch) && (!batch->failed || handover->sending))
         move_on(handover, batch->last);
     handover_fini(background);
 }
@@ -140,12 +142,12 @@ void handover_reply(struct background *background, enum call_kind kind, const st
         batch->failed = true;
     else if (kind == CALL_OFFER)
         batch->failed |= !offer_take(&batch->offer, reply->payload);
-    end_step(background);
+    continue_handover(background);
 }
 
 /* A damaged record has nothing to show. One that the disk refuses to read may be whole. */
-static void send_run(void *owner, struct replica_op *op, int outcome,
-                     const struct store_record *found)
+static void hand_record_over(void *owner, struct replica_op *op, int outcome,
+                             const struct store_record *found)
 {
     struct background *background = owner;
     struct handover_batch *batch = background->handover.batch;
@@ -169,7 +171,7 @@ static void send_run(void *owner, struct replica_op *op, int outcome,
     } else if (outcome != STORE_E_UNREADABLE) {
         batch->offer.lacking[op - batch->reads] = true;
     }
-    end_step(background);
+    continue_handover(background);
 }
 
 /* Returns their size. */
@@ -186,7 +188,7 @@ static uint64_t send_records(struct background *background, unsigned partition)
                                           .position = item->position,
                                           .fingerprint = item->fingerprint,
                                           .nameless = true},
-                                  .run = send_run,
+                                  .run = hand_record_over,
                                   .owner = background};
         replica_begin(background->replica, op);
         bytes += item->size;
@@ -195,7 +197,7 @@ static uint64_t send_records(struct background *background, unsigned partition)
     return bytes;
 }
 
-static void begin_batch(struct background *background, unsigned partition)
+static void begin_handover_batch(struct background *background, unsigned partition)
 {
     const struct tree_view view = {.source = store_tree_source(background->replica->store),
                                    .layout = background->cluster->layout};
@@ -218,7 +220,7 @@ static void begin_batch(struct background *background, unsigned partition)
         env->now_ms + budget_spend(&env->budget, env->now_ms,
                                    1 + batch->offer.count / (reads ? 1 : COMPARED_PER_RECORD),
                                    bytes);
-    end_step(background);
+    continue_handover(background);
 }
 
 uint64_t handover_wake_ms(const struct background *background)
@@ -242,10 +244,10 @@ void handover_wake(struct background *background)
         const unsigned partition = layout_partition(layout, handover->position);
 
         if (keys_left_in(background, partition) > 0) {
-            begin_batch(background, partition);
+            begin_handover_batch(background, partition);
             return;
         }
-        move_on(handover, tree_last(range_of(layout, partition)));
+        move_on(handover, tree_last(partition_range(layout, partition)));
     }
     /* A write of the epoch before may still wait for the disk here. */
     handover->done = background->replica->late_ops == 0;

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Hinted handoff: sends the copies that this node keeps for an owner to that owner once it is
- * alive, and removes each after the owner's durable ack (R-hint). repair/handoff.h decides how many
- * are sent, and when. The hints of a batch share one socket write, one disk write and one sync. */
+ * Hinted handoff: sends each hint to its owner once that is alive, and removes each after the
+ * owner's durable ack (R-hint). repair/handoff.h decides how many are sent, and when. The hints of
+ * a batch share one socket write, one disk write and one sync. */
 #include "node/background/private.h"
 #include "proto/memory.h"
 #include "repair/handoff.h"
 
 #include <inttypes.h>
 
-/* One copy on its way to one owner. */
+/* One hint on its way to one owner. */
 struct handoff_item {
     struct replica_op op;
     struct handoff *handoff;
@@ -86,9 +86,9 @@ static void drop_target(struct store_record *record, uint64_t target)
     record->target_count = kept;
 }
 
-/* The owner has what was sent, durably. The copy goes unless it has grown since. */
-static void delivered_run(void *owner, struct replica_op *op, int outcome,
-                          const struct store_record *found)
+/* The owner has synced the hint. Removes that target, unless the hint has changed since. */
+static void remove_delivered(void *owner, struct replica_op *op, int outcome,
+                             const struct store_record *found)
 {
     struct background *background = owner;
     struct handoff_item *item = CONTAINER_OF(op, struct handoff_item, op);
@@ -102,8 +102,8 @@ static void delivered_run(void *owner, struct replica_op *op, int outcome,
         record.key = op->key;
         record.essential = true; /* it takes the place of a larger one */
         drop_target(&record, item->handoff->target.id);
-        buffer_clear(
-            &background->env->scratch); /* `found` looks into the store, which the write changes */
+        /* `found` points into the store, which the write changes. */
+        buffer_clear(&background->env->scratch);
         if (record.target_count > 0)
             buffer_append(&background->env->scratch, found->object.data, found->object.size);
         record.object = buffer_bytes(&background->env->scratch);
@@ -124,12 +124,12 @@ void hint_delivery_reply(struct background *background, struct handoff_item *ite
                   (struct handoff_credit){message->credit, message->pause_ms},
                   background->env->now_ms);
     item->op.exclusive = true;
-    item->op.run = delivered_run;
+    item->op.run = remove_delivered;
     replica_begin(background->replica, &item->op);
 }
 
-static void send_run(void *owner, struct replica_op *op, int outcome,
-                     const struct store_record *record)
+static void send_hint(void *owner, struct replica_op *op, int outcome,
+                      const struct store_record *record)
 {
     struct background *background = owner;
     struct handoff_item *item = CONTAINER_OF(op, struct handoff_item, op);
@@ -141,8 +141,7 @@ static void send_run(void *owner, struct replica_op *op, int outcome,
     struct after after = {0};
 
     if (outcome == STORE_E_UNREADABLE)
-        replica_report_damaged(background->replica, &op->key,
-                               item->handoff->target.id); /* then it is delivered like any other */
+        replica_report_damaged(background->replica, &op->key, item->handoff->target.id);
     if (outcome != 0) {
         item_end(background, item, outcome != STORE_E_ABSENT && outcome != STORE_E_UNREADABLE);
         return;
@@ -172,7 +171,7 @@ static void send_item(struct background *background, struct handoff *handoff,
     item->op.key = *key;
     item->op.key.bucket = bytes_place(&at, key->bucket);
     item->op.key.key = bytes_place(&at, key->key);
-    item->op.run = send_run;
+    item->op.run = send_hint;
     item->op.owner = background;
     map_set(&handoff->items, item_key(key), item);
     replica_begin(background->replica, &item->op);
@@ -206,8 +205,8 @@ static void send_batch(struct background *background, struct peer *peer)
     }
     handoff_batch_end(&handoff->sender, &background->env->budget, !more && handoff->cursor == 0,
                       background->env->now_ms);
-    if (handoff->sender.not_before_ms >
-        background->env->now_ms) /* else an ack or the next tick goes on */
+    /* Without a pause, the next ack or tick continues. */
+    if (handoff->sender.not_before_ms > background->env->now_ms)
         wake_for(background, handoff);
 }
 
@@ -236,8 +235,8 @@ void hint_delivery_wake(struct background *background)
     }
 }
 
-/* An answer that does not come must not hold a place for ever. */
-static void check_time(struct background *background, struct peer *peer)
+/* A lost ack must not block the sender's window for ever. */
+static void time_out_hints(struct background *background, struct peer *peer)
 {
     for (struct call *call = peer->bulk.first_call; call; call = call->next) {
         if (background->peers->awake_ms < call->late_awake_ms)
@@ -276,7 +275,7 @@ void hint_delivery_tick(struct background *background)
             map_fini(&handoff->items);
             mem_free(map_remove(&background->handoffs, entry.key));
         } else if (peer) {
-            check_time(background, peer);
+            time_out_hints(background, peer);
         }
     }
     note_ages(background);

@@ -27,13 +27,12 @@ struct strip_batch {
 
 static bool is_working(const struct background *background)
 {
-    return background->purge && background->env->phase == NODE_SERVING &&
-           !background->replica->disk_failed && !background->replica->disk_stalled;
+    return background->purge && background_works(background);
 }
 
 /* --- what the machine asks of this loop --- */
 
-static bool votes(const void *context, unsigned partition)
+static bool partition_votes(const void *context, unsigned partition)
 {
     const struct background *background = context;
 
@@ -56,7 +55,7 @@ static unsigned loops_of(const void *context, uint64_t id)
 
 /* --- answers --- */
 
-static void take(struct background *background, unsigned number, struct bytes answer)
+static void take_purge_answer(struct background *background, unsigned number, struct bytes answer)
 {
     const struct purge_findings findings = purge_take(background->purge, number, answer);
 
@@ -69,17 +68,18 @@ static void take(struct background *background, unsigned number, struct bytes an
         votes_lose_key(background->replica, findings.items[findings.kept + i].position);
 }
 
-static void reply(struct background *background, struct asker asker, struct bytes answer)
+static void send_purge_answer(struct background *background, struct asker asker,
+                              struct bytes answer)
 {
     const struct message message = {.kind = MESSAGE_PURGED, .id = asker.id, .payload = answer};
 
     if (asker.link)
         peers_send(background->peers, asker.link, &message, (struct after){0});
     else
-        take(background, (unsigned)asker.id, answer);
+        take_purge_answer(background, (unsigned)asker.id, answer);
 }
 
-static void batch_free(struct background *background, struct strip_batch *batch)
+static void strip_batch_free(struct background *background, struct strip_batch *batch)
 {
     struct strip_batch **at = &background->strips;
 
@@ -103,8 +103,8 @@ static void strip_run(void *owner, struct replica_op *op, int outcome,
             replica_strip(background->replica, found, batch->wall_ms) == 0;
     if (--batch->waiting > 0)
         return;
-    reply(background, batch->asker, buffer_bytes(&batch->answer));
-    batch_free(background, batch);
+    send_purge_answer(background, batch->asker, buffer_bytes(&batch->answer));
+    strip_batch_free(background, batch);
 }
 
 /* Takes the answer's bytes. */
@@ -129,7 +129,7 @@ static void begin_strips(struct background *background, struct asker asker,
     }
 }
 
-static void serve(struct background *background, struct asker asker, struct bytes question)
+static void serve_question(struct background *background, struct asker asker, struct bytes question)
 {
     struct purge_answer answer = {0};
 
@@ -145,7 +145,7 @@ static void serve(struct background *background, struct asker asker, struct byte
     }
     if (answer.count > 0 && replica_erase(background->replica, answer.items, answer.count) == 0)
         background->env->counters.purged += answer.count;
-    reply(background, asker, buffer_bytes(&answer.bytes));
+    send_purge_answer(background, asker, buffer_bytes(&answer.bytes));
     buffer_fini(&answer.bytes);
 }
 
@@ -154,13 +154,13 @@ void purging_question(struct background *background, uint64_t link, const struct
     const struct epoch *epoch = cluster_epoch_for(background->cluster, message);
 
     assert(link != 0);
-    serve(background, (struct asker){link, message->id},
-          epoch ? message->payload : bytes_of(NULL, 0));
+    serve_question(background, (struct asker){link, message->id},
+                   epoch ? message->payload : bytes_of(NULL, 0));
 }
 
 /* --- questions --- */
 
-static bool call(struct background *background, const struct purge_question *question)
+static bool call_member(struct background *background, const struct purge_question *question)
 {
     struct peer *peer = peer_find(background->peers, question->id, question->loop);
     struct message message = {.kind = MESSAGE_PURGE,
@@ -174,25 +174,25 @@ static bool call(struct background *background, const struct purge_question *que
                       (struct after){0});
 }
 
-static void ask(struct background *background)
+static void send_questions(struct background *background)
 {
     for (struct purge_question question; purge_ask(background->purge, &question);) {
         if (question.id == background->env->config.node_id)
-            serve(background, (struct asker){.id = question.number}, question.bytes);
-        else if (!call(background, &question))
-            take(background, question.number, bytes_of(NULL, 0));
+            serve_question(background, (struct asker){.id = question.number}, question.bytes);
+        else if (!call_member(background, &question))
+            take_purge_answer(background, question.number, bytes_of(NULL, 0));
     }
 }
 
 void purging_answer(struct background *background, unsigned number, const struct message *message)
 {
-    take(background, number, message ? message->payload : bytes_of(NULL, 0));
-    ask(background);
+    take_purge_answer(background, number, message ? message->payload : bytes_of(NULL, 0));
+    send_questions(background);
 }
 
 /* --- time --- */
 
-static void start(struct background *background)
+static void start_purging(struct background *background)
 {
     const struct node_config *node = &background->env->config;
     const struct purge_config config = {.id = node->node_id,
@@ -202,7 +202,7 @@ static void start(struct background *background)
                                         .source = store_purge_source(background->replica->store),
                                         .budget = &background->env->budget,
                                         .context = background,
-                                        .votes = votes,
+                                        .votes = partition_votes,
                                         .locked = locked,
                                         .loops_of = loops_of};
 
@@ -220,7 +220,7 @@ void purging_wake(struct background *background)
     background->purged_ms = background->env->now_ms;
     purge_tick(background->purge, background->env->now_ms, background->env->wall_ms,
                background->cluster->all_announced);
-    ask(background);
+    send_questions(background);
 }
 
 void purging_tick(struct background *background)
@@ -228,7 +228,7 @@ void purging_tick(struct background *background)
     if (background->env->phase != NODE_SERVING)
         return;
     if (!background->purge)
-        start(background);
+        start_purging(background);
     store_expire(background->replica->store, background->env->wall_ms);
     if (is_working(background))
         purging_wake(background);
@@ -242,6 +242,6 @@ struct purge_status purging_status(const struct background *background)
 void purging_fini(struct background *background)
 {
     while (background->strips)
-        batch_free(background, background->strips);
+        strip_batch_free(background, background->strips);
     purge_free(background->purge);
 }

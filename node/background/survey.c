@@ -2,8 +2,8 @@
  *
  * Shows anti-entropy to operators, and carries their `repair` to all loops of all members.
  *
- * Each loop surveys its partitions and tells its siblings the result in its share. Peers get the
- * sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra message. */
+ * Each loop surveys its partitions and tells its siblings the result in its loop_status. Peers get
+ * the sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra message. */
 #include "node/background/private.h"
 #include "proto/memory.h"
 
@@ -182,7 +182,7 @@ static const struct survey_share *share_of(const struct background *background, 
                                                 : &background->loops[loop].survey;
 }
 
-/* Loops have one clock, and learn of a demand from each other's shares. */
+/* Loops have one clock, and learn of a demand from each other's status. */
 static uint64_t last_demand_ms(const struct background *background)
 {
     uint64_t last_ms = background->survey.demanded_ms;

@@ -8,8 +8,8 @@
 
 enum { LOG_LINE_SIZE_MAX = 1024 };
 
-static struct effect *add(struct effects *effects, const struct effect *effect, size_t at,
-                          size_t size)
+static struct effect *append_effect(struct effects *effects, const struct effect *effect, size_t at,
+                                    size_t size)
 {
     struct effect *added;
 
@@ -30,13 +30,13 @@ struct effect *effects_add(struct effects *effects, const struct effect *effect,
     size_t at = effects->bytes.size;
 
     buffer_append(&effects->bytes, bytes.data, bytes.size);
-    return add(effects, effect, at, bytes.size);
+    return append_effect(effects, effect, at, bytes.size);
 }
 
 struct effect *effects_add_appended(struct effects *effects, const struct effect *effect, size_t at)
 {
     assert(at <= effects->bytes.size);
-    return add(effects, effect, at, effects->bytes.size - at);
+    return append_effect(effects, effect, at, effects->bytes.size - at);
 }
 
 struct bytes effect_bytes(const struct effects *effects, const struct effect *effect)

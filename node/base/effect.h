@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The contract between the core and its drivers (node/io and tests/sim): what may happen to a
- * node, and what a node may want done.
+ * The contract between the core and its drivers (node/io and tests/sim): events go in, effects come
+ * out. This is the main header of node/base, which also has the containers and the messages between
+ * loops. The module owns no state, and all others use it.
  *
  * A node is several machines: a control (node/control/control.h), and one for each loop
  * (node/node.h). Each has its own driver: own clients and links, own store, own numbers of writes.
- * What they have to say to each other goes through TELL and TOLD.
+ * They exchange messages through TELL and TOLD.
  *
- * The driver feeds one `struct event` at a time to node_step, then carries out the effects that
- * the step left and clears the list. An effect that must wait for the disk says so in `after`;
- * the driver holds it back until that write has been written or synced. Effects without `after`
- * may be carried out in any order, except that sends on one link or to one client keep theirs.
+ * The driver feeds one `struct event` at a time to node_step, then carries out the effects that the
+ * step left and clears the list. An effect that must wait for the disk says so in `after`; the
+ * driver holds it back until that write has been written or synced. Effects without `after` may be
+ * carried out in any order, except that sends on one link or to one client keep theirs.
  *
  * Writes. Each write effect carries a number; numbers grow by one. EVENT_WRITTEN(s) says that all
  * writes up to s would survive the death of the process, EVENT_SYNCED(s) that all up to s would
@@ -19,9 +20,9 @@
  * waiting for a write that is not emitted yet. Reads, too, are emitted when the turn ends, or as
  * soon as there are several. The driver syncs on its own: as soon as some effect waits for `synced`
  * and no sync is under way, and at the latest 100 ms after a write. A write that failed is emitted
- * again under the same number, elsewhere; what waits, waits on. When the core gives up on the disk
- * it says EFFECT_DISK_FAILED and the driver drops every effect that waits. Effects whose `after` is
- * dropped are never carried out.
+ * again under the same number, at another place, and effects keep waiting for it. When the core
+ * gives up on the disk it says EFFECT_DISK_FAILED and the driver drops every effect that waits.
+ * Effects whose `after` is dropped are never carried out.
  *
  * A write that found no space is emitted again later, for the same place. A write without bytes
  * touches no file.
@@ -51,25 +52,25 @@ struct after {
 enum effect_kind {
     EFFECT_CLIENT_SEND = 1, /* to, bytes, after: one MessagePack-RPC message */
     EFFECT_CLIENT_CLOSE,    /* to: after what was sent before it */
-    EFFECT_CLIENT_KNOWN,    /* to: it may be here, and need not make room for others */
+    EFFECT_CLIENT_KNOWN,    /* to: it is authorised; never close it to make room */
     EFFECT_CLIENT_PAUSE,    /* to: read no more from this client */
     EFFECT_CLIENT_RESUME,   /* to */
     EFFECT_LINK_OPEN,       /* to = node id, lane, address: answer with LINK_UP or LINK_DOWN */
-    EFFECT_LINK_SEND,       /* to = link, bytes, after: one frame's content; size: not 0, LINK_SENT
-                               tells of it when it has left, but for a rest */
-    EFFECT_LINK_CLOSE,      /* to = link */
-    EFFECT_LINK_AES,        /* to = link: its other end can open AES records */
-    EFFECT_DATAGRAM,        /* address, bytes */
-    EFFECT_DISK_WRITE,      /* write, file = segment, offset, bytes */
-    EFFECT_DISK_READ,       /* to = token, file = segment, offset, size: answer with DISK_READ */
-    EFFECT_DISK_UNLINK,     /* file = segment, after */
-    EFFECT_DISK_SYNC,       /* after: nothing but that its write be synced soon */
-    EFFECT_FILE_REPLACE,    /* file = enum node_file, bytes */
-    EFFECT_DISK_FAILED,     /* drop whatever waits for the disk */
-    EFFECT_LOG,             /* level in to, bytes = "event key=value ..." */
-    EFFECT_RELOAD,          /* to = client, offset = id of its request: read the files of keys and
-                               tokens again, feed what changed, then RELOADED */
-    EFFECT_STOPPED,         /* the orderly stop is complete: the process ends; to = 1: restarts */
+    EFFECT_LINK_SEND,    /* to = link, bytes, after: one frame's content; size: if not 0, LINK_SENT
+                            reports when nearly all of it has left */
+    EFFECT_LINK_CLOSE,   /* to = link */
+    EFFECT_LINK_AES,     /* to = link: its other end can open AES records */
+    EFFECT_DATAGRAM,     /* address, bytes */
+    EFFECT_DISK_WRITE,   /* write, file = segment, offset, bytes */
+    EFFECT_DISK_READ,    /* to = token, file = segment, offset, size: answer with DISK_READ */
+    EFFECT_DISK_UNLINK,  /* file = segment, after */
+    EFFECT_DISK_SYNC,    /* after: nothing but that its write be synced soon */
+    EFFECT_FILE_REPLACE, /* file = enum node_file, bytes */
+    EFFECT_DISK_FAILED,  /* drop all effects that wait for the disk */
+    EFFECT_LOG,          /* level in to, bytes = "event key=value ..." */
+    EFFECT_RELOAD,       /* to = client, offset = id of its request: read the files of keys and
+                            tokens again, feed what changed, then RELOADED */
+    EFFECT_STOPPED,      /* the orderly stop is complete: the process ends; to = 1: restarts */
     EFFECT_TELL, /* to = machine of this node, bytes = note (node/base/loop_message.h), after */
 };
 
@@ -102,7 +103,7 @@ enum event_kind {
     EVENT_CLIENT_OPEN,    /* from = client, address */
     EVENT_CLIENT_BYTES,   /* from = client, bytes: one complete message */
     EVENT_CLIENT_REFUSED, /* from = client, bytes = reason: not MessagePack-RPC; driver closes it */
-    EVENT_CLIENT_FINISHED, /* from = client: it sends no more, and waits for what was asked */
+    EVENT_CLIENT_FINISHED, /* from = client: half-closed; it waits for its answers */
     EVENT_CLIENT_CLOSED,   /* from = client */
     EVENT_LINK_UP,      /* from = link, peer = node id when dialled, 0 when accepted, lane, address,
                            proven = the other side's node id, 0 where nothing proves it */
@@ -137,7 +138,7 @@ struct event {
     uint64_t wall_ms;
     unsigned wall_extra_us; /* 0 to 999: the microseconds beyond `wall_ms` */
     uint64_t waited_ms; /* CLIENT_BYTES: how long it may have lain unread while the loop stalled */
-    bool again;         /* TURN_END: not the first of this turn; what is paced by turns rests */
+    bool again;         /* TURN_END: repeated in this turn; skip once-per-turn work */
     uint64_t busy_us;   /* how long the driver has not had to wait for anything */
     uint64_t from;
     uint64_t peer;
@@ -161,7 +162,7 @@ struct effect *effects_add_appended(struct effects *effects, const struct effect
 struct bytes effect_bytes(const struct effects *effects, const struct effect *effect);
 void effects_log(struct effects *effects, enum log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* For a value that stands between " in a line: the text with ' in place of each. Cut if longer. */
+/* For a quoted value in a log line: replaces each " with ', and cuts long text. */
 enum { EFFECTS_QUOTED_SIZE = 512 };
 struct effects_quoted {
     char text[EFFECTS_QUOTED_SIZE];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a peer's answers have cost lately: a mean for ranking, a 95th percentile for hedging. */
+ * A peer's recent latency: a mean for ranking, a 95th percentile for hedging. */
 #pragma once
 
 #include "proto/base.h"

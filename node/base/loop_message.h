@@ -51,7 +51,7 @@ enum note_kind {
     NOTE_PROGRESS, /* bytes = struct epoch_progress (ring/progress.h), as far as it is used */
     /* loops to each other */
     NOTE_FRAME, /* bytes = a message, as on a link */
-    NOTE_SHARE, /* to the control too; bytes = struct node_share: the loop's part of the status */
+    NOTE_SHARE, /* bytes = struct loop_status */
 };
 
 enum note_flag {

@@ -24,7 +24,7 @@ void *map_get(const struct map *map, uint64_t key)
     return map->count && key ? map->at[probe(map, key)].value : NULL;
 }
 
-static void grow(struct map *map)
+static void grow_map(struct map *map)
 {
     struct map old = *map;
 
@@ -43,7 +43,7 @@ void map_set(struct map *map, uint64_t key, void *value)
     assert(key != 0);
     assert(value != NULL);
     if ((map->count + 1) * 4 > map->capacity * 3)
-        grow(map);
+        grow_map(map);
     at = probe(map, key);
     map->count += map->at[at].key == 0;
     map->at[at] = (struct map_entry){.key = key, .value = value};

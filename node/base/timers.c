@@ -5,7 +5,7 @@
 
 enum { CHILDREN = 4 }; /* of a heap's entry: they lie side by side */
 
-static void place(struct timers *timers, unsigned index, struct timers_entry entry)
+static void set_entry(struct timers *timers, unsigned index, struct timers_entry entry)
 {
     timers->at[index] = entry;
     entry.timer->place = index + 1;
@@ -16,10 +16,10 @@ static void rise(struct timers *timers, unsigned index)
     struct timers_entry entry = timers->at[index];
 
     while (index > 0 && timers->at[(index - 1) / CHILDREN].at_ms > entry.at_ms) {
-        place(timers, index, timers->at[(index - 1) / CHILDREN]);
+        set_entry(timers, index, timers->at[(index - 1) / CHILDREN]);
         index = (index - 1) / CHILDREN;
     }
-    place(timers, index, entry);
+    set_entry(timers, index, entry);
 }
 
 /* The earliest below `index`, or `index` where there is none. */
@@ -40,11 +40,11 @@ static void sink(struct timers *timers, unsigned index)
     unsigned child = earliest_child(timers, index);
 
     while (child != index && timers->at[child].at_ms < entry.at_ms) {
-        place(timers, index, timers->at[child]);
+        set_entry(timers, index, timers->at[child]);
         index = child;
         child = earliest_child(timers, index);
     }
-    place(timers, index, entry);
+    set_entry(timers, index, entry);
 }
 
 void timers_set(struct timers *timers, struct timer *timer, uint64_t at_ms)
@@ -74,7 +74,7 @@ void timers_cancel(struct timers *timers, struct timer *timer)
     if (index == --timers->count)
         return;
     moved = timers->at[timers->count].timer;
-    place(timers, index, timers->at[timers->count]);
+    set_entry(timers, index, timers->at[timers->count]);
     rise(timers, index);
     sink(timers, moved->place - 1);
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A heap of deadlines. Each timer is embedded in what it wakes and knows its place, so that moving
- * or cancelling it costs O(log n) and no search. The deadlines themselves lie in the heap: what is
- * compared is never what is woken, which is all over memory. */
+ * A heap of deadlines. Each timer is embedded in its owner and knows its place, so moving or
+ * cancelling it costs O(log n). The heap holds the deadlines itself, so comparing them does not
+ * touch the owners' memory. */
 #pragma once
 
 #include "proto/base.h"

@@ -4,8 +4,9 @@
 #include "proto/memory.h"
 
 enum {
-    EXPECTED_BYTES = 1 << 20, /* by a new client: so it begins with few requests under way, ... */
-    EXPECTED_BLIND_BYTES = 2 << 10, /* ... but for writes, whose bytes are there already */
+    EXPECTED_BYTES = 1 << 20,       /* of a new client's requests, so that few begin at once */
+    EXPECTED_BLIND_BYTES = 2 << 10, /* of its blind writes, whose size is known */
+    FAILED_BYTES = 64 << 10,
     REFUSED_LOG_MS = 1000,
 };
 
@@ -31,12 +32,43 @@ static void close_if_half_closed(struct clients *clients, const struct client *c
     }
 }
 
+void client_owe_answer(struct client *client)
+{
+    client->requests++;
+}
+
 void client_answered(struct clients *clients, struct client *client)
 {
     assert(client->requests > 0);
     client->requests--;
     client_check_limits(clients, client);
     close_if_half_closed(clients, client);
+}
+
+void client_charge(struct clients *clients, struct client *client, uint64_t bytes)
+{
+    client->requests++;
+    client->bytes += bytes;
+    client_check_limits(clients, client);
+}
+
+void client_discharge(struct clients *clients, struct client *client, uint64_t bytes)
+{
+    assert(client->bytes >= bytes);
+    client->bytes -= bytes;
+    client_answered(clients, client);
+}
+
+/* A request of a few bytes may take megabytes. The estimate rises at once, and halves with each
+ * smaller request. A failed request may have ended early, so it does not count as a tiny one. */
+void client_measure(struct client *client, bool blind, uint64_t taken, bool done)
+{
+    const uint64_t expected = client->expected[blind];
+
+    if (!done)
+        taken = MAX(taken, MIN(expected, (uint64_t)FAILED_BYTES));
+    client->expected[blind] = MAX(taken, expected / 2);
+    client->measured = true;
 }
 
 void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
@@ -54,7 +86,7 @@ void clients_send(struct clients *clients, uint64_t client, const struct buffer 
                 &(struct effect){.kind = EFFECT_CLIENT_SEND, .to = client, .after = after}, answer);
 }
 
-/* The line of the log is written where the client is, for only there its address is known. */
+/* Only the node that has the client's connection logs, because only it knows the address. */
 void client_note_error(struct clients *clients, enum rpc_error error, const char *message,
                        uint64_t client)
 {
@@ -134,6 +166,11 @@ void clients_pack_top(const struct clients *clients, const struct client *client
     assert(viewer.token || clients->auth.count == 0);
     top_samples(&clients->top, clients->env->now_ms, &samples);
     top_pack(buffer_bytes(&samples), viewer, packed);
+}
+
+void clients_init(struct clients *clients, struct env *env)
+{
+    *clients = (struct clients){.env = env};
 }
 
 void clients_fini(struct clients *clients)

@@ -14,9 +14,9 @@ struct client {
     struct address address;
     unsigned requests; /* unanswered */
     uint64_t bytes;    /* of those requests, and what they are expected to take besides */
-    /* What the next one may take besides: objects, its answer. [1]: if it is blind (request.h). */
+    /* Memory that its next request may need for objects and the answer. [1]: for a blind write. */
     uint64_t expected[2];
-    bool known;         /* one was answered: `expected` is more than a guess */
+    bool measured;      /* one was answered: `expected` is more than a guess */
     bool string_errors; /* as its hello asked */
     bool paused;
     bool half_closed; /* by the client: it is closed when all is answered */
@@ -34,9 +34,8 @@ struct clients {
     struct auth auth;       /* empty: clients need no token */
     uint64_t tokens_checked_ms;
     char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
-    uint64_t reload_ms;                 /* the next `reload` not before */
     uint64_t overloaded_us;             /* when a client was last told so; 0: never */
-    uint64_t refused_log_ms[RPC_UNAUTHORIZED + 1]; /* by error: not before */
+    uint64_t refused_log_ms[RPC_ERROR_COUNT]; /* by error: not before */
     struct top top;
 };
 
@@ -49,7 +48,14 @@ const struct auth_token *client_token(const struct clients *clients, const struc
 void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
                   struct after after);
 void client_check_limits(struct clients *clients, struct client *client); /* pauses or resumes it */
-void client_answered(struct clients *clients, struct client *client); /* one of its `requests` */
+/* An unanswered request keeps a half-closed connection open. */
+void client_owe_answer(struct client *client);
+void client_answered(struct clients *clients, struct client *client);
+/* The same for a request that holds memory. A client at its limits is paused. */
+void client_charge(struct clients *clients, struct client *client, uint64_t bytes);
+void client_discharge(struct clients *clients, struct client *client, uint64_t bytes);
+/* Updates `expected` with the bytes that a request has taken. `done`: it did not fail. */
+void client_measure(struct client *client, bool blind, uint64_t taken, bool done);
 /* Counts the error, and logs each kind now and then. */
 void client_note_error(struct clients *clients, enum rpc_error error, const char *message,
                        uint64_t client);
@@ -58,6 +64,7 @@ void clients_pack_top(const struct clients *clients, const struct client *client
                       struct buffer *packed);
 void clients_sample(struct clients *clients, uint64_t client, struct top_request request);
 
+void clients_init(struct clients *clients, struct env *env);
 void clients_opened(struct clients *clients, const struct event *event);
 void clients_half_closed(struct clients *clients, const struct event *event);
 void clients_closed(struct clients *clients, const struct event *event);
@@ -69,6 +76,7 @@ void clients_fini(struct clients *clients);
 /* Takes the content of client_auth_file. False: it cannot be used, and nothing changed. */
 MUST_CHECK bool tokens_load(struct clients *clients, struct bytes text);
 void tokens_reload(struct clients *clients, struct bytes text);
+void tokens_reload_failed(struct clients *clients, struct bytes why);
 void tokens_tick(struct clients *clients); /* closes connections that show no token */
 /* If the client is allowed in, the driver no longer closes it to make room for others. */
 void tokens_tell_driver(struct clients *clients, const struct client *client);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a client may do, where client_auth_file is set: which token each connection has shown, and
- * what that token is for. A request that a peer hands on was authorised where it came from. */
+ * Checks clients' tokens, if client_auth_file is set. A forwarded request was already checked by
+ * the node that has its client. */
 #include "node/clients/clients.h"
 #include "proto/memory.h"
 
@@ -9,8 +9,8 @@
 
 enum {
     WRONG_TOKENS_MAX = 3,
-    TOKENLESS_MS = 10000, /* so long may a connection be without a token, ... */
-    CHECK_MS = 1000,      /* ... about */
+    TOKENLESS_MS = 10000, /* a connection without a token is closed after this */
+    CHECK_MS = 1000,
 };
 
 bool tokens_load(struct clients *clients, struct bytes text)
@@ -54,6 +54,12 @@ void tokens_reload(struct clients *clients, struct bytes text)
     effects_log(clients->env->effects, LOG_INFO, "tokens-changed tokens=%u", clients->auth.count);
 }
 
+void tokens_reload_failed(struct clients *clients, struct bytes why)
+{
+    (void)snprintf(clients->tokens_error, sizeof(clients->tokens_error), "%.*s", (int)why.size,
+                   (const char *)why.data);
+}
+
 void tokens_tell_driver(struct clients *clients, const struct client *client)
 {
     if (clients->auth.count == 0 || client->token >= 0)
@@ -62,7 +68,7 @@ void tokens_tell_driver(struct clients *clients, const struct client *client)
                     bytes_of(NULL, 0));
 }
 
-static void show_out(struct clients *clients, const struct client *client)
+static void close_tokenless(struct clients *clients, const struct client *client)
 {
     char address[ADDRESS_TEXT_SIZE];
 
@@ -90,7 +96,7 @@ void tokens_tick(struct clients *clients)
         else if (client->tokenless_ms == 0)
             client->tokenless_ms = clients->env->now_ms;
         else if (clients->env->now_ms >= client->tokenless_ms + TOKENLESS_MS)
-            show_out(clients, client);
+            close_tokenless(clients, client);
     }
 }
 
@@ -127,8 +133,8 @@ static void audit(struct clients *clients, const struct client *client,
 }
 
 /* Every failed write says whether it may have been done: only an earlier attempt may. */
-static void refuse(struct clients *clients, const struct client *client,
-                   const struct rpc_request *request, const char *needs, const char *message)
+static void deny(struct clients *clients, const struct client *client,
+                 const struct rpc_request *request, const char *needs, const char *message)
 {
     bool writes = request->method == RPC_PUT || request->method == RPC_DELETE;
     CLEANUP(buffer_fini) struct buffer answer = {0};
@@ -154,13 +160,13 @@ static bool take_token(struct clients *clients, struct client *client,
     if (client->token >= 0)
         return true;
     if (++client->wrong_tokens < WRONG_TOKENS_MAX) {
-        refuse(clients, client, request, "token",
-               "no token like this is in this node's client_auth_file");
+        deny(clients, client, request, "token",
+             "no token like this is in this node's client_auth_file");
         return false;
     }
-    refuse(clients, client, request, "token",
-           "no token like this is in this node's client_auth_file; it was the third, and the "
-           "connection is closed");
+    deny(clients, client, request, "token",
+         "no token like this is in this node's client_auth_file; it was the third, and the "
+         "connection is closed");
     effects_add(clients->env->effects,
                 &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id}, bytes_of(NULL, 0));
     return false;
@@ -209,8 +215,8 @@ bool clients_allow(struct clients *clients, struct client *client,
         return take_token(clients, client, request);
     token = client_token(clients, client);
     if (!token) {
-        refuse(clients, client, request, "token",
-               "this node asks for a token: send hello with the option 'token' first");
+        deny(clients, client, request, "token",
+             "this node asks for a token: send hello with the option 'token' first");
         return false;
     }
     if (request->method == 0)
@@ -220,13 +226,13 @@ bool clients_allow(struct clients *clients, struct client *client,
         (void)snprintf(message, sizeof(message), "%s takes a token for %s; '%s' is for %s",
                        rpc_method_text(request->method), auth_role_text(role), token->name,
                        auth_role_text(token->role));
-        refuse(clients, client, request, auth_role_text(role), message);
+        deny(clients, client, request, auth_role_text(role), message);
         return false;
     }
     if (request->bucket.size > 0 && !auth_reaches(token, request->bucket)) {
         (void)snprintf(message, sizeof(message), "the token '%s' is not for this bucket",
                        token->name);
-        refuse(clients, client, request, "bucket", message);
+        deny(clients, client, request, "bucket", message);
         return false;
     }
     return true;

@@ -126,7 +126,7 @@ static uint64_t client_score(const struct row *row)
     return row->request.client.address.port ? 1 + row->total_us / row->requests : 0;
 }
 
-static void pack_key(const struct top_request *request, struct buffer *packed)
+static void pack_key_names(const struct top_request *request, struct buffer *packed)
 {
     pack_str(packed, "bucket");
     pack_bin(packed, request->bucket);
@@ -134,7 +134,7 @@ static void pack_key(const struct top_request *request, struct buffer *packed)
     pack_bin(packed, request->key);
 }
 
-static void pack_client(const struct top_request *request, struct buffer *packed)
+static void pack_client_names(const struct top_request *request, struct buffer *packed)
 {
     char address[ADDRESS_TEXT_SIZE];
 
@@ -200,8 +200,8 @@ static void pack_ranking(const struct ranking *ranking, struct row *samples, siz
 
 void top_pack(struct bytes samples, struct top_viewer viewer, struct buffer *packed)
 {
-    static const struct ranking keys = {by_key, key_score, pack_key};
-    static const struct ranking clients = {by_client, client_score, pack_client};
+    static const struct ranking keys = {by_key, key_score, pack_key_names};
+    static const struct ranking clients = {by_client, client_score, pack_client_names};
     CLEANUP(mem_freep)
     struct row *visible = mem_resize(NULL, samples.size / sizeof(*visible) + 1, sizeof(*visible));
     struct reader reader = {.rest = samples};

@@ -128,27 +128,27 @@ static struct cluster_member *find_or_add(struct cluster *cluster, uint64_t id)
 const struct cluster_member *cluster_update(struct cluster *cluster, const struct note *note,
                                             struct bytes payload)
 {
-    struct cluster_member *known = find_or_add(cluster, note->id);
+    struct cluster_member *member = find_or_add(cluster, note->id);
     struct member_meta meta;
 
-    known->address = note->address;
-    known->state = note->state;
-    known->incarnation = note->incarnation;
+    member->address = note->address;
+    member->state = note->state;
+    member->incarnation = note->incarnation;
     if (payload.size && member_meta_decode(payload, &meta)) {
-        known->meta = meta;
-        known->has_meta = true;
+        member->meta = meta;
+        member->has_meta = true;
     }
-    return known;
+    return member;
 }
 
 void cluster_forget(struct cluster *cluster, uint64_t id)
 {
-    struct cluster_member *known = find_or_add(cluster, id);
+    struct cluster_member *member = find_or_add(cluster, id);
 
     assert(cluster_is_stray(cluster, id));
     cluster->member_count--;
-    memmove(known, known + 1,
-            (size_t)(cluster->members + cluster->member_count - known) * sizeof(*known));
+    memmove(member, member + 1,
+            (size_t)(cluster->members + cluster->member_count - member) * sizeof(*member));
 }
 
 void cluster_enter(struct cluster *cluster, struct epoch *epoch)
@@ -160,6 +160,32 @@ void cluster_enter(struct cluster *cluster, struct epoch *epoch)
     cluster->layout = epoch_read_layout(epoch);
     cluster->self_member = layout_find(cluster->layout, cluster->env->config.node_id);
     cluster->all_announced = false;
+}
+
+void cluster_note_announced(struct cluster *cluster, uint64_t number)
+{
+    assert(cluster->epoch);
+    cluster->all_announced |= number == cluster->epoch->number;
+}
+
+void cluster_ignore(struct cluster *cluster, struct bytes ids)
+{
+    assert(ids.size % sizeof(uint64_t) == 0);
+    buffer_clear(&cluster->ignored);
+    buffer_append(&cluster->ignored, ids.data, ids.size);
+}
+
+void cluster_note_forming(struct cluster *cluster, struct bytes text)
+{
+    (void)snprintf(cluster->forming, sizeof(cluster->forming), "%.*s", (int)text.size,
+                   (const char *)text.data);
+}
+
+void cluster_leave(struct cluster *cluster, bool has_twin)
+{
+    assert(!cluster->is_out);
+    cluster->is_out = true;
+    cluster->has_twin = has_twin;
 }
 
 bool cluster_is_stray(const struct cluster *cluster, uint64_t id)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a loop knows of its cluster: the members, and the epoch that says who owns which key. It
- * is a copy of what the control has decided. Only node/receive_control.c changes it; all other
- * modules read it. */
+ * What a loop knows of its cluster: the members, and the epoch that says who owns which key. It is
+ * a copy of what the control has decided. Only node/receive_control.c and node/epochs.c change it;
+ * all other modules read it. */
 #pragma once
 
 #include "node/base/loop_message.h"
@@ -106,5 +106,9 @@ const struct cluster_member *cluster_update(struct cluster *cluster, const struc
                                             struct bytes payload);
 void cluster_forget(struct cluster *cluster, uint64_t id);
 void cluster_enter(struct cluster *cluster, struct epoch *epoch); /* takes the reference */
+void cluster_leave(struct cluster *cluster, bool has_twin);       /* sets `is_out` */
+void cluster_ignore(struct cluster *cluster, struct bytes ids);
+void cluster_note_announced(struct cluster *cluster, uint64_t number);
+void cluster_note_forming(struct cluster *cluster, struct bytes text);
 void cluster_note_refusal(struct cluster *cluster, const struct note *note, struct bytes why);
 void cluster_fini(struct cluster *cluster);

@@ -48,10 +48,10 @@ struct member_meta {
 /* In which settings two nodes differ: bits of enum member_setting. `mine` says everything. */
 unsigned member_differs(const struct member_meta *mine, const struct member_meta *theirs);
 
-/* Of what the tokens allow. Comments and the order of lines do not change it. */
+/* A digest of the tokens and their rights. Comments and the order of lines do not change it. */
 uint64_t member_tokens_digest(const struct auth *auth);
 
 void member_meta_encode(const struct member_meta *meta, struct buffer *buffer);
-/* False: malformed, ignore the payload, and what of it is in `ret_meta`. Trailing bytes of later
- * versions are skipped. */
+/* False: the payload is malformed, and `ret_meta` is undefined. Trailing bytes of later versions
+ * are skipped. */
 MUST_CHECK bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta);

@@ -196,7 +196,7 @@ static void on_fetch(const struct announcements *announcements, uint64_t peer,
 }
 
 /* False: the bytes are not what was asked for. */
-static bool hand_over(struct agreement *agreement, const struct fetch *fetch)
+static bool give_to_agreement(struct agreement *agreement, const struct fetch *fetch)
 {
     struct reader reader = {.rest = buffer_bytes(&fetch->bytes)};
     CLEANUP(changes_fini) struct changes changes = {0};
@@ -233,7 +233,7 @@ static void on_part(struct announcements *announcements, struct reader *reader, 
         ask_for_part(announcements, now_ms);
         return;
     }
-    taken = hand_over(announcements->agreement, fetch);
+    taken = give_to_agreement(announcements->agreement, fetch);
     buffer_fini(&fetch->bytes);
     if (taken)
         *fetch = (struct fetch){0};
@@ -306,12 +306,7 @@ uint64_t announcements_flush(struct announcements *announcements, const struct a
 
 void announcements_fini(struct announcements *announcements)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&announcements->contacts, &cursor, &entry))
-        mem_free(entry.value);
-    map_fini(&announcements->contacts);
+    map_free_values(&announcements->contacts);
     buffer_fini(&announcements->fetch.bytes);
     epoch_free(announcements->epoch);
 }

@@ -35,7 +35,7 @@ static bool read_number(struct reader *reader, uint64_t max, uint64_t *ret_numbe
     return value.type == PACKED_UINT && value.number <= max;
 }
 
-static bool read_text(struct reader *reader, size_t size_max, char *ret_text)
+static bool read_name(struct reader *reader, size_t size_max, char *ret_text)
 {
     struct bytes text;
 
@@ -58,9 +58,9 @@ static bool read_targets(struct reader *reader, enum packed_type type, struct pl
         struct plan_target *target = &command->targets[command->count];
         uint64_t weight = 0;
 
-        if (!read_text(reader, NODE_NAME_SIZE_MAX, target->name) || target->name[0] == '\0')
+        if (!read_name(reader, NODE_NAME_SIZE_MAX, target->name) || target->name[0] == '\0')
             return false;
-        if (command->verb == PLAN_ZONE && !read_text(reader, ZONE_SIZE_MAX, target->zone))
+        if (command->verb == PLAN_ZONE && !read_name(reader, ZONE_SIZE_MAX, target->zone))
             return false;
         if (command->verb == PLAN_WEIGHT && !read_number(reader, LAYOUT_WEIGHT_MAX, &weight))
             return false;
@@ -91,7 +91,7 @@ int command_decode(const struct rpc_request *request, struct plan_command *ret_c
                                           : "; names and zones are plain text of up to 63 bytes");
 }
 
-static void pack_member(const struct plan *plan, unsigned index, struct buffer *buffer)
+static void pack_planned_member(const struct plan *plan, unsigned index, struct buffer *buffer)
 {
     const struct layout_member *member = &plan->to->members[index];
 
@@ -142,5 +142,5 @@ void command_pack_plan(const struct plan *plan, const struct command_sample *sam
     pack_str(buffer, "members");
     pack_array(buffer, plan->to->member_count);
     for (unsigned i = 0; i < plan->to->member_count; i++)
-        pack_member(plan, i, buffer);
+        pack_planned_member(plan, i, buffer);
 }

@@ -50,7 +50,7 @@ static void make_plan(const struct control *control, const struct plan_command *
     plan_init(ret_plan, &input, command);
 }
 
-static void carry_out(struct control *control, const char *method,
+static void want_plan(struct control *control, const char *method,
                       const struct plan_command *command, const struct plan *plan)
 {
     char names[PLAN_TEXT_SIZE] = "";
@@ -82,8 +82,9 @@ static unsigned count_owned(const struct control *control)
     return count;
 }
 
-static int run(struct control *control, const struct note *note, const struct rpc_request *request,
-               struct buffer *answer, struct rpc_refusal *ret_refusal)
+static int run_command(struct control *control, const struct note *note,
+                       const struct rpc_request *request, struct buffer *answer,
+                       struct rpc_refusal *ret_refusal)
 {
     CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
     CLEANUP(plan_fini) struct plan plan = {0};
@@ -98,7 +99,7 @@ static int run(struct control *control, const struct note *note, const struct rp
     if (plan.refusal[0])
         return rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);
     if (!request->options.plan)
-        carry_out(control, rpc_method_text(request->method), command, &plan);
+        want_plan(control, rpc_method_text(request->method), command, &plan);
     sample.partitions = count_owned(control);
     rpc_answer_begin(answer, request->id);
     command_pack_plan(&plan, &sample, control->epoch->number, answer);
@@ -114,7 +115,7 @@ void control_command(struct control *control, unsigned machine, const struct not
     int r = rpc_request_decode(bytes, &request, &refusal);
 
     assert(r == 0); /* the loop has decoded the same bytes */
-    if (run(control, note, &request, &answer, &refusal) != 0)
+    if (run_command(control, note, &request, &answer, &refusal) != 0)
         rpc_error_encode(&answer, request.id, refusal.error, refusal.message, NULL);
     control_run_epochs(control); /* first: a `status` after the answer must show the change */
     note_tell(control->effects, machine,
@@ -183,7 +184,7 @@ static void add_joiners(struct control *control)
         return;
     make_plan(control, command, &plan);
     if (!plan.refusal[0])
-        carry_out(control, "join", command, &plan);
+        want_plan(control, "join", command, &plan);
 }
 
 void control_add_joiners(struct control *control)

@@ -120,14 +120,14 @@ static void start_loops(struct control *control)
 }
 
 /* All stores have the incarnation: theirs must never be lower than the file's. */
-static void begun(struct control *control)
+static void begin_gossiping(struct control *control)
 {
     control_persist(control);
     control_start_gossip(control);
     control_commit(control); /* a removed node must not begin to serve */
 }
 
-static void say_hello(struct control *control, struct loop_facts *loop, const struct note *note)
+static void take_hello(struct control *control, struct loop_facts *loop, const struct note *note)
 {
     loop->said_hello = true;
     loop->flags = note->flags;
@@ -187,7 +187,7 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
     loop->flags = note->flags;
     loop->store_id = note->store_id;
     if (!control->gossip && all_say(control, NOTE_BEGUN))
-        begun(control);
+        begin_gossiping(control);
     if (!control->gossip)
         return;
     if (control->phase == OPENING && all_say(control, NOTE_OPEN)) {
@@ -200,7 +200,7 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
     check_stop(control);
 }
 
-static void told(struct control *control, const struct event *event)
+static void take_loop_note(struct control *control, const struct event *event)
 {
     struct loop_facts *loop = &control->loops[event->from - MACHINE_LOOP];
     struct bytes bytes;
@@ -210,7 +210,7 @@ static void told(struct control *control, const struct event *event)
     note_read(event->bytes, &note, &bytes);
     switch ((enum note_kind)note.kind) {
     case NOTE_HELLO:
-        say_hello(control, loop, &note);
+        take_hello(control, loop, &note);
         break;
     case NOTE_FACTS:
         take_facts(control, loop, &note);
@@ -255,7 +255,7 @@ static void told(struct control *control, const struct event *event)
     }
 }
 
-static void tick(struct control *control)
+static void tick_control(struct control *control)
 {
     const struct gossip_event event = {.kind = GOSSIP_TICK, .now_ms = control->now_ms};
 
@@ -297,7 +297,7 @@ void control_step(struct control *control, const struct event *event, struct eff
         control->started_ms = event->now_ms;
         break;
     case EVENT_TICK:
-        tick(control);
+        tick_control(control);
         break;
     case EVENT_DATAGRAM:
         control_gossip(control, &datagram);
@@ -312,7 +312,7 @@ void control_step(struct control *control, const struct event *event, struct eff
         control_keys(control, event->bytes);
         break;
     case EVENT_TOLD:
-        told(control, event);
+        take_loop_note(control, event);
         break;
     case EVENT_STOP:
         control_stop(control);
@@ -360,14 +360,9 @@ int control_new(const struct node_config *config, const struct bytes *states,
 
 void control_free(struct control *control)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     if (!control)
         return;
-    while (map_next(&control->metas, &cursor, &entry))
-        mem_free(entry.value);
-    map_fini(&control->metas);
+    map_free_values(&control->metas);
     gate_free(control->gate);
     gossip_free(control->gossip);
     announcements_fini(&control->announcements);

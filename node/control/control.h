@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The control of a node: gossip, the first formation, epochs and the `cluster` file. It has a
- * driver of its own, so that liveness never waits for data; the loops, which have the data, hear
- * of members and layouts by notes (node/base/loop_message.h), and it hears from them how their
- * stores are.
+ * The control of a node. This module owns gossip, the first formation, the agreement on epochs and
+ * the file `cluster`. Only its driver calls it: node/io/control_loop.c or the simulator. It has a
+ * thread of its own, so liveness never waits for data. It exchanges notes with the loops
+ * (node/base/loop_message.h).
  *
  * Life: EVENT_START; each loop says NOTE_HELLO; NOTE_BEGIN gives all of them the incarnation, which
  * each makes durable before gossip says it to anybody. EVENT_STOP: loops drain, then end, then
@@ -31,9 +31,9 @@ uint64_t control_kept_store_id(struct bytes cluster_file, uint64_t node_id);
  * must set such a store aside before the node starts. */
 bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_file);
 
-/* Whether the cluster's other members let this node take these keys, by their ids, the primary
- * first: none that was removed may lack the primary, where that is a new one or keys are left out.
- * False: `ret_why` names them. Before EVENT_KEYS, which does not ask. */
+/* Whether this node may switch to these keys without losing contact with a member. `ids` has the
+ * primary first. False: `ret_why` names the members. Call it before EVENT_KEYS, which does not
+ * check. */
 MUST_CHECK bool control_allows_keys(const struct control *control, const uint32_t *ids,
                                     unsigned count, char ret_why[static NODE_ERROR_SIZE]);
 /* Its part of the node's numbers: gossip and members. */

@@ -158,7 +158,7 @@ static bool has_lasted(struct control *control, uint64_t ms)
 }
 
 /* Stable epochs end only for purging. If one member has a reason, all others follow it. */
-static bool is_ready(struct control *control)
+static bool epoch_may_end(struct control *control)
 {
     const struct epoch *epoch = control->epoch;
     uint32_t length_ms = control->config.epoch_ms ? control->config.epoch_ms : EPOCH_MS;
@@ -203,7 +203,7 @@ static void feed_agreement(struct control *control)
         control_epochs_due(control, control->now_ms + HOLD_CHECK_MS);
         return;
     }
-    agreement->ready = is_ready(control) ? control->epoch->number : 0;
+    agreement->ready = epoch_may_end(control) ? control->epoch->number : 0;
     leave_if_drained(control);
     control_add_joiners(control);
 }

@@ -96,8 +96,8 @@ static void ban(struct control *control, const struct address *seed)
     control_persist(control);
 }
 
-static void explain(const struct control *control, const struct gate_refusal *refusal,
-                    char ret_why[static FORMATION_WHY_SIZE])
+static void explain_gate_refusal(const struct control *control, const struct gate_refusal *refusal,
+                                 char ret_why[static FORMATION_WHY_SIZE])
 {
     const char *name;
     char here[ADDRESS_TEXT_SIZE], there[ADDRESS_TEXT_SIZE];
@@ -128,7 +128,7 @@ void control_gate_refused(void *context, const struct gate_refusal *refusal)
     bool alone = knows_nobody(control);
     char why[FORMATION_WHY_SIZE], stranger[ADDRESS_TEXT_SIZE];
 
-    explain(control, refusal, why);
+    explain_gate_refusal(control, refusal, why);
     control_refused(control, &refusal->stranger, bytes_of_string(why));
     if (may_log(control, &control->gate_log_ms)) {
         address_text(&refusal->stranger, stranger);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The cluster's keys. A new primary is taken only if every member has it, and a key is let go only
- * if every member uses another: else somebody could neither speak nor listen any more. Nodes
- * outside the layout have no say: anyone with a leaked key can start one. */
+ * The cluster's keys. A new primary is taken only if every member has it, and a key is dropped only
+ * if no member uses it. Otherwise a member would be cut off. Nodes outside the layout have no say:
+ * anyone with a leaked key can start one. */
 #include "node/control/machine.h"
 #include "proto/key_ring.h"
 
@@ -11,7 +11,7 @@
 
 enum { NAMES_SHOWN_MAX = 6, NAMES_SIZE = 256 };
 
-static bool holds(const uint32_t *ids, unsigned count, uint32_t id)
+static bool has_key_id(const uint32_t *ids, unsigned count, uint32_t id)
 {
     bool found = false;
 
@@ -30,7 +30,7 @@ struct objectors {
     char names[NAMES_SIZE];
 };
 
-static void object(struct objectors *objectors, const char *name)
+static void add_objector(struct objectors *objectors, const char *name)
 {
     size_t room = sizeof(objectors->names) - objectors->size;
     int size;
@@ -53,11 +53,11 @@ static void ask_member(const struct control *control, const struct gossip_member
         return;
     (void)snprintf(name, sizeof(name), "%016" PRIx64, member->id);
     if (!meta)
-        object(&objectors[UNSEEN], name);
-    else if (!holds(meta->key_ids, meta->key_count, ids[0]))
-        object(&objectors[LACKS], meta->name);
-    else if (!holds(ids, count, meta->key_ids[0]))
-        object(&objectors[USES], meta->name);
+        add_objector(&objectors[UNSEEN], name);
+    else if (!has_key_id(meta->key_ids, meta->key_count, ids[0]))
+        add_objector(&objectors[LACKS], meta->name);
+    else if (!has_key_id(ids, count, meta->key_ids[0]))
+        add_objector(&objectors[USES], meta->name);
 }
 
 bool control_allows_keys(const struct control *control, const uint32_t *ids, unsigned count,
@@ -69,7 +69,7 @@ bool control_allows_keys(const struct control *control, const uint32_t *ids, uns
 
     assert(count > 0);
     for (unsigned i = 0; i < control->key_count && safe; i++)
-        safe = holds(ids, count, control->key_ids[i]);
+        safe = has_key_id(ids, count, control->key_ids[i]);
     if (safe)
         return true;
     for (unsigned i = 0; control->gossip && i < gossip_count(control->gossip); i++) {
@@ -80,7 +80,7 @@ bool control_allows_keys(const struct control *control, const uint32_t *ids, uns
         const struct layout_member *unseen = control_unseen(control, i);
 
         if (unseen)
-            object(&objectors[UNSEEN], unseen->name);
+            add_objector(&objectors[UNSEEN], unseen->name);
     }
     if (objectors[LACKS].count > 0) {
         (void)snprintf(ret_why, NODE_ERROR_SIZE,

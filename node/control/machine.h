@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The inside of the control, shared by node/control*.c and by nobody else. */
+ * The state of the control. Only this folder sees it. */
 #pragma once
 
 #include "gossip/gate.h"
@@ -44,7 +44,7 @@ struct control {
     struct buffer expect;  /* sorted names of `expect`, each ended by a newline */
     char forming[FORMATION_WHY_SIZE]; /* what formation waits for or objects to */
     uint64_t forming_log_ms;
-    uint64_t unseen_log_ms; /* when to tell who was not heard of; 0: that is done */
+    uint64_t unseen_log_ms; /* when to log the unseen members; 0: that is done */
     uint64_t refused_ms;    /* the loops are told of no refusal before */
     unsigned seed_count;
     struct address seeds[GOSSIP_SEEDS_MAX];
@@ -68,10 +68,10 @@ struct control {
     uint64_t joiners_ms;            /* when to add the nodes that ask to join; 0: none does */
 
     /* identity.c; the first two are kept in the cluster file */
-    struct address served_at;     /* where this node last settled; port 0: unknown */
-    struct gate_addresses banned; /* seeds that belong to another copy of this cluster */
-    bool has_twin;  /* another process has this identity and was there first: be still */
-    uint64_t twins; /* how often such a process was seen */
+    struct address served_at;       /* where this node last settled; port 0: unknown */
+    struct gate_addresses banned;   /* seeds that belong to another copy of this cluster */
+    bool has_twin;                  /* another process had this identity first: send nothing */
+    uint64_t twins;                 /* how often such a process was seen */
     char doubt[FORMATION_WHY_SIZE]; /* why a seed was last refused */
     uint64_t doubt_until_ms, gossip_started_ms, twin_log_ms, gate_log_ms;
 };
@@ -83,7 +83,7 @@ void control_tell_state(struct control *control);
 void control_stop(struct control *control);
 bool control_is_stray(const struct control *control, uint64_t id); /* the layout leaves it out */
 /* The layout's member at `index`, if it is another node and gossip has not shown it since this one
- * started; else NULL. Gossip begins with nobody, and who is down says nothing. */
+ * started; else NULL. Such a member is probably down. */
 const struct layout_member *control_unseen(const struct control *control, unsigned index);
 
 /* cluster_file.c */
@@ -119,7 +119,7 @@ void control_publish(struct control *control); /* this node's payload may have c
 void control_form(struct control *control);
 void control_tell_unseen(struct control *control);                   /* to the log, once */
 void control_learned(struct control *control, struct bytes encoded); /* that a peer sent */
-/* Who does not fit, and why: for the status, which the loops tell. */
+/* Tells the loops of a refused link or datagram, for `status`. */
 void control_refused(struct control *control, const struct address *address, struct bytes why);
 /* The name that a member announces, or else the one in the layout; NULL: neither is known. */
 const char *control_name_of(const struct control *control, uint64_t id);

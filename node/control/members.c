@@ -10,11 +10,11 @@
 #include <stdio.h>
 
 enum {
-    SETTLE_MS = 500, /* what passes sooner is no news: others have not been heard yet */
+    SETTLE_MS = 500, /* a shorter wait is not logged */
     FORMING_LOG_MS = 5000,
     REFUSED_MS = 500, /* strangers may send many, and one is shown */
-    ALONE_MS = 3000,  /* seeds that are there have answered long before */
-    UNSEEN_MS = 5000, /* and have told of everybody who is there */
+    ALONE_MS = 3000,  /* running seeds answer much sooner */
+    UNSEEN_MS = 5000, /* by then they have named all running members */
 };
 
 /* --- this node's payload --------------------------------------------------------------------- */
@@ -24,7 +24,7 @@ static uint64_t cluster_digest(const struct control *control)
     return digest64(bytes_of_string(control->config.cluster_name));
 }
 
-static void describe(const struct control *control, struct member_meta *meta)
+static void describe_self(const struct control *control, struct member_meta *meta)
 {
     const struct node_config *config = &control->config;
 
@@ -86,7 +86,7 @@ void control_publish(struct control *control)
     struct member_meta *meta = meta_of(control, control->config.node_id);
     CLEANUP(buffer_fini) struct buffer payload = {0};
 
-    describe(control, meta);
+    describe_self(control, meta);
     if (!control->gossip)
         return;
     member_meta_encode(meta, &payload);
@@ -410,8 +410,8 @@ void control_refused(struct control *control, const struct address *address, str
     control_tell_all(control, &(struct note){.kind = NOTE_REFUSED, .address = *address}, why);
 }
 
-/* Whoever has our address but is of another cluster is told by a datagram of ours, so that both
- * sides log it. Only what opens a push-pull is answered, so the answers have no answers. */
+/* Answers a node of another cluster, so that both sides log the refusal. Only the first datagram of
+ * a push-pull is answered, so answers cannot loop. */
 static void refuse_datagram(struct control *control, const struct gossip_event *event,
                             const char *why)
 {
@@ -464,7 +464,7 @@ void control_start_gossip(struct control *control)
                                    .incarnation = control->incarnation,
                                    .seed = prng_next(&control->prng)};
 
-    describe(control, meta);
+    describe_self(control, meta);
     member_meta_encode(meta, &payload);
     control->gossip = gossip_new(&config, buffer_bytes(&payload), control->now_ms);
     control->gate = gate_new(control->gossip, &control->banned);

@@ -13,7 +13,8 @@ enum {
     NODE_BUCKETS_MAX = 64,
 };
 
-/* What to do when part of a store is missing. Never to delete the rest: it may be the last copy. */
+/* Advice for a store that lacks a part. It never says to delete the rest: that may be the last
+ * copy. */
 #define NODE_STORE_LOST                                                                            \
     "restore it, or move the store away: this node then refills it from its peers"
 
@@ -24,7 +25,7 @@ struct node_bucket {
 };
 
 struct node_config {
-    /* who */
+    /* identity */
     uint64_t node_id; /* from the identity file: never 0 */
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1];
@@ -79,7 +80,7 @@ struct node_config {
 /* Copies what the configuration points to, but for files, and fills in defaults. */
 void node_config_copy(struct node_config *config, const struct node_config *from);
 void node_config_fini(struct node_config *config);
-/* Of the buckets' defaults: the same on all nodes, or `status` says so. */
+/* A digest of the buckets' defaults. `status` shows the nodes at which it differs. */
 uint64_t node_config_buckets(const struct node_config *config);
 
 enum node_outcome { NODE_E_CONFIG = 1 };

@@ -21,7 +21,7 @@ struct check {
     char error[NODE_ERROR_SIZE];
 };
 
-static int refuse(struct check *check, const char *what)
+static int refuse_check(struct check *check, const char *what)
 {
     (void)snprintf(check->error, sizeof(check->error), "%s in %s", what, check->data.path);
     return DATA_DIR_E_UNUSABLE;
@@ -56,12 +56,12 @@ static int read_format(struct check *check)
     buffer_append_u8(&text, 0);
     (void)snprintf(head, sizeof(head), "shoal store %d\n", STORE_FORMAT_VERSION);
     if (!exists)
-        return refuse(check, "there is no store");
+        return refuse_check(check, "there is no store");
     if (store_file_features((const char *)text.data, check->error))
         return DATA_DIR_E_UNUSABLE;
     if (strncmp((const char *)text.data, head, strlen(head)) != 0 ||
         !find_partitions((char *)text.data, &check->options.partitions))
-        return refuse(check, "store/FORMAT is damaged or of another version of shoald");
+        return refuse_check(check, "store/FORMAT is damaged or of another version of shoald");
     return 0;
 }
 
@@ -76,7 +76,8 @@ static int read_state(struct check *check)
     if (r != 0)
         return r;
     if (!exists || store_file_decode(buffer_bytes(&bytes), &file) != 0)
-        return refuse(check, "the next start says what helps: store/state is missing or damaged");
+        return refuse_check(check,
+                            "the next start says what helps: store/state is missing or damaged");
     boot_id_read(boot_id);
     check->options.store_id = file.store_id;
     check->options.log_end = file.log_end;
@@ -84,7 +85,8 @@ static int read_state(struct check *check)
     return 0;
 }
 
-static int prepare(struct check *check, const struct data_dir *data, unsigned loop, unsigned loops)
+static int prepare_check(struct check *check, const struct data_dir *data, unsigned loop,
+                         unsigned loops)
 {
     int r = data_dir_open_loop(data, loop, loops, &check->data, check->error);
 
@@ -95,16 +97,16 @@ static int prepare(struct check *check, const struct data_dir *data, unsigned lo
     if (r != 0)
         return r;
     r = store_reader_open(&check->reader, check->data.store, &check->options);
-    return r < 0 ? refuse(check, strerror(-r)) : 0;
+    return r < 0 ? refuse_check(check, strerror(-r)) : 0;
 }
 
-static void release(struct check *check)
+static void release_check(struct check *check)
 {
     store_reader_fini(&check->reader);
     data_dir_close(&check->data);
 }
 
-static int fail(const char *error)
+static int fail_check(const char *error)
 {
     (void)fprintf(stderr, "shoald: --check: %s\n", error);
     return EXIT_FAILURE;
@@ -113,17 +115,18 @@ static int fail(const char *error)
 /* The part of one loop, or all there is. */
 static int check_part(const struct data_dir *data, unsigned loop, unsigned loops)
 {
-    CLEANUP(release) struct check check = {.data = {.directory = -1, .store = -1, .lock = -1}};
+    CLEANUP(release_check)
+    struct check check = {.data = {.directory = -1, .store = -1, .lock = -1}};
     CLEANUP(buffer_fini) struct buffer text = {0};
     bool whole;
 
-    if (prepare(&check, data, loop, loops) != 0)
-        return fail(check.error);
+    if (prepare_check(&check, data, loop, loops) != 0)
+        return fail_check(check.error);
     whole = store_check_report(check.reader.store, &text);
     if (loops > 1)
         (void)printf("loop %u of %u:\n", loop, loops);
     if (fwrite(text.data, 1, text.size, stdout) != text.size || fflush(stdout) != 0)
-        return fail("cannot write the output");
+        return fail_check("cannot write the output");
     return whole ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
@@ -137,7 +140,7 @@ int check_run(const char *path)
     if (r == 0)
         r = store_parts_count(&data, &loops, error);
     if (r != 0)
-        return fail(error);
+        return fail_check(error);
     r = EXIT_SUCCESS;
     for (unsigned i = 0; i < MAX(loops, 1U); i++)
         r = check_part(&data, i, MAX(loops, 1U)) == EXIT_SUCCESS ? r : EXIT_FAILURE;

@@ -31,14 +31,15 @@ static void replace_file(struct control_loop *loop, const struct effect *effect,
 
     if (r == 0)
         return;
-    /* What depends on the file must not leave, and there is no way on without it. */
+    /* The following effects depend on this file, so the process must end. */
     log_write(LOG_ERROR,
               "file-replace-failed file=%s error=\"%s\" hint=\"is data_dir there, and writable?\"",
               data_dir_file_name((enum node_file)effect->file), strerror(-r));
     exit_loop(loop, EXIT_FAILURE);
 }
 
-static void carry_out(struct control_loop *loop, const struct effect *effect, struct bytes bytes)
+static void carry_out_for_control(struct control_loop *loop, const struct effect *effect,
+                                  struct bytes bytes)
 {
     switch ((int)effect->kind) {
     case EFFECT_DATAGRAM:
@@ -65,7 +66,7 @@ static void carry_out(struct control_loop *loop, const struct effect *effect, st
     }
 }
 
-static void step(struct control_loop *loop, struct event *event)
+static void step_control(struct control_loop *loop, struct event *event)
 {
     struct effects *effects = &loop->effects;
 
@@ -74,7 +75,7 @@ static void step(struct control_loop *loop, struct event *event)
     event->wall_ms = clock_wall_ms();
     control_step(loop->control, event, effects);
     for (unsigned i = 0; i < effects->count && !loop->ended; i++)
-        carry_out(loop, &effects->at[i], effect_bytes(effects, &effects->at[i]));
+        carry_out_for_control(loop, &effects->at[i], effect_bytes(effects, &effects->at[i]));
     effects_clear(effects);
 }
 
@@ -90,15 +91,15 @@ static void on_event(struct feed *feed, struct event *event)
         return;
     }
     loop->busy = true;
-    step(loop, event);
+    step_control(loop, event);
     while (event_queue_pop(&loop->queue, &queued)) {
         if (!loop->ended && !loop->stopped)
-            step(loop, &queued);
+            step_control(loop, &queued);
     }
     loop->busy = false;
 }
 
-static void feed(struct control_loop *loop, enum event_kind kind)
+static void feed_control(struct control_loop *loop, enum event_kind kind)
 {
     feed_event(&loop->feed, (struct event){.kind = kind});
 }
@@ -111,7 +112,7 @@ void control_loop_tell(struct control_loop *loop, const struct mail *mail)
         mailbox_post(loop->post->boxes[i], mail);
 }
 
-static void reload(struct control_loop *loop, const struct mail *mail)
+static void reload_on_request(struct control_loop *loop, const struct mail *mail)
 {
     struct mail done = {.kind = MAIL_RELOADED, .client = mail->client, .request = mail->request};
     char error[NODE_ERROR_SIZE];
@@ -129,7 +130,7 @@ static void take_mail(struct mailbox *mailbox, const struct mail *mail)
         feed_event(&loop->feed,
                    (struct event){.kind = EVENT_TOLD, .from = mail->from, .bytes = mail->bytes});
     } else if (mail->kind == MAIL_RELOAD) {
-        reload(loop, mail);
+        reload_on_request(loop, mail);
     } else if (mail->code != 0) {
         assert(mail->kind == MAIL_ENDED);
         exit_loop(loop, mail->code); /* it cannot go on: nor can the node without it */
@@ -161,7 +162,7 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
     (void)ev;
     (void)events;
     if (clock_us() / 1000 >= control_wake_ms(loop->control))
-        feed(loop, EVENT_TICK);
+        feed_control(loop, EVENT_TICK);
 }
 
 /* --- signals --- */
@@ -209,7 +210,7 @@ static void on_signal(struct control_loop *loop, int number)
     end_by_force(loop, loop->stop_timeout_ms / 1000 + LEAVE_S);
     control_loop_tell(loop, &(struct mail){.kind = MAIL_CLOSE_PORT});
     timer_start(loop->ev, &loop->stop, loop->stop_timeout_ms / 1e3);
-    feed(loop, EVENT_STOP);
+    feed_control(loop, EVENT_STOP);
 }
 
 static void on_terminate(struct ev_loop *ev, ev_signal *watcher, int events)
@@ -279,7 +280,7 @@ int control_loop_run(struct control_loop *loop, struct control *control)
     int r;
 
     loop->control = control;
-    feed(loop, EVENT_START);
+    feed_control(loop, EVENT_START);
     reload_feed_keys(loop);
     r = resolver_start(&loop->resolver, loop->seeds, loop->ev, &loop->feed);
     if (r < 0) {

@@ -57,7 +57,7 @@ static void list_fini(struct deferred_list *list)
     *list = (struct deferred_list){0};
 }
 
-static void clear(struct deferred_list *list)
+static void clear_list(struct deferred_list *list)
 {
     list->count = 0;
     buffer_clear(&list->bytes);
@@ -105,7 +105,7 @@ static void take_ready(struct deferred *deferred, struct deferred_list *list, ui
         copy(ready ? &deferred->ready : &deferred->spare, list, i);
     }
     swap(list, &deferred->spare);
-    clear(&deferred->spare);
+    clear_list(&deferred->spare);
 }
 
 static int compare_order(const void *a, const void *b)
@@ -120,7 +120,7 @@ static void refill(struct deferred *deferred, uint64_t written, uint64_t synced)
     unsigned count;
 
     deferred->ready_next = 0;
-    clear(&deferred->ready);
+    clear_list(&deferred->ready);
     take_ready(deferred, &deferred->written, written);
     count = deferred->ready.count;
     take_ready(deferred, &deferred->synced, synced);
@@ -194,7 +194,7 @@ static void drop(struct deferred *deferred, struct deferred_list *list)
         if (list->at[i].effect.kind == EFFECT_CLIENT_CLOSE)
             copy(&deferred->ready, list, i);
     }
-    clear(list);
+    clear_list(list);
 }
 
 void deferred_drop(struct deferred *deferred)

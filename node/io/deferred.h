@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Effects that wait for the disk: what an effect's `after` is held against (node/base/effect.h).
- * Pure.
+ * Effects that wait for the disk, as their `after` says (node/base/effect.h).
  *
- * What becomes ready at the same time comes out in the order in which it went in; so sends to one
- * receiver that wait for the same write keep theirs. Mostly all that waits for `written` becomes
- * ready together, at the end of a turn: then nothing is copied or moved, two lists change places.
- */
+ * Effects that become ready together keep their order. Usually all that wait for `written` become
+ * ready at the end of a turn. Then two lists are swapped, and nothing is copied. */
 #pragma once
 
 #include "node/base/effect.h"

@@ -43,7 +43,7 @@ static uint64_t class_name(struct bytes text)
     return name ? name : 1;
 }
 
-static struct log_class *find(struct log_limit *limit, uint64_t name)
+static struct log_class *find_class(struct log_limit *limit, uint64_t name)
 {
     struct log_class *oldest = &limit->classes[0];
 
@@ -65,7 +65,7 @@ bool log_limit_pass(struct log_limit *limit, enum log_level level, struct bytes 
                     uint64_t now_ms, uint32_t *ret_suppressed)
 {
     bool refusal = is_refusal(text);
-    struct log_class *found = find(limit, class_name(text));
+    struct log_class *found = find_class(limit, class_name(text));
 
     if (found->lines == 0 || now_ms - found->since_ms >= LOG_WINDOW_MS) {
         found->since_ms = now_ms;

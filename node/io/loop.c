@@ -34,7 +34,7 @@ static void replace_file(struct loop *loop, const struct effect *effect, struct 
               data_dir_file_name((enum node_file)effect->file), strerror(-r));
     if (loop->disk_failed) /* nothing depends on the disk any more, and others are still served */
         return;
-    /* What depends on the file must not leave, and there is no way on without it. */
+    /* The following effects depend on this file, so the process must end. */
     loop->exit_code = EXIT_FAILURE;
     loop->ended = true;
 }
@@ -191,7 +191,7 @@ static void step(struct loop *loop, struct event *event)
 
 /* Steps on with what came of the last one, and with what was read: all of it, or as far as it is
  * worth while. */
-static void work(struct loop *loop, bool all)
+static void work_off_events(struct loop *loop, bool all)
 {
     struct event event;
 
@@ -215,7 +215,7 @@ static void on_event(struct feed *feed, struct event *event)
     }
     loop->busy = true;
     step(loop, event);
-    work(loop, false);
+    work_off_events(loop, false);
 }
 
 static void feed(struct loop *loop, enum event_kind kind)
@@ -234,13 +234,13 @@ static void flush(struct loop *loop)
 }
 
 /* True: nothing arises any more. */
-static bool end_turn(struct loop *loop)
+static bool finish_turn(struct loop *loop)
 {
     bool settled = false;
 
     for (unsigned i = 0; i < TURN_ROUNDS_MAX && !settled && !loop->ended && !loop->stopped; i++) {
         loop->stepped = false;
-        work(loop, true);
+        work_off_events(loop, true);
         feed_event(&loop->feed, (struct event){.kind = EVENT_TURN_END, .again = i > 0});
         (void)connections_hand_on(&loop->clients.connections);
         (void)connections_hand_on(&loop->links.connections);
@@ -292,7 +292,7 @@ static void note_turn(struct loop *loop)
     if (loop->turn_began_us == 0)
         return;
     histogram_add(&loop->turn_us, &histogram_time, took_us);
-    /* One that stops writes its checkpoint in long turns: nobody wants it any more. */
+    /* A stopping loop writes its checkpoint in long turns, which delay no client. */
     if (took_us > SLOW_TURN_US && loop->clients.listener.fd >= 0)
         log_write(LOG_WARNING, "slow-turn ms=%u", (unsigned)(took_us / 1000));
 }
@@ -305,7 +305,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *watcher, int events)
     (void)events;
     read_clocks(loop);
     client_port_awake(&loop->clients, loop->now_us / 1000);
-    settled = end_turn(loop);
+    settled = finish_turn(loop);
     if (loop->ended) {
         ev_break(ev, EVBREAK_ALL);
         return;
@@ -476,8 +476,8 @@ static int open_ports(struct loop *loop, const struct loop_options *options, cha
         return loop_failed(ret_error, "listen_node (TCP)", &options->node_address, r);
     if (options->descriptors_max > 0)
         loop->links.strangers_max = MIN(loop->links.strangers_max, options->descriptors_max);
-    r = clients_init(&loop->clients, &options->client_address, &options->clients, &loop->batch,
-                     &loop->feed);
+    r = client_port_init(&loop->clients, &options->client_address, &options->clients, &loop->batch,
+                         &loop->feed);
     if (r < 0)
         return loop_failed(ret_error, "listen_client", &options->client_address, r);
     return 0;

@@ -8,8 +8,8 @@
  * the disk is held. Before the loop waits again the turn ends: EVENT_TURN_END, until nothing more
  * arises; then each connection's output leaves in one write, and a sync is started if one is due.
  *
- * It starts on nobody's order but its core's, and ends when that has stopped, on MAIL_END, or when
- * a file cannot be replaced; MAIL_ENDED tells the control's thread. */
+ * The loop ends when its core has stopped, on MAIL_END, or when a file cannot be replaced;
+ * MAIL_ENDED tells the control's thread. */
 #pragma once
 
 #include "node/io/deferred.h"
@@ -56,7 +56,7 @@ struct loop {
     bool busy;        /* the core is at work: events queue up */
     bool stepped;     /* an event other than EVENT_TURN_END was fed since this was cleared */
     bool disk_failed; /* nothing waits for the disk any more */
-    bool stopped;     /* the core has: it is fed no more; what is queued still leaves */
+    bool stopped;     /* the core has stopped; queued output is still sent */
     bool leaving;     /* clients were told that this is the end */
     bool ended;       /* nothing is carried out any more */
     int exit_code;

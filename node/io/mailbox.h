@@ -6,8 +6,8 @@
  * to swap a list: lock-free would save nothing beside the wake-up, of which there is one for all
  * that comes while the loop is busy.
  *
- * A mailbox takes whatever comes: what the machines tell each other is bounded by what each has
- * under way (node/peers/calls.c). */
+ * A mailbox has no limit of its own, because each machine bounds its outstanding calls
+ * (node/peers/calls.c). */
 #pragma once
 
 #include "node/base/loop_message.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * shoald: reads the settings, opens the data directory, runs a node. */
+ * shoald: reads the settings, opens the data directory, runs a node (setup.h). */
 #include "node/io/check.h"
 #include "node/io/clock.h"
 #include "node/io/config/config.h"
@@ -31,7 +31,7 @@ static int fail(const char *error)
     return EXIT_FAILURE;
 }
 
-static int print(struct buffer *text)
+static int print_text(struct buffer *text)
 {
     bool written = fwrite(text->data, 1, text->size, stdout) == text->size;
 
@@ -77,7 +77,7 @@ static int make_token(const struct auth_file_order *order)
     (void)fprintf(stderr, "# the token of %s, which is not shown again:\n%.*s\n", order->name,
                   (int)token.size, (const char *)token.data);
     explicit_bzero(token.data, token.size);
-    return ferror(stderr) ? EXIT_FAILURE : print(&line);
+    return ferror(stderr) ? EXIT_FAILURE : print_text(&line);
 }
 
 static void log_warnings(struct buffer *warnings)
@@ -93,7 +93,7 @@ static void log_warnings(struct buffer *warnings)
     }
 }
 
-static int run(const struct config *config)
+static int run_node(const struct config *config)
 {
     struct setup setup;
     char error[NODE_ERROR_SIZE];
@@ -122,7 +122,7 @@ static int print_config(struct config *config)
     if (config->warnings.size > 0)
         (void)fwrite(config->warnings.data, 1, config->warnings.size, stderr);
     config_print(config, &text);
-    r = print(&text);
+    r = print_text(&text);
     return usable ? r : fail(error);
 }
 
@@ -140,7 +140,7 @@ static int act(const struct config_arguments *arguments, struct config *config)
     log_start((enum log_level)config->log_level);
     log_warnings(&config->warnings);
     do
-        r = run(config);
+        r = run_node(config);
     while (r == CONTROL_LOOP_RESTART);
     return r;
 }
@@ -195,7 +195,7 @@ int main(int count, char **values)
     switch (arguments.action) {
     case ACTION_HELP:
         config_help(&text);
-        return print(&text);
+        return print_text(&text);
     case ACTION_VERSION:
         return print_version();
     case ACTION_MAKE_KEY:

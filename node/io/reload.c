@@ -20,7 +20,8 @@ void reload_feed_keys(struct control_loop *loop)
 }
 
 /* Whether the cluster lets this node take them. */
-static bool allowed(const struct control_loop *loop, const struct key_ring *ring, char *ret_error)
+static bool keys_allowed(const struct control_loop *loop, const struct key_ring *ring,
+                         char *ret_error)
 {
     uint32_t ids[KEY_RING_MAX];
 
@@ -35,7 +36,7 @@ static int reload_keys(struct control_loop *loop, char *ret_error)
     char ids[SEALING_IDS_SIZE];
     int r = sealing_reload(loop->sealing, &ring, ret_error);
 
-    if (r == 0 && !allowed(loop, &ring, ret_error))
+    if (r == 0 && !keys_allowed(loop, &ring, ret_error))
         r = SEALING_E_UNUSABLE;
     if (r == 0)
         loop->sealing->ring = ring;

@@ -34,7 +34,7 @@ enum {
     UNSENT_BYTES_MIN = 32 << 20, /* room for two of the largest answers, and their copies */
 };
 
-__attribute__((format(printf, 2, 3))) static int refuse(char *ret_error, const char *format, ...)
+int setup_refuse(char *ret_error, const char *format, ...)
 {
     va_list arguments;
 
@@ -183,15 +183,15 @@ static int sync_store(const struct setup_store *store, const struct node_config 
         return 0;
     if (node->loops > 1)
         (void)snprintf(part, sizeof(part), "loop%u/", node->loop);
-    return refuse(
+    return setup_refuse(
         ret_error,
         "%s/store/%s%s cannot be opened and synced: %s: let this node's user read and "
         "write it; if it is lost, move the store away, and the node starts as catching up",
         store->data.path, part, name, strerror(-r));
 }
 
-/* An empty `state` is the operator's word that it is lost. What it said beside the store's id is
- * not known, so history counts as lost, too (R-vote). */
+/* With an empty `state` the operator says that the file is lost. Only the store's id can be
+ * recovered, so the history counts as lost too (R-vote). */
 static int remake_state(struct setup_store *store, struct node_config *node, char *ret_error)
 {
     struct store_file file = {.store_id = control_kept_store_id(node->cluster_file, node->node_id),
@@ -199,7 +199,7 @@ static int remake_state(struct setup_store *store, struct node_config *node, cha
 
     if (!store_reader_knows(store->data.store, store->segments, node->segment_count,
                             file.store_id)) {
-        return refuse(
+        return setup_refuse(
             ret_error,
             "a file \"state\" in %s/store is empty, and the file \"cluster\" does not know "
             "the log beside it; " NODE_STORE_LOST,
@@ -231,10 +231,11 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
         return r;
     if (read_file(&store->data, NODE_FILE_FORMAT, &store->format, &node->format_file) != 0 ||
         read_file(&store->data, NODE_FILE_STATE, &store->state, &node->state_file) != 0)
-        return refuse(ret_error, "a file in %s cannot be read: see above", setup->data.path);
+        return setup_refuse(ret_error, "a file in %s cannot be read: see above", setup->data.path);
     r = segments_list(store->data.store, &store->segments, &node->segment_count);
     if (r < 0)
-        return refuse(ret_error, "%s/store cannot be listed: %s", setup->data.path, strerror(-r));
+        return setup_refuse(ret_error, "%s/store cannot be listed: %s", setup->data.path,
+                            strerror(-r));
     r = sync_store(store, node, ret_error);
     if (r == 0 && node->state_file.data && node->state_file.size == 0)
         r = remake_state(store, node, ret_error);
@@ -242,7 +243,7 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
     return r;
 }
 
-/* The partitions of a store were dealt out to so many loops when it was written. */
+/* Compares `loops` with the number of loops that wrote the store. */
 static int check_loops(struct setup *setup, char *ret_error)
 {
     unsigned loops = 0;
@@ -277,9 +278,9 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
                    control_kept_incarnation(setup->node.cluster_file));
     r = store_place_set_aside(directory, name);
     if (r < 0)
-        return refuse(ret_error,
-                      "%s/store is an old copy and cannot be set aside: %s; move it away",
-                      part.path, strerror(-r));
+        return setup_refuse(ret_error,
+                            "%s/store is an old copy and cannot be set aside: %s; move it away",
+                            part.path, strerror(-r));
     log_write(
         LOG_WARNING,
         "store-set-aside directory=store/%s/%s reason=\"this old copy could bring deleted keys "
@@ -294,10 +295,10 @@ static int check_file_size_limit(const struct config *config, char *ret_error)
 
     if (getrlimit(RLIMIT_FSIZE, &limit) < 0 || limit.rlim_cur >= config->segment_bytes)
         return 0;
-    return refuse(ret_error,
-                  "files are limited to %" PRIu64 " bytes, but segment_bytes is %" PRIu64
-                  ": raise the file size limit (ulimit -f, LimitFSIZE)",
-                  (uint64_t)limit.rlim_cur, config->segment_bytes);
+    return setup_refuse(ret_error,
+                        "files are limited to %" PRIu64 " bytes, but segment_bytes is %" PRIu64
+                        ": raise the file size limit (ulimit -f, LimitFSIZE)",
+                        (uint64_t)limit.rlim_cur, config->segment_bytes);
 }
 
 static int open_data(struct setup *setup, char *ret_error)
@@ -313,7 +314,7 @@ static int open_data(struct setup *setup, char *ret_error)
         return r;
     setup->node.node_id = setup->identity.node_id;
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
-        return refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
+        return setup_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
     for (unsigned place = 0; place < STORE_PLACES && r == 0; place++)
         r = set_aside_if_outdated(setup, place, ret_error);
     if (r == 0)

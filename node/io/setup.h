@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From settings to a running node: the parts of starting that touch the system. */
+ * Turns settings into a running node. This is the main header of node/io, and only main.c calls it.
+ * The module owns all threads, sockets, files and clocks. It feeds events to the core and carries
+ * out its effects: loop.c for each loop, control_loop.c for the control. */
 #pragma once
 
 #include "node/io/admin/admin.h"
@@ -56,6 +58,8 @@ MUST_CHECK int setup_dry_run(const struct config *config, char ret_error[static 
 /* What setup_init and setup_dry_run share: addresses, keys and tokens. setup_fini is due. */
 MUST_CHECK int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
                            char ret_error[static NODE_ERROR_SIZE]);
+/* Formats `ret_error`, and returns CONFIG_E_INVALID. */
+__attribute__((format(printf, 2, 3))) int setup_refuse(char *ret_error, const char *format, ...);
 /* A step of setup_begin. Waits up to a minute for a name that does not resolve yet. */
 MUST_CHECK int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 

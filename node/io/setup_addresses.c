@@ -14,16 +14,6 @@
 /* A second apart. A cluster's DNS may remember for 30 s that a name does not exist. */
 enum { RESOLVE_TRIES = 60 };
 
-__attribute__((format(printf, 2, 3))) static int refuse(char *ret_error, const char *format, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
-    va_end(arguments);
-    return CONFIG_E_INVALID;
-}
-
 /* The resolver may not be up yet, or may not know the name of a new container yet. */
 static bool may_resolve_later(int error)
 {
@@ -43,8 +33,8 @@ static int resolve(const struct setup *setup, const char *setting, const char *t
     }
     if (found > 0)
         return 0;
-    return refuse(ret_error, "%s = %s: %s", setting, text,
-                  found < 0 ? gai_strerror(found) : "no address");
+    return setup_refuse(ret_error, "%s = %s: %s", setting, text,
+                        found < 0 ? gai_strerror(found) : "no address");
 }
 
 static int resolve_node(struct setup *setup, char *ret_error)
@@ -61,14 +51,15 @@ static int resolve_node(struct setup *setup, char *ret_error)
                     ret_error);
     if (r != 0 || !net_is_any(&setup->node.node_address))
         return r;
-    return refuse(ret_error,
-                  "%s = %s is every address of this machine: set advertise_node to the one under "
-                  "which the other nodes reach it",
-                  *config->advertise_node ? "advertise_node" : "listen_node",
-                  *config->advertise_node ? config->advertise_node : config->listen_node);
+    return setup_refuse(
+        ret_error,
+        "%s = %s is every address of this machine: set advertise_node to the one under "
+        "which the other nodes reach it",
+        *config->advertise_node ? "advertise_node" : "listen_node",
+        *config->advertise_node ? config->advertise_node : config->listen_node);
 }
 
-/* What clients are told to connect to: as configured, or as good as can be told from the rest. */
+/* The address for clients: as configured, or else derived from the other addresses. */
 static int advertise_client(struct setup *setup, char *ret_error)
 {
     const struct config *config = setup->config;
@@ -91,8 +82,8 @@ static int advertise_client(struct setup *setup, char *ret_error)
         told = text;
     }
     if (strlen(told) >= NODE_ADVERTISE_SIZE_MAX)
-        return refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
-                      NODE_ADVERTISE_SIZE_MAX - 1);
+        return setup_refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
+                            NODE_ADVERTISE_SIZE_MAX - 1);
     (void)snprintf(setup->node.advertise_client, NODE_ADVERTISE_SIZE_MAX, "%s", told);
     return 0;
 }
@@ -107,10 +98,11 @@ static int resolve_client(struct setup *setup, char *ret_error)
         return r;
     if (!address_is_loopback(&setup->client_address) && !config->client_open &&
         !*config->client_auth_file) {
-        return refuse(ret_error,
-                      "listen_client = %s can be reached from other machines, and clients are not "
-                      "authenticated: set client_auth_file, or client_open = true if that is meant",
-                      config->listen_client);
+        return setup_refuse(
+            ret_error,
+            "listen_client = %s can be reached from other machines, and clients are not "
+            "authenticated: set client_auth_file, or client_open = true if that is meant",
+            config->listen_client);
     }
     return advertise_client(setup, ret_error);
 }

@@ -68,8 +68,8 @@ static int join_all(struct threads *threads)
     return exit_code;
 }
 
-/* What hangs in the system keeps its memory until the process ends. */
-static void release(struct threads *threads)
+/* A thread that hangs in a system call keeps its memory until the process ends. */
+static void release_threads(struct threads *threads)
 {
     bool released = true;
 
@@ -106,6 +106,6 @@ int threads_run(const struct threads_options *options, const struct threads_hook
     r = control_loop_run(&threads->control_loop, threads->control);
     loops_code = join_all(threads);
     hooks->end(hooks->context);
-    release(threads);
+    release_threads(threads);
     return r ? r : loops_code;
 }

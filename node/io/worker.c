@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <time.h>
 
-static void append(struct job_list *list, struct job *job)
+static void push_job(struct job_list *list, struct job *job)
 {
     job->next = NULL;
     if (list->last)
@@ -14,7 +14,7 @@ static void append(struct job_list *list, struct job *job)
     list->last = job;
 }
 
-static struct job *take(struct job_list *list)
+static struct job *pop_job(struct job_list *list)
 {
     struct job *job = list->first;
 
@@ -46,13 +46,13 @@ static void *work(void *data)
 
     lock(worker);
     for (;;) {
-        struct job *job = take(&worker->queue);
+        struct job *job = pop_job(&worker->queue);
 
         if (job) {
             unlock(worker);
             job->run(job);
             lock(worker);
-            append(&worker->finished, job);
+            push_job(&worker->finished, job);
             ev_async_send(worker->loop, &worker->wake);
         } else if (worker->stopping) {
             break;
@@ -73,7 +73,7 @@ static void collect(struct worker *worker)
     finished = worker->finished;
     worker->finished = (struct job_list){0};
     unlock(worker);
-    while ((job = take(&finished)))
+    while ((job = pop_job(&finished)))
         job->done(job);
 }
 
@@ -120,7 +120,7 @@ void worker_add(struct worker *worker, struct job *job)
 {
     assert(job->run && job->done);
     lock(worker);
-    append(&worker->queue, job);
+    push_job(&worker->queue, job);
     (void)pthread_cond_signal(&worker->changed);
     unlock(worker);
 }

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a node counts, and how it is shown to a monitoring system. The core adds to struct counters
- * where things happen, which costs a few instructions each; node_metrics copies everything out at
- * once, and only metrics_text makes names and text of it. So whoever shows them needs nothing of
- * the node but a copy, and several parts of one node are summed before they are shown. Pure. */
+ * What a node counts, and the text of /metrics. This module owns no state. The other modules add to
+ * struct counters, which costs a few instructions. node/status copies each loop's numbers into a
+ * struct metrics. The admin port sums these copies and calls metrics_text. */
 #pragma once
 
 #include "node/metrics/counters.h"

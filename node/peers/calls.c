@@ -8,7 +8,7 @@
 enum {
     PEER_CALLS_MAX = 1 << 16,
     PEER_BYTES_MAX = 48 << 20,   /* below what a driver takes for one link */
-    REPAIR_BYTES_MAX = 12 << 20, /* read repair leaves room for copies that come home */
+    REPAIR_BYTES_MAX = 12 << 20, /* read repair leaves room for hints */
     CALL_OVERHEAD = 128,
     CALLS_MAX = 1 << 20,
     CALL_SLOT_BITS = 20,

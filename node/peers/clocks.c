@@ -10,7 +10,7 @@ enum { DIFFERS_MS = 500, AGREES_MS = 250 }; /* apart, so that the warning does n
 
 static void compare_wall(struct peers *peers, struct peer *peer, uint64_t told_ms, uint64_t took_ms)
 {
-    const struct cluster_member *known = cluster_find(peers->cluster, peer->id);
+    const struct cluster_member *member = cluster_find(peers->cluster, peer->id);
     int64_t least_ms = (int64_t)(told_ms - peers->env->wall_ms),
             most_ms = least_ms + (int64_t)took_ms;
     /* The estimate moves only as far as the sample demands, so a slow answer changes nothing. */
@@ -21,7 +21,7 @@ static void compare_wall(struct peers *peers, struct peer *peer, uint64_t told_m
         effects_log(
             peers->env->effects, differs ? LOG_WARNING : LOG_INFO,
             "%s peer=%016" PRIx64 " name=%s offset_ms=%" PRId64 "%s",
-            differs ? "clock-differs" : "clock-agrees", peer->id, known->meta.name, offset_ms,
+            differs ? "clock-differs" : "clock-agrees", peer->id, member->meta.name, offset_ms,
             differs ? " hint=\"lww and expiry depend on the clocks: check NTP on both\"" : "");
     }
     peer->wall.offset_ms = offset_ms;

@@ -14,7 +14,7 @@ struct last_hello {
     bool older; /* that process runs on an older copy of its data directory */
 };
 
-void hello_send(struct peers *peers, struct link *link, uint64_t greeter_id)
+void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_id)
 {
     const struct last_hello *greeter = greeter_id ? map_get(&peers->last_hellos, greeter_id) : NULL;
     struct message hello = {
@@ -91,7 +91,7 @@ static bool check_number(const char *field, uint64_t mine, uint64_t theirs, char
 }
 
 /* The layout's member of this name is another node. */
-static bool check_name(const struct peers *peers, const struct message *hello, char *ret_why)
+static bool check_name_unique(const struct peers *peers, const struct message *hello, char *ret_why)
 {
     for (unsigned i = 0; peers->cluster->layout && i < peers->cluster->layout->member_count; i++) {
         const struct layout_member *member = &peers->cluster->layout->members[i];
@@ -155,7 +155,7 @@ static bool check_loop(const struct link *link, const struct message *hello, cha
     return false;
 }
 
-/* Two processes with one identity: whose link lives is there, the other stays out. */
+/* Of two processes with one identity, the one with a working link stays. The other is refused. */
 static bool check_twin(const struct peers *peers, const struct link *link,
                        const struct message *hello, char *ret_why)
 {
@@ -197,7 +197,7 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
     }
     if (!check_number("partitions", peers->env->config.partitions, hello->partitions, ret_why) ||
         !check_number("n_max", peers->env->config.n_max, hello->n_max, ret_why) ||
-        !check_identity(peers, link, hello, ret_why) || !check_name(peers, hello, ret_why) ||
+        !check_identity(peers, link, hello, ret_why) || !check_name_unique(peers, hello, ret_why) ||
         !check_twin(peers, link, hello, ret_why) || !check_expect(peers, hello, ret_why) ||
         !check_loop(link, hello, ret_why))
         return false;
@@ -213,14 +213,14 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
     return true;
 }
 
-/* Each run of a node begins a step above those that its data directory knows of. One that does not
- * had its directory put back: it answers as if what it took since had never been. */
+/* Each start raises the incarnation by INCARNATION_STEP. If it has not risen, the node runs on a
+ * restored data directory and lacks writes that it acknowledged. */
 void hello_remember(struct peers *peers, const struct message *hello)
 {
-    const struct cluster_member *known = cluster_find(peers->cluster, hello->node_id);
+    const struct cluster_member *member = cluster_find(peers->cluster, hello->node_id);
     struct last_hello *last = map_get(&peers->last_hellos, hello->node_id);
 
-    if (!known || (last && last->incarnation == hello->incarnation))
+    if (!member || (last && last->incarnation == hello->incarnation))
         return;
     if (!last) {
         last = mem_alloc(sizeof(*last));
@@ -233,7 +233,7 @@ void hello_remember(struct peers *peers, const struct message *hello)
                     "peer-older peer=%016" PRIx64 " name=%s hint=\"it was started on an older copy "
                     "of its data directory, and lacks writes that it acknowledged: it is told to "
                     "catch up\"",
-                    known->id, known->meta.name);
+                    member->id, member->meta.name);
     }
     last->incarnation = hello->incarnation;
     last->store_id = hello->store_id;

@@ -9,11 +9,11 @@
 #include <stdio.h>
 
 enum {
-    HELLO_MS = 1000, /* from a connection to the first word on it */
+    HELLO_MS = 1000, /* timeout of the hello */
     PING_MS = 300,   /* to a peer that is believed down and still has a link */
     DIAL_MS_MIN = 100,
     DIAL_MS_MAX = 2000,
-    DIALS_SILENT = 5, /* so many may fail before it is told: a second or two */
+    DIALS_SILENT = 5, /* failed dials before a warning: a second or two */
 };
 
 static bool lane_is_bulk(const struct lane *lane)
@@ -103,8 +103,8 @@ void peers_link_up(struct peers *peers, const struct event *event)
     struct lane *lane = find_dialled(peers, event);
     struct link *link;
 
-    /* Before the incarnation is known there is nothing to say hello with: it would be a former one,
-     * and the peer would take this process for its twin. */
+    /* A hello needs this run's incarnation. With an older one the peer would take this process for
+     * a twin. */
     if (!peers->env->incarnation || (event->peer && (!lane || !lane->dialling || lane->link))) {
         effects_add(peers->env->effects,
                     &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = event->from},
@@ -125,16 +125,16 @@ void peers_link_up(struct peers *peers, const struct event *event)
     hello_send(peers, link, 0);
 }
 
-static void tell_refused(struct peers *peers, const struct address *address, struct bytes why)
+static void report_refusal(struct peers *peers, const struct address *address, struct bytes why)
 {
     note_tell(peers->env->effects, MACHINE_CONTROL,
               &(struct note){.kind = NOTE_REFUSED, .address = *address}, why, (struct after){0});
 }
 
-/* Once, until it is greeted or comes back from the dead. Its second link depends on the first. */
-static void tell_unreachable(struct peers *peers, struct lane *lane, int error)
+/* Logs once, until the peer says hello or gossip shows it alive again. */
+static void log_unreachable(struct peers *peers, struct lane *lane, int error)
 {
-    const struct cluster_member *known = cluster_find(peers->cluster, lane->peer->id);
+    const struct cluster_member *member = cluster_find(peers->cluster, lane->peer->id);
     char address[ADDRESS_TEXT_SIZE];
 
     if (lane_is_bulk(lane) || lane->dial_failures < DIALS_SILENT || lane->refusal[0])
@@ -146,7 +146,7 @@ static void tell_unreachable(struct peers *peers, struct lane *lane, int error)
                 "peer-unreachable peer=%016" PRIx64
                 " name=%s reason=\"%s\" hint=\"does it run, and "
                 "does TCP reach its node port?\"",
-                lane->peer->id, known ? known->meta.name : "", lane->refusal);
+                lane->peer->id, member ? member->meta.name : "", lane->refusal);
 }
 
 void peers_link_down(struct peers *peers, const struct event *event)
@@ -164,24 +164,24 @@ void peers_link_down(struct peers *peers, const struct event *event)
         lane->dialling = false;
         lane->dial_failures++;
         if (event->bytes.size == 0) {
-            tell_unreachable(peers, lane, event->error);
+            log_unreachable(peers, lane, event->error);
             return;
         }
         /* The driver has logged it. */
         (void)snprintf(lane->refusal, sizeof(lane->refusal), "%.*s", (int)event->bytes.size,
                        (const char *)event->bytes.data);
-        tell_refused(peers, &event->address, event->bytes);
+        report_refusal(peers, &event->address, event->bytes);
     }
 }
 
 static void link_refuse(struct peers *peers, struct link *link, const char *why)
 {
     uint64_t id = link->lane ? link->lane->peer->id : link->proven;
-    const struct cluster_member *known = cluster_find(peers->cluster, id);
-    const char *name = known ? known->meta.name : "";
+    const struct cluster_member *member = cluster_find(peers->cluster, id);
+    const char *name = member ? member->meta.name : "";
     char address[ADDRESS_TEXT_SIZE];
 
-    tell_refused(peers, &link->address, bytes_of_string(why));
+    report_refusal(peers, &link->address, bytes_of_string(why));
     if (link->lane && strcmp(link->lane->refusal, why) != 0) {
         effects_log(peers->env->effects, LOG_ERROR,
                     "peer-refused peer=%016" PRIx64 " name=%s reason=\"%s\"", id, name,
@@ -222,7 +222,7 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
     char why[LINK_REFUSAL_SIZE];
 
     if (!hello_check(peers, link, message, why)) {
-        /* If what stands against it is a process that only seems to live, the ping finds it out. */
+        /* The process that holds the identity may be dead by now. A ping finds that out. */
         if (!link->lane && peer_of(peers, message->node_id))
             (void)lane_ping(peers, &peer_of(peers, message->node_id)->interactive, 0);
         refused.text = bytes_of_string(why);
@@ -260,7 +260,7 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
                 lane_name(link->lane));
 }
 
-static void on_message(struct peers *peers, struct link *link, const struct message *message)
+static void queue_message(struct peers *peers, struct link *link, const struct message *message)
 {
     if (!message_is_reply(message->kind))
         peers_queue(peers, (struct arrival){.kind = ARRIVAL_REQUEST,
@@ -291,7 +291,7 @@ void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame)
         return;
     }
     if (link->greeted) {
-        on_message(peers, link, message);
+        queue_message(peers, link, message);
     } else if (message->kind == MESSAGE_HELLO) {
         on_hello(peers, link, message);
     } else if (message->kind == MESSAGE_REFUSED) {
@@ -303,13 +303,13 @@ void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame)
     }
 }
 
-/* Whoever does not say hello is shown out, and dialled again if it was dialled. */
+/* Closes the links whose hello has timed out. */
 void links_check_hellos(struct peers *peers)
 {
     struct map_entry entry;
     unsigned cursor = 0;
 
-    /* A removal may hide another link from this loop: until the next tick. */
+    /* A removal may make this walk skip a link. The next tick finds it. */
     while (map_next(&peers->links, &cursor, &entry)) {
         struct link *link = entry.value;
 

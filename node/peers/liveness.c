@@ -22,7 +22,7 @@ static void check_silence(struct peers *peers, struct peer *peer)
     uint64_t since_ms =
         oldest ? MAX(oldest->sent_awake_ms, peer->interactive.heard_awake_ms) : peers->awake_ms;
     bool silent = since_ms + SILENCE_MS <= peers->awake_ms;
-    /* It may only wait for somebody else, who is silent: then it answers a ping. */
+    /* The peer may itself be waiting for a silent node. Then it still answers a ping. */
     bool quiet = since_ms + SILENCE_MS / 2 <= peers->awake_ms;
 
     if (silent && !peer->interactive.down) {
@@ -94,8 +94,8 @@ static void check_bulk(struct peers *peers, struct peer *peer)
         keep_dialled(peers, bulk);
 }
 
-/* That all others end at once is less likely than that this node is cut off; and where only the
- * process has ended, its machine refuses the connection. */
+/* If no peer answers, this node is probably cut off. A refused connection disproves that: the
+ * peer's machine was reached. */
 static void check_alone(struct peers *peers, bool heard)
 {
     unsigned others = 0;
@@ -122,14 +122,13 @@ static void check_alone(struct peers *peers, bool heard)
         others);
 }
 
-/* What a peer that answers others has forgotten. */
 void peers_tick(struct peers *peers)
 {
     struct map_entry entry;
     unsigned cursor = 0;
     bool heard = false;
 
-    /* While this node itself is held up, answers wait unread: nobody is silent for that. */
+    /* While this loop is stalled, replies wait unread. That time does not count as silence. */
     peers->awake_ms += MIN(peers->env->now_ms - peers->ticked_ms, (uint64_t)TICK_LATE_MS);
     peers->ticked_ms = peers->env->now_ms;
     while (map_next(&peers->table, &cursor, &entry)) {

@@ -10,9 +10,8 @@
 #include "node/cluster/cluster.h"
 #include "proto/remote_clock.h"
 
-#define SIBLING_LINK                                                                               \
-    (UINT64_C(1) << 63) /* plus the loop's number; no driver uses such a number                    \
-                         */
+/* Plus a loop's number: the link to that sibling. No driver uses such a number. */
+#define SIBLING_LINK (UINT64_C(1) << 63)
 
 /* A call on a bulk link times out so long after the slowest network would have sent it. */
 enum { CALL_TIMEOUT_MS = 5000, SLOWEST_BYTES_PER_MS = 128 };
@@ -200,7 +199,7 @@ bool lane_ping(struct peers *peers, struct lane *lane, uint32_t flags);
 /* False: nothing more has arrived. All must be taken before the step ends. */
 bool peers_next(struct peers *peers, struct arrival *ret_arrival);
 void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster);
-void peers_member(struct peers *peers, const struct cluster_member *known);
+void peers_member(struct peers *peers, const struct cluster_member *member);
 void peers_forget(struct peers *peers, uint64_t id); /* of a node outside the layout */
 void peers_follow_layout(struct peers *peers);       /* after any change of the cluster */
 void peers_link_up(struct peers *peers, const struct event *event);

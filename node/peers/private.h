@@ -39,7 +39,7 @@ void lane_close(struct peers *peers, struct lane *lane); /* its calls are lost *
 void links_check_hellos(struct peers *peers);
 
 /* hello.c. `greeter_id`: the node whose hello this answers, or 0. */
-void hello_send(struct peers *peers, struct link *link, uint64_t greeter_id);
+void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_id);
 /* False: `ret_why` names the field that differs, and both values. */
 MUST_CHECK bool hello_check(const struct peers *peers, const struct link *link,
                             const struct message *hello, char ret_why[static LINK_REFUSAL_SIZE]);

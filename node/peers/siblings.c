@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The other loops of this node: peers without links, which never fail. What arrives here for a
- * partition of theirs hops to them as a message. */
+ * The other loops of this node: peers without links, which never fail. A request for a sibling's
+ * partition hops to it as a message. */
 #include "node/peers/private.h"
 #include "proto/memory.h"
 

@@ -6,7 +6,7 @@
 #include "node/peers/private.h"
 #include "proto/memory.h"
 
-/* Ids are digests: that two of them differ in these bits only does not happen. */
+/* Ids are digests, so no two of them differ only in the loop's bits. */
 uint64_t peer_key(uint64_t id, unsigned loop)
 {
     uint64_t key = id ^ ((uint64_t)loop << 56);
@@ -57,47 +57,47 @@ static struct peer *peer_new(struct peers *peers, uint64_t id, unsigned loop)
     return peer;
 }
 
-static void follow_member(struct peers *peers, const struct cluster_member *known,
+static void follow_member(struct peers *peers, const struct cluster_member *member,
                           struct peer *peer, bool gone)
 {
-    struct address address = known->address;
+    struct address address = member->address;
 
-    address.port = (uint16_t)(address.port + peer->loop * known->meta.port_step);
-    if ((!address_equal(&peer->address, &address) || peer->loops != known->meta.loops) &&
+    address.port = (uint16_t)(address.port + peer->loop * member->meta.port_step);
+    if ((!address_equal(&peer->address, &address) || peer->loops != member->meta.loops) &&
         peer->interactive.link)
         lane_close(peers, &peer->interactive);
-    if (peer->loops != known->meta.loops)
+    if (peer->loops != member->meta.loops)
         peer->interactive.dial_failures = 0;
     peer->address = address;
-    peer->loops = known->meta.loops;
-    peer->interactive.down |= known->state == GOSSIP_DEAD;
+    peer->loops = member->meta.loops;
+    peer->interactive.down |= member->state == GOSSIP_DEAD;
     if (gone && !peer->gone)
         lane_close(peers, &peer->interactive);
     if (!gone && peer->gone) {
         peer->interactive.dial_ms = peers->env->now_ms;
         peer->interactive.dial_failures = 0;
-        peer->interactive.refusal[0] = '\0'; /* of its former life */
+        peer->interactive.refusal[0] = '\0'; /* it concerned the previous process */
     }
     peer->gone = gone;
 }
 
-void peers_member(struct peers *peers, const struct cluster_member *known)
+void peers_member(struct peers *peers, const struct cluster_member *member)
 {
-    bool gone = known->state == GOSSIP_DEAD || known->state == GOSSIP_LEFT ||
-                known->state == GOSSIP_REMOVED;
+    bool gone = member->state == GOSSIP_DEAD || member->state == GOSSIP_LEFT ||
+                member->state == GOSSIP_REMOVED;
 
-    if (known->id == peers->env->config.node_id || !known->has_meta)
+    if (member->id == peers->env->config.node_id || !member->has_meta)
         return;
     for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
-        bool needed = loop < known->meta.loops && loops_meet(peers, loop, known->meta.loops);
-        struct peer *peer = peer_find(peers, known->id, loop);
+        bool needed = loop < member->meta.loops && loops_meet(peers, loop, member->meta.loops);
+        struct peer *peer = peer_find(peers, member->id, loop);
 
         if (!peer && needed)
-            peer = peer_new(peers, known->id, loop);
+            peer = peer_new(peers, member->id, loop);
         if (!peer)
             continue;
         peer->needed = needed;
-        follow_member(peers, known, peer, gone || !needed);
+        follow_member(peers, member, peer, gone || !needed);
     }
 }
 
@@ -155,11 +155,11 @@ void peers_follow_layout(struct peers *peers)
                                   sizeof(*peers->by_member));
     for (unsigned i = 0; i < peers->cluster->layout->member_count; i++) {
         uint64_t id = peers->cluster->layout->members[i].id;
-        const struct cluster_member *known = cluster_find(peers->cluster, id);
-        struct member_peers *member = &peers->by_member[i];
+        const struct cluster_member *member = cluster_find(peers->cluster, id);
+        struct member_peers *loops = &peers->by_member[i];
 
-        member->loops = known ? known->meta.loops : 1;
+        loops->loops = member ? member->meta.loops : 1;
         for (unsigned loop = 0; loop < LOOPS_MAX; loop++)
-            member->at[loop] = needed_peer(peers, id, loop);
+            loops->at[loop] = needed_peer(peers, id, loop);
     }
 }

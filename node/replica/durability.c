@@ -13,7 +13,7 @@ struct after replica_after(const struct replica *replica, bool synced)
     uint64_t done = synced ? replica->synced : replica->written;
 
     if (replica->disk_failed)
-        return (struct after){0}; /* what is not written never will be, and nobody was shown it */
+        return (struct after){0}; /* no write will finish, and none that is unwritten was shown */
     if (replica->disk_stalled && !synced)
         return (struct after){0}; /* the store shows only what is written */
     return (struct after){.write = replica->appended > done ? replica->appended : 0,
@@ -49,7 +49,7 @@ static void store_has_opened(struct replica *replica)
     replica->open = true;
     effects_log(replica->env->effects, LOG_INFO,
                 "store-open loop=%u keys=%" PRIu64 " kept=%" PRIu64 " bytes=%" PRIu64,
-                replica->env->config.loop, status.keys, status.kept, status.live_bytes);
+                replica->env->config.loop, status.keys, status.hints, status.live_bytes);
     votes_check(replica);
     replica->env->facts_changed = true;
 }
@@ -69,7 +69,7 @@ static void follow_store(struct replica *replica)
             replica->env->effects, LOG_ERROR,
             "disk-failed hint=\"this node writes nothing any more; remove the cause and start it "
             "again; if the disk is broken, replace it and start on an empty store\"");
-        if (replica->sync_in_doubt) /* what was acked as written may be gone when it starts again */
+        if (replica->sync_in_doubt) /* acknowledged writes may be gone after a restart */
             history_note_lost(replica);
     }
     if (status.opened && !replica->open && replica->env->phase == NODE_OPENING)
@@ -93,8 +93,8 @@ void replica_disk_event(struct replica *replica, const struct event *event)
             latency_add(&replica->disk_latency, event->took_us);
         replica_read_done(replica, &result);
     }
-    if (event->kind != EVENT_DISK_READ ||
-        replica->env->phase == NODE_OPENING) /* a read changes nothing */
+    /* Once the store is open, a read does not change its state. */
+    if (event->kind != EVENT_DISK_READ || replica->env->phase == NODE_OPENING)
         follow_store(replica);
 }
 

@@ -34,14 +34,14 @@ void replica_save_state(struct replica *replica, bool clean)
     }
     file.epoch = buffer_bytes(&epoch);
     file.layout = buffer_bytes(&layout);
-    if (!replica->crash_unnoted) /* else no boot's: the next start learns of the crash as well */
+    if (!replica->crash_unnoted) /* without a boot id the next start sees the crash too */
         (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", replica->env->config.boot_id);
     store_file_encode(&file, &buffer);
     small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
 }
 
-/* R-sync: nobody says whether the note was stored, and the disk that failed may have refused it,
- * too: it is repeated for as long as the process lives. */
+/* R-sync: the failed disk may refuse this write too, and no event reports that. So replica_tick
+ * repeats it while the process lives. */
 void history_note_lost(struct replica *replica)
 {
     replica->lost_history = true;
@@ -69,7 +69,7 @@ static void persist_format(struct replica *replica)
                 format_text(replica, text));
 }
 
-/* For a sentence: lines after each other, and nothing that a terminal would obey. */
+/* Joins the lines for an error message, and replaces control characters. */
 static void flatten(struct bytes text, char ret_flat[static FORMAT_SIZE])
 {
     size_t size = MIN(text.size, (size_t)FORMAT_SIZE - 1);
@@ -173,7 +173,7 @@ void history_begin(struct replica *replica, const struct note *note)
 void replica_start_serving(struct replica *replica)
 {
     assert(replica->cluster->layout && replica->open);
-    if (!replica->has_served) { /* first: what it takes from now on is found under this layout */
+    if (!replica->has_served) { /* the layout is stored before the first record */
         replica->has_served = true;
         replica_save_state(replica, false);
     }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Large records that peers read leave one after the other, as their link takes them. What waits is
- * the read, not the record: a hundred answers of 8 MiB would be more than a link may hold, and
- * whatever else goes there would wait behind them. */
+ * Paces peers' reads of large records: the next one is read only when the link has room. A hundred
+ * replies of 8 MiB would overflow the link and delay all other messages on it. */
 #include "node/replica/private.h"
 #include "proto/memory.h"
 
@@ -61,7 +60,7 @@ void replica_link_gone(struct replica *replica, uint64_t id)
     if (!link)
         return;
     for (struct replica_op *op = link->waiting.first; op; op = op->behind)
-        op->deadline_ms = 1; /* nobody is there to be answered */
+        op->deadline_ms = 1; /* the peer is gone: time out at once */
     replica_list_move(&replica->starting, &link->waiting);
     replica->unsent -= link->unsent;
     mem_free(link);

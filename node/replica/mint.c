@@ -26,8 +26,8 @@ struct actor replica_actor_for(struct replica *replica, const struct store_recor
     return (struct actor){.run = replica->run, .e = ++replica->next_e};
 }
 
-/* R-actor: whoever shows a higher counter of an actor that only this record may count up proves
- * that the store lost history. A new run voids every right at once. */
+/* R-actor: only this record may raise its actor's counter, so a higher counter elsewhere proves
+ * that the store lost history. A new run ends the right to mint for all records at once. */
 void replica_check_evidence(struct replica *replica, const struct store_record *record,
                             const struct object *local, const struct clock *incoming)
 {

@@ -43,7 +43,7 @@ static uint64_t mark_of(const struct recent *recent, uint64_t position, const st
     return mark ? mark : 1;
 }
 
-static uint32_t home_of(uint64_t mark)
+static uint32_t home_place(uint64_t mark)
 {
     return (uint32_t)(mark >> (64 - PLACE_BITS));
 }
@@ -51,7 +51,7 @@ static uint32_t home_of(uint64_t mark)
 /* Where `mark` lies, or would. */
 static uint32_t place_of(const struct table *table, uint64_t mark)
 {
-    uint32_t place = home_of(mark);
+    uint32_t place = home_place(mark);
 
     while (table->places[place].mark != 0 && table->places[place].mark != mark)
         place = (place + 1) % PLACES;
@@ -106,7 +106,7 @@ static void place_newest(struct recent *recent)
     struct table *table = recent->tables[0];
 
     for (unsigned i = 0; i < recent->newest_count; i++)
-        __builtin_prefetch(&table->places[home_of(recent->newest[i].mark)], 1);
+        __builtin_prefetch(&table->places[home_place(recent->newest[i].mark)], 1);
     for (unsigned i = 0; i < recent->newest_count; i++)
         table->places[place_of(table, recent->newest[i].mark)] = recent->newest[i];
     recent->newest_count = 0;
@@ -139,7 +139,8 @@ void recent_add(struct recent *recent, uint64_t position, const struct recent_pu
     table->count++;
 }
 
-/* Stands at the complement of the position, and outlives all ids that came before it. */
+/* The marker of recent_forget. It is stored under the complement of the position, and outlives all
+ * earlier ids. */
 static const struct recent_put forgotten;
 
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)
@@ -147,7 +148,7 @@ void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)
     recent_add(recent, ~position, &forgotten, now_ms);
 }
 
-static const struct place *find(const struct recent *recent, uint64_t mark)
+static const struct place *find_mark(const struct recent *recent, uint64_t mark)
 {
     for (unsigned i = recent->newest_count; i > 0; i--) {
         if (recent->newest[i - 1].mark == mark)
@@ -171,13 +172,13 @@ bool recent_forgot(const struct recent *recent, const struct request_id *id, uin
 
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id)
 {
-    return find(recent, mark_of(recent, position, id)) &&
-           !find(recent, mark_of(recent, ~position, &forgotten.id));
+    return find_mark(recent, mark_of(recent, position, id)) &&
+           !find_mark(recent, mark_of(recent, ~position, &forgotten.id));
 }
 
 bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put)
 {
-    const struct place *place = find(recent, mark_of(recent, position, &put->id));
+    const struct place *place = find_mark(recent, mark_of(recent, position, &put->id));
 
     return place && place->variant == put->variant && recent_has(recent, position, &put->id);
 }

@@ -31,8 +31,8 @@ void recent_free(struct recent *recent);
 uint64_t recent_memory(const struct recent *recent); /* bytes */
 void recent_add(struct recent *recent, uint64_t position, const struct recent_put *put,
                 uint64_t now_ms);
-/* What was applied at this position is gone: no id speaks for it any more, nor does a new one for a
- * while, which costs a retry no more than to be done again. */
+/* The record at this position was lost. Its ids no longer count, nor do new ones for a while. At
+ * worst a retry is applied again. */
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms);
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id);
 /* The same for one variant. */

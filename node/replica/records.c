@@ -62,9 +62,9 @@ void replica_begin(struct replica *replica, struct replica_op *op)
     replica_list_add(&replica->starting, op);
 }
 
-/* The next one that waits for the key has it from now on. */
-static void finish(struct replica *replica, struct replica_op *op, int outcome,
-                   const struct store_record *record)
+/* Passes the key's lock to the next waiting operation, and runs this one. */
+static void finish_op(struct replica *replica, struct replica_op *op, int outcome,
+                      const struct store_record *record)
 {
     struct replica_op *waiting = op->next;
 
@@ -88,13 +88,13 @@ static void start_first(struct replica *replica)
     store_expect(replica->store, &op->key);
     op->token = ++replica->next_token;
     if (op->deadline_ms > 0 && replica->env->now_ms >= op->deadline_ms) {
-        finish(replica, op, REPLICA_E_OVERLOADED, NULL);
+        finish_op(replica, op, REPLICA_E_OVERLOADED, NULL);
         return;
     }
     if (op->skips_read) {
         op->item_hash = store_item_hash(replica->store, &op->key);
         if (op->item_hash != 0 && op->skips_read(op->owner, op)) {
-            finish(replica, op, REPLICA_UNREAD, NULL);
+            finish_op(replica, op, REPLICA_UNREAD, NULL);
             return;
         }
     }
@@ -108,11 +108,11 @@ static void start_first(struct replica *replica)
     else if (r == STORE_E_LATER)
         replica_list_add(&replica->large, op);
     else
-        finish(replica, op, r, &record);
+        finish_op(replica, op, r, &record);
 }
 
-/* Where a record lies is hardly ever in the processor's cache, and to fetch the places of several
- * at the same time takes little longer than to fetch one. */
+/* Index entries are rarely in the processor's cache. Prefetching eight takes little longer than
+ * fetching one. */
 void replica_start(struct replica *replica, bool all)
 {
     while (replica->starting.first && (all || replica->starting.count >= STARTED_TOGETHER)) {
@@ -140,5 +140,5 @@ void replica_read_done(struct replica *replica, const struct store_result *resul
     struct replica_op *op = map_remove(&replica->reads, result->token);
 
     assert(op != NULL);
-    finish(replica, op, result->outcome, &result->record);
+    finish_op(replica, op, result->outcome, &result->record);
 }

@@ -100,7 +100,7 @@ struct replica {
     bool recovered;              /* the store has caught up once */
     bool lost_history;           /* records are gone that peers may know */
     bool machine_crashed;        /* the boot id changed without a clean stop */
-    bool crash_unnoted;          /* and the log does not say yet what that took (store_options) */
+    bool crash_unnoted;          /* and the log has no record of that yet (store_options) */
     bool log_noted;              /* store/state names a segment of this run */
     uint64_t note_ms;            /* when store/state was last told that history is lost */
     uint64_t stored_incarnation; /* at the start, like the next */

@@ -7,8 +7,8 @@
 #include <inttypes.h>
 
 enum {
-    SPARE_MAX = 4096,             /* operations of peers kept for reuse, */
-    SPARE_BLOCK_SIZE = 512,       /* with this room for bucket, key and object */
+    FREE_OPS_MAX = 4096,          /* operations of peers kept for reuse, */
+    OP_BLOCK_SIZE = 512,          /* with this room for bucket, key and object */
     DIGEST_NOT_WORTH_SIZE = 1024, /* smaller objects are sent even where a digest would do */
 };
 
@@ -31,16 +31,16 @@ struct peer_op {
 /* With a block of `size` bytes; nothing is set. */
 static struct peer_op *peer_op_new(struct replica *replica, size_t size)
 {
-    struct replica_op *spare = replica->free_op;
+    struct replica_op *reused = replica->free_op;
 
-    if (size > SPARE_BLOCK_SIZE)
+    if (size > OP_BLOCK_SIZE)
         return mem_resize(NULL, 1, sizeof(struct peer_op) + size);
-    if (!spare)
-        return mem_resize(NULL, 1, sizeof(struct peer_op) + SPARE_BLOCK_SIZE);
-    replica->free_op = spare->next;
+    if (!reused)
+        return mem_resize(NULL, 1, sizeof(struct peer_op) + OP_BLOCK_SIZE);
+    replica->free_op = reused->next;
     mem_prefetch(replica->free_op, sizeof(struct peer_op) + size);
     replica->free_op_count--;
-    return CONTAINER_OF(spare, struct peer_op, op);
+    return CONTAINER_OF(reused, struct peer_op, op);
 }
 
 static void peer_op_free(struct replica *replica, struct peer_op *op)
@@ -49,7 +49,7 @@ static void peer_op_free(struct replica *replica, struct peer_op *op)
     replica->env->peer_bytes -= op->size;
     epoch_free(TAKE(op->epoch));
     replica->late_ops -= op->late;
-    if (op->size > sizeof(*op) + SPARE_BLOCK_SIZE || replica->free_op_count == SPARE_MAX) {
+    if (op->size > sizeof(*op) + OP_BLOCK_SIZE || replica->free_op_count == FREE_OPS_MAX) {
         mem_free(op);
         return;
     }
@@ -58,7 +58,7 @@ static void peer_op_free(struct replica *replica, struct peer_op *op)
     replica->free_op_count++;
 }
 
-/* This node's own repairs come without a link: nobody asked for them. */
+/* This node's own repairs have no link, and are not counted. */
 static void note_operation(struct replica *replica, const struct peer_op *op,
                            enum metrics_operation operation, uint32_t outcome)
 {
@@ -79,17 +79,16 @@ static bool hash_is_enough(void *owner, struct replica_op *op)
     return op->item_hash == asked->predecessor && replica_may_replace(owner, asked->object);
 }
 
-/* Also when its time is over (R-deadline): the peer waits no more, but perhaps nobody sends it
- * again. */
-static void apply_run(void *owner, struct replica_op *op, int outcome,
-                      const struct store_record *record)
+/* R-deadline: a copy is applied even after its timeout, because it may never be sent again. */
+static void serve_apply(void *owner, struct replica_op *op, int outcome,
+                        const struct store_record *record)
 {
     struct replica *replica = owner;
     struct peer_op *apply = CONTAINER_OF(op, struct peer_op, op);
     struct message reply = {
         .kind = MESSAGE_APPLIED, .id = apply->id, .store_id = replica->env->store_id};
-    /* What is kept for others has no vote: any whole object may replace what is lost of it. What
-     * the disk refuses to read (STORE_E_REFUSED) is not lost. */
+    /* A hint has no vote, so any intact object may replace a damaged one. A record that the disk
+     * refuses to read (STORE_E_REFUSED) is not damaged. */
     bool replace = outcome == STORE_E_UNREADABLE &&
                    ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT);
     struct replica_merge merge = {.key = &op->key,
@@ -98,8 +97,8 @@ static void apply_run(void *owner, struct replica_op *op, int outcome,
                                   .replaces = outcome == REPLICA_UNREAD};
     int r = outcome;
 
-    if (replica->disk_failed ||
-        replica->disk_stalled) /* even an unchanged copy may not be written */
+    /* Even a record that needs no change may not have reached the disk. */
+    if (replica->disk_failed || replica->disk_stalled)
         r = replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
     else if (outcome == 0 || outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD || replace)
         r = replica_merge(replica, &merge, record);
@@ -125,8 +124,8 @@ static void apply_run(void *owner, struct replica_op *op, int outcome,
     peer_op_free(replica, apply);
 }
 
-static void read_run(void *owner, struct replica_op *op, int outcome,
-                     const struct store_record *record)
+static void serve_read(void *owner, struct replica_op *op, int outcome,
+                       const struct store_record *record)
 {
     struct replica *replica = owner;
     struct peer_op *read = CONTAINER_OF(op, struct peer_op, op);
@@ -138,7 +137,7 @@ static void read_run(void *owner, struct replica_op *op, int outcome,
         (read->flags & MESSAGE_DIGEST) && record && record->object.size > DIGEST_NOT_WORTH_SIZE;
 
     if (replica->disk_failed || replica->env->now_ms >= op->deadline_ms) {
-        record = NULL; /* it may not be written; or nobody waits for it (R-deadline) */
+        record = NULL; /* it may be unwritten, or the peer has timed out (R-deadline) */
         outcome = replica->disk_failed ? STORE_E_FAILED : REPLICA_E_OVERLOADED;
     }
     object_clear(object);
@@ -168,8 +167,8 @@ static void read_run(void *owner, struct replica_op *op, int outcome,
     peer_op_free(replica, read);
 }
 
-static enum message_outcome refusal(const struct replica *replica, const struct message *message,
-                                    const struct place *place)
+static enum message_outcome check_request(const struct replica *replica,
+                                          const struct message *message, const struct place *place)
 {
     const bool mine = place_is_own(place);
 
@@ -189,7 +188,7 @@ static enum message_outcome refusal(const struct replica *replica, const struct 
 }
 
 /* This node's own repairs come without a link. */
-static void refuse(struct replica *replica, uint64_t link, const struct message *reply)
+static void send_refusal(struct replica *replica, uint64_t link, const struct message *reply)
 {
     bool apply = reply->kind == MESSAGE_APPLIED;
 
@@ -212,7 +211,7 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
         .op = {.key = *key,
                .exclusive = apply,
                .owner = replica,
-               .run = apply ? apply_run : read_run},
+               .run = apply ? serve_apply : serve_read},
         .epoch = epoch_ref(replica->cluster->epoch),
         .link = link,
         .id = message->id,
@@ -252,13 +251,13 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
 
     if (!replica->cluster->layout || !replica->open ||
         (replica->env->phase != NODE_SERVING && replica->env->phase != NODE_STOPPING)) {
-        refuse(replica, link, &reply);
+        send_refusal(replica, link, &reply);
         return;
     }
     if (!epoch) {
         reply.outcome = MESSAGE_STALE;
         reply.layout = replica->cluster->epoch->cluster;
-        refuse(replica, link, &reply);
+        send_refusal(replica, link, &reply);
         return;
     }
     cluster_place(replica->cluster, epoch, message->bucket, message->key, &place);
@@ -266,12 +265,12 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     if (message->target != 0) /* an owner has hints from before it became one */
         key.space = STORE_HINT;
     if (!sibling_for(replica->peers, key.partition)) /* else it is for another loop */
-        reply.outcome = refusal(replica, message, &place);
+        reply.outcome = check_request(replica, message, &place);
     if (reply.outcome != MESSAGE_DONE) {
         if (message->target != 0)
             hint_intake_count(replica, reply.outcome);
         reply.layout = epoch->cluster;
-        refuse(replica, link, &reply);
+        send_refusal(replica, link, &reply);
         return;
     }
     op = keep_message(replica, link, message, &key);
@@ -287,7 +286,7 @@ void serve_free_ops(struct replica_op *op)
     while (op) {
         struct replica_op *next = op->next;
 
-        if (op->run == apply_run || op->run == read_run) {
+        if (op->run == serve_apply || op->run == serve_read) {
             epoch_free(CONTAINER_OF(op, struct peer_op, op)->epoch);
             mem_free(CONTAINER_OF(op, struct peer_op, op));
         }

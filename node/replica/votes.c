@@ -78,7 +78,7 @@ static void set_lost_history(struct replica *replica, bool lost)
     replica->env->facts_changed = true;
 }
 
-static void lose(struct replica *replica, struct repair_event event)
+static void lose_votes(struct replica *replica, struct repair_event event)
 {
     replica->recovery_syncs = false;
     votes_note(replica, event);
@@ -88,12 +88,12 @@ static void lose(struct replica *replica, struct repair_event event)
 
 void votes_lose(struct replica *replica, unsigned partition)
 {
-    lose(replica, (struct repair_event){.kind = REPAIR_LOST, .partition = partition});
+    lose_votes(replica, (struct repair_event){.kind = REPAIR_LOST, .partition = partition});
 }
 
 void votes_lose_all(struct replica *replica)
 {
-    lose(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
+    lose_votes(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
 }
 
 void votes_told_older(struct replica *replica, struct bytes peer_name)
@@ -109,7 +109,7 @@ void votes_told_older(struct replica *replica, struct bytes peer_name)
     votes_lose_all(replica);
 }
 
-static void votes_whole(struct replica *replica)
+static void end_recovery(struct replica *replica)
 {
     replica->recovery_syncs = false;
     replica->recovered = true;
@@ -140,5 +140,5 @@ void votes_tick(struct replica *replica)
         replica->recovery_write = replica->appended;
     replica->recovery_syncs = true;
     if (replica->synced >= replica->recovery_write)
-        votes_whole(replica);
+        end_recovery(replica);
 }

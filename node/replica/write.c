@@ -115,7 +115,7 @@ void replica_remember_news(struct replica *replica, const struct store_key *key,
             recent_add(replica->recent, key->position, &news[i], replica->env->now_ms);
 }
 
-/* Adds `target` to those a kept copy is for. True: it was not among them. */
+/* Adds `target` to the owners that a hint is for. True: it is new. */
 static bool add_target(struct store_record *record, uint64_t target)
 {
     if (target == 0)
@@ -155,8 +155,7 @@ bool replica_may_replace(struct replica *replica, struct bytes successor)
     return true;
 }
 
-/* What the record holds from now on, encoded. Where the peer knows all that was known here, that is
- * what it sent. */
+/* The merged object, encoded. If the peer's object covers the local one, its bytes are reused. */
 static struct bytes merged_bytes(struct replica *replica, enum object_order order,
                                  struct bytes incoming)
 {

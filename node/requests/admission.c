@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How requests come in: what is answered at once, what is refused, and what becomes a struct
- * request. */
+ * Admits a request, queues it, or refuses it because the node is overloaded or not ready. */
 #include "node/requests/request.h"
 #include "proto/memory.h"
 
@@ -11,8 +10,8 @@ enum {
     REQUEST_OVERHEAD_BYTES = sizeof(struct request),
     SELF_REPAIR_MS = 10,     /* at most so often */
     FORWARDED_TIMES = 2,     /* another node has begun it, so it has more room here */
-    MODEST_BYTES = 64 << 10, /* what is expected to take no more need not wait for room */
-    MODEST_TIMES = 2,        /* as has a client with so few under way: it is not to blame */
+    MODEST_BYTES = 64 << 10, /* smaller requests are never queued */
+    MODEST_TIMES = 2,        /* so has a client with fewer than MODEST requests */
     MODEST = 64,
 };
 
@@ -21,14 +20,14 @@ static unsigned client_times(const struct client *client)
     return client->requests < MODEST ? MODEST_TIMES : 1;
 }
 
-/* Alone a request may take more: later there would not be more room. */
+/* A single request may pass the limit, because waiting would not make more room. */
 static bool is_full(const struct requests *requests, uint64_t charge)
 {
     return requests->env->request_bytes > 0 &&
            requests->env->request_bytes + charge > requests->env->config.inflight_bytes_max;
 }
 
-/* What forbids a data request before it is looked at any closer; RPC_OK: nothing. */
+/* Why a get, put or delete is refused; RPC_OK: it is admitted. */
 static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
                                 uint64_t charge, unsigned times, const char **ret_why)
 {
@@ -73,8 +72,7 @@ static int64_t retry_after_ms(enum rpc_error error)
     return error == RPC_NOT_READY ? RETRY_LATER_MS : -1;
 }
 
-/* Copies the message, and lets the request look into the copy. */
-/* What forbids handing the request to the sibling that has its key. */
+/* The same for a request that hops to a sibling. */
 static enum rpc_error hop_admission(const struct requests *requests, uint64_t charge,
                                     const char **ret_why)
 {
@@ -96,7 +94,7 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
     return sibling_for(requests->peers, place.partition);
 }
 
-static bool has_room(const struct requests *requests)
+static bool may_begin_large(const struct requests *requests)
 {
     return requests->expected_bytes == 0 ||
            requests->env->request_bytes + requests->expected_bytes <
@@ -105,7 +103,7 @@ static bool has_room(const struct requests *requests)
 
 void requests_begin_queued(struct requests *requests)
 {
-    while (requests->first_queued && has_room(requests)) {
+    while (requests->first_queued && may_begin_large(requests)) {
         struct request *request = requests->first_queued;
         struct rpc_details details = {-1, -1, request->options.retry, -1};
 
@@ -156,7 +154,7 @@ static void start_request(struct requests *requests, struct request *request, ui
     }
     request->half_ms = requests->env->now_ms + MAX(1U, request_remaining_ms(requests, request) / 2);
     if (request->expected <= MODEST_BYTES || request->first ||
-        (!requests->first_queued && has_room(requests))) {
+        (!requests->first_queued && may_begin_large(requests))) {
         request_begin(requests, request);
         return;
     }
@@ -210,12 +208,10 @@ void requests_begin(struct requests *requests, struct client *client,
     request = request_new(requests, decoded, event->bytes, charge);
     request->client = client->id;
     request->hop = hop;
-    request->first = !client->known && client->requests == 0;
+    request->first = !client->measured && client->requests == 0;
     request->blind = is_blind(decoded);
     request->expected = MAX(client->expected[request->blind], event->bytes.size);
-    client->requests++;
-    client->bytes += charge + request->expected;
-    client_check_limits(requests->clients, client);
+    client_charge(requests->clients, client, charge + request->expected);
     start_request(requests, request, request->options.timeout_ms, event->waited_ms);
 }
 
@@ -239,7 +235,7 @@ void requests_heal(struct requests *requests, struct damaged_key damaged)
     start_request(requests, request, TIMEOUT_MS_DEFAULT, 0);
 }
 
-/* A sibling's client has sent it there: it is answered as if the client were here. */
+/* A request of a sibling's client. It is answered as if the client were connected here. */
 static void take_hop(struct requests *requests, uint64_t link, const struct message *message)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
@@ -272,7 +268,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
                   requests->env->now_ms - MIN(requests->env->now_ms, message->clock_ms));
 }
 
-/* The size of a value is the business of the node that the client is connected to. */
+/* Only the node that has the client's connection limits the size of a value. */
 static enum message_outcome outcome_of(enum rpc_error error)
 {
     if (error == RPC_OK || error == RPC_TOO_LARGE)

@@ -10,20 +10,9 @@
 #include <stdio.h>
 
 enum {
-    FAILED_BYTES = 64 << 10,
     ANSWER_KEPT_MAX = 64 << 10,
     ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* so that any node may hand it on */
 };
-
-/* A request of a few bytes may take megabytes until it is answered, so what one took the client's
- * next ones must be expected to take; that falls again by half with each that takes less. One that
- * failed may have been spared the most of it, so it does not pass for a very small one. */
-static uint64_t expect(uint64_t expected, uint64_t taken, bool done)
-{
-    if (!done)
-        taken = MAX(taken, MIN(expected, (uint64_t)FAILED_BYTES));
-    return MAX(taken, expected / 2);
-}
 
 static void discharge(struct requests *requests, struct request *request, size_t answer_size,
                       bool done)
@@ -32,11 +21,8 @@ static void discharge(struct requests *requests, struct request *request, size_t
     uint64_t taken = request->held - request->charged + answer_size;
 
     if (client) {
-        client->known = true;
-        assert(client->bytes >= request->charged + request->expected);
-        client->bytes -= request->charged + request->expected;
-        client->expected[request->blind] = expect(client->expected[request->blind], taken, done);
-        client_answered(requests->clients, client);
+        client_measure(client, request->blind, taken, done);
+        client_discharge(requests->clients, client, request->charged + request->expected);
     }
     overload_answered(&requests->overload, done, requests->env->now_us);
     assert(!request->begun || requests->expected_bytes >= request->expected);
@@ -75,7 +61,7 @@ static void send_answer(struct requests *requests, struct request *request,
     discharge(requests, request, buffer->size, done);
 }
 
-/* A write was done, and only what it would show does not fit. */
+/* The answer is too large. If the request is a write, it was applied. */
 static void fail_oversized(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = {-1, -1, 1, -1};
@@ -85,7 +71,7 @@ static void fail_oversized(struct requests *requests, struct request *request)
                  "`head` gives the context with which one value replaces them all");
 }
 
-/* What the coordinator, another node or loop, said to this node's client. */
+/* Counts and logs an error that another node or loop has answered for a client of this loop. */
 static enum rpc_error note_answer(struct requests *requests, const struct request *request,
                                   struct bytes answer)
 {
@@ -115,7 +101,7 @@ void request_answer(struct requests *requests, struct request *request, const st
     send_answer(requests, request, buffer, true, replica_after(requests->replica, false));
 }
 
-/* Whatever is wrong with this attempt, an earlier one may have been carried out, or will be. */
+/* Sets `may_apply`: although this attempt fails, an earlier one may be applied. */
 static struct rpc_details tell_of_attempts(const struct request *request,
                                            const struct rpc_details *details)
 {
@@ -147,8 +133,8 @@ enum request_next request_fail(struct requests *requests, struct request *reques
     rpc_error_encode(&answer, request->id, error, message, &told);
     client_note_error(requests->clients, error, message, request->client);
     slow_log_request_end(requests, request, error);
-    send_answer(requests, request, &answer, false,
-                (struct after){0}); /* no state: waits for no disk */
+    /* An error shows no data, so it does not wait for the disk. */
+    send_answer(requests, request, &answer, false, (struct after){0});
     return REQUEST_ENDS;
 }
 
@@ -238,7 +224,7 @@ void answer_get(struct requests *requests, struct request *request)
     request_answer(requests, request, answer);
 }
 
-/* Where r was met, pr was not; or the values are lacking that a digest told of. */
+/* Names what failed: r, else pr, else the fetch of the values behind a digest. */
 static void fail_quorum(struct requests *requests, struct request *request,
                         struct rpc_details *details, const char *lacking)
 {
@@ -359,7 +345,7 @@ void answer_put_failed(struct requests *requests, struct request *request)
                  late ? "took" : "can take", put->got);
 }
 
-/* What a get would show: expired versions, and those that say deleted, are none. */
+/* The number of values that a get would show: without expired and deleted versions. */
 static uint32_t count_siblings(const struct requests *requests, const struct object *object)
 {
     const struct version *few[REQUEST_FEW_VERSIONS], **shown = few;

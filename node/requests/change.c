@@ -73,7 +73,7 @@ static void mint(struct requests *requests, struct request *request, struct obje
 {
     struct recent_put put;
 
-    /* Once a kept copy went home, only its object still says that the request was done. */
+    /* Once a hint is delivered, only its object still shows that the request was applied. */
     if (request->options.retry || request->write_op.key.space == STORE_HINT)
         version->flags |= VERSION_RETRY;
     if (request->method == RPC_PUT) {
@@ -82,8 +82,8 @@ static void mint(struct requests *requests, struct request *request, struct obje
             request->options.ttl_ms ? requests->env->wall_ms + request->options.ttl_ms : 0;
     }
     version->dot.counter = object_next_counter(object, replaced, version->dot.actor);
-    while (!object_put(object, replaced,
-                       version)) /* the id is used again, and its first use was replaced */
+    /* That fails if the id is used again after its first use was replaced. */
+    while (!object_put(object, replaced, version))
         request_id_set_variant(&version->request_id,
                                (uint16_t)(request_id_variant(&version->request_id) + 1));
     put = recent_put_of(version);

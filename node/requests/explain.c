@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* A refusal, or a link that broke: which of both, the peer's state tells. */
-static const char *failure(struct requests *requests, const struct request *request,
+/* The peer's state tells a broken link from a refusal. */
+static const char *failure(const struct requests *requests, const struct request *request,
                            unsigned target, bool no_answer)
 {
     if (request_target_down(requests, request, target))
@@ -25,8 +25,8 @@ static bool is_behind(const struct get_coordinator *get, const struct get_target
     return target->digest.low != get->digest.low || target->digest.high != get->digest.high;
 }
 
-static const char *get_verdict(struct requests *requests, const struct request *request, unsigned i,
-                               struct bytes merged)
+static const char *get_verdict(const struct requests *requests, const struct request *request,
+                               unsigned i, struct bytes merged)
 {
     const struct get_target *target = &request->get.targets[i];
 
@@ -50,7 +50,8 @@ static const char *get_verdict(struct requests *requests, const struct request *
     return target->down ? "down" : failure(requests, request, i, target->outcome == MESSAGE_DONE);
 }
 
-static const char *put_verdict(struct requests *requests, const struct request *request, unsigned i)
+static const char *put_verdict(const struct requests *requests, const struct request *request,
+                               unsigned i)
 {
     const struct put_target *target = &request->put.targets[i];
 
@@ -85,7 +86,8 @@ static void pack_us(uint64_t asked_us, uint64_t answered_us, struct buffer *buff
     pack_uint(buffer, answered_us > asked_us ? answered_us - asked_us : 0);
 }
 
-void explain_get(struct requests *requests, const struct request *request, struct buffer *buffer)
+void explain_get(const struct requests *requests, const struct request *request,
+                 struct buffer *buffer)
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
 
@@ -101,7 +103,8 @@ void explain_get(struct requests *requests, const struct request *request, struc
     }
 }
 
-void explain_put(struct requests *requests, const struct request *request, struct buffer *buffer)
+void explain_put(const struct requests *requests, const struct request *request,
+                 struct buffer *buffer)
 {
     pack_str(buffer, "explain");
     pack_array(buffer, request->put.count);
@@ -113,7 +116,8 @@ void explain_put(struct requests *requests, const struct request *request, struc
     }
 }
 
-void explain_text(struct requests *requests, const struct request *request, struct buffer *text)
+void explain_text(const struct requests *requests, const struct request *request,
+                  struct buffer *text)
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
     bool put = request->put_started;

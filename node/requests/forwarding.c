@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who coordinates (R-coordinator): gets where they arrive; puts and deletes at an owner, to which
- * they are handed on. Where no owner can be reached, at the first live fallback; but if that one
- * reaches an owner, it hands them on once more. Its copy would go there at once, and with it the
- * right to mint: the clock would grow with every put. */
+ * Forwards a put or delete to an owner, which coordinates it (R-coordinator). If no owner can be
+ * reached, the first live fallback gets it. A fallback that reaches an owner forwards it once more.
+ * Otherwise its hint would be delivered at once, it would lose the right to mint, and the clock
+ * would grow with every put. */
 #include "node/requests/request.h"
 #include "proto/memory.h"
 #include "proto/token.h"
 
 enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20 };
 
-/* Checks one of n, r, w, pr, pw, dw against the layout; false: the request was failed. What the
- * request does not say itself is a default, and gives way to n. */
 /* The best owner to hand the request to, or -1. */
 static int best_owner(const struct requests *requests, const struct request *request)
 {
@@ -121,8 +119,8 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
     return request_fail(requests, request, error, &details, "%s", why);
 }
 
-/* R-retry: the first attempt may surface later, so the second must be known as one. And whoever
- * fails it must not say that nothing was done. */
+/* R-retry: a lost attempt may still be applied. So the next one is marked as a retry, and its
+ * errors say `may_apply`. */
 static void mark_repeated(struct request *request)
 {
     if (!request->forward_lost)
@@ -154,15 +152,14 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
     return request->forward_call != NULL;
 }
 
-/* Overload must not create load: of the owners two are asked, and nobody stands in for them. */
+/* Overload must not create load: at most two owners are asked, and no fallback. */
 static bool gives_up(const struct request *request)
 {
     return request->refusal == MESSAGE_OVERLOADED && __builtin_popcount(request->forward_tried) > 1;
 }
 
-/* Fallbacks keep copies for owners that cannot be reached. Where all can, and none has room, the
- * copies would only come home to them. */
-static bool nobody_has_room(const struct request *request)
+/* If all owners are reachable and full, a hint would not help: they could not take it either. */
+static bool all_owners_full(const struct request *request)
 {
     const uint32_t owners = (UINT32_C(1) << request->place.list.owner_count) - 1;
     bool full = request->refusal == MESSAGE_DISK_FULL || request->refusal == MESSAGE_MEMORY_FULL;
@@ -178,7 +175,7 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
     do {
         target = gives_up(request) ? -1 : best_owner(requests, request);
         if (target < 0 && request->options.sloppy && request->refusal != MESSAGE_OVERLOADED &&
-            !nobody_has_room(request))
+            !all_owners_full(request))
             target = first_fallback(requests, request);
         if (target >= 0 && target == request->place.self)
             return REQUEST_WRITES;

@@ -49,7 +49,7 @@ static struct tally tally_of(const struct get_coordinator *get)
             tally.asked_owners += target->state != GET_UNASKED;
             unasked_owners += target->state == GET_UNASKED && !target->down;
         } else {
-            /* R-vote: one that lost what it kept has nothing to say about it. */
+            /* R-vote: a fallback that has lost hints does not count. */
             bool counts = is_answer(target) && target->caught_up;
 
             answered_fallbacks += counts;
@@ -79,7 +79,7 @@ void get_coordinator_init(struct get_coordinator *get, const struct get_options 
             (struct get_target){.owner = i < list->owner_count, .down = down[i], .cost = costs[i]};
 }
 
-/* Whether somebody owes an object, who is not known to hang. */
+/* Whether a full object is expected from a replica that is neither down nor slow. */
 static bool object_coming(const struct get_coordinator *get)
 {
     for (unsigned i = 0; i < get->count; i++) {
@@ -91,7 +91,7 @@ static bool object_coming(const struct get_coordinator *get)
     return false;
 }
 
-static void ask_for(struct get_coordinator *get, unsigned target, bool digest, uint64_t now_us,
+static void add_ask(struct get_coordinator *get, unsigned target, bool digest, uint64_t now_us,
                     struct get_effects *effects)
 {
     struct get_target *asked = &get->targets[target];
@@ -105,15 +105,15 @@ static void ask_for(struct get_coordinator *get, unsigned target, bool digest, u
     effects->asks[effects->ask_count++].digest = digest;
 }
 
-/* The first to be asked sends its object, the others a digest; whose digest differs is asked once
- * more. */
-static void ask(struct get_coordinator *get, unsigned target, uint64_t now_us,
-                struct get_effects *effects)
+/* The first replica sends its object, the others a digest. A replica whose digest differs is asked
+ * again. */
+static void ask_replica(struct get_coordinator *get, unsigned target, uint64_t now_us,
+                        struct get_effects *effects)
 {
     bool again = get->targets[target].state != GET_UNASKED;
     bool digest = !again && !get->options.want_full && (get->has_merged || object_coming(get));
 
-    ask_for(get, target, digest, now_us, effects);
+    add_ask(get, target, digest, now_us, effects);
 }
 
 /* The cheapest owner that may still be asked, or -1. */
@@ -207,7 +207,7 @@ static bool ask_more(struct get_coordinator *get, enum get_outcome lack, struct 
             target = next_fallback(get);
         if (target < 0)
             return tally.pending_owners + tally.pending_fallbacks + tally.slow_owners > 0;
-        ask(get, (unsigned)target, now_us, effects);
+        ask_replica(get, (unsigned)target, now_us, effects);
         asked_now = true;
         tally = tally_of(get);
     }
@@ -227,17 +227,17 @@ static void search_on(struct get_coordinator *get, uint64_t now_us, struct get_e
     if (get->search == SEARCH_OWNERS && all_voted(get, get->owner_count)) {
         get->search = get->count > get->owner_count ? SEARCH_FALLBACKS : SEARCH_EXHAUSTED;
         for (int target; (target = next_fallback(get)) >= 0;)
-            ask(get, (unsigned)target, now_us, effects);
+            ask_replica(get, (unsigned)target, now_us, effects);
     }
     if (!all_voted(get, get->count))
         return;
     get->search = get->search == SEARCH_FALLBACKS ? SEARCH_OWNERS_AGAIN : SEARCH_EXHAUSTED;
     for (unsigned i = 0; get->search == SEARCH_OWNERS_AGAIN && i < get->owner_count; i++)
-        ask(get, i, now_us, effects);
+        ask_replica(get, i, now_us, effects);
 }
 
-static void answer(struct get_coordinator *get, enum get_outcome outcome,
-                   struct get_effects *effects)
+static void conclude(struct get_coordinator *get, enum get_outcome outcome,
+                     struct get_effects *effects)
 {
     assert(!get->answered);
     get->answered = true;
@@ -285,7 +285,7 @@ static void compare_digests(struct get_coordinator *get, uint64_t now_us,
         if (get->has_merged && match_digest(get, target))
             target->state = GET_MERGED;
         else
-            ask(get, i, now_us, effects);
+            ask_replica(get, i, now_us, effects);
     }
 }
 
@@ -306,7 +306,7 @@ static struct bytes keep_reply(struct get_coordinator *get, struct bytes encoded
     return *kept;
 }
 
-/* Joins the object to `merged`; false: it is none. */
+/* Joins the object to `merged`. False: it cannot be decoded. */
 static bool join(struct get_coordinator *get, struct bytes encoded)
 {
     CLEANUP(object_fini) struct object object = {0};
@@ -360,7 +360,7 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
 
     if (!is_pending(target))
         return;
-    /* R-vote: of what the only owner has nobody knows more. What it lacks it may have lost. */
+    /* R-vote: a sole owner's object counts, as no node knows more. Its "absent" may be a loss. */
     target->caught_up =
         event->caught_up || (target->owner && get->owner_count == 1 && !event->absent);
     target->answered_us = event->now_us;
@@ -385,8 +385,8 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
     }
 }
 
-static void note(struct get_coordinator *get, const struct get_event *event,
-                 struct get_effects *effects)
+static void apply_get_event(struct get_coordinator *get, const struct get_event *event,
+                            struct get_effects *effects)
 {
     struct get_target *target = &get->targets[event->target];
     int more;
@@ -411,8 +411,8 @@ static void note(struct get_coordinator *get, const struct get_event *event,
     case GET_HEDGE:
         more = next_owner(get);
         if (!get->answered && more >= 0 && tally_of(get).asked_owners < get->options.n)
-            ask_for(get, (unsigned)more, get->has_merged && !get->options.want_full, event->now_us,
-                    effects); /* the object: whoever owes it may be the one that is slow */
+            add_ask(get, (unsigned)more, get->has_merged && !get->options.want_full, event->now_us,
+                    effects); /* the slow replica may be the one with the object */
         break;
     case GET_HALF:
         for (unsigned i = 0; i < get->owner_count; i++)
@@ -433,7 +433,7 @@ static void ask_everyone(struct get_coordinator *get, uint64_t now_us, struct ge
 
         if (target < 0)
             break;
-        ask(get, (unsigned)target, now_us, effects);
+        ask_replica(get, (unsigned)target, now_us, effects);
     }
 }
 
@@ -449,10 +449,10 @@ void get_coordinator_step(struct get_coordinator *get, const struct get_event *e
     assert(!get->finished);
     if (event->kind == GET_START && get->options.ask_all)
         ask_everyone(get, event->now_us, ret_effects);
-    note(get, event, ret_effects);
+    apply_get_event(get, event, ret_effects);
     if (get->too_large) {
         if (!get->answered)
-            answer(get, GET_E_TOO_LARGE, ret_effects);
+            conclude(get, GET_E_TOO_LARGE, ret_effects);
         get->finished = true;
         return;
     }
@@ -468,14 +468,14 @@ void get_coordinator_step(struct get_coordinator *get, const struct get_event *e
             lack = lacking(get, &tally);
         }
         if (lack == GET_OK && (all_in || !get->options.want_full)) {
-            answer(get, GET_OK, ret_effects);
+            conclude(get, GET_OK, ret_effects);
         } else if (event->kind == GET_DEADLINE) {
-            answer(get, lack == GET_E_UNAVAILABLE || lack == GET_OK ? GET_E_TIMEOUT : lack,
-                   ret_effects);
+            conclude(get, lack == GET_E_UNAVAILABLE || lack == GET_OK ? GET_E_TIMEOUT : lack,
+                     ret_effects);
         } else {
             waiting = ask_more(get, lack, tally, event->now_us, ret_effects);
             if (!waiting)
-                answer(get, lack, ret_effects);
+                conclude(get, lack, ret_effects);
         }
     }
     for (unsigned i = 0; i < get->count; i++)

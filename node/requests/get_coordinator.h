@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Get coordinator: gathers what replicas hold of one key until the request's quorum is met
- * (R-read), then waits for who else was asked, and names the owners that were behind.
+ * (R-read), then waits for the remaining replies, and names the owners that were behind.
  *
  * Pure: the caller feeds one event, sends what `asks` lists, answers when `answered` turns true,
  * repairs and frees when `finished` does. Reads that come before a put or delete use the same
@@ -85,8 +85,7 @@ struct get_coordinator {
     } answers;                 /* as of the answer; unknown: owners that had not answered */
     struct object merged;      /* views into `replies`; grows by what comes after the answer */
     struct buffer first_reply; /* memory of replies[0] */
-    struct bytes replies[PREFLIST_MAX +
-                         LAYOUT_OWNERS_MAX]; /* copies; from the second on owned by themselves */
+    struct bytes replies[PREFLIST_MAX + LAYOUT_OWNERS_MAX]; /* copies */
     struct get_target targets[PREFLIST_MAX]; /* owners first, then fallbacks in order */
 };
 

@@ -31,6 +31,7 @@ void options_apply_defaults(const struct requests *requests, struct request *req
     }
 }
 
+/* Checks one of n, r, w, pr, pw, dw. A default is lowered to n. False: the request has failed. */
 static bool resolve_option(struct requests *requests, struct request *request,
                            enum rpc_option option, const char *name, int32_t value,
                            unsigned *ret_value)

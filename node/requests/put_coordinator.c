@@ -9,14 +9,13 @@ struct copies {
     unsigned for_pw; /* of the owners */
 };
 
-/* An owner is covered by its own copy, or by one that a fallback keeps for it. Both for one owner
- * are one, because the fallback's goes once the owner has it. A fallback that coordinates keeps its
- * copy for all owners: it covers one that nobody else does. With `hoped`, what may still come
- * counts, too. */
+/* An owner is covered by its own copy or by a hint for it. Both together count once, because the
+ * hint is removed on delivery. A coordinating fallback keeps a hint for all owners, and covers any
+ * one of them. With `hoped`, outstanding acks count too. */
 static struct copies count_copies(const struct put_coordinator *put, uint32_t owners, bool hoped)
 {
     const unsigned owner_count = (unsigned)__builtin_popcount(owners);
-    const uint32_t spare = UINT32_C(1) << PREFLIST_MAX;
+    const uint32_t any_owner = UINT32_C(1) << PREFLIST_MAX;
     uint32_t covered = 0, durably = 0;
     struct copies copies = {0};
 
@@ -30,8 +29,8 @@ static struct copies count_copies(const struct put_coordinator *put, uint32_t ow
         if (target->owner)
             owner = UINT32_C(1) << i;
         else if (i == put->self)
-            owner = spare;
-        if (!(owner & (owners | spare)))
+            owner = any_owner;
+        if (!(owner & (owners | any_owner)))
             continue;
         covered |= owner;
         durably |= acked && !target->durable ? 0 : owner;
@@ -62,8 +61,8 @@ void put_coordinator_init(struct put_coordinator *put, const struct put_options 
             (struct put_target){.owner = i < put->owner_count, .down = down[i] && i != self};
 }
 
-static void ask(struct put_coordinator *put, unsigned target, int stands_for, uint64_t now_us,
-                struct put_effects *effects)
+static void send_copy(struct put_coordinator *put, unsigned target, int stands_for, uint64_t now_us,
+                      struct put_effects *effects)
 {
     assert(put->targets[target].state == PUT_UNASKED);
     put->targets[target].state = PUT_ASKED;
@@ -78,8 +77,8 @@ static void ask(struct put_coordinator *put, unsigned target, int stands_for, ui
     effects->asks[effects->ask_count++].stands_for = stands_for;
 }
 
-/* Asks the next fallback to take the copy of `owner`. Where nobody is left, the owner stays
- * without: what it misses comes by repair. */
+/* Asks the next fallback to keep a hint for `owner`. If none is left, repair brings the write
+ * later. */
 static void stand_in(struct put_coordinator *put, unsigned owner, uint64_t now_us,
                      struct put_effects *effects)
 {
@@ -89,7 +88,7 @@ static void stand_in(struct put_coordinator *put, unsigned owner, uint64_t now_u
     for (unsigned i = put->owner_count; i < put->count; i++) {
         if (put->targets[i].state != PUT_UNASKED || put->targets[i].down)
             continue;
-        ask(put, i, (int)owner, now_us, effects);
+        send_copy(put, i, (int)owner, now_us, effects);
         return;
     }
 }
@@ -97,14 +96,15 @@ static void stand_in(struct put_coordinator *put, unsigned owner, uint64_t now_u
 static void on_start(struct put_coordinator *put, uint64_t now_us, struct put_effects *effects)
 {
     if (put->self < put->owner_count)
-        ask(put, put->self, -1, now_us, effects);
+        send_copy(put, put->self, -1, now_us, effects);
     else
-        ask(put, put->self, 0, now_us, effects); /* keeps it for every owner; stands for one */
+        send_copy(put, put->self, 0, now_us,
+                  effects); /* keeps it for every owner; stands for one */
     for (unsigned i = 0; i < put->owner_count; i++) {
         if (put->targets[i].state != PUT_UNASKED)
             continue;
         if (!put->targets[i].down) {
-            ask(put, i, -1, now_us, effects);
+            send_copy(put, i, -1, now_us, effects);
             continue;
         }
         put->targets[i].state = PUT_REFUSED;
@@ -145,8 +145,8 @@ static void on_down(struct put_coordinator *put, unsigned index, uint64_t now_us
         stand_in(put, index, now_us, effects);
 }
 
-static void note(struct put_coordinator *put, const struct put_event *event,
-                 struct put_effects *effects)
+static void apply_put_event(struct put_coordinator *put, const struct put_event *event,
+                            struct put_effects *effects)
 {
     struct put_target *target = &put->targets[event->target];
 
@@ -188,7 +188,7 @@ static bool satisfied(const struct put_quorum *options, const struct copies *cop
            copies->durable >= options->dw;
 }
 
-/* `best` is what may still come: after the deadline nothing does, and it is what is there. */
+/* `best` includes outstanding acks. After the deadline there are none. */
 static void name_lack(struct put_coordinator *put, const struct put_quorum *options,
                       const struct copies *best)
 {
@@ -218,7 +218,7 @@ static bool is_hopeless(struct put_coordinator *put, const struct put_quorum *qu
     return true;
 }
 
-static bool holds(const struct put_coordinator *put, const struct put_quorum *quorum)
+static bool quorum_holds(const struct put_coordinator *put, const struct put_quorum *quorum)
 {
     const struct copies now = count_copies(put, quorum->owners, false);
 
@@ -236,7 +236,7 @@ static bool decide(struct put_coordinator *put, const struct put_event *event)
     put->acks.fallbacks = now.all - now.owners;
     put->acks.durable = now.durable;
     put->outcome = PUT_OK;
-    if (satisfied(&put->quorum, &now) && (!other->owners || holds(put, other)))
+    if (satisfied(&put->quorum, &now) && (!other->owners || quorum_holds(put, other)))
         return true;
     put->outcome = event->kind == PUT_DEADLINE ? PUT_E_TIMEOUT : PUT_E_UNAVAILABLE;
     return is_hopeless(put, &put->quorum) || (other->owners && is_hopeless(put, other));
@@ -248,7 +248,7 @@ void put_coordinator_step(struct put_coordinator *put, const struct put_event *e
     assert(!put->finished);
     ret_effects->ask_count = 0;
     ret_effects->answer = false;
-    note(put, event, ret_effects);
+    apply_put_event(put, event, ret_effects);
     if (!put->answered)
         put->answered = ret_effects->answer = decide(put, event);
     put->finished = put->answered;

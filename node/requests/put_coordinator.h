@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Put coordinator: counts who has taken one write, finds stand-ins for owners that do not, and
+ * Put coordinator: counts the acks of one write, finds stand-ins for owners that give none, and
  * says when the request may be answered. Deletes too. The object was made and written by the
  * coordinator's own replica before this machine starts (R-coordinator).
  *
@@ -12,7 +12,7 @@
 
 enum put_outcome {
     PUT_OK = 0,
-    PUT_E_UNAVAILABLE, /* too few can take it; whoever could has it */
+    PUT_E_UNAVAILABLE, /* too few nodes can take it; some may have it */
     PUT_E_TIMEOUT,
 };
 

@@ -3,8 +3,8 @@
  * After a get, sends the merged object to the owners that answered with less. */
 #include "node/requests/request.h"
 
-/* What this node keeps for an owner is damaged. What the owners have takes its place, be it
- * nothing, once as many answered as know every write that a majority took. */
+/* Replaces a damaged hint with the owners' merged object, even an empty one. Enough owners must
+ * have answered to overlap every majority. */
 static void renew_hint(struct requests *requests, const struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,

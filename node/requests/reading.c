@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads: carries out what the get machine asks for, answers gets, and sends the merged object to
- * whoever was behind. */
+ * Carries out the reads that the get coordinator asks for, for a get or before a write. */
 #include "node/requests/request.h"
 #include "proto/memory.h"
 #include "proto/token.h"
@@ -49,9 +48,8 @@ static bool read_there(struct requests *requests, struct request *request, unsig
     return request->get_calls[target] != NULL;
 }
 
-/* Whoever answered with less than the merged object gets it, if the node has room to spare. */
-/* A client's first request begins before it is known what it takes, and most take little. One that
- * takes more than there is beside others is given up, so that they are not. */
+/* A client's first request begins before its size is known. If it turns out too large for the free
+ * memory, it fails so that the other requests can go on. */
 static bool outgrows(const struct requests *requests, const struct request *request)
 {
     uint64_t max = requests->env->config.inflight_bytes_max;
@@ -61,7 +59,7 @@ static bool outgrows(const struct requests *requests, const struct request *requ
            request->held > request->charged + MAX(request->expected, (uint64_t)LARGE_BYTES);
 }
 
-static enum request_next give_up(struct requests *requests, struct request *request)
+static enum request_next fail_outgrown(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = {-1, -1, -1, RETRY_SOON_MS};
 
@@ -84,7 +82,7 @@ static enum request_next get_step(struct requests *requests, struct request *req
     event->now_us = requests->env->now_us;
     request_charge(requests, request, event->object.size); /* it is kept */
     if (outgrows(requests, request))
-        return give_up(requests, request);
+        return fail_outgrown(requests, request);
     get_coordinator_step(&request->get, event, &effects);
     if (event->kind == GET_HEDGE && effects.ask_count > 0) {
         requests->hedge_credit -= HEDGE_COST;

@@ -5,9 +5,9 @@
 
 enum {
     HEDGE_MS_MIN = 2,
-    LATE_MS = 100,           /* past its deadline a request is looked at this often */
-    SPARE_MAX = 2048,        /* requests kept for reuse, with some of their memory: */
-    SPARE_BUFFER_MAX = 2048, /* of each buffer */
+    LATE_MS = 100,            /* past its deadline a request is looked at this often */
+    FREE_REQUESTS_MAX = 2048, /* requests kept for reuse */
+    FREE_BUFFER_MAX = 2048,   /* bytes that each of their buffers may keep */
 };
 
 /* The same view, in a copy of the bytes that it looks into. */
@@ -156,9 +156,9 @@ static void abandon_calls(struct request *request)
 }
 
 /* Keeps the buffer for the next request, unless it is large. */
-static void spare_buffer(struct buffer *buffer)
+static void recycle_buffer(struct buffer *buffer)
 {
-    if (buffer->capacity > SPARE_BUFFER_MAX)
+    if (buffer->capacity > FREE_BUFFER_MAX)
         buffer_fini(buffer);
     buffer_clear(buffer);
 }
@@ -186,15 +186,15 @@ static void request_free(struct requests *requests, struct request *request)
     epoch_free(request->place.epoch);
     assert(requests->env->request_bytes >= request->held);
     requests->env->request_bytes -= request->held;
-    if (requests->free_count == SPARE_MAX) {
+    if (requests->free_count == FREE_REQUESTS_MAX) {
         request_memory_free(request);
         return;
     }
     get_coordinator_clear(&request->get);
     context_clear(&request->context);
-    spare_buffer(&request->block);
-    spare_buffer(&request->object);
-    spare_buffer(&request->body);
+    recycle_buffer(&request->block);
+    recycle_buffer(&request->object);
+    recycle_buffer(&request->body);
     request->next = requests->free_request;
     requests->free_request = request;
     requests->free_count++;

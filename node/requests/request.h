@@ -7,10 +7,10 @@
 #include "node/requests/put_coordinator.h"
 #include "node/requests/requests.h"
 
-/* When it is worth another try: after an overload; after a node was lost. */
+/* `retry_after_ms` after an overload, and after a node was lost. */
 enum { RETRY_SOON_MS = 100, RETRY_LATER_MS = 1000 };
 
-enum { REQUEST_FEW_VERSIONS = 16 }; /* so many need no memory to be shown */
+enum { REQUEST_FEW_VERSIONS = 16 }; /* so many fit in an array on the stack */
 
 enum request_stage {
     REQUEST_FORWARDED, /* an owner coordinates: its answer is handed back */
@@ -86,8 +86,8 @@ struct request {
     struct request_id name; /* the id under which the write is stored, but for its variant */
     struct request *next, *previous;
 
-    /* From here on memory that the next request takes over (request_new): empty, or undefined where
-     * the machines and the list do not say what is in it. */
+    /* request_new does not zero the fields below, so that their memory is reused. Buffers start
+     * empty. The machines and arrays are undefined until their stage sets them. */
     struct context context;
     struct buffer block;
     struct buffer object; /* encoded: what the others are sent */
@@ -189,10 +189,13 @@ enum request_next request_refuse(struct requests *requests, struct request *requ
                                  enum message_outcome outcome);
 
 /* explain.c: an entry for the answer's map */
-void explain_get(struct requests *requests, const struct request *request, struct buffer *buffer);
-void explain_put(struct requests *requests, const struct request *request, struct buffer *buffer);
+void explain_get(const struct requests *requests, const struct request *request,
+                 struct buffer *buffer);
+void explain_put(const struct requests *requests, const struct request *request,
+                 struct buffer *buffer);
 /* The same for the log: name:role:verdict:us of each node that was asked. */
-void explain_text(struct requests *requests, const struct request *request, struct buffer *text);
+void explain_text(const struct requests *requests, const struct request *request,
+                  struct buffer *text);
 
 /* slow_log.c: counts an answered request, and logs it if it was slow */
 void slow_log_request_end(struct requests *requests, const struct request *request,

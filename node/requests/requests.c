@@ -238,7 +238,7 @@ static enum request_next get_timer(struct requests *requests, struct request *re
     return reading_step(requests, request, &event);
 }
 
-static enum request_next on_timer(struct requests *requests, struct request *request)
+static enum request_next on_request_timer(struct requests *requests, struct request *request)
 {
     bool over = requests->env->now_ms >= request->deadline_ms;
     bool half = requests->env->now_ms >= request->half_ms && !request->half_told;
@@ -267,7 +267,7 @@ void requests_wake(struct requests *requests)
     while ((timer = timers_pop(&requests->timers, requests->env->now_ms))) {
         struct request *request = CONTAINER_OF(timer, struct request, timer);
 
-        advance(requests, request, on_timer(requests, request));
+        advance(requests, request, on_request_timer(requests, request));
     }
 }
 
@@ -291,10 +291,10 @@ void requests_fini(struct requests *requests)
         request_release(requests, requests->first);
     }
     while (requests->free_request) {
-        struct request *spare = requests->free_request;
+        struct request *request = requests->free_request;
 
-        requests->free_request = spare->next;
-        request_memory_free(spare);
+        requests->free_request = request->next;
+        request_memory_free(request);
     }
     timers_fini(&requests->timers);
     buffer_fini(&requests->answer);

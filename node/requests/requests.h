@@ -28,7 +28,7 @@ struct requests {
     struct timers timers;
     struct overload overload;
     bool leaving;            /* the node is about to leave the cluster, and admits no more */
-    uint64_t expected_bytes; /* what those that have begun may take besides, until their answers */
+    uint64_t expected_bytes; /* memory reserved for the requests that have begun */
     uint64_t hedge_credit;   /* in thousandths of a request */
     uint64_t heal_ms;        /* the next requests_heal not before */
     uint64_t slow_window_ms; /* in which `slow_lines` lines told of slow requests */

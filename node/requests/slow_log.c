@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is kept of a request when it is answered: its place in the counters and, if it was slow, a
- * line of the log that says what it waited for. */
+ * Counts each answered request. For a slow one, logs what it waited for. */
 #include "node/requests/request.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 enum {
-    SLOW_LINES_MAX = 5, /* a second: whoever is slow is so for many */
+    SLOW_LINES_MAX = 5, /* per second: one slow node delays many requests */
     SLOW_WINDOW_MS = 1000,
     ASKED_SIZE_MAX = 1024,
 };
@@ -44,7 +43,7 @@ static void append_coordinators(const struct request *request, struct buffer *te
     }
 }
 
-/* Whom a request waited for the longest. */
+/* The node that a request waited for longest. */
 struct held_up {
     const char *name;
     uint64_t us;
@@ -68,7 +67,7 @@ static uint64_t next_forward_us(const struct requests *requests, const struct re
     return next_us;
 }
 
-/* Who is asked together is waited for together, so whoever takes longest is it. */
+/* Nodes are asked in parallel, so the slowest one held the request up. */
 static struct held_up find_held_up(const struct requests *requests, const struct request *request)
 {
     const uint64_t read_us = request->write_us ? request->write_us : requests->env->now_us;

@@ -107,8 +107,8 @@ static int store_object(struct requests *requests, struct request *request,
     record.essential = replica_makes_room(object);
     if (found && !requests->replica->disk_stalled && found->target_count == record.target_count &&
         bytes_equal(found->object, record.object)) {
-        request->written =
-            requests->replica->appended; /* nothing new: but the record may not be written yet */
+        /* Nothing changes, but the record may not be written yet. */
+        request->written = requests->replica->appended;
         return 0;
     }
     if (found && object->version_count <= 1)
@@ -195,7 +195,7 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
     return decline(request, MESSAGE_UNREADABLE);
 }
 
-static enum request_next begin_write(struct requests *requests, struct request *request)
+static enum request_next lock_own_copy(struct requests *requests, struct request *request)
 {
     assert(request->place.self >= 0);
     request->stage = REQUEST_WRITING;
@@ -227,7 +227,7 @@ enum request_next writing_start(struct requests *requests, struct request *reque
     if (!options_open_context(requests, request))
         return REQUEST_ENDS;
     request_name(requests, request);
-    return reads && !request->get_started ? REQUEST_READS : begin_write(requests, request);
+    return reads && !request->get_started ? REQUEST_READS : lock_own_copy(requests, request);
 }
 
 enum request_next writing_after_read(struct requests *requests, struct request *request)
@@ -259,7 +259,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
         context_of(&request->context, &get->merged);
         request->has_context = true;
     }
-    return request->reads_for_owner ? REQUEST_FORWARDS : begin_write(requests, request);
+    return request->reads_for_owner ? REQUEST_FORWARDS : lock_own_copy(requests, request);
 }
 
 static bool put_there(struct requests *requests, struct request *request, unsigned target,
@@ -284,7 +284,7 @@ static bool put_there(struct requests *requests, struct request *request, unsign
     return request->put_calls[target] != NULL;
 }
 
-/* One step of the machine; returns the bits of those whom there was no way to ask. */
+/* One step of the machine. Returns the targets that could not be asked, by bit. */
 static uint32_t put_step(struct requests *requests, struct request *request,
                          struct put_event *event)
 {

@@ -69,8 +69,8 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->compactions = store.compactions;
     status->scrubs = store.scrubs;
     status->scrub_pending_bytes = store.scrub_pending_bytes;
-    status->hints = store.kept;
-    status->hint_bytes = store.kept_bytes;
+    status->hints = store.hints;
+    status->hint_bytes = store.hint_bytes;
     status->floor = store_floor(node->replica.store);
     status->memory_bytes = replica_memory(&node->replica);
 }

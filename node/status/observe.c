@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What can be seen of a node from outside without asking the network: its numbers, whether it is
- * ready, its status. */
+ * The metrics, readiness and status of a loop, for the admin port. */
 #include "node/status/status.h"
 
 #include <stdio.h>
 
 enum { REFUSED_SHOWN_MS = 60000 };
 
-/* The layout bounds how many there are. A name may come again while its former bearer is there. */
+/* Two members may have the same name while one replaces the other. */
 static bool is_shown(const struct metrics *metrics, const char *name)
 {
     for (unsigned i = 0; i < metrics->peer_count; i++)
@@ -74,7 +73,7 @@ bool observe_refused(const struct node *node)
            node->env.now_ms < node->cluster.refused.at_ms + REFUSED_SHOWN_MS;
 }
 
-static bool has_fellows(const struct layout *layout, uint64_t id)
+static bool has_other_members(const struct layout *layout, uint64_t id)
 {
     for (unsigned i = 0; i < layout->member_count; i++)
         if (!layout->members[i].removed && layout->members[i].id != id)
@@ -82,9 +81,9 @@ static bool has_fellows(const struct layout *layout, uint64_t id)
     return false;
 }
 
-/* A node with a layout serves whoever can do with it alone. But if it has reached nobody since it
- * started, what is wrong may be here: its key, its address, a firewall. Having lost all others is
- * no such sign. */
+/* A node with a layout serves even when it is alone. But if it has reached no member since it
+ * started, its own key, address or firewall may be wrong. Losing all peers later does not suggest
+ * that. */
 void observe_waiting(const struct node *node, char ret_for[static NODE_ERROR_SIZE])
 {
     char address[ADDRESS_TEXT_SIZE];
@@ -94,7 +93,7 @@ void observe_waiting(const struct node *node, char ret_for[static NODE_ERROR_SIZ
     if (node->env.phase == NODE_JOINING)
         (void)snprintf(ret_for, NODE_ERROR_SIZE, "%s", node->cluster.forming);
     if (node->env.phase != NODE_SERVING || node->peers.reached ||
-        !has_fellows(node->cluster.layout, node->env.config.node_id))
+        !has_other_members(node->cluster.layout, node->env.config.node_id))
         return;
     size = snprintf(ret_for, NODE_ERROR_SIZE,
                     "another member: none was reached since this node started");
@@ -123,7 +122,7 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
     return !*why;
 }
 
-void node_status(struct node *node, struct buffer *packed)
+void node_status(const struct node *node, struct buffer *packed)
 {
     status_pack(node, NULL, packed);
 }

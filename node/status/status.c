@@ -91,13 +91,13 @@ static void pack_options(const struct rpc_options *options, uint32_t which, stru
     } flags[] = {{RPC_OPTION_SLOPPY, "sloppy", options->sloppy},
                  {RPC_OPTION_LWW, "lww", options->lww},
                  {RPC_OPTION_NOTFOUND_OK, "notfound_ok", options->notfound_ok}};
-    uint32_t known = RPC_OPTION_TIMEOUT_MS | RPC_OPTION_TTL_MS;
+    uint32_t packable = RPC_OPTION_TIMEOUT_MS | RPC_OPTION_TTL_MS;
 
     for (size_t i = 0; i < ARRAY_SIZE(quorums); i++)
-        known |= quorums[i].bit;
+        packable |= quorums[i].bit;
     for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
-        known |= flags[i].bit;
-    pack_map(buffer, (uint32_t)__builtin_popcount(which & known));
+        packable |= flags[i].bit;
+    pack_map(buffer, (uint32_t)__builtin_popcount(which & packable));
     for (size_t i = 0; i < ARRAY_SIZE(quorums); i++)
         if (which & quorums[i].bit)
             pack_quorum(buffer, quorums[i].name, quorums[i].value);
@@ -143,7 +143,7 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
     }
 }
 
-static void pack_client(const struct auth_token *token, struct buffer *buffer)
+static void pack_token(const struct auth_token *token, struct buffer *buffer)
 {
     pack_str(buffer, "client");
     if (!token) {
@@ -172,7 +172,7 @@ static const char *own_zone(const struct node *node)
     return self < 0 ? node->env.config.zone : node->cluster.layout->members[self].zone;
 }
 
-void status_pack_hello(struct node *node, const struct client *client, struct buffer *buffer)
+void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer)
 {
     pack_map(buffer, 15);
     pack_entry_str(buffer, "server", "shoal");
@@ -190,7 +190,7 @@ void status_pack_hello(struct node *node, const struct client *client, struct bu
         pack_str(buffer, rpc_method_text((enum rpc_method)method));
     pack_str(buffer, "features");
     pack_array(buffer, 0);
-    pack_client(client_token(&node->clients, client), buffer);
+    pack_token(client_token(&node->clients, client), buffer);
     pack_limits(node, buffer);
     pack_defaults(node, client_token(&node->clients, client), buffer);
 }
@@ -198,29 +198,29 @@ void status_pack_hello(struct node *node, const struct client *client, struct bu
 static const char *state_of(const struct node *node, uint64_t id)
 {
     static const char *const states[] = {"alive", "suspect", "dead", "left", "removed"};
-    const struct cluster_member *known = cluster_find(&node->cluster, id);
+    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
 
     if (id == node->env.config.node_id)
         return states[GOSSIP_ALIVE];
     if (node->cluster.epoch && !cluster_is_stray(&node->cluster, id) &&
         !epoch_has_member(node->cluster.epoch, id))
         return "removed";
-    return known ? states[known->state] : "unseen";
+    return gossiped ? states[gossiped->state] : "unseen";
 }
 
 static const char *client_address(const struct node *node, uint64_t id)
 {
-    const struct cluster_member *known = cluster_find(&node->cluster, id);
+    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
 
-    return known ? known->meta.client : "";
+    return gossiped ? gossiped->meta.client : "";
 }
 
 /* Where the loop that has the partition answers clients. */
 static void pack_loop_address(const struct node *node, uint64_t id, unsigned partition,
                               struct buffer *buffer)
 {
-    const struct cluster_member *known = cluster_find(&node->cluster, id);
-    const char *colon = known ? strrchr(known->meta.client, ':') : NULL;
+    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
+    const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
     char address[MEMBER_CLIENT_SIZE_MAX + 8];
     uint64_t port;
 
@@ -229,9 +229,9 @@ static void pack_loop_address(const struct node *node, uint64_t id, unsigned par
         return;
     }
     port = strtoul(colon + 1, NULL, 10) +
-           (uint64_t)(partition % known->meta.loops) * known->meta.port_step;
-    (void)snprintf(address, sizeof(address), "%.*s:%" PRIu64, (int)(colon - known->meta.client),
-                   known->meta.client, port);
+           (uint64_t)(partition % gossiped->meta.loops) * gossiped->meta.port_step;
+    (void)snprintf(address, sizeof(address), "%.*s:%" PRIu64, (int)(colon - gossiped->meta.client),
+                   gossiped->meta.client, port);
     pack_entry_str(buffer, "address", address);
 }
 
@@ -251,7 +251,7 @@ static void pack_locations(const struct node *node, const struct place *place, u
     }
 }
 
-void status_pack_locate(struct node *node, struct bytes bucket, struct bytes key,
+void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
                         struct buffer *buffer)
 {
     struct place place;
@@ -279,20 +279,20 @@ static void pack_owner_table(const struct layout *layout, struct buffer *buffer)
     pack_bin(buffer, buffer_bytes(&table));
 }
 
-/* The port of each loop: partition p is the business of loop p modulo their number. */
+/* The port of each loop. Partition p belongs to loop p modulo their number. */
 static void pack_loops(const struct node *node, uint64_t id, struct buffer *buffer)
 {
-    const struct cluster_member *known = cluster_find(&node->cluster, id);
-    const char *colon = known ? strrchr(known->meta.client, ':') : NULL;
+    const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
+    const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
     uint64_t port = colon ? strtoul(colon + 1, NULL, 10) : 0;
 
     pack_str(buffer, "ports");
-    pack_array(buffer, colon ? known->meta.loops : 0);
-    for (unsigned i = 0; colon && i < known->meta.loops; i++)
-        pack_uint(buffer, port + (uint64_t)i * known->meta.port_step);
+    pack_array(buffer, colon ? gossiped->meta.loops : 0);
+    for (unsigned i = 0; colon && i < gossiped->meta.loops; i++)
+        pack_uint(buffer, port + (uint64_t)i * gossiped->meta.port_step);
 }
 
-void status_pack_layout(struct node *node, struct buffer *buffer)
+void status_pack_layout(const struct node *node, struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
 
@@ -376,7 +376,7 @@ static void pack_member(const struct node *node, const struct loop_status *sum,
     pack_entry_str(buffer, "refusal", peer ? peer->interactive.refusal : "");
 }
 
-/* Of the layout, but not heard of since this node started: who is down is a member all the same. */
+/* A member of the layout that gossip has not shown since this node started. */
 static bool is_unseen(const struct node *node, const struct layout_member *member)
 {
     return !member->removed && member->id != node->env.config.node_id &&
@@ -384,20 +384,21 @@ static bool is_unseen(const struct node *node, const struct layout_member *membe
 }
 
 /* A member's zone and weight are the layout's: its configuration counts only when it is added. */
-static void pack_known(const struct node *node, const struct loop_status *sum,
-                       struct cluster_member known, const unsigned *owned, struct buffer *buffer)
+static void pack_listed_member(const struct node *node, const struct loop_status *sum,
+                               struct cluster_member gossiped, const unsigned *owned,
+                               struct buffer *buffer)
 {
-    int at = node->cluster.layout ? layout_find(node->cluster.layout, known.id) : -1;
+    int at = node->cluster.layout ? layout_find(node->cluster.layout, gossiped.id) : -1;
 
     if (at >= 0) {
         const struct layout_member *member = &node->cluster.layout->members[at];
 
-        known.meta.weight = member->weight;
-        if (!known.has_meta)
-            memcpy(known.meta.name, member->name, sizeof(known.meta.name));
-        memcpy(known.meta.zone, member->zone, sizeof(known.meta.zone));
+        gossiped.meta.weight = member->weight;
+        if (!gossiped.has_meta)
+            memcpy(gossiped.meta.name, member->name, sizeof(gossiped.meta.name));
+        memcpy(gossiped.meta.zone, member->zone, sizeof(gossiped.meta.zone));
     }
-    pack_member(node, sum, &known, at < 0 ? 0 : owned[at], buffer);
+    pack_member(node, sum, &gossiped, at < 0 ? 0 : owned[at], buffer);
 }
 
 static void pack_members(const struct node *node, const struct loop_status *sum,
@@ -414,12 +415,12 @@ static void pack_members(const struct node *node, const struct loop_status *sum,
     pack_str(buffer, "members");
     pack_array(buffer, node->cluster.member_count + unseen);
     for (unsigned i = 0; i < node->cluster.member_count; i++)
-        pack_known(node, sum, node->cluster.members[i], owned, buffer);
+        pack_listed_member(node, sum, node->cluster.members[i], owned, buffer);
     for (unsigned i = 0; i < layout_count; i++) {
         if (is_unseen(node, &node->cluster.layout->members[i])) {
-            pack_known(node, sum,
-                       (struct cluster_member){.id = node->cluster.layout->members[i].id}, owned,
-                       buffer);
+            pack_listed_member(node, sum,
+                               (struct cluster_member){.id = node->cluster.layout->members[i].id},
+                               owned, buffer);
         }
     }
 }
@@ -509,7 +510,7 @@ static void pack_versions(struct buffer *buffer)
     pack_entry_uint(buffer, "store", STORE_FORMAT_VERSION);
 }
 
-void status_pack(struct node *node, const struct auth_token *token, struct buffer *buffer)
+void status_pack(const struct node *node, const struct auth_token *token, struct buffer *buffer)
 {
     static const char *const phases[] = {"opening", "joining", "serving", "stopping", "stopping"};
     char waiting[NODE_ERROR_SIZE];

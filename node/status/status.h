@@ -8,11 +8,11 @@
 #include "node/machine.h"
 
 /* status.c: each appends one packed value. */
-void status_pack_hello(struct node *node, const struct client *client, struct buffer *buffer);
+void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer);
 /* Names only the buckets that the token is for; NULL: all. */
-void status_pack(struct node *node, const struct auth_token *token, struct buffer *buffer);
-void status_pack_layout(struct node *node, struct buffer *buffer);
-void status_pack_locate(struct node *node, struct bytes bucket, struct bytes key,
+void status_pack(const struct node *node, const struct auth_token *token, struct buffer *buffer);
+void status_pack_layout(const struct node *node, struct buffer *buffer);
+void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
                         struct buffer *buffer);
 /* An entry of a map: "keys" and the ids, the primary first. */
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer);

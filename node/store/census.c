@@ -74,7 +74,7 @@ void store_note_held(struct store *store, uint64_t position)
     store->census.shards[purge_shard(position)].held_sequence = store->writer.next_sequence;
 }
 
-static void resize(struct store_census *census, unsigned bits)
+static void resize_ranges(struct store_census *census, unsigned bits)
 {
     const unsigned finer = MAX(bits, census->bits);
     struct census_range *ranges = mem_alloc(sizeof(*ranges) << bits);
@@ -98,9 +98,9 @@ static void resize(struct store_census *census, unsigned bits)
 static void fit(struct store_census *census, uint64_t entries)
 {
     while (entries >> census->bits >= RANGE_ENTRIES_MAX)
-        resize(census, census->bits + 1);
+        resize_ranges(census, census->bits + 1);
     while (entries >> census->bits < RANGE_ENTRIES_MIN && census->bits > BITS_MIN)
-        resize(census, census->bits - 1);
+        resize_ranges(census, census->bits - 1);
 }
 
 void store_census_count(struct store *store, const struct entry *entry, bool added)
@@ -126,7 +126,7 @@ void store_census_count(struct store *store, const struct entry *entry, bool add
 
 /* --- Time --- */
 
-static struct tree_range range_of(const struct store_census *census, uint64_t number)
+static struct tree_range census_range_of(const struct store_census *census, uint64_t number)
 {
     return tree_part((struct tree_range){0}, census->bits, number);
 }
@@ -134,7 +134,7 @@ static struct tree_range range_of(const struct store_census *census, uint64_t nu
 static void judge_range(struct store *store, uint64_t number)
 {
     struct store_census *census = &store->census;
-    const struct tree_range range = range_of(census, number);
+    const struct tree_range range = census_range_of(census, number);
     struct index_cursor cursor = store_index_from(&store->index, range.first);
     uint32_t due_s = NEVER;
 
@@ -194,7 +194,7 @@ static uint64_t mark(void *context)
     return ++((struct store *)context)->writer.next_sequence;
 }
 
-static uint64_t waiting(void *context, enum purge_kind kind)
+static uint64_t count_waiting(void *context, enum purge_kind kind)
 {
     return ((struct store *)context)->census.waiting[kind];
 }
@@ -213,7 +213,7 @@ static unsigned find_in_range(struct store *store, struct purge_search *search,
                               struct tree_item *ret_items, unsigned max)
 {
     const uint64_t number = search->next >> (64 - store->census.bits);
-    const struct tree_range range = range_of(&store->census, number);
+    const struct tree_range range = census_range_of(&store->census, number);
     const uint64_t last = MIN(tree_last(range), search->last);
     bool *promised = &store->census.ranges[number].waiting[search->kind];
     unsigned count = 0;
@@ -239,8 +239,8 @@ static unsigned find_in_range(struct store *store, struct purge_search *search,
     return count;
 }
 
-static unsigned find(void *context, struct purge_search *search, struct tree_item *ret_items,
-                     unsigned max)
+static unsigned find_ripe(void *context, struct purge_search *search, struct tree_item *ret_items,
+                          unsigned max)
 {
     unsigned count = 0;
 
@@ -277,5 +277,6 @@ static void held(void *context, uint64_t sequence, struct buffer *list)
 
 struct purge_source store_purge_source(struct store *store)
 {
-    return (struct purge_source){store, mark, waiting, find, match, held, store_tree_source(store)};
+    return (struct purge_source){store, mark, count_waiting,           find_ripe,
+                                 match, held, store_tree_source(store)};
 }

@@ -51,7 +51,7 @@ bool store_check_report(const struct store *store, struct buffer *text)
     store_status(store, &status);
     assert(status.opened);
     line(text, "records     %" PRIu64 " own, %" PRIu64 " kept for other nodes", status.keys,
-         status.kept);
+         status.hints);
     line(text, "unreadable  %" PRIu64, status.unreadable);
     line(text, "live bytes  %" PRIu64 " of %" PRIu64 " in %" PRIu64 " segments", status.live_bytes,
          status.log_bytes, status.segments);

@@ -9,7 +9,7 @@ enum {
     SLICE_BYTES = 64 << 10, /* at least, but whole shards: what a turn can afford */
     AHEAD_BYTES = 4 << 20,  /* written before they must be synced: the disk is for clients */
     STOP_SLICE_BYTES = 8 << 20,
-    STOP_AHEAD_BYTES = 64 << 20, /* nobody else wants it any more */
+    STOP_AHEAD_BYTES = 64 << 20, /* no client needs the disk any more */
 };
 
 void store_checkpoint_fini(struct store_checkpoint *checkpoint)
@@ -20,7 +20,7 @@ void store_checkpoint_fini(struct store_checkpoint *checkpoint)
 uint64_t store_checkpoint_bytes(const struct store *store)
 {
     return store->index.count * CHECKPOINT_ENTRY_SIZE +
-           (uint64_t)store->kept.count * CHECKPOINT_HINT_SIZE + store->kept.name_bytes;
+           (uint64_t)store->hints.count * CHECKPOINT_HINT_SIZE + store->hints.name_bytes;
 }
 
 /* How much log a start may have to read: four segments, or what takes as long as the checkpoint. */
@@ -51,8 +51,8 @@ static uint64_t slice_bytes(const struct store *store)
     return MIN(MAX(lag_of(store), (uint64_t)SLICE_BYTES), (uint64_t)STOP_SLICE_BYTES);
 }
 
-/* It is what the last floor leaves, for this and for what makes room. */
-static bool has_room(const struct store *store)
+/* A checkpoint may use the disk's reserve, but leaves one segment for deletes. */
+static bool checkpoint_fits(const struct store *store)
 {
     uint64_t needed =
         store->options.segment_bytes + store->options.loops * store_checkpoint_bytes(store);
@@ -65,10 +65,11 @@ bool store_checkpoint_due(const struct store *store)
     if (store->failed || store->failed_once || store->options.checkpoint_bytes == UINT64_MAX)
         return false;
     if (store->checkpoint.outdated)
-        return has_room(store);
+        return checkpoint_fits(store);
     if (store->compaction.first_passes > 0 && !store->stopping)
         return false;
-    return store->writer.appended - store->checkpoint.base >= behind_max(store) && has_room(store);
+    return store->writer.appended - store->checkpoint.base >= behind_max(store) &&
+           checkpoint_fits(store);
 }
 
 bool store_checkpoint_wanted(const struct store *store)
@@ -103,18 +104,18 @@ static void encode_entry(uint8_t *at, const struct entry *entry)
     (void)put64(at, entry->hash);
 }
 
-static void encode_hint(struct buffer *object, const struct hint *kept)
+static void encode_hint(struct buffer *object, const struct hint *hint)
 {
-    buffer_append_u16(object, kept->partition);
-    buffer_append_u8(object, kept->target_count);
-    for (unsigned i = 0; i < kept->target_count; i++)
-        buffer_append_u64(object, kept->targets[i]);
-    buffer_append_u8(object, kept->bucket_size);
-    buffer_append_u16(object, kept->key_size);
-    buffer_append(object, kept->name, (size_t)kept->bucket_size + kept->key_size);
+    buffer_append_u16(object, hint->partition);
+    buffer_append_u8(object, hint->target_count);
+    for (unsigned i = 0; i < hint->target_count; i++)
+        buffer_append_u64(object, hint->targets[i]);
+    buffer_append_u8(object, hint->bucket_size);
+    buffer_append_u16(object, hint->key_size);
+    buffer_append(object, hint->name, (size_t)hint->bucket_size + hint->key_size);
 }
 
-/* The shard's entries, in order; what its kept copies are comes behind all entries. */
+/* The shard's entries in order, then the keys and targets of its hints. */
 static void encode_shard(const struct store *store, unsigned number, struct buffer *object)
 {
     const struct index_shard *shard = &store->index.shards[number];
@@ -132,18 +133,19 @@ static void encode_shard(const struct store *store, unsigned number, struct buff
     }
     for (uint32_t slot = 0; slot < shard->slots; slot++) {
         const struct entry *entry = &shard->at[slot];
-        const struct hint *kept;
+        const struct hint *hint;
 
         if (entry->size == 0 || !(entry->flags & ENTRY_HINT))
             continue;
-        kept = store_hints_find_sequence(&store->kept, entry->position, entry->sequence);
-        assert(kept != NULL);
-        encode_hint(object, kept);
+        hint = store_hints_find_sequence(&store->hints, entry->position, entry->sequence);
+        assert(hint != NULL);
+        encode_hint(object, hint);
     }
 }
 
 /* Writes one record of the checkpoint, at the end of the file or at its root. */
-static void put(struct store *store, enum log_kind kind, uint64_t offset, uint64_t *ret_size)
+static void write_record(struct store *store, enum log_kind kind, uint64_t offset,
+                         uint64_t *ret_size)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
     struct log_record record = {.kind = kind};
@@ -154,11 +156,11 @@ static void put(struct store *store, enum log_kind kind, uint64_t offset, uint64
     checkpoint->ahead += *ret_size;
 }
 
-static void append(struct store *store, enum log_kind kind)
+static void append_record(struct store *store, enum log_kind kind)
 {
     uint64_t size;
 
-    put(store, kind, store->checkpoint.offset, &size);
+    write_record(store, kind, store->checkpoint.offset, &size);
     store->checkpoint.offset += size;
 }
 
@@ -176,7 +178,7 @@ static void begin_round(struct store *store)
     store_writer_end(&store->writer, &checkpoint->replay_segment, &checkpoint->replay_offset);
 }
 
-static void cut(struct store *store, struct effects *effects)
+static void cut_slice(struct store *store, struct effects *effects)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
     struct buffer *object = &checkpoint->object;
@@ -205,7 +207,7 @@ static void cut(struct store *store, struct effects *effects)
         checkpoint->outdated = false;
         return;
     }
-    append(store, LOG_SLICE);
+    append_record(store, LOG_SLICE);
     if (checkpoint->shard == INDEX_SHARDS)
         checkpoint->state = CHECKPOINT_COVER;
 }
@@ -246,16 +248,16 @@ static void close_round(struct store *store)
     buffer_append_u64(object, store->corrupt_bytes);
     buffer_append_u8(object, store->lost_keys ? CHECKPOINT_LOST_KEYS : 0);
     encode_segments(store, object);
-    append(store, LOG_CLOSE);
+    append_record(store, LOG_CLOSE);
     buffer_clear(object);
     buffer_append_u64(object, CHECKPOINT_FORMAT);
     buffer_append_u64(object, checkpoint->offset);
-    put(store, LOG_ROOT, 0, &size);
+    write_record(store, LOG_ROOT, 0, &size);
     assert(size <= CHECKPOINT_ROOT_SIZE);
     checkpoint->state = CHECKPOINT_CLOSED;
 }
 
-static void unlink_file(uint64_t file, uint64_t write, struct effects *effects)
+static void unlink_checkpoint(uint64_t file, uint64_t write, struct effects *effects)
 {
     effects_add(effects,
                 &(struct effect){.kind = EFFECT_DISK_UNLINK,
@@ -269,7 +271,7 @@ static void end_round(struct store *store, struct effects *effects)
     struct store_checkpoint *checkpoint = &store->checkpoint;
 
     if (checkpoint->former)
-        unlink_file(checkpoint->former, checkpoint->write, effects);
+        unlink_checkpoint(checkpoint->former, checkpoint->write, effects);
     checkpoint->former = checkpoint->file;
     checkpoint->former_size = checkpoint->offset;
     checkpoint->base = checkpoint->begun;
@@ -280,7 +282,7 @@ static void end_round(struct store *store, struct effects *effects)
     store->compaction.look = true;
 }
 
-static void go_on(struct store *store, struct effects *effects)
+static void continue_round(struct store *store, struct effects *effects)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
     uint64_t ahead_max = store->stopping ? STOP_AHEAD_BYTES : AHEAD_BYTES;
@@ -289,7 +291,7 @@ static void go_on(struct store *store, struct effects *effects)
     if (synced)
         checkpoint->ahead = 0;
     if (checkpoint->state == CHECKPOINT_CUT && (checkpoint->ahead < ahead_max || lag_of(store) > 0))
-        cut(store, effects);
+        cut_slice(store, effects);
     else if (checkpoint->state == CHECKPOINT_COVER && synced)
         close_round(store);
     else if (checkpoint->state == CHECKPOINT_CLOSED && synced)
@@ -306,7 +308,7 @@ void store_checkpoint_turn(struct store *store, struct effects *effects)
             return;
         begin_round(store);
     }
-    go_on(store, effects);
+    continue_round(store, effects);
     if (checkpoint->write == before)
         return;
     store_writer_emit(&store->writer, effects);
@@ -320,7 +322,7 @@ void store_checkpoint_discard(struct store *store, struct effects *effects)
 
     if (checkpoint->state == CHECKPOINT_IDLE)
         return;
-    unlink_file(checkpoint->file, 0, effects);
+    unlink_checkpoint(checkpoint->file, 0, effects);
     checkpoint->state = CHECKPOINT_IDLE;
     checkpoint->base = store->writer.appended;
     checkpoint->outdated = false;
@@ -333,6 +335,6 @@ void store_checkpoint_abandon(struct store *store, struct effects *effects)
 
     if (checkpoint->state == CHECKPOINT_IDLE)
         return;
-    unlink_file(checkpoint->file, store->writer.last_number, effects);
+    unlink_checkpoint(checkpoint->file, store->writer.last_number, effects);
     checkpoint->state = CHECKPOINT_IDLE;
 }

@@ -8,7 +8,7 @@
  * the root that makes it count, are written when all slices are synced, and with them the log up to
  * the last one's position; the former round is removed when the root is. A disk that fails ends the
  * round, since records that are written again elsewhere are no longer where slices say.
- * Private to node/store*.c. */
+ * Private to node/store. */
 #pragma once
 
 #include "proto/bytes.h"

@@ -30,8 +30,8 @@ static uint64_t debt_of(const struct store *store)
     return store->writer.appended - store->compaction.paid;
 }
 
-/* What clients write comes first, until compaction has fallen behind. */
-static bool has_room(const struct store *store)
+/* Clients' writes come first, unless compaction has fallen behind. */
+static bool may_copy(const struct store *store)
 {
     const uint64_t unsynced = store_writer_unsynced(&store->writer);
     const uint64_t limit = store->options.unsynced_bytes_max;
@@ -46,13 +46,13 @@ static void spend(struct store_compaction *compaction, uint64_t bytes)
 
 /* --- Copies --- */
 
-static void append(struct store *store, struct log_record *record, uint64_t *ret_segment,
-                   uint64_t *ret_offset)
+static void append_copy(struct store *store, struct log_record *record, uint64_t *ret_segment,
+                        uint64_t *ret_offset)
 {
     store->compaction.write = store_writer_append(&store->writer, record, ret_segment, ret_offset);
 }
 
-/* Keeps what is live. What cannot be read any more goes on as a mark of its key. */
+/* Copies a live record. A damaged one becomes a LOG_UNREADABLE record of its key. */
 static void copy_live(struct store *store, const struct log_record *record, bool damaged,
                       struct entry *entry)
 {
@@ -66,7 +66,7 @@ static void copy_live(struct store *store, const struct log_record *record, bool
     } else if (copy.kind == LOG_PUT) {
         store_state_readable(store, entry, copy.record.object);
     }
-    append(store, &copy, &segment, &offset);
+    append_copy(store, &copy, &segment, &offset);
     store_state_move(store, entry, segment, offset, (uint32_t)log_record_size(&copy.record));
 }
 
@@ -247,13 +247,13 @@ static void copy_on(struct store *store, struct effects *effects)
 
 /* --- Reading --- */
 
-static struct segment *current(const struct store *store)
+static struct segment *current_victim(const struct store *store)
 {
     return store_segments_find(&store->segments, store->compaction.scan.segment);
 }
 
-/* What is live waits for the others, to be copied in order. */
-static void hold(struct store_compaction *compaction, const struct scan_item *item)
+/* Holds the record in memory, so that all can be copied in ring order. */
+static void hold_record(struct store_compaction *compaction, const struct scan_item *item)
 {
     uint64_t position = item->record.record.key.position;
     uint32_t *bucket = log_is_removal(item->record.kind)
@@ -280,7 +280,7 @@ static void hold(struct store_compaction *compaction, const struct scan_item *it
                   item->object_damaged ? item->record.header_size : bytes.size);
 }
 
-static void take_record(struct store *store, const struct scan_item *item)
+static void hold_if_live(struct store *store, const struct scan_item *item)
 {
     struct store_compaction *compaction = &store->compaction;
     const uint64_t position = item->record.record.key.position;
@@ -291,7 +291,7 @@ static void take_record(struct store *store, const struct scan_item *item)
             ? !item->object_damaged
             : store_index_find_at(&store->index, position, compaction->scan.segment,
                                   item->offset) != NULL)
-        hold(compaction, item);
+        hold_record(compaction, item);
 }
 
 /* A segment that the newest list still names is void only as long as the log says so. */
@@ -305,7 +305,7 @@ static void take_void(struct store *store, const struct scan_item *item)
     while (reader.rest.size >= 8)
         needed |= store_writer_voided(&store->writer, reader_u64(&reader));
     if (!item->object_damaged && needed)
-        append(store, &copy, &segment, &offset);
+        append_copy(store, &copy, &segment, &offset);
 }
 
 static void begin_victim(struct store *store)
@@ -338,7 +338,7 @@ static struct scan_item take_records(struct store *store)
         if (is_key && ++count < COUNT_AHEAD)
             continue;
         for (unsigned i = 0; i < count; i++)
-            take_record(store, &items[i]);
+            hold_if_live(store, &items[i]);
         if (!is_key)
             return *item;
         count = 0;
@@ -346,7 +346,7 @@ static struct scan_item take_records(struct store *store)
 }
 
 /* Takes what was read; at the end of a segment goes on to the next. */
-static void scan_on(struct store *store, struct effects *effects)
+static void scan_victims(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
@@ -361,8 +361,8 @@ static void scan_on(struct store *store, struct effects *effects)
         } else if (item.kind == SCAN_END) {
             const uint64_t whole_to = MIN(item.whole_to, compaction->damaged_at);
 
-            if (whole_to < current(store)->end)
-                store_mend_found(store, current(store), whole_to, effects);
+            if (whole_to < current_victim(store)->end)
+                store_mend_found(store, current_victim(store), whole_to, effects);
             if (++compaction->victim == compaction->victims.count)
                 break;
             begin_victim(store);
@@ -387,16 +387,16 @@ static void begin_compaction(struct store *store, struct effects *effects)
         compaction->first_passes = debt_of(store) > 0 ? compaction->first_passes - 1 : 0;
     if (victims->count == 0)
         return;
-    /* At once: to grow by steps, and page by page, took a third of the time. */
+    /* Growing the buffer step by step took a third of compaction's time. */
     buffer_reserve(&compaction->held, victims->live);
     compaction->budget = SCAN_TURN_SIZE; /* the choice took the rest of this turn */
     compaction->victim = 0;
     compaction->write = 0;
     begin_victim(store);
-    scan_on(store, effects);
+    scan_victims(store, effects);
 }
 
-static void read_on(struct store *store, struct effects *effects)
+static void read_victim(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
     struct effect read = {.kind = EFFECT_DISK_READ, .file = compaction->scan.segment};
@@ -415,12 +415,12 @@ static void work_on(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
-    if (compaction->budget == 0 || !has_room(store) || store_stalled(store))
+    if (compaction->budget == 0 || !may_copy(store) || store_stalled(store))
         return;
     if (compaction->state == COMPACTION_COPY)
         copy_on(store, effects);
     else if (compaction->state == COMPACTION_READ)
-        read_on(store, effects);
+        read_victim(store, effects);
 }
 
 /* --- The end --- */
@@ -433,7 +433,7 @@ static void abandon(struct store_compaction *compaction)
     end_compaction(compaction);
 }
 
-static void give_up(struct store *store, struct effects *effects)
+static void void_victims(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
     struct log_record record = {.kind = LOG_VOID};
@@ -443,7 +443,7 @@ static void give_up(struct store *store, struct effects *effects)
     for (unsigned i = 0; i < compaction->victims.count; i++)
         buffer_append_u64(&compaction->ids, compaction->victims.at[i]);
     record.record.object = buffer_bytes(&compaction->ids);
-    append(store, &record, &segment, &offset);
+    append_copy(store, &record, &segment, &offset);
     for (unsigned i = 0; i < compaction->victims.count; i++) {
         effects_add(effects,
                     &(struct effect){.kind = EFFECT_DISK_UNLINK,
@@ -474,7 +474,7 @@ bool store_compaction_has_work(const struct store *store)
         return store->compaction.look && !store_checkpoint_wanted(store);
     if (state == COMPACTION_COPIED)
         return store->compaction.write <= store->writer.synced;
-    return (state == COMPACTION_READ || state == COMPACTION_COPY) && has_room(store);
+    return (state == COMPACTION_READ || state == COMPACTION_COPY) && may_copy(store);
 }
 
 void store_compaction_turn(struct store *store, struct effects *effects)
@@ -488,7 +488,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     if (compaction->state == COMPACTION_READ && store->stopping)
         abandon(compaction);
     if (compaction->state == COMPACTION_COPIED && synced)
-        give_up(store, effects);
+        void_victims(store, effects);
     else if (compaction->state == COMPACTION_VOID && synced)
         forget_segments(store);
     if (compaction->state == COMPACTION_IDLE)
@@ -496,10 +496,10 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     work_on(store, effects);
 }
 
-/* What could not be read may be whole, and must not be taken for damage. */
+/* A read error does not prove damage: the segment is tried again later. */
 static void let_rest(struct store *store)
 {
-    current(store)->rests_until_ms = store->now_ms + REST_MS;
+    current_victim(store)->rests_until_ms = store->now_ms + REST_MS;
     abandon(&store->compaction);
 }
 
@@ -510,11 +510,11 @@ void store_compaction_read(struct store *store, const struct event *event, struc
     if (compaction->state != COMPACTION_WAIT || event->from != compaction->token || store->failed)
         return;
     /* A segment that was missing when the store opened reads as an empty one. */
-    if (event->error != 0 && !(event->error == ENOENT && current(store)->damaged)) {
+    if (event->error != 0 && !(event->error == ENOENT && current_victim(store)->damaged)) {
         let_rest(store);
         return;
     }
     store_scan_feed(&compaction->scan, event->bytes, 0);
-    scan_on(store, effects);
+    scan_victims(store, effects);
     work_on(store, effects);
 }

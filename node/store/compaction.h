@@ -8,7 +8,7 @@
  * before the files go. R-erase: a removal is left out only when no older segment stays.
  *
  * A segment that the disk refuses to read stays as it is, and so do the others: nothing was copied
- * yet. It is tried again after a while. Private to node/store*.c. */
+ * yet. It is tried again after a while. Private to node/store. */
 #pragma once
 
 #include "node/store/scan.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is live in a store that was opened read_only, segment by segment, for whoever writes it
+ * What is live in a store that was opened read_only, segment by segment, so that it can be written
  * into other stores. Pure: the caller reads the files.
  *
  *     for each segment: store_copy_begin; then store_copy_next until STORE_COPY_E_END, and after

@@ -4,7 +4,7 @@
  * from the next start. */
 #include "node/store/live.h"
 
-static int refusal(const struct store *store)
+static int check_erasable(const struct store *store)
 {
     assert(!store->recovery);
     if (store->failed || store->options.read_only)
@@ -48,7 +48,7 @@ static uint64_t write_to_await(const struct store *store)
 int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_write)
 {
     struct entry *entry = store_state_find(store, key);
-    const int r = refusal(store);
+    const int r = check_erasable(store);
 
     assert(!key->nameless);
     if (r != 0)
@@ -66,7 +66,7 @@ int store_erase_items(struct store *store, const struct tree_item *items, unsign
                       uint64_t *ret_write)
 {
     CLEANUP(buffer_fini) struct buffer list = {0};
-    const int r = refusal(store);
+    const int r = check_erasable(store);
 
     if (r != 0)
         return r;

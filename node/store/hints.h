@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The copies this node keeps for owners that were down (R-hint): their keys and for whom they are,
- * in memory, so that delivery finds an owner's copies without reading the log. */
+ * The keys and targets of this store's hints (R-hint). They are in memory, so that delivery finds
+ * an owner's hints without reading the log. */
 #pragma once
 
 #include "node/store/store.h"
@@ -29,28 +29,28 @@ struct store_hints {    /* all zeroes: none */
     uint64_t bytes;      /* of the records, and of the keys in memory */
     uint64_t name_bytes; /* of buckets and keys */
     unsigned target_count, target_capacity;
-    struct hint_target *targets; /* whom copies are for */
+    struct hint_target *targets; /* owners that have hints here */
 };
 
-void store_hints_fini(struct store_hints *kept);
+void store_hints_fini(struct store_hints *hints);
 
 /* NULL: none of this key. */
-struct hint *store_hints_find(const struct store_hints *kept, const struct store_key *key);
+struct hint *store_hints_find(const struct store_hints *hints, const struct store_key *key);
 
-/* The copy with this sequence. */
-struct hint *store_hints_find_sequence(const struct store_hints *kept, uint64_t position,
+/* The hint with this sequence. */
+struct hint *store_hints_find_sequence(const struct store_hints *hints, uint64_t position,
                                        uint64_t sequence);
 
-/* What one copy counts for in `bytes`. */
+/* What one hint counts for in `bytes`. */
 uint64_t store_hints_cost(const struct store_record *record, uint64_t size);
 
-/* Adds the copy or replaces the one of the same key. `size`: of the record in the log. */
-void store_hints_set(struct store_hints *kept, const struct store_record *record, uint64_t sequence,
-                     uint64_t size);
-void store_hints_remove_sequence(struct store_hints *kept, uint64_t position, uint64_t sequence);
+/* Adds the hint or replaces the one of the same key. `size`: of the record in the log. */
+void store_hints_set(struct store_hints *hints, const struct store_record *record,
+                     uint64_t sequence, uint64_t size);
+void store_hints_remove_sequence(struct store_hints *hints, uint64_t position, uint64_t sequence);
 
-uint64_t store_hints_memory(const struct store_hints *kept);               /* about */
-uint64_t store_hints_for(const struct store_hints *kept, uint64_t target); /* 0: all */
+uint64_t store_hints_memory(const struct store_hints *hints);               /* about */
+uint64_t store_hints_for(const struct store_hints *hints, uint64_t target); /* 0: all */
 /* As store_hints_next (store.h). */
-bool store_hints_walk(const struct store_hints *kept, const struct store_target *target,
+bool store_hints_walk(const struct store_hints *hints, const struct store_target *target,
                       uint64_t *cursor, struct store_record *ret_record);

@@ -100,22 +100,22 @@ void store_index_expect(const struct store_index *index, uint64_t position)
         mem_prefetch(&shard->at[home_of(shard, position)], EXPECTED_SLOTS * sizeof(struct entry));
 }
 
-static bool holds(const struct index_shard *shard, uint32_t slot, uint64_t position)
+static bool slot_has(const struct index_shard *shard, uint32_t slot, uint64_t position)
 {
     return slot < shard->slots && shard->at[slot].size != 0 && shard->at[slot].position == position;
 }
 
-struct entry *store_index_find(const struct store_index *index, uint64_t position, bool kept,
+struct entry *store_index_find(const struct store_index *index, uint64_t position, bool hint,
                                uint32_t fingerprint)
 {
     struct index_shard *shard = shard_of(index, position);
 
     if (shard->count == 0)
         return NULL;
-    for (uint32_t slot = seek(shard, position); holds(shard, slot, position); slot++) {
+    for (uint32_t slot = seek(shard, position); slot_has(shard, slot, position); slot++) {
         struct entry *entry = &shard->at[slot];
 
-        if (entry->fingerprint == fingerprint && ((entry->flags & ENTRY_HINT) != 0) == kept)
+        if (entry->fingerprint == fingerprint && ((entry->flags & ENTRY_HINT) != 0) == hint)
             return entry;
     }
     return NULL;
@@ -128,7 +128,7 @@ struct entry *store_index_find_at(const struct store_index *index, uint64_t posi
 
     if (shard->count == 0)
         return NULL;
-    for (uint32_t slot = seek(shard, position); holds(shard, slot, position); slot++) {
+    for (uint32_t slot = seek(shard, position); slot_has(shard, slot, position); slot++) {
         struct entry *entry = &shard->at[slot];
 
         if (entry->segment == segment && entry->offset == offset)
@@ -138,7 +138,7 @@ struct entry *store_index_find_at(const struct store_index *index, uint64_t posi
 }
 
 /* Puts `entry` into its place; NULL: the entries behind the last home fill their slots. */
-static struct entry *place(struct index_shard *shard, const struct entry *entry)
+static struct entry *insert_entry(struct index_shard *shard, const struct entry *entry)
 {
     uint32_t slot = seek(shard, entry->position), gap = slot;
 
@@ -154,7 +154,8 @@ static struct entry *place(struct index_shard *shard, const struct entry *entry)
 
 /* Puts all entries of a shard into `larger`, which replaces it. False: they do not fit, and
  * `larger` is of no use any more. */
-static bool refill(struct store_index *index, struct index_shard *shard, struct index_shard larger)
+static bool move_shard(struct store_index *index, struct index_shard *shard,
+                       struct index_shard larger)
 {
     uint32_t next = 0;
 
@@ -187,7 +188,7 @@ static void set_apart(struct store_index *index, struct index_shard *shard, uint
             (struct index_shard){.capacity = capacity, .slots = capacity + overflow, .apart = true};
         larger.at = mem_alloc(larger.slots * sizeof(struct entry));
         overflow += larger.slots / 4;
-    } while (!refill(index, shard, larger) && (mem_free(larger.at), true));
+    } while (!move_shard(index, shard, larger) && (mem_free(larger.at), true));
 }
 
 /* How many of a table's slots lie behind the last home: the fuller, the farther do entries lie
@@ -211,7 +212,7 @@ static bool put_into_table(struct store_index *index, struct index_shard *shard)
         return false;
     table->used++;
     table->last = number;
-    return refill(index, shard, larger);
+    return move_shard(index, shard, larger);
 }
 
 static void move_next(struct store_index *index)
@@ -228,7 +229,7 @@ static void move_next(struct store_index *index)
         table_free(&index->former, end);
 }
 
-/* An eighth larger than what there is needs. */
+/* The new table is an eighth larger than the entries need. */
 static void begin_table(struct store_index *index)
 {
     uint64_t shards = 0, slots;
@@ -275,11 +276,11 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
     if (shard->count >= shard->capacity - shard->capacity / 32)
         set_apart(index, shard, shard->capacity + MAX((uint32_t)CAPACITY_MIN, shard->capacity / 8),
                   OVERFLOW_SLOTS);
-    added = place(shard, entry);
+    added = insert_entry(shard, entry);
     while (!added) {
         set_apart(index, shard, shard->capacity,
                   shard->slots - shard->capacity + MAX((uint32_t)OVERFLOW_SLOTS, shard->slots / 4));
-        added = place(shard, entry);
+        added = insert_entry(shard, entry);
     }
     index->count++;
     return added;
@@ -292,7 +293,7 @@ void store_index_remove(struct store_index *index, struct entry *entry)
 
     assert(slot < shard->slots);
     assert(entry->size != 0);
-    /* Whoever follows without a gap and is not at home moves up. */
+    /* Closes the gap: the following entries move up, unless they are at home. */
     while (end < shard->slots && shard->at[end].size != 0 &&
            home_of(shard, shard->at[end].position) != end)
         end++;

@@ -2,19 +2,18 @@
  *
  * Where the newest record of each key lies: a multimap keyed by ring position.
  *
- * Positions are uniform (SipHash), so the index is cut into shards by their first bits, and a
- * shard is an array with gaps in which entries lie near where their position would be if it were
- * even, always in order. Lookup is linear probing; iteration is in the order of the ring.
+ * Positions are uniform (SipHash), so the index is cut into shards by their first bits, and a shard
+ * is an array with gaps in which entries lie near where their position would be if it were even,
+ * always in order. Lookup is linear probing; iteration is in the order of the ring.
  *
  * The shards lie one behind the other in a table, which the system may back with huge pages: under
  * a hypervisor the translation of an address takes longer than reading what is there. When they are
  * full they move to a larger table, one with each entry that is added, so that no turn stalls, and
- * the memory behind them is given back. A shard that does not fit has an array of its own. An
- * index of few entries has no table.
+ * the memory behind them is given back. A shard that does not fit has an array of its own. An index
+ * of few entries has no table.
  *
  * Two keys may share a position: an entry also holds 32 bits of another hash of the key, under a
- * secret of the store (the store id), and whoever has the record's bytes compares the key itself.
- */
+ * secret of the store (the store id), and a read compares the key in the record. */
 #pragma once
 
 #include "proto/hash.h"
@@ -69,7 +68,7 @@ struct index_table {
 struct store_index { /* all zeroes: empty */
     uint64_t count;
     uint64_t slots; /* of all shards: what they take */
-    uint64_t full;  /* with so many entries the table is */
+    uint64_t full;  /* entries at which the table is full */
     struct index_table table, former;
     uint32_t moved;    /* shards that have left `former` */
     uint64_t peak;     /* the most entries that a removal found since the index last shrank */
@@ -88,7 +87,7 @@ void store_index_fini(struct store_index *index);
 
 /* The key's entry: same position, space and fingerprint; NULL: none. Entries move: a pointer dies
  * with the next add or remove. */
-struct entry *store_index_find(const struct store_index *index, uint64_t position, bool kept,
+struct entry *store_index_find(const struct store_index *index, uint64_t position, bool hint,
                                uint32_t fingerprint);
 
 /* The key will be looked for soon: fetches what is read first, without waiting for it. */

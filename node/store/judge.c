@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The end of recovery. Once the whole log is read, decides for each damaged place whether it is a
+ * torn tail, a hole from a machine crash or corruption (R-torn), and opens the store. */
 #include "node/store/recovery.h"
 #include "proto/memory.h"
 
@@ -32,7 +35,8 @@ static bool voided(const struct store_recovery *recovery, uint64_t id)
     return false;
 }
 
-/* What the newest list names and the log gave up: compaction must not lose the word for it. */
+/* Segments that the newest list names but that are void: compaction must keep their LOG_VOID
+ * records. */
 static void note_voids(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
@@ -47,8 +51,8 @@ static void note_voids(struct store *store)
     }
 }
 
-static void report(struct store *store, enum store_fault fault, uint64_t segment, uint64_t offset,
-                   uint64_t size)
+static void report_damage(struct store *store, enum store_fault fault, uint64_t segment,
+                          uint64_t offset, uint64_t size)
 {
     if (fault == STORE_FAULT_TORN || fault == STORE_FAULT_HOLE)
         store->torn_bytes += size;
@@ -66,13 +70,13 @@ static void report(struct store *store, enum store_fault fault, uint64_t segment
         (struct store_damage){.fault = fault, .segment = segment, .offset = offset, .size = size};
 }
 
-static void miss(struct store *store, uint64_t segment, uint64_t size)
+static void report_missing(struct store *store, uint64_t segment, uint64_t size)
 {
     struct store_recovery *recovery = store->recovery;
 
     if (recovery->missing_count++ == 0)
         recovery->missing = segment;
-    report(store, STORE_FAULT_MISSING, segment, 0, size);
+    report_damage(store, STORE_FAULT_MISSING, segment, 0, size);
 }
 
 static void tell_missing(const struct store *store, struct effects *effects)
@@ -97,7 +101,7 @@ static void judge_newest(struct store *store)
 
     if (recovery->synced_offset > 0 && newest > recovery->lister &&
         !store_recovery_file(store->recovery, newest))
-        miss(store, newest, recovery->synced_offset);
+        report_missing(store, newest, recovery->synced_offset);
 }
 
 /* Marks what the newest list names, and gives up what it does not name or what was given up after
@@ -119,7 +123,7 @@ static void judge_files(struct store *store)
             file->holed = loose > 0;
             file->hole = end - MIN(end, loose);
         } else if (end > 0 && !voided(recovery, id)) {
-            miss(store, id, end);
+            report_missing(store, id, end);
         }
     }
     reader.rest = buffer_bytes(&recovery->voided);
@@ -132,13 +136,13 @@ static void judge_files(struct store *store)
                            voided(recovery, file->id) ||
                            (file->absent && file->listed && file->listed_end == 0);
         if (file->absent && !file->superseded) {
-            miss(store, file->id, file->size);
+            report_missing(store, file->id, file->size);
             store_segments_find(&store->segments, file->id)->damaged = true;
         }
     }
 }
 
-static void unlink_file(const struct store *store, uint64_t id, struct effects *effects)
+static void unlink_unused(const struct store *store, uint64_t id, struct effects *effects)
 {
     if (!store->options.read_only)
         effects_add(effects, &(struct effect){.kind = EFFECT_DISK_UNLINK, .file = id},
@@ -168,7 +172,7 @@ static void drop_superseded(struct store *store, struct effects *effects)
             continue;
         store_segments_remove(&store->segments, recovery->files[i].id);
         if (!recovery->files[i].absent)
-            unlink_file(store, recovery->files[i].id, effects);
+            unlink_unused(store, recovery->files[i].id, effects);
     }
 }
 
@@ -195,7 +199,7 @@ static bool is_hole(const struct store *store, struct file *file, uint64_t offse
 
 /* R-torn: damage before a point known to be synced, or before a valid batch, is corruption; only
  * damage at the very end is an unfinished write. */
-static bool torn(const struct store_recovery *recovery, unsigned index, uint64_t offset)
+static bool is_torn_tail(const struct store_recovery *recovery, unsigned index, uint64_t offset)
 {
     const struct file *file = &recovery->files[index];
 
@@ -220,13 +224,13 @@ static void judge_suspect(struct store *store, const struct suspect *suspect)
     } else if (is_hole(store, file, suspect->offset)) {
         fault = STORE_FAULT_HOLE;
         file->end = MAX(file->end, suspect->offset + suspect->size);
-    } else if (!file->listed && torn(recovery, suspect->file, suspect->offset)) {
+    } else if (!file->listed && is_torn_tail(recovery, suspect->file, suspect->offset)) {
         fault = STORE_FAULT_TORN;
         file->end = MIN(file->end, suspect->offset);
     } else {
         file->end = MAX(file->end, suspect->offset + suspect->size);
     }
-    report(store, fault, file->id, suspect->offset, suspect->size);
+    report_damage(store, fault, file->id, suspect->offset, suspect->size);
     if (fault == STORE_FAULT_RANGE)
         store_segments_find(&store->segments, file->id)->damaged = true;
     if (fault != STORE_FAULT_RECORD)
@@ -254,9 +258,9 @@ static void judge_end(struct store *store, struct file *file)
     if (!file->listed && file->id == recovery->synced_segment)
         expected = recovery->synced_offset;
     if (seen < expected && is_hole(store, file, seen)) {
-        report(store, STORE_FAULT_HOLE, file->id, seen, expected - seen);
+        report_damage(store, STORE_FAULT_HOLE, file->id, seen, expected - seen);
     } else if (seen < expected) {
-        report(store, STORE_FAULT_RANGE, file->id, seen, expected - seen);
+        report_damage(store, STORE_FAULT_RANGE, file->id, seen, expected - seen);
         segment->damaged = true;
     }
     store->segments.size -= segment->size - seen;
@@ -265,9 +269,9 @@ static void judge_end(struct store *store, struct file *file)
     segment->loose = file->holed ? segment->end - MIN(segment->end, file->hole) : 0;
 }
 
-/* What lies behind the bytes that count was to be written again. Where it was not, the process died
- * between a failed sync and the end of the repetition: the record can be read, but may be no more
- * than a page that the next power loss takes. */
+/* Records behind a segment's valid end should have been written again. If one was not, the process
+ * died between a failed sync and the end of the repetition. The record may then exist only in the
+ * page cache. */
 static void judge_tails(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
@@ -329,7 +333,7 @@ static void judge_checkpoints(struct store *store, struct effects *effects)
     checkpoint->file = MAX(STORE_CHECKPOINT, load->newest);
     for (unsigned i = 0; i < recovery->checkpoint_count; i++) {
         if (!load->found || recovery->checkpoints[i] != load->file)
-            unlink_file(store, recovery->checkpoints[i], effects);
+            unlink_unused(store, recovery->checkpoints[i], effects);
     }
     for (unsigned i = 0; i < recovery->file_count; i++)
         store->writer.appended +=

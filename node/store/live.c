@@ -49,10 +49,10 @@ bool store_state_recount(struct store *store)
 
 static uint8_t flags_of(const struct log_record *record)
 {
-    unsigned kept = record->record.key.space == STORE_HINT ? ENTRY_HINT : 0;
+    unsigned hint = record->record.key.space == STORE_HINT ? ENTRY_HINT : 0;
     unsigned unreadable = record->kind == LOG_UNREADABLE ? ENTRY_UNREADABLE : 0;
 
-    return (uint8_t)(kept | unreadable);
+    return (uint8_t)(hint | unreadable);
 }
 
 void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
@@ -87,14 +87,14 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     }
     count(store, &set, true);
     if (key->space == STORE_HINT)
-        store_hints_set(&store->kept, &record->record, record->sequence, set.size);
+        store_hints_set(&store->hints, &record->record, record->sequence, set.size);
 }
 
 void store_state_drop(struct store *store, struct entry *entry)
 {
     count(store, entry, false);
     if (entry->flags & ENTRY_HINT)
-        store_hints_remove_sequence(&store->kept, entry->position, entry->sequence);
+        store_hints_remove_sequence(&store->hints, entry->position, entry->sequence);
     store_index_remove(&store->index, entry);
 }
 

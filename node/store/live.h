@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the parts of the store share. Private to node/store*.c. */
+ * What the parts of the store share. Private to node/store. */
 #pragma once
 
 #include "node/base/map.h"
@@ -38,7 +38,7 @@ struct store {
     struct store_census census;
     struct store_segments segments;
     struct store_writer writer;
-    struct store_hints kept;
+    struct store_hints hints;
     struct store_recovery *recovery; /* NULL: the store is open */
     struct store_compaction compaction;
     struct store_checkpoint checkpoint;
@@ -50,7 +50,7 @@ struct store {
     uint64_t now_ms;          /* of the last event or tick */
     uint64_t put_ms;          /* of the last put */
     uint64_t removal_write;   /* has the last removal */
-    bool reads_wait;          /* of some pending read the disk refused */
+    bool reads_wait;          /* a read has failed, and waits for its retry */
     uint64_t turn_bytes;      /* of large records that this turn has read */
     uint64_t own, unreadable; /* live keys of STORE_OWN; damaged ones of both spaces */
     uint64_t corrupt_bytes, torn_bytes;
@@ -80,8 +80,8 @@ struct entry *store_state_find(const struct store *store, const struct store_key
 void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
                      uint64_t offset);
 
-/* Counts all that the index holds, which was filled without; false: some of it lies in segments
- * that there are not. */
+/* Counts the entries that a checkpoint has put into the index. False: some lie in unknown
+ * segments. */
 bool store_state_recount(struct store *store);
 
 /* Forgets an entry, and with it that its record is live. */

@@ -30,7 +30,7 @@ void store_load_reject(struct store *store, struct store_load *load)
     store_index_fini(&store->index);
     store_tree_reset(&store->tree, store->options.partitions);
     store_census_reset(&store->census);
-    store_hints_fini(&store->kept);
+    store_hints_fini(&store->hints);
     mem_free(load->segments);
     load->segments = NULL;
     load->segment_count = 0;
@@ -104,7 +104,7 @@ static void take_hint(struct store *store, const struct entry *entry, struct rea
     record.key.bucket = reader_bytes(reader, bucket_size);
     record.key.key = reader_bytes(reader, key_size);
     if (!reader->failed && key_size <= KEY_SIZE_MAX)
-        store_hints_set(&store->kept, &record, entry->sequence, entry->size);
+        store_hints_set(&store->hints, &record, entry->sequence, entry->size);
 }
 
 static bool is_hint(const struct entry *entry)
@@ -124,7 +124,7 @@ static void take_shard(struct store *store, struct store_load *load, struct read
     uint32_t count = reader_u32(reader);
     struct bytes entries = reader_bytes(reader, (size_t)count * CHECKPOINT_ENTRY_SIZE);
     uint64_t former = 0;
-    bool kept = false;
+    bool has_hints = false;
 
     if (reader->failed || shard >= load->shards || store->index.shards[shard].count > 0) {
         reader->failed = true;
@@ -140,9 +140,9 @@ static void take_shard(struct store *store, struct store_load *load, struct read
         }
         former = entry.position;
         (void)store_index_add(&store->index, &entry);
-        kept |= is_hint(&entry);
+        has_hints |= is_hint(&entry);
     }
-    for (uint32_t i = 0; kept && i < count && !reader->failed; i++) {
+    for (uint32_t i = 0; has_hints && i < count && !reader->failed; i++) {
         struct entry entry = decode_entry(entries.data + (size_t)i * CHECKPOINT_ENTRY_SIZE);
 
         if (is_hint(&entry))
@@ -218,14 +218,15 @@ static void take_close(struct store_load *load, struct bytes object)
 
 /* --- Reading --- */
 
-static const struct store_segment *current(const struct store_load *load)
+static const struct store_segment *current_checkpoint(const struct store_load *load)
 {
     return &load->files[load->file_count - 1];
 }
 
-static void take_root(struct store *store, struct store_load *load)
+static void load_root(struct store *store, struct store_load *load)
 {
-    struct log_place place = {.store_id = store->options.store_id, .segment = current(load)->id};
+    struct log_place place = {.store_id = store->options.store_id,
+                              .segment = current_checkpoint(load)->id};
     struct bytes bytes = buffer_bytes(&load->scan.buffer);
     struct log_record record;
     struct log_batch batch;
@@ -244,9 +245,9 @@ static void take_root(struct store *store, struct store_load *load)
     reader = (struct reader){.rest = record.record.object};
     if (reader_u64(&reader) != CHECKPOINT_FORMAT)
         return;
-    load->file = current(load)->id;
+    load->file = current_checkpoint(load)->id;
     load->end = reader_u64(&reader);
-    load->failed = reader.failed || load->end > current(load)->size;
+    load->failed = reader.failed || load->end > current_checkpoint(load)->size;
     store_scan_start(&load->scan, store->options.store_id, load->file, load->end, SCAN_READ_SIZE);
     store_scan_skip(&load->scan, CHECKPOINT_ROOT_SIZE);
 }
@@ -279,10 +280,10 @@ static bool scan(struct store *store, struct store_load *load)
 bool store_load_next(struct store *store, struct store_load *load, struct effect *ret_read)
 {
     while (load->file_count > 0 && !load->found) {
-        ret_read->file = current(load)->id;
+        ret_read->file = current_checkpoint(load)->id;
         if (load->scan.segment != ret_read->file) {
             store_scan_start(&load->scan, store->options.store_id, ret_read->file,
-                             MIN(current(load)->size, (uint64_t)CHECKPOINT_ROOT_SIZE),
+                             MIN(current_checkpoint(load)->size, (uint64_t)CHECKPOINT_ROOT_SIZE),
                              CHECKPOINT_ROOT_SIZE);
         }
         if (!load->rooted && load->scan.fed < load->scan.size) {
@@ -290,7 +291,7 @@ bool store_load_next(struct store *store, struct store_load *load, struct effect
             return true;
         }
         if (!load->rooted)
-            take_root(store, load);
+            load_root(store, load);
         if (!load->failed && !scan(store, load)) {
             store_scan_want(&load->scan, &ret_read->offset, &ret_read->size);
             return true;

@@ -2,7 +2,7 @@
  *
  * Reads the newest whole checkpoint into the index. One that is damaged, unfinished or does not fit
  * together counts for nothing: then the next older one, or none, and recovery reads the whole log.
- * Private to node/store*.c. */
+ * Private to node/store. */
 #pragma once
 
 #include "node/store/checkpoint.h"

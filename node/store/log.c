@@ -147,7 +147,7 @@ static void seal_header(uint8_t *bytes, struct log_place place, size_t header_si
     store_integer(bytes + RECORD_CRC, crc32c(seed(place), sealed), 4);
 }
 
-static uint8_t *copy(uint8_t *to, struct bytes from)
+static uint8_t *put_bytes(uint8_t *to, struct bytes from)
 {
     if (from.size)
         memcpy(to, from.data, from.size);
@@ -184,9 +184,9 @@ void log_append_record(struct buffer *buffer, struct log_place place,
     at = bytes + LOG_RECORD_SIZE;
     for (unsigned i = 0; i < stored->target_count; i++, at += 8)
         store_integer(at, stored->targets[i], 8);
-    at = copy(copy(at, key->bucket), key->key);
+    at = put_bytes(put_bytes(at, key->bucket), key->key);
     seal_header(bytes, place, (size_t)(at - bytes));
-    at = copy(at, stored->object);
+    at = put_bytes(at, stored->object);
     memset(at, 0, size - (size_t)(at - bytes));
     buffer->size += size;
 }

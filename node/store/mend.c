@@ -52,8 +52,8 @@ void store_acquit(struct store *store, const struct tree_item *item)
 /* So old a hint was delivered: all members have been up since. */
 static void erase_suspect_hints(struct store *store)
 {
-    for (uint32_t i = store->kept.count; i-- > 0;) {
-        const struct hint *hint = &store->kept.slots[i];
+    for (uint32_t i = store->hints.count; i-- > 0;) {
+        const struct hint *hint = &store->hints.slots[i];
         const struct store_key key = {.space = STORE_HINT,
                                       .partition = hint->partition,
                                       .position = hint->position,

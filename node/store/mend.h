@@ -5,7 +5,7 @@
  *
  * A segment that lost unknown keys waits for store_forgive: until then it tells each start to
  * compare. No step here needs to be atomic: after a crash the node at worst compares again.
- * Private to node/store*.c. */
+ * Private to node/store. */
 #pragma once
 
 #include "node/store/segments.h"

@@ -85,8 +85,8 @@ static void believe_batch(struct store_recovery *recovery, const struct log_batc
         believe_synced(recovery, batch->synced_segment, batch->synced_offset);
 }
 
-/* What an opening batch says of older segments holds together with its list only: the header alone
- * may be all that was written of it. */
+/* An opening batch is believed only together with its list of segments, because its header may be
+ * all that was written. */
 static void take_batch(struct store_recovery *recovery, const struct scan_item *item)
 {
     recovery->ours = true;
@@ -95,7 +95,7 @@ static void take_batch(struct store_recovery *recovery, const struct scan_item *
         believe_batch(recovery, &item->batch, item->offset);
 }
 
-static void take_list(struct store_recovery *recovery, const struct log_record *record)
+static void take_segment_list(struct store_recovery *recovery, const struct log_record *record)
 {
     believe_batch(recovery, &recovery->opening, 0);
     if (recovery->scan.segment <= recovery->lister)
@@ -166,12 +166,12 @@ static void take_removal(struct store *store, const struct scan_item *item)
 static void take_note(struct store_recovery *recovery, const struct log_record *record)
 {
     if (record->kind == LOG_SEGMENTS)
-        take_list(recovery, record);
+        take_segment_list(recovery, record);
     else
         buffer_append(&recovery->voided, record->record.object.data, record->record.object.size);
 }
 
-static void take_record(struct store *store, const struct scan_item *item)
+static void replay_record(struct store *store, const struct scan_item *item)
 {
     struct store_recovery *recovery = store->recovery;
     const struct log_record *record = &item->record;
@@ -213,7 +213,7 @@ static bool scan_file(struct store *store)
         if (item.kind == SCAN_BATCH)
             take_batch(recovery, &item);
         else if (item.kind == SCAN_RECORD)
-            take_record(store, &item);
+            replay_record(store, &item);
         else if (item.kind == SCAN_DAMAGE)
             (void)suspect(recovery, item.offset, item.size);
         else if (item.kind == SCAN_END)
@@ -237,7 +237,7 @@ static void begin_file(struct store *store)
     store_scan_skip(&recovery->scan, file->from);
 }
 
-static void ask(struct store *store, struct effect *read, struct effects *effects)
+static void emit_recovery_read(struct store *store, struct effect *read, struct effects *effects)
 {
     store->recovery->token = STORE_TOKEN_OWN | ++store->next_token;
     read->kind = EFFECT_DISK_READ;
@@ -245,16 +245,16 @@ static void ask(struct store *store, struct effect *read, struct effects *effect
     effects_add(effects, read, bytes_of(NULL, 0));
 }
 
-static void read_on(struct store *store, struct effects *effects)
+static void read_log(struct store *store, struct effects *effects)
 {
     const struct store_scan *scan = &store->recovery->scan;
     struct effect read = {.file = scan->segment};
 
     store_scan_want(scan, &read.offset, &read.size);
-    ask(store, &read, effects);
+    emit_recovery_read(store, &read, effects);
 }
 
-static void scan_on(struct store *store, struct effects *effects)
+static void scan_log(struct store *store, struct effects *effects)
 {
     struct store_recovery *recovery = store->recovery;
 
@@ -268,12 +268,12 @@ static void scan_on(struct store *store, struct effects *effects)
         store_recovery_judge(store, effects);
         return;
     }
-    read_on(store, effects);
+    read_log(store, effects);
 }
 
-/* What the disk refuses to read may be whole. An index without it would be written down, and what
- * it does not name be given up: better no store than that. */
-static void wait_for_disk(struct store *store, const struct event *event, struct effects *effects)
+/* A read error does not prove damage. An index without these records would be checkpointed, and
+ * compaction would then drop them. So the store stays closed. */
+static void retry_log_read(struct store *store, const struct event *event, struct effects *effects)
 {
     struct store_recovery *recovery = store->recovery;
 
@@ -296,7 +296,7 @@ void store_recovery_tick(struct store *store, struct effects *effects)
     if (recovery->again_ms == 0 || store->now_ms < recovery->again_ms)
         return;
     recovery->again_ms = 0;
-    read_on(store, effects);
+    read_log(store, effects);
 }
 
 /* --- The beginning --- */
@@ -405,7 +405,7 @@ static void begin_log(struct store *store, struct effects *effects)
     if (recovery->load.found)
         take_load(store);
     begin_file(store);
-    scan_on(store, effects);
+    scan_log(store, effects);
 }
 
 static void load_on(struct store *store, struct effects *effects)
@@ -413,7 +413,7 @@ static void load_on(struct store *store, struct effects *effects)
     struct effect read = {0};
 
     if (store_load_next(store, &store->recovery->load, &read))
-        ask(store, &read, effects);
+        emit_recovery_read(store, &read, effects);
     else
         begin_log(store, effects);
 }
@@ -427,8 +427,8 @@ static int compare_segments(const void *a, const void *b)
 }
 
 /* `files` are in the order of their ids. */
-static void take_files(struct store_recovery *recovery, const struct store_segment *files,
-                       unsigned count)
+static void sort_out_files(struct store_recovery *recovery, const struct store_segment *files,
+                           unsigned count)
 {
     recovery->files = mem_alloc(count * sizeof(*recovery->files));
     recovery->checkpoints = mem_alloc(count * sizeof(*recovery->checkpoints));
@@ -454,7 +454,7 @@ void store_recovery_start(struct store *store, const struct store_segment *segme
     if (segment_count)
         qsort(files, segment_count, sizeof(*files), compare_segments);
     store->recovery = recovery;
-    take_files(recovery, files, segment_count);
+    sort_out_files(recovery, files, segment_count);
     believe_synced(recovery, store->options.log_end.segment, store->options.log_end.offset);
     recovery->segment_max = MAX(recovery->segment_max, recovery->synced_segment);
     if (!store->options.read_only)
@@ -475,11 +475,11 @@ void store_recovery_step(struct store *store, const struct event *event, struct 
     }
     if (event->error != 0 && recovery->scan.read_size <= SCAN_RETRY_SIZE) {
         if (!store->options.read_only) {
-            wait_for_disk(store, event, effects);
+            retry_log_read(store, event, effects);
             return;
         }
         store->refused = true;
     }
     store_scan_feed(&recovery->scan, event->bytes, event->error);
-    scan_on(store, effects);
+    scan_log(store, effects);
 }

@@ -3,7 +3,7 @@
  * Opening a store: loads the newest checkpoint of the index and reads the log behind it, or all of
  * it where there is none, in the order of the segments' ids, and rebuilds the index. What is
  * damaged is judged at the end, when it is known how far the log was synced and which segments
- * count (R-torn). Private to node/store*.c. */
+ * count (R-torn). Private to node/store. */
 #pragma once
 
 #include "node/store/live.h"

@@ -63,7 +63,7 @@ void store_scan_feed(struct store_scan *scan, struct bytes bytes, int error)
         scan->read_size = scan->chunk_size;
 }
 
-static struct bytes rest(const struct store_scan *scan)
+static struct bytes unscanned(const struct store_scan *scan)
 {
     uint64_t begin = scan->fed - scan->buffer.size;
 
@@ -83,7 +83,7 @@ struct bytes store_scan_bytes(const struct store_scan *scan, const struct scan_i
                     MIN(item->size, scan->fed - item->offset));
 }
 
-static struct log_place place(const struct store_scan *scan)
+static struct log_place scan_place(const struct store_scan *scan)
 {
     return (struct log_place){
         .store_id = scan->store_id, .segment = scan->segment, .offset = scan->at};
@@ -104,13 +104,13 @@ static void damage(struct scan_item *item, uint64_t from, uint64_t to)
 /* True: `item` is filled. */
 static bool next_batch(struct store_scan *scan, struct scan_item *item)
 {
-    struct bytes bytes = rest(scan);
+    struct bytes bytes = unscanned(scan);
 
     if (bytes.size < LOG_BATCH_SIZE && !at_end(scan)) {
         item->kind = SCAN_MORE;
         return true;
     }
-    if (log_decode_batch(place(scan), bytes, &item->batch) != 0) {
+    if (log_decode_batch(scan_place(scan), bytes, &item->batch) != 0) {
         scan->hunting = true;
         scan->hunt_from = scan->at;
         scan->nonzero_end = scan->at;
@@ -148,7 +148,7 @@ static bool is_zero(const uint8_t data[static LOG_ALIGN])
  * space, and most of what is hunted through; so is what an earlier segment left in the file. */
 static void hunt(struct store_scan *scan, struct scan_item *item)
 {
-    struct bytes bytes = rest(scan);
+    struct bytes bytes = unscanned(scan);
 
     for (; bytes.size >= LOG_BATCH_SIZE; bytes.data += LOG_ALIGN, bytes.size -= LOG_ALIGN) {
         struct log_batch batch;
@@ -157,12 +157,12 @@ static void hunt(struct store_scan *scan, struct scan_item *item)
             scan->at += LOG_ALIGN;
             continue;
         }
-        if (log_decode_batch(place(scan), bytes, &batch) == 0) {
+        if (log_decode_batch(scan_place(scan), bytes, &batch) == 0) {
             scan->hunting = false;
             damage(item, scan->hunt_from, scan->at);
             return;
         }
-        scan->stale = scan->stale || log_batch_is_stale(place(scan), bytes);
+        scan->stale = scan->stale || log_batch_is_stale(scan_place(scan), bytes);
         note_nonzero(scan, bytes_of(bytes.data, LOG_ALIGN));
         scan->at += LOG_ALIGN;
     }
@@ -192,7 +192,7 @@ static void skip_batch(struct store_scan *scan, struct scan_item *item)
 }
 
 /* Its header is decoded. */
-static void take_record(struct store_scan *scan, struct bytes bytes, struct scan_item *item)
+static void yield_record(struct store_scan *scan, struct bytes bytes, struct scan_item *item)
 {
     struct log_record *record = &item->record;
 
@@ -205,7 +205,7 @@ static void take_record(struct store_scan *scan, struct bytes bytes, struct scan
 
 static void next_record(struct store_scan *scan, struct scan_item *item)
 {
-    struct bytes bytes = rest(scan);
+    struct bytes bytes = unscanned(scan);
     struct log_record *record = &item->record;
 
     if (bytes.size < LOG_RECORD_SIZE && !at_end(scan)) {
@@ -221,11 +221,12 @@ static void next_record(struct store_scan *scan, struct scan_item *item)
         item->kind = SCAN_MORE;
         return;
     }
-    if (bytes.size < record->header_size || log_decode_header(place(scan), bytes, record) != 0) {
+    if (bytes.size < record->header_size ||
+        log_decode_header(scan_place(scan), bytes, record) != 0) {
         skip_batch(scan, item);
         return;
     }
-    take_record(scan, bytes, item);
+    yield_record(scan, bytes, item);
 }
 
 void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
@@ -250,14 +251,14 @@ void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
 /* False: it stepped over bytes that are no record. */
 static bool salvage_here(struct store_scan *scan, struct scan_item *item)
 {
-    const struct bytes bytes = rest(scan);
+    const struct bytes bytes = unscanned(scan);
     struct log_record *record = &item->record;
 
     if (bytes.size < LOG_RECORD_SIZE) {
         item->kind = at_end(scan) ? SCAN_END : SCAN_MORE;
         return true;
     }
-    if (log_decode_batch(place(scan), bytes, &item->batch) == 0) {
+    if (log_decode_batch(scan_place(scan), bytes, &item->batch) == 0) {
         scan->at += LOG_BATCH_SIZE;
         return false;
     }
@@ -265,9 +266,9 @@ static bool salvage_here(struct store_scan *scan, struct scan_item *item)
         if (bytes.size < record->header_size && !at_end(scan))
             return true;
         if (bytes.size >= record->header_size &&
-            log_decode_header(place(scan), bytes, record) == 0) {
+            log_decode_header(scan_place(scan), bytes, record) == 0) {
             if (bytes.size >= record->size || at_end(scan))
-                take_record(scan, bytes, item);
+                yield_record(scan, bytes, item);
             return true;
         }
     }

@@ -2,7 +2,7 @@
  *
  * The scrub reads the synced log again, oldest segment first, to find damage that no request meets.
  * It hands segments with damage to mend.h, and corrects wrong hashes in the index.
- * Private to node/store*.c. */
+ * Private to node/store. */
 #pragma once
 
 #include "node/store/scan.h"

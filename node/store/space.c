@@ -58,7 +58,7 @@ bool store_stalled(const struct store *store)
 }
 
 /* A checkpoint may also pass a limit of file sizes that segments stay below. */
-static bool lacks_space(const struct store *store, int error)
+static bool is_space_error(const struct store *store, int error)
 {
     return error == ENOSPC || error == EDQUOT ||
            (error == EFBIG && store->checkpoint.state != CHECKPOINT_IDLE);
@@ -68,7 +68,7 @@ bool store_space_stall(struct store *store, const struct event *event, struct ef
 {
     /* R-sync: a repetition holds writes that were acknowledged, and cannot wait. */
     if (event->kind != EVENT_WRITE_FAILED || store->failed_once ||
-        !lacks_space(store, event->error))
+        !is_space_error(store, event->error))
         return false;
     store->retry_ms = store->now_ms + (store_stalled(store) ? RETRY_MS : 0);
     store->stalled_write = event->write;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A store on a disk that is short of space, which all loops of a node share. Private to
- * node/store*.c. */
+ * node/store. */
 #pragma once
 
 #include "node/store/store.h"

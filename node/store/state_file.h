@@ -23,8 +23,8 @@ struct store_file {
     char boot_id[STORE_BOOT_SIZE];
 };
 
-/* What a store needs besides its version stands in a line "features ..." of store/FORMAT. None is
- * known yet: whoever finds one leaves the store alone. True, and a sentence that names them. */
+/* A line "features ..." in store/FORMAT names what a later version needs. This version knows none,
+ * and must not open such a store. True: there is such a line, and `ret_error` quotes it. */
 bool store_file_features(const char *format, char ret_error[static NODE_ERROR_SIZE]);
 
 /* Appends everything but the digest at the end (small_file_end). */

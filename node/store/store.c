@@ -77,7 +77,7 @@ void store_free(struct store *store)
     store_checkpoint_fini(&store->checkpoint);
     store_scan_fini(&store->scrub.scan);
     store_writer_fini(&store->writer);
-    store_hints_fini(&store->kept);
+    store_hints_fini(&store->hints);
     store_index_fini(&store->index);
     mem_free(store->tree.leaves);
     store_census_fini(&store->census);
@@ -96,8 +96,9 @@ static bool same_key(const struct store_key *a, const struct store_key *b)
 }
 
 /* Decodes what lies at an entry's place; the full key decides whose record it is. */
-static int show(const struct store *store, const struct store_key *key, struct log_place place,
-                struct bytes bytes, struct store_record *ret_record)
+static int decode_record(const struct store *store, const struct store_key *key,
+                         struct log_place place, struct bytes bytes,
+                         struct store_record *ret_record)
 {
     struct log_record record;
 
@@ -112,7 +113,7 @@ static int show(const struct store *store, const struct store_key *key, struct l
     return 0;
 }
 
-/* Of what is not on disk yet: its outcome; STORE_E_PENDING: it is on disk. */
+/* Reads a record that is not synced yet. STORE_E_PENDING: it must be read from the disk. */
 static int read_memory(struct store *store, const struct store_key *key, const struct entry *entry,
                        struct store_record *ret_record)
 {
@@ -129,12 +130,12 @@ static int read_memory(struct store *store, const struct store_key *key, const s
     /* A copy: the batch may move when the caller puts what it was shown. */
     buffer_clear(&store->read_buffer);
     buffer_append(&store->read_buffer, bytes.data, bytes.size);
-    r = show(store, key, place, buffer_bytes(&store->read_buffer), ret_record);
+    r = decode_record(store, key, place, buffer_bytes(&store->read_buffer), ret_record);
     assert(r != STORE_E_UNREADABLE || (entry->flags & ENTRY_UNREADABLE));
     return r;
 }
 
-static void ask(struct pending *pending, struct effects *effects)
+static void emit_read(struct pending *pending, struct effects *effects)
 {
     pending->waits = false;
     effects_add(effects,
@@ -146,13 +147,13 @@ static void ask(struct pending *pending, struct effects *effects)
                 bytes_of(NULL, 0));
 }
 
-static void ask_for(struct pending *pending, const struct entry *entry, struct effects *effects)
+static void read_entry(struct pending *pending, const struct entry *entry, struct effects *effects)
 {
     pending->segment = entry->segment;
     pending->offset = entry->offset;
     pending->size = entry->size;
     pending->refused_ms = 0;
-    ask(pending, effects);
+    emit_read(pending, effects);
 }
 
 static struct pending *pending_new(struct store *store, const struct store_key *key, uint64_t token)
@@ -213,15 +214,14 @@ int store_read(struct store *store, const struct store_key *key, uint64_t token,
     }
     r = read_memory(store, key, entry, ret_record);
     if (r == STORE_E_PENDING) {
-        ask_for(pending_new(store, key, token), entry, effects);
+        read_entry(pending_new(store, key, token), entry, effects);
         ret_record->object.size = entry->size;
     }
     return r;
 }
 
-/* The disk refused to read the record, which may be whole: it is asked again for a while, and the
- * next reader asks anew. */
-static int wait_for_disk(struct store *store, struct pending *pending, struct effects *effects)
+/* A read error does not prove damage. The read is retried for a while, and the record stays. */
+static int retry_read(struct store *store, struct pending *pending, struct effects *effects)
 {
     if (pending->refused_ms == 0)
         pending->refused_ms = MAX(store->now_ms, UINT64_C(1));
@@ -249,7 +249,7 @@ static int read_again(struct store *store, struct pending *pending, bool refused
         return r;
     if (entry->segment == pending->segment && entry->offset == pending->offset) {
         if (refused)
-            return wait_for_disk(store, pending, effects);
+            return retry_read(store, pending, effects);
         if (!(entry->flags & ENTRY_UNREADABLE)) {
             effects_log(effects, LOG_ERROR,
                         "store-damaged segment=%" PRIu64 " offset=%" PRIu64
@@ -262,7 +262,7 @@ static int read_again(struct store *store, struct pending *pending, bool refused
     }
     r = read_memory(store, &pending->key, entry, ret_record);
     if (r == STORE_E_PENDING)
-        ask_for(pending, entry, effects);
+        read_entry(pending, entry, effects);
     return r;
 }
 
@@ -296,7 +296,7 @@ static bool read_done(struct store *store, const struct event *event, struct eff
     place = (struct log_place){.segment = pending->segment, .offset = pending->offset};
     result.outcome = STORE_E_UNREADABLE;
     if (event->error == 0 && event->bytes.size == pending->size)
-        result.outcome = show(store, &pending->key, place, event->bytes, &result.record);
+        result.outcome = decode_record(store, &pending->key, place, event->bytes, &result.record);
     refused = event->error != 0 && !is_lost(store, pending, event->error);
     if (result.outcome == STORE_E_UNREADABLE)
         result.outcome = read_again(store, pending, refused, effects, &result.record);
@@ -430,7 +430,7 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
         struct pending *pending = entry.value;
 
         if (pending->waits)
-            ask(pending, effects);
+            emit_read(pending, effects);
     }
 }
 
@@ -454,29 +454,29 @@ static int room_for(struct store *store, const struct store_record *record)
 {
     const struct store_options *options = &store->options;
     uint64_t size = log_record_size(record), unsynced = store_writer_unsynced(&store->writer);
-    const struct hint *kept;
+    const struct hint *hint;
     uint64_t former = 0;
 
     if (store->failed || options->read_only)
         return STORE_E_FAILED;
     if (store_stalled(store))
         return STORE_E_FULL;
-    /* Alone a record may be larger: later there would not be more room. */
+    /* A single record may pass the limit, because waiting would not make more room. */
     if (unsynced > 0 && unsynced + size > options->unsynced_bytes_max)
         return STORE_E_FULL;
     if (!record->essential && store_floor(store) == STORE_FLOOR_RESERVE)
         return STORE_E_FULL;
     if (record->key.space == STORE_OWN)
         return 0;
-    kept = store_hints_find(&store->kept, &record->key);
-    if (kept)
-        former = store_hints_cost(record, kept->size);
-    if (store->kept.bytes - former + store_hints_cost(record, size) <= options->kept_bytes_max)
+    hint = store_hints_find(&store->hints, &record->key);
+    if (hint)
+        former = store_hints_cost(record, hint->size);
+    if (store->hints.bytes - former + store_hints_cost(record, size) <= options->kept_bytes_max)
         return 0;
     /* A damaged hint cannot be delivered until it is replaced. */
-    if (kept && store_state_find(store, &record->key)->flags & ENTRY_UNREADABLE)
+    if (hint && store_state_find(store, &record->key)->flags & ENTRY_UNREADABLE)
         return 0;
-    return kept && size <= kept->size ? 0 : STORE_E_FULL;
+    return hint && size <= hint->size ? 0 : STORE_E_FULL;
 }
 
 int store_put(struct store *store, const struct store_record *record, uint64_t *ret_write)
@@ -515,32 +515,32 @@ int store_put_unreadable(struct store *store, const struct store_record *record,
 
 /* --- Queries --- */
 
-bool store_hints_next(struct store *store, const struct store_target *target, uint64_t *cursor,
-                      struct store_record *ret_record)
+bool store_hints_next(const struct store *store, const struct store_target *target,
+                      uint64_t *cursor, struct store_record *ret_record)
 {
-    return store_hints_walk(&store->kept, target, cursor, ret_record);
+    return store_hints_walk(&store->hints, target, cursor, ret_record);
 }
 
 uint64_t store_hints_count(const struct store *store, uint64_t target)
 {
-    return store_hints_for(&store->kept, target);
+    return store_hints_for(&store->hints, target);
 }
 
 bool store_hints_targets(const struct store *store, struct store_record *record)
 {
-    const struct hint *kept = store_hints_find(&store->kept, &record->key);
+    const struct hint *hint = store_hints_find(&store->hints, &record->key);
 
-    if (!kept || record->key.space != STORE_HINT)
+    if (!hint || record->key.space != STORE_HINT)
         return false;
-    record->target_count = kept->target_count;
-    memcpy(record->targets, kept->targets, sizeof(record->targets));
+    record->target_count = hint->target_count;
+    memcpy(record->targets, hint->targets, sizeof(record->targets));
     return true;
 }
 
 uint64_t store_memory(const struct store *store)
 {
     return sizeof(*store) + store->index.slots * sizeof(struct entry) +
-           store_hints_memory(&store->kept) + store_writer_unsynced(&store->writer) +
+           store_hints_memory(&store->hints) + store_writer_unsynced(&store->writer) +
            store->compaction.held.capacity + (sizeof(struct census_range) << store->census.bits);
 }
 
@@ -550,8 +550,8 @@ void store_status(const struct store *store, struct store_status *ret_status)
         .keys = store->own,
         .dead_keys = store->census.waiting[PURGE_ERASE],
         .suspects = store->census.waiting[PURGE_SUSPECT],
-        .kept = store->kept.count,
-        .kept_bytes = store->kept.bytes,
+        .hints = store->hints.count,
+        .hint_bytes = store->hints.bytes,
         .live_bytes = store->segments.live,
         .log_bytes = store->segments.size,
         .segments = store->segments.count,

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store: a log-structured engine over disk effects (effect.h). An append-only log of records
- * in segments, an index in memory, group commit, recovery by scan, compaction.
+ * The store of one loop: a log-structured engine over disk effects. This module owns the
+ * append-only log, the index in memory and the list of hints, and recovers, compacts and scrubs
+ * them. node/replica is the only writer in a running node. Other modules read it, and node/io
+ * checks and reshards it.
  *
- * Pure: appends collect in memory until the turn ends (store_turn_end emits one DISK_WRITE);
- * reads see them at once. Everything that was appended and is not known to be synced stays in
- * memory, bounded by `unsynced_bytes_max`, so that a failed write or sync is repeated elsewhere.
+ * Pure: appends collect in memory until the turn ends (store_turn_end emits one DISK_WRITE); reads
+ * see them at once. Everything that was appended and is not known to be synced stays in memory,
+ * bounded by `unsynced_bytes_max`, so that a failed write or sync is repeated elsewhere.
  * PROTOCOL.md has no part in this; node/STORE.md gives the format byte by byte. */
 #pragma once
 
@@ -15,21 +17,19 @@
 #include "repair/purge_source.h"
 
 enum {
-    STORE_TARGETS_MAX = 8,       /* owners one kept copy may be for */
+    STORE_TARGETS_MAX = 8,       /* owners that one hint may be for */
     STORE_FORMAT_VERSION = 2,    /* 1: before files of segments were used again */
     STORE_LARGE_SIZE = 64 << 10, /* records above it wait for their turn and their link */
 };
 
-/* Two records of one key may exist: what this node owns, and the copy it keeps for owners that
- * were down (R-hint). */
+/* A key may have two records: this node's own, and a hint for owners that were down (R-hint). */
 enum store_space { STORE_OWN = 0, STORE_HINT = 1 };
 
 enum store_outcome {
     STORE_E_ABSENT = 1, /* nothing there */
     STORE_E_PENDING,    /* the disk is asked; the result comes as a struct store_result */
     STORE_E_UNREADABLE, /* there was something and it is damaged: a fault, never "absent" */
-    STORE_E_REFUSED,    /* the disk refuses to read what is there, which may be whole: the same, and
-                           nothing may take its place */
+    STORE_E_REFUSED,    /* a read error; the record may be intact, so nothing may replace it */
     STORE_E_FULL,       /* refused: no room (disk floor, memory, unsynced bytes) */
     STORE_E_FAILED,     /* the disk failed twice; nothing is written any more */
     STORE_E_LATER,      /* the record is large, and this turn has read enough of those */
@@ -53,7 +53,7 @@ struct store_record {
     unsigned target_count; /* STORE_HINT: for whom, node ids */
     uint64_t targets[STORE_TARGETS_MAX];
     struct bytes object; /* encoded */
-    bool essential;      /* put: makes room in the end (a tombstone): goes into the reserve */
+    bool essential;      /* put: it frees space later (a tombstone), so it may use the reserve */
 };
 
 /* The end of a read that was STORE_E_PENDING. */
@@ -88,7 +88,7 @@ struct store_options {
     uint64_t store_id;    /* seeds checksums: records of another store are damage */
     bool machine_crashed; /* since the store was open last: of what was not synced any part may be
                              gone. Until the first write is synced, also at the next start */
-    struct store_log_end log_end; /* that store_status said once: a log with less has lost some */
+    struct store_log_end log_end; /* from an earlier store_status: a shorter log has lost data */
     uint64_t purged_below; /* owners may have purged the keys of records below this sequence */
     bool read_only; /* a check: emits nothing but reads, lists what is damaged; reads it all */
 };
@@ -108,10 +108,10 @@ struct store_damage {
 };
 
 struct store_status {
-    uint64_t keys, kept; /* own records, kept records */
-    uint64_t dead_keys;  /* of `keys`: deleted or expired */
-    uint64_t suspects;   /* PURGE_SUSPECT: they read as STORE_E_REFUSED */
-    uint64_t kept_bytes;
+    uint64_t keys, hints; /* records */
+    uint64_t dead_keys;   /* of `keys`: deleted or expired */
+    uint64_t suspects;    /* PURGE_SUSPECT: they read as STORE_E_REFUSED */
+    uint64_t hint_bytes;
     uint64_t live_bytes, log_bytes, segments;
     uint64_t unreadable; /* records damaged with a known key */
     bool lost_keys;      /* damage whose keys are unknown: the whole store is catching up */
@@ -123,8 +123,8 @@ struct store_status {
     uint64_t scrubs,
         scrub_pending_bytes; /* finished passes; what the current one has yet to read */
     bool from_checkpoint;    /* opened without reading the whole log */
-    bool refused; /* read_only: the disk refused to read some of it. What is damaged or missing here
-                     may be whole: nothing that is kept may derive from it */
+    bool refused; /* read_only: there were read errors, so the damage that it reports may not be
+                     real */
 };
 
 struct store;
@@ -142,12 +142,12 @@ void store_free(struct store *store);
 MUST_CHECK bool store_step(struct store *store, const struct event *event, struct effects *effects,
                            struct store_result *ret_result);
 
-/* From here on another share of large records may be read. */
+/* Resets the limit on large records that one turn may read. */
 void store_turn_begin(struct store *store);
 /* Emits what was appended since the last turn as one DISK_WRITE. Compaction takes a step, unless
  * this happens `again` in one turn of the driver's. */
 void store_turn_end(struct store *store, bool again, struct effects *effects);
-/* The time, now and then: what the disk refused to read is asked for again. */
+/* Call it now and then: retries failed reads and stalled writes. */
 void store_tick(struct store *store, uint64_t now_ms, struct effects *effects);
 /* Compaction could go on: the next turn should not wait for anything. */
 bool store_has_work(const struct store *store);
@@ -217,19 +217,19 @@ MUST_CHECK int store_erase_items(struct store *store, const struct tree_item *it
 /* A record at this position goes to other owners: for purging it counts like a hint. */
 void store_note_held(struct store *store, uint64_t position);
 
-/* Whom copies are kept for: one of an owner's loops. */
+/* The receiver of hints: one loop of an owner. */
 struct store_target {
     uint64_t id; /* 0: any owner */
     unsigned loop, loops;
 };
 
-/* Kept copies for one of them, in no particular order but each visited, as a rule once: start with
- * *cursor = 0. False: at the end, where it is 0 again, or after looking at many that are for
- * others; go on later. Of the record's object only the size is filled, about: use store_read. */
-bool store_hints_next(struct store *store, const struct store_target *target, uint64_t *cursor,
-                      struct store_record *ret_record);
+/* Walks the target's hints in no particular order, as a rule each once. Start with *cursor = 0.
+ * False with *cursor 0: the end. False otherwise: it has skipped many hints for others; continue
+ * later. Only the approximate size of the object is filled in: use store_read. */
+bool store_hints_next(const struct store *store, const struct store_target *target,
+                      uint64_t *cursor, struct store_record *ret_record);
 uint64_t store_hints_count(const struct store *store, uint64_t target); /* target 0: all */
-/* Fills in for whom the copy of record->key is kept, be it unreadable. False: there is none. */
+/* Fills in the targets of the hint for record->key, even a damaged one. False: there is none. */
 bool store_hints_targets(const struct store *store, struct store_record *record);
 
 /* Free space of the disk: each floor includes those before it. The store itself refuses
@@ -249,8 +249,8 @@ enum store_floor store_floor(const struct store *store);
 bool store_stalled(const struct store *store);
 
 void store_status(const struct store *store, struct store_status *ret_status);
-/* What it takes in memory, about: the index, the keys of kept copies, what is not synced, what is
- * being compacted. */
+/* What it takes in memory, about: the index, the keys of hints, unsynced writes and compaction's
+ * buffer. */
 uint64_t store_memory(const struct store *store);
 
 /* read_only, once opened: what recovery found; NULL past the last. */

@@ -2,7 +2,7 @@
  *
  * The store's part of the hash tree (repair/tree.h). One level is stored: a sum for each shard of
  * the index, or for each partition if these are smaller. Higher levels are added up from it, lower
- * ones from the index, which is in ring order. Private to node/store*.c. */
+ * ones from the index, which is in ring order. Private to node/store. */
 #pragma once
 
 #include "node/store/index.h"

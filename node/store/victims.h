@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which segments the next pass of compaction gives up. Private to node/store*.c. */
+ * Which segments the next pass of compaction gives up. Private to node/store. */
 #pragma once
 
 #include "proto/base.h"

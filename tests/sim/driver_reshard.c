@@ -135,7 +135,7 @@ static void copy_store(struct resharding *resharding, const struct store_options
     for (unsigned i = 0; i < count; i++)
         if (segments[i].id < STORE_CHECKPOINT)
             copy_segment(resharding, &inspection, &segments[i], &copy);
-    if (resharding->records - records != status.keys + status.kept ||
+    if (resharding->records - records != status.keys + status.hints ||
         resharding->unreadable - unreadable != status.unreadable)
         broken(resharding, "is not copied wholly");
     inspection_close(&inspection);

@@ -42,8 +42,8 @@ static void add_line(struct buffer *body, const char *line)
 }
 
 /* Fills in the body and its type. */
-static enum http_status show(struct admin_source *source, struct bytes path, struct buffer *body,
-                             const char **ret_type)
+static enum http_status render_path(struct admin_source *source, struct bytes path,
+                                    struct buffer *body, const char **ret_type)
 {
     char why[NODE_ERROR_SIZE];
 
@@ -82,15 +82,15 @@ static enum http_status show(struct admin_source *source, struct bytes path, str
     return HTTP_NOT_FOUND;
 }
 
-/* HTTP_OK: what was asked for. */
-static void answer(struct admin_connection *connection, enum http_status status)
+/* With HTTP_OK the body is the requested page. */
+static void send_response(struct admin_connection *connection, enum http_status status)
 {
     CLEANUP(buffer_fini) struct buffer body = {0};
     struct http_answer answer = {.type = plain, .now_s = clock_wall_ms() / 1000};
 
     if (status == HTTP_OK) {
         answer.status =
-            show(connection->admin->source, connection->request.path, &body, &answer.type);
+            render_path(connection->admin->source, connection->request.path, &body, &answer.type);
         answer.head = connection->request.head;
     } else {
         answer.status = status;
@@ -105,7 +105,7 @@ static void answer(struct admin_connection *connection, enum http_status status)
 /* --- the exchange --- */
 
 /* Closing with input unread would reset the connection, and could destroy the answer on its way. */
-static void finish(struct admin_connection *connection)
+static void end_response(struct admin_connection *connection)
 {
     ev_io_stop(connection->admin->loop, &connection->writer);
     connection->finished = true;
@@ -113,7 +113,7 @@ static void finish(struct admin_connection *connection)
         close_connection(connection);
 }
 
-static void flush(struct admin_connection *connection)
+static void flush_response(struct admin_connection *connection)
 {
     const struct buffer *output = &connection->output;
     ssize_t sent = send(connection->fd, output->data + connection->sent,
@@ -125,7 +125,7 @@ static void flush(struct admin_connection *connection)
     }
     connection->sent += (size_t)MAX(sent, 0);
     if (connection->sent == output->size)
-        finish(connection);
+        end_response(connection);
     else
         ev_io_start(connection->admin->loop, &connection->writer);
 }
@@ -134,15 +134,15 @@ static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
 {
     (void)loop;
     (void)events;
-    flush(CONTAINER_OF(watcher, struct admin_connection, writer));
+    flush_response(CONTAINER_OF(watcher, struct admin_connection, writer));
 }
 
 static void show_snapshot(struct admin_connection *connection)
 {
     ev_timer_stop(connection->admin->loop, &connection->patience);
     connection->awaited = 0;
-    answer(connection, HTTP_OK);
-    flush(connection);
+    send_response(connection, HTTP_OK);
+    flush_response(connection);
 }
 
 static void on_patience(struct ev_loop *loop, ev_timer *watcher, int events)
@@ -190,7 +190,7 @@ static bool check_host(const struct admin_connection *connection)
     return false;
 }
 
-static void take(struct admin_connection *connection, struct bytes arrived)
+static void take_request(struct admin_connection *connection, struct bytes arrived)
 {
     enum http_status status = HTTP_OK;
     int r;
@@ -206,8 +206,8 @@ static void take(struct admin_connection *connection, struct bytes arrived)
         timer_start(connection->admin->loop, &connection->patience, patience_s);
         return;
     }
-    answer(connection, status);
-    flush(connection);
+    send_response(connection, status);
+    flush_response(connection);
 }
 
 static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
@@ -224,7 +224,7 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
     else if (got == 0)
         ev_io_stop(loop, &connection->reader); /* it may still take its answer */
     else if (!connection->asked)
-        take(connection, bytes_of(bytes, (size_t)got));
+        take_request(connection, bytes_of(bytes, (size_t)got));
 }
 
 static void on_deadline(struct ev_loop *loop, ev_timer *watcher, int events)
@@ -242,8 +242,8 @@ static bool has_room(struct listener *listener)
     return true;
 }
 
-/* A free place, or that of whoever came first. */
-static struct admin_connection *place(struct admin *admin)
+/* A free slot, or else that of the oldest connection. */
+static struct admin_connection *find_slot(struct admin *admin)
 {
     struct admin_connection *oldest = &admin->connections[0];
 
@@ -262,7 +262,7 @@ static struct admin_connection *place(struct admin *admin)
 static void on_accept(struct listener *listener, int fd, const struct address *address)
 {
     struct admin *admin = CONTAINER_OF(listener, struct admin, listener);
-    struct admin_connection *connection = place(admin);
+    struct admin_connection *connection = find_slot(admin);
 
     *connection = (struct admin_connection){
         .admin = admin, .fd = fd, .address = *address, .number = admin->accepted++};

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The admin port: an HTTP/1.1 server that shows and changes nothing. The dashboard, /metrics,
- * /healthz, /readyz and /status; deploy/OPERATIONS.md, "Watching". It asks whoever runs it for a
- * snapshot, and knows nothing else of the node, so that it can run on a loop of its own. Others
- * need time for the snapshot, or hang: the loop goes on meanwhile, and after ADMIN_WAIT_MS the last
- * one is shown.
+ * The admin port: a read-only HTTP/1.1 server for the dashboard, /metrics, /healthz, /readyz and
+ * /status (deploy/OPERATIONS.md, "Watching"). It sees the node only through snapshots from its
+ * admin_source. It never blocks on one: after ADMIN_WAIT_MS it shows the previous snapshot.
  *
- * One request a connection, which has five seconds in all. When every place is taken, the
- * connection that has been there for longest makes room: whoever holds many keeps nobody out. */
+ * A connection carries one request and lives for five seconds at most. When all slots are taken the
+ * oldest connection is closed, so one client cannot lock others out. */
 #pragma once
 
 #include "node/io/admin/host.h"

@@ -22,7 +22,7 @@ static bool is_token(uint8_t byte)
            (byte >= 'A' && byte <= 'Z') || (byte && strchr(others, byte));
 }
 
-static struct bytes take(struct bytes *rest, size_t size)
+static struct bytes take_bytes(struct bytes *rest, size_t size)
 {
     struct bytes taken = bytes_of(rest->data, size);
 
@@ -46,7 +46,7 @@ static bool is(struct bytes bytes, const char *text)
 }
 
 /* Ignoring case, as names of headers are. */
-static bool is_named(struct bytes name, const char *text)
+static bool name_equals(struct bytes name, const char *text)
 {
     return name.size == strlen(text) && strncasecmp((const char *)name.data, text, name.size) == 0;
 }
@@ -70,8 +70,8 @@ static int take_line(struct bytes *rest, bool target, struct bytes *ret_line)
         *ret_line = *rest;
         return HTTP_E_MORE;
     }
-    *ret_line = take(rest, size);
-    (void)take(rest, 2);
+    *ret_line = take_bytes(rest, size);
+    (void)take_bytes(rest, 2);
     return 0;
 }
 
@@ -84,11 +84,11 @@ static bool parse_target(struct bytes target, struct bytes *ret_path)
     if (target.size > strlen(scheme) && memcmp(target.data, scheme, strlen(scheme)) == 0) {
         const uint8_t *path;
 
-        (void)take(&target, strlen(scheme));
+        (void)take_bytes(&target, strlen(scheme));
         path = memchr(target.data, '/', target.size);
         if (!path)
             return false;
-        (void)take(&target, (size_t)(path - target.data));
+        (void)take_bytes(&target, (size_t)(path - target.data));
     }
     if (target.size == 0 || target.data[0] != '/')
         return false;
@@ -101,18 +101,18 @@ static bool parse_target(struct bytes target, struct bytes *ret_path)
 static enum http_status parse_request_line(struct bytes line, struct head *head,
                                            struct http_request *request)
 {
-    struct bytes method = take(&line, token_size(line));
+    struct bytes method = take_bytes(&line, token_size(line));
     const uint8_t *end;
     struct bytes target;
 
     if (method.size == 0 || line.size == 0 || line.data[0] != ' ')
         return HTTP_BAD_REQUEST;
-    (void)take(&line, 1);
+    (void)take_bytes(&line, 1);
     end = line.size ? memchr(line.data, ' ', line.size) : NULL;
     if (!end)
         return HTTP_BAD_REQUEST;
-    target = take(&line, (size_t)(end - line.data));
-    (void)take(&line, 1);
+    target = take_bytes(&line, (size_t)(end - line.data));
+    (void)take_bytes(&line, 1);
     if (line.size != 8 || memcmp(line.data, "HTTP/", 5) != 0 || line.data[6] != '.' ||
         line.data[5] < '0' || line.data[5] > '9' || line.data[7] < '0' || line.data[7] > '9')
         return HTTP_BAD_REQUEST;
@@ -128,7 +128,7 @@ static enum http_status parse_request_line(struct bytes line, struct head *head,
 static struct bytes trimmed(struct bytes value)
 {
     while (value.size > 0 && (value.data[0] == ' ' || value.data[0] == '\t'))
-        (void)take(&value, 1);
+        (void)take_bytes(&value, 1);
     while (value.size > 0 &&
            (value.data[value.size - 1] == ' ' || value.data[value.size - 1] == '\t'))
         value.size--;
@@ -139,34 +139,35 @@ static struct bytes trimmed(struct bytes value)
  */
 static bool is_of_browser(struct bytes name, struct bytes value)
 {
-    if (is_named(name, "user-agent"))
-        return is(take(&value, token_size(value)), "Mozilla");
-    return is_named(name, "accept-language") || is_named(name, "origin") ||
-           is_named(name, "referer");
+    if (name_equals(name, "user-agent"))
+        return is(take_bytes(&value, token_size(value)), "Mozilla");
+    return name_equals(name, "accept-language") || name_equals(name, "origin") ||
+           name_equals(name, "referer");
 }
 
 static enum http_status parse_header(struct bytes line, struct head *head,
                                      struct http_request *request)
 {
-    struct bytes name = take(&line, token_size(line));
+    struct bytes name = take_bytes(&line, token_size(line));
 
     if (name.size == 0 || line.size == 0 || line.data[0] != ':')
         return HTTP_BAD_REQUEST; /* folded lines too: they are obsolete, and ambiguous */
-    (void)take(&line, 1);
+    (void)take_bytes(&line, 1);
     line = trimmed(line);
-    if (is_named(name, "host")) {
+    if (name_equals(name, "host")) {
         head->hosts++;
         request->host = line;
     }
     request->browser = request->browser || is_of_browser(name, line);
-    if (is_named(name, "transfer-encoding") || (is_named(name, "content-length") && !is(line, "0")))
+    if (name_equals(name, "transfer-encoding") ||
+        (name_equals(name, "content-length") && !is(line, "0")))
         return HTTP_BODY_NOT_ALLOWED;
     if (++head->headers > HTTP_HEADERS_MAX)
         return HTTP_TOO_LARGE;
     return head->hosts > 1 ? HTTP_BAD_REQUEST : HTTP_OK;
 }
 
-static int refuse(enum http_status status, enum http_status *ret_status)
+static int refuse_with(enum http_status status, enum http_status *ret_status)
 {
     *ret_status = status;
     return HTTP_E_REFUSED;
@@ -192,20 +193,20 @@ int http_parse(struct bytes bytes, struct http_request *ret_request, enum http_s
 
     /* One empty line before the request is forgiven, as RFC 9112, 2.2 asks. */
     if (head.rest.size >= 2 && memcmp(head.rest.data, "\r\n", 2) == 0)
-        (void)take(&head.rest, 2);
+        (void)take_bytes(&head.rest, 2);
     while ((r = take_line(&head.rest, first, &line)) == 0 && (line.size > 0 || first)) {
         status =
             first ? parse_request_line(line, &head, &request) : parse_header(line, &head, &request);
         if (status != HTTP_OK)
-            return refuse(status, ret_status);
+            return refuse_with(status, ret_status);
         first = false;
     }
     if (r == HTTP_E_REFUSED || (r == HTTP_E_MORE && first && !may_begin(line)))
-        return refuse(HTTP_BAD_REQUEST, ret_status);
+        return refuse_with(HTTP_BAD_REQUEST, ret_status);
     if (r == HTTP_E_MORE)
-        return bytes.size >= HTTP_HEAD_SIZE_MAX ? refuse(HTTP_TOO_LARGE, ret_status) : r;
+        return bytes.size >= HTTP_HEAD_SIZE_MAX ? refuse_with(HTTP_TOO_LARGE, ret_status) : r;
     if (head.hosts == 0 && !head.http_1_0)
-        return refuse(HTTP_BAD_REQUEST, ret_status);
+        return refuse_with(HTTP_BAD_REQUEST, ret_status);
     *ret_request = request;
     return 0;
 }

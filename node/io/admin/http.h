@@ -36,7 +36,7 @@ enum http_outcome {
     HTTP_E_REFUSED,  /* *ret_status says why; what follows is not worth reading */
 };
 
-/* `bytes` is all that has arrived on the connection. What is refused stays so, whatever follows. */
+/* `bytes` is all that has arrived on the connection. More bytes never undo a refusal. */
 MUST_CHECK int http_parse(struct bytes bytes, struct http_request *ret_request,
                           enum http_status *ret_status);
 

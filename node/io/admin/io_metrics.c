@@ -183,8 +183,8 @@ static bool boot_time(uint64_t *ret_seconds)
     return found;
 }
 
-static void show(struct buffer *text, const char *name, enum exposition_type type, const char *help,
-                 uint64_t value_us)
+static void append_metric(struct buffer *text, const char *name, enum exposition_type type,
+                          const char *help, uint64_t value_us)
 {
     exposition_family(text, name, type, help);
     exposition_sample(text, name, NULL, 0, value_us, EXPOSITION_MICROSECONDS);
@@ -200,11 +200,12 @@ static void stat_text(struct buffer *text)
     if (!read_line("/proc/self/stat", stat, sizeof(stat)))
         return;
     if (stat_field(stat, 14, &user) && stat_field(stat, 15, &system))
-        show(text, "process_cpu_seconds_total", EXPOSITION_COUNTER,
-             "CPU time, of the user and of the system.", (user + system) * SECOND_US / ticks);
+        append_metric(text, "process_cpu_seconds_total", EXPOSITION_COUNTER,
+                      "CPU time, of the user and of the system.",
+                      (user + system) * SECOND_US / ticks);
     if (stat_field(stat, 22, &start) && boot_time(&boot))
-        show(text, "process_start_time_seconds", EXPOSITION_GAUGE, "Unix time of its start.",
-             boot * SECOND_US + start * SECOND_US / ticks);
+        append_metric(text, "process_start_time_seconds", EXPOSITION_GAUGE,
+                      "Unix time of its start.", boot * SECOND_US + start * SECOND_US / ticks);
     if (stat_field(stat, 23, &virtual_bytes))
         exposition_one(text, "process_virtual_memory_bytes", EXPOSITION_GAUGE, "Virtual memory.",
                        virtual_bytes);

@@ -103,7 +103,7 @@ static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
     admin_told(snapshots->source.admin, all);
 }
 
-/* Whether the loop takes requests: what it gave last says nothing of one that stands still. */
+/* Whether the loop takes requests. The last snapshot of a stalled loop does not count. */
 static bool is_ready(const struct snapshots *snapshots, unsigned loop,
                      char ret_why[static NODE_ERROR_SIZE])
 {

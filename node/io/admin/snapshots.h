@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the admin port shows of a node and its loops. It runs beside the control, which must not
- * wait for data: each loop is asked for a copy of its numbers, and tells when it has given it. One
- * that stands still is not ready, whatever it gave last. */
+ * Snapshots of the loops for the admin port. That runs on the control's thread, which must not wait
+ * for data. So it asks each loop for a copy of its numbers, and is told when that is ready. A
+ * stalled loop counts as not ready. */
 #pragma once
 
 #include "node/io/admin/admin.h"
@@ -15,7 +15,7 @@
  * up after 5. */
 enum { SHOWN_STILL_MS = 3000 };
 
-/* What one loop has given; the mutex is for what follows it. */
+/* The last snapshot of one loop. The mutex guards the fields after it. */
 struct snapshot {
     struct loop_observer observer;
     struct snapshots *snapshots;

@@ -20,7 +20,7 @@ __attribute__((format(printf, 2, 3))) static int unusable(char *ret_error, const
     return AUTH_FILE_E_UNUSABLE;
 }
 
-static const char *why(int outcome)
+static const char *auth_error_text(int outcome)
 {
     switch ((enum auth_outcome)outcome) {
     case AUTH_E_PRESENT:
@@ -60,7 +60,7 @@ int auth_file_read(const char *path, struct buffer *text, char ret_error[static 
         return 0;
     if (line > 0)
         (void)snprintf(place, sizeof(place), ":%u", line);
-    return unusable(ret_error, "client_auth_file = %.300s%s: %s", path, place, why(r));
+    return unusable(ret_error, "client_auth_file = %.300s%s: %s", path, place, auth_error_text(r));
 }
 
 int auth_file_make(const struct auth_file_order *order, struct buffer *line, struct buffer *token,

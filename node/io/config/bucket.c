@@ -41,7 +41,7 @@ static const struct {
     enum rpc_quorum value;
 } words[] = {{"one", RPC_QUORUM_ONE}, {"quorum", RPC_QUORUM_MAJORITY}, {"all", RPC_QUORUM_ALL}};
 
-static const char *allowed(const struct bucket_setting *setting)
+static const char *allowed_values(const struct bucket_setting *setting)
 {
     switch (setting->kind) {
     case BUCKET_COUNT:
@@ -80,8 +80,8 @@ static bool parse_quorum(const char *text, uint64_t min, int32_t *ret_count)
     return parse_count(text, min, LAYOUT_OWNERS_MAX, ret_count);
 }
 
-static bool parse(const struct bucket_setting *setting, const char *text,
-                  struct rpc_options *options)
+static bool parse_option(const struct bucket_setting *setting, const char *text,
+                         struct rpc_options *options)
 {
     void *field = (char *)options + setting->offset;
     uint64_t number = 0;
@@ -186,9 +186,9 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
     if (bucket->options.set & (uint32_t)setting->option)
         return config_invalid(errors, "%s: [%s] %s = %s: given before; once is allowed",
                               source->text, section, key, text);
-    if (!parse(setting, value, &bucket->options))
+    if (!parse_option(setting, value, &bucket->options))
         return config_invalid(errors, "%s: [%s] %s = %s: must be %s", source->text, section, key,
-                              text, allowed(setting));
+                              text, allowed_values(setting));
     bucket->options.set |= (uint32_t)setting->option;
     return 0;
 }

@@ -204,7 +204,7 @@ static bool level_of(const char *text, uint64_t *ret_level)
 }
 
 /* Whether the text is a value of the setting; *ret_number is the value of all that are no text. */
-static bool parse(const struct setting *setting, const char *text, uint64_t *ret_number)
+static bool parse_setting(const struct setting *setting, const char *text, uint64_t *ret_number)
 {
     bool boolean = false, valid = false;
 
@@ -361,7 +361,7 @@ int config_set(struct config *config, const struct setting *setting, const char 
                               fault);
     if (setting->offset == AT(listen_admin) && strcmp(text, "off") == 0)
         *text = '\0';
-    if (!parse(setting, text, &number)) {
+    if (!parse_setting(setting, text, &number)) {
         describe(setting, allowed, sizeof(allowed));
         return config_invalid(errors, "%s: %s = %s: must be %s", source->text, setting->key, text,
                               allowed);
@@ -392,7 +392,7 @@ void config_init(struct config *config, const char *host_name)
         assert(r == 0);
         (void)snprintf(config->origins[i].text, CONFIG_ORIGIN_SIZE, "%s", source.text);
     }
-    if (parse(setting_find("name"), host_name, &(uint64_t){0}))
+    if (parse_setting(setting_find("name"), host_name, &(uint64_t){0}))
         store(config, setting_find("name"), host_name, 0, source.text);
 }
 
@@ -476,7 +476,7 @@ static void check_ports(const struct config *config, char *ret_error)
     }
 }
 
-/* Each is a line of the log: what was set, and what makes it void. */
+/* Warns of each setting that another one makes ineffective. */
 static void warn_ignored(struct config *config)
 {
     if (config->client_open && *config->client_auth_file)

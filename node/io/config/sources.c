@@ -46,7 +46,7 @@ static const char *section_fault(const char *line)
     return NULL;
 }
 
-/* What libinih would take for something else, without saying so. */
+/* Finds lines that libinih would silently misread. */
 static const char *line_fault(const char *line, size_t size)
 {
     if (size > CONFIG_LINE_SIZE_MAX)

@@ -67,7 +67,7 @@ static int open_directory(int at, const char *path, bool create)
 }
 
 /* What to do about a directory, or a file in it, that cannot be opened. */
-static const char *remedy(int error, bool create)
+static const char *open_advice(int error, bool create)
 {
     switch (error) {
     case ENOENT:
@@ -90,7 +90,7 @@ static int take_lock(struct data_dir *data, char *ret_error)
     data->lock = openat(data->directory, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (data->lock < 0)
         return unusable(ret_error, "%s/lock: %s%s", data->path, strerror(errno),
-                        remedy(errno, true));
+                        open_advice(errno, true));
     if (flock(data->lock, LOCK_EX | LOCK_NB) < 0) {
         return unusable(ret_error,
                         "%s is in use by another shoald: stop it, or give this one a "
@@ -105,7 +105,7 @@ static int check_switch(const struct data_dir *data, int r, char *ret_error)
     if (r == 0)
         return 0;
     return unusable(ret_error, "%s: a change of loops cannot be finished: %s%s", data->path,
-                    strerror(-r), r == -ENOENT ? "" : remedy(-r, true));
+                    strerror(-r), r == -ENOENT ? "" : open_advice(-r, true));
 }
 
 int data_dir_open(struct data_dir *data, const char *path, bool create,
@@ -117,7 +117,7 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
     data->directory = open_directory(AT_FDCWD, path, create);
     if (data->directory < 0)
         return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path,
-                        strerror(-data->directory), remedy(-data->directory, create));
+                        strerror(-data->directory), open_advice(-data->directory, create));
     r = create ? take_lock(data, ret_error) : 0;
     if (create && r == 0)
         r = check_switch(data, store_switch_recover_beside(data->directory), ret_error);
@@ -126,7 +126,7 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
     data->store = open_directory(data->directory, "store", create);
     if (data->store < 0)
         return unusable(ret_error, "%s/store cannot be opened: %s%s", path, strerror(-data->store),
-                        remedy(-data->store, create));
+                        open_advice(-data->store, create));
     if (create)
         return check_switch(data, store_switch_recover(data->store), ret_error);
     r = take_lock(data, ret_error);
@@ -223,7 +223,7 @@ int data_dir_read(struct data_dir *data, enum node_file file, struct buffer *buf
     if (r < 0) {
         return unusable(ret_error, "%s/%s%s cannot be read: %s%s", data->path,
                         file == NODE_FILE_CLUSTER ? "" : "store/", data_dir_file_name(file),
-                        strerror(-r), remedy(-r, true));
+                        strerror(-r), open_advice(-r, true));
     }
     return 0;
 }
@@ -280,7 +280,7 @@ int secret_file_create(int directory, const char *path, struct bytes bytes)
     char fresh[PATH_MAX];
     int fd, r;
 
-    /* Of this process alone: who makes the same secret at the same time must not end up in it. */
+    /* The name has the process id, because another process may create the same secret now. */
     if (snprintf(fresh, sizeof(fresh), "%s.%d", path, (int)getpid()) >= (int)sizeof(fresh))
         return -ENAMETOOLONG;
     (void)unlinkat(directory, fresh, 0); /* of one that was cut short and had the same id */
@@ -419,7 +419,7 @@ int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
     r = could_write(data);
     if (r < 0)
         return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path, strerror(-r),
-                        remedy(-r, true));
+                        open_advice(-r, true));
     if (data->directory < 0)
         return 0;
     fd = openat(data->directory, "identity", O_RDONLY | O_CLOEXEC);

@@ -296,9 +296,8 @@ static void start_sync(struct disk *disk)
     worker_add(&disk->syncer, &sync->job);
 }
 
-/* When this thread had to wait for a page, memory is short: what is still there must be found out
- * again, without waiting. */
-static void forget_windows(struct disk *disk)
+/* A major page fault means that memory is short, so no mapped page counts as resident any more. */
+static void forget_mapped_pages(struct disk *disk)
 {
     struct rusage usage;
 
@@ -314,7 +313,7 @@ static void forget_windows(struct disk *disk)
 
 void disk_turn_end(struct disk *disk, bool sync_wanted)
 {
-    forget_windows(disk);
+    forget_mapped_pages(disk);
     disk->turn_reads = 0;
     disk->turn_read_bytes = 0;
     if (disk->syncing || disk->in_doubt || disk->synced == disk->written)

@@ -5,7 +5,7 @@
  *
  * Writes go to the page cache at once, on the loop. Syncs, unlinks and the making of spare files
  * (segment_pool.h) run one after the other on a helper thread. Reads are tried without waiting -
- * through a window where the bytes are known to be in memory - and go to a second helper thread
+ * through a mapping where the bytes are known to be in memory - and go to a second helper thread
  * when they are not, or when a turn has read its share. */
 #pragma once
 
@@ -55,7 +55,7 @@ struct disk {
     bool write_failed; /* until the failed write comes again */
     bool in_doubt;     /* a sync failed and nothing was written again yet */
     bool reads_wait;   /* the file system knows no RWF_NOWAIT */
-    bool reads_nowait; /* it does: what was read or written may be read through windows */
+    bool reads_nowait; /* it does: what was read or written may be read through mappings */
     long waits;        /* pages that this thread had to wait for, when that was looked up */
     double waits_checked;
     bool segment_pool_refused; /* the file system cannot allocate */

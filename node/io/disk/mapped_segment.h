@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A segment seen through memory: bytes that are known to be in the page cache are read without a
- * system call, which is most of what a small read costs.
+ * A memory-mapped segment. Bytes that are in the page cache are read without a system call, which
+ * is most of the cost of a small read.
  *
- * Known is a page that a read or a write found there. The system may take it away again: the
- * owner forgets all pages when the thread had to wait for one (disk.c). So a read through a window
- * hardly ever waits, and one whose bytes cannot be had any more (an unreadable file, or one that
- * somebody cut off) fails in place of ending the process. */
+ * A page counts as resident once a read or write has found it there. The kernel may evict it, so
+ * disk.c forgets all pages after a major fault. If the file is unreadable or was truncated, the
+ * read fails and the process goes on. */
 #pragma once
 
 #include "proto/bytes.h"

@@ -48,7 +48,8 @@ struct resharding {
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-static int carry_out(struct target *target, const struct effect *effect, struct bytes bytes)
+static int carry_out_for_target(struct target *target, const struct effect *effect,
+                                struct bytes bytes)
 {
     struct event done = {.write = effect->write};
     struct store_result result;
@@ -73,7 +74,7 @@ static int carry_out(struct target *target, const struct effect *effect, struct 
 }
 
 /* Writes what was put; true while more comes of it. */
-static int end_turn(struct target *target, bool *ret_more)
+static int end_target_turn(struct target *target, bool *ret_more)
 {
     struct effects effects;
     int r = 0;
@@ -84,20 +85,20 @@ static int end_turn(struct target *target, bool *ret_more)
     *ret_more = false;
     for (unsigned i = 0; i < effects.count && r == 0; i++) {
         *ret_more = *ret_more || effects.at[i].kind == EFFECT_DISK_WRITE;
-        r = carry_out(target, &effects.at[i], effect_bytes(&effects, &effects.at[i]));
+        r = carry_out_for_target(target, &effects.at[i], effect_bytes(&effects, &effects.at[i]));
     }
     effects_fini(&effects);
     target->turn_bytes = 0;
     return r;
 }
 
-static int settle(struct target *target)
+static int settle_target(struct target *target)
 {
     bool more = true;
     int r = 0;
 
     for (unsigned i = 0; i < SETTLE_ROUNDS_MAX && more && r == 0; i++)
-        r = end_turn(target, &more);
+        r = end_target_turn(target, &more);
     return r == 0 && more ? -EIO : r;
 }
 
@@ -119,7 +120,7 @@ static int put(struct resharding *resharding, const struct store_record *record,
     resharding->copied.records++;
     resharding->copied.unreadable += !readable;
     target->turn_bytes += record->object.size + record->key.key.size;
-    return target->turn_bytes >= TURN_BYTES ? end_turn(target, &more) : 0;
+    return target->turn_bytes >= TURN_BYTES ? end_target_turn(target, &more) : 0;
 }
 
 /* --- reading --------------------------------------------------------------------------------- */
@@ -161,7 +162,7 @@ static int copy_segment(struct resharding *resharding, struct store_reader *read
 static bool is_whole(const struct copied *copied, const struct copied *before,
                      const struct store_status *status)
 {
-    return copied->records - before->records == status->keys + status->kept &&
+    return copied->records - before->records == status->keys + status->hints &&
            copied->unreadable - before->unreadable == status->unreadable;
 }
 
@@ -188,7 +189,7 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
     for (unsigned i = 0; i < reader.count && r == 0; i++)
         if (reader.listed[i].id < STORE_CHECKPOINT)
             r = copy_segment(resharding, &reader, &reader.listed[i], &copy);
-    if (r == 0 && reader.error) /* what recovery could not read it took for lost */
+    if (r == 0 && reader.error) /* recovery took a read error for lost data */
         return -reader.error;
     return r == 0 && !is_whole(&resharding->copied, &before, &status) ? -EIO : r;
 }
@@ -311,7 +312,7 @@ static int copy_all(struct resharding *resharding)
         r = copy_store(resharding, part.store, i);
     }
     for (unsigned i = 0; i < resharding->options->to && r == 0; i++) {
-        r = settle(&resharding->targets[i]);
+        r = settle_target(&resharding->targets[i]);
         if (r == 0)
             r = write_files(resharding, &resharding->targets[i]);
     }
@@ -349,7 +350,7 @@ static int check_partitions(struct resharding *resharding, char *ret_error)
     return RESHARD_E_FAILED;
 }
 
-static void release(struct resharding *resharding)
+static void release_resharding(struct resharding *resharding)
 {
     for (unsigned i = 0; i < LOOPS_MAX; i++) {
         struct target *target = &resharding->targets[i];
@@ -367,7 +368,7 @@ static void release(struct resharding *resharding)
     data_dir_close(&resharding->fresh);
 }
 
-static const char *remedy(int error)
+static const char *reshard_advice(int error)
 {
     switch (error) {
     case ENOSPC:
@@ -386,7 +387,7 @@ static const char *remedy(int error)
 static int make_copy(struct data_dir *data, const struct reshard_options *options,
                      uint64_t *ret_records, char *ret_error)
 {
-    CLEANUP(release)
+    CLEANUP(release_resharding)
     struct resharding resharding = {
         .options = options, .data = data, .fresh = {.directory = -1, .store = -1, .lock = -1}};
     int r = read_states(&resharding, ret_error);
@@ -412,7 +413,7 @@ static int make_copy(struct data_dir *data, const struct reshard_options *option
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "the store in %s cannot be copied for loops = %u: %s; it is as it was: %s, "
                        "or set loops back to %u",
-                       data->path, options->to, strerror(-r), remedy(-r), options->from);
+                       data->path, options->to, strerror(-r), reshard_advice(-r), options->from);
         return RESHARD_E_FAILED;
     }
     *ret_records = resharding.copied.records;
@@ -432,7 +433,7 @@ int reshard(struct data_dir *data, const struct reshard_options *options,
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "the store in %s was copied for loops = %u, but the copy cannot replace it "
                        "yet: %s: %s",
-                       data->path, options->to, strerror(-r), remedy(-r));
+                       data->path, options->to, strerror(-r), reshard_advice(-r));
         return RESHARD_E_FAILED;
     }
     log_write(LOG_INFO, "loops-changed records=%" PRIu64, records);

@@ -51,7 +51,7 @@ unsigned segment_pool_count(struct segment_pool *pool)
     return count;
 }
 
-static int find(const struct segment_pool *pool, enum spare_state state)
+static int find_slot_in(const struct segment_pool *pool, enum spare_state state)
 {
     for (int slot = 0; pool->size > 0 && slot < SPARES_MAX; slot++) {
         if (pool->at[slot] == state)
@@ -62,7 +62,7 @@ static int find(const struct segment_pool *pool, enum spare_state state)
 
 int segment_pool_reserve(struct segment_pool *pool)
 {
-    int slot = find(pool, SPARE_NONE);
+    int slot = find_slot_in(pool, SPARE_NONE);
 
     if (slot >= 0)
         pool->at[slot] = SPARE_RESERVED;
@@ -108,7 +108,7 @@ int segment_pool_take(struct segment_pool *pool, const char *name)
 {
     int slot, r = -ENOENT;
 
-    while (r == -ENOENT && (slot = find(pool, SPARE_READY)) >= 0) {
+    while (r == -ENOENT && (slot = find_slot_in(pool, SPARE_READY)) >= 0) {
         char spare[SPARE_NAME_SIZE];
 
         pool->at[slot] = SPARE_NONE;

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files for segments to come, `spare-<n>` in the store directory: those that finished segments
- * left, to be written again (their blocks are there and have been written: a sync has less to do),
- * and new ones, allocated before anybody waits for them. They are the reserve of a full disk, too:
- * with them it still takes deletes, and what compaction copies. STORE.md says why what they hold is
- * no danger.
+ * Files for future segments, named `spare-<n>` in the store directory. They are recycled segments,
+ * which sync faster, or new files that were allocated in advance. On a full disk they still take
+ * deletes and compaction's copies. STORE.md says why their old contents are harmless.
  *
- * segment_pool_keep and segment_pool_make block and are called on a helper thread, between a slot's
- * reservation and its segment_pool_done, both on the loop. */
+ * segment_pool_keep and segment_pool_make block, so a helper thread calls them. The loop reserves
+ * the slot before that, and calls segment_pool_done afterwards. */
 #pragma once
 
 #include "proto/base.h"

@@ -150,8 +150,8 @@ static struct segment *add(struct segments *segments, uint64_t id, int fd)
     return segment;
 }
 
-/* A segment with its blocks allocated syncs faster, and cannot run out of room half written; how
- * large a checkpoint will be nobody knows, and it may. */
+/* A segment with its blocks allocated syncs faster, and cannot run out of room half written. A
+ * checkpoint is not preallocated, because its size is unknown. */
 static int create_file(struct segments *segments, uint64_t id, const char *name)
 {
     int fd, r;

@@ -57,8 +57,8 @@ MUST_CHECK int segments_sync(int directory, const struct store_segment *segments
  * file system can, if it is a segment: *ret_created tells. Else -errno. */
 MUST_CHECK int segments_open(struct segments *segments, uint64_t id, bool create,
                              struct segment **ret_segment, bool *ret_created);
-/* The same, and no other stays open: for who goes through a store, however many files it has. No
- * job may be under way. */
+/* The same, but closes all others, so that a walk through any store needs one descriptor. No job
+ * may be under way. */
 MUST_CHECK int segments_open_alone(struct segments *segments, uint64_t id, bool create,
                                    struct segment **ret_segment, bool *ret_created);
 /* All of it or -errno. */

@@ -23,8 +23,8 @@ ssize_t store_reader_read(struct store_reader *reader, uint64_t segment, uint64_
     return got;
 }
 
-static void answer(struct store_reader *reader, const struct effect *effect,
-                   struct effects *effects)
+static void answer_read(struct store_reader *reader, const struct effect *effect,
+                        struct effects *effects)
 {
     struct event event = {.kind = EVENT_DISK_READ, .from = effect->to};
     uint8_t *data = mem_resize(NULL, effect->size, 1);
@@ -57,7 +57,7 @@ static void recover(struct store_reader *reader, const struct store_options *opt
         assert(asked.count > 0);
         for (unsigned i = 0; i < asked.count; i++) {
             if (asked.at[i].kind == EFFECT_DISK_READ)
-                answer(reader, &asked.at[i], &next);
+                answer_read(reader, &asked.at[i], &next);
         }
         effects_clear(&asked);
         done = asked;

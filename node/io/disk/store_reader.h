@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A store that nobody uses, opened read_only and at once: for `--check`, and to deal its partitions
- * out anew. */
+ * Opens a stopped store read_only and synchronously, for `--check` and for resharding. */
 #pragma once
 
 #include "node/io/disk/segments.h"

@@ -29,7 +29,7 @@ static int rename_synced(int directory, const char *from, const char *to)
     return renameat(directory, from, directory, to) < 0 || fsync(directory) < 0 ? -errno : 0;
 }
 
-static int clear(int store)
+static int clear_store(int store)
 {
     int r = 0;
 
@@ -46,7 +46,7 @@ static int remove_store(int directory, const char *name)
 
     if (store < 0)
         return store == -ENOENT ? 0 : store;
-    r = clear(store);
+    r = clear_store(store);
     (void)unlinkat(directory, name, AT_REMOVEDIR);
     return r;
 }
@@ -58,7 +58,7 @@ static int remove_original(int store)
 
     if (copy < 0)
         return copy == -ENOENT ? 0 : copy;
-    r = fsync(store) < 0 ? -errno : clear(store); /* the commit must outlive the original */
+    r = fsync(store) < 0 ? -errno : clear_store(store); /* the commit must outlive the original */
     return r < 0 ? r : rename_synced(store, COMPLETE, MOVING);
 }
 

@@ -137,9 +137,9 @@ static const struct connection_type client_type = {
     .on_ended = on_ended,
 };
 
-/* Those who say nothing, or show no token where one is asked for, must not keep out who has one: to
- * say hello takes no time, so who has not done it for longest makes room. */
-static void make_room(struct client_port *clients)
+/* Silent and unauthenticated connections must not lock clients out. A hello takes no time, so the
+ * oldest of them is closed. */
+static void evict_oldest_stranger(struct client_port *clients)
 {
     struct stranger *oldest = clients->strangers.after;
     struct connection *connection;
@@ -170,7 +170,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
         CONTAINER_OF(connection, struct client_connection, connection);
 
     if (clients->connections.count > clients->connections_max)
-        make_room(clients);
+        evict_oldest_stranger(clients);
     client->surplus = clients->connections.count > clients->connections_max;
     connection->stranger = true;
     stranger_add(clients, &client->stranger);
@@ -179,8 +179,8 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
         (struct event){.kind = EVENT_CLIENT_OPEN, .from = connection->id, .address = *address});
 }
 
-int clients_init(struct client_port *clients, const struct address *address,
-                 const struct clients_options *options, struct batch *batch, struct feed *feed)
+int client_port_init(struct client_port *clients, const struct address *address,
+                     const struct clients_options *options, struct batch *batch, struct feed *feed)
 {
     int r;
 

@@ -32,9 +32,9 @@ struct client_port {
 
 /* Binds and listens; accepts from client_port_start on. After a failure client_port_fini is not
  * due. */
-MUST_CHECK int clients_init(struct client_port *clients, const struct address *address,
-                            const struct clients_options *options, struct batch *batch,
-                            struct feed *feed);
+MUST_CHECK int client_port_init(struct client_port *clients, const struct address *address,
+                                const struct clients_options *options, struct batch *batch,
+                                struct feed *feed);
 void client_port_start(struct client_port *clients);
 void client_port_stop(struct client_port *clients); /* accepts no more */
 /* The loop calls this before and after it reads from sockets. After a long gap between two calls
@@ -45,7 +45,7 @@ void client_port_send(struct client_port *clients, uint64_t id, struct bytes byt
 /* What connection.h says of promises. */
 void client_port_promise(struct client_port *clients, uint64_t id, size_t size);
 void client_port_promised(struct client_port *clients, uint64_t id, size_t size);
-/* It is no stranger, who makes room when there are too many. */
+/* The client is authorised, and is never closed to make room. */
 void client_port_known(struct client_port *clients, uint64_t id);
 void client_port_close(struct client_port *clients, uint64_t id);
 void client_port_pause(struct client_port *clients, uint64_t id);

@@ -144,7 +144,7 @@ static void note_partial(struct connection *connection, bool progress)
         connection->partial_since_ms = now_ms();
 }
 
-/* Few messages may be much work: what is left of them waits for the next turn, behind others. */
+/* A few messages may take long. The rest then waits for the next turn, behind other connections. */
 static void check_share(struct connection *connection, unsigned handed, uint64_t *began_us)
 {
     uint64_t now_us;
@@ -199,8 +199,8 @@ void connection_receive(struct connection *connection, struct bytes content)
         (void)hand_on(connection, content);
 }
 
-/* What was complete has been handed on already: whoever is blocked is not read from. */
-static void finish(struct connection *connection)
+/* All complete messages were handed on, because a blocked connection is not read. */
+static void on_half_close(struct connection *connection)
 {
     connection->finished = true;
     input_fini(&connection->input);
@@ -229,7 +229,7 @@ void connection_after_receive(struct connection *connection, const void *data, s
         return; /* it was paused or closed meanwhile; the next read finds the end again */
     set->traffic.received_bytes += (size_t)MAX(got, 0);
     if (got == 0 && connection->state == CONNECTION_OPEN && set->type->on_finished)
-        finish(connection);
+        on_half_close(connection);
     else if (got <= 0)
         connection_end(connection, (int)-got);
     else if (connection->state == CONNECTION_OPEN && set->type->on_bytes)
@@ -357,7 +357,7 @@ static void note_dirty(struct connection *connection)
 }
 
 /* True when there is room for `more` bytes; else the connection has ended. */
-static bool make_room(struct connection *connection, size_t more)
+static bool reserve_output(struct connection *connection, size_t more)
 {
     struct connections *set = connection->set;
     size_t pending = queued(connection);
@@ -388,8 +388,9 @@ static struct connection *greediest(const struct connections *set)
     return most;
 }
 
-/* Turns may be long: who reads gets its bytes now, and what others held is given back at once. */
-static void make_spare(struct connections *set)
+/* A turn may be long, so this does not wait for its end. It sends to clients that read, and closes
+ * those that hold the most unread answers. */
+static void limit_unsent(struct connections *set)
 {
     while (set->unsent > set->unsent_max) {
         struct connection *connection = greediest(set);
@@ -415,7 +416,7 @@ static void note_sent(struct connection *connection)
 
     connection_count_unsent(connection);
     if (set->unsent_max > 0)
-        make_spare(set);
+        limit_unsent(set);
 }
 
 static struct buffer *open_content(struct connection *connection)
@@ -441,7 +442,7 @@ void connection_promised(struct connection *connection, size_t size)
 
 void connection_send(struct connection *connection, struct bytes bytes)
 {
-    if (!make_room(connection, bytes.size))
+    if (!reserve_output(connection, bytes.size))
         return;
     buffer_append(open_content(connection), bytes.data, bytes.size);
     note_sent(connection);
@@ -449,7 +450,7 @@ void connection_send(struct connection *connection, struct bytes bytes)
 
 void connection_send_frame(struct connection *connection, struct bytes content)
 {
-    if (!make_room(connection, FRAME_HEAD_SIZE + content.size))
+    if (!reserve_output(connection, FRAME_HEAD_SIZE + content.size))
         return;
     frame_append(open_content(connection), content);
     note_sent(connection);
@@ -542,7 +543,7 @@ void connections_flush(struct connections *set)
     set->dirty.count = 0;
 }
 
-static void release(struct connection *connection)
+static void release_connection(struct connection *connection)
 {
     slot_give(connection->set, connection->id);
     input_fini(&connection->input);
@@ -554,7 +555,7 @@ static void release(struct connection *connection)
 void connections_reap(struct connections *set)
 {
     for (unsigned i = 0; i < set->ended.count; i++)
-        release(connection_find(set, set->ended.at[i]));
+        release_connection(connection_find(set, set->ended.at[i]));
     set->ended.count = 0;
     set->readers_before = set->readers;
     set->readers = 0;

@@ -64,8 +64,8 @@ struct connection_type {
     void (*seal)(struct connection *connection, struct bytes content, struct buffer *wire);
     void (*on_message)(struct connection *connection, struct bytes message);
     void (*on_refused)(struct connection *connection, const char *why);
-    /* The peer sends no more: who set this closes the connection when all is answered. NULL: the
-     * end of what arrives is the end of the connection. */
+    /* The peer has half-closed. The owner closes the connection when all is answered. NULL: the end
+     * of the input ends the connection. */
     void (*on_finished)(struct connection *connection);
     void (*on_ended)(struct connection *connection, int error); /* 0: the peer closed */
 };
@@ -104,7 +104,7 @@ struct connections {
     struct id_list dirty, resumed, late, ended;
     uint64_t share_us; /* how long a turn may be with one connection's messages, about */
     unsigned readers, readers_before; /* read from in this turn and in the one before */
-    bool curbed; /* set by the owner: each is read little in a turn, whoever else reads */
+    bool curbed;                      /* set by the owner: read little from each in a turn */
 };
 
 void connections_init(struct connections *set, const struct connection_type *type,
@@ -159,7 +159,7 @@ bool connections_hand_on(struct connections *set); /* true: some was handed on *
 void connections_flush(struct connections *set);
 /* ... frees what ended. */
 void connections_reap(struct connections *set);
-/* Whoever took its share of this turn goes on in the next, which must not wait: true. */
+/* True: a connection has used up its share of this turn, so the next turn must not wait. */
 bool connections_next_turn(struct connections *set);
 
 /* Every second or so: ends connections that are overdue. */

@@ -109,8 +109,8 @@ static void explain_refusal(const struct datagram *datagram, const struct seal_r
 }
 
 /* Never in answer to a refusal, and never with more bytes than came. */
-static void answer(struct datagram *datagram, const struct address *address, int outcome,
-                   size_t size)
+static void send_refusal_datagram(struct datagram *datagram, const struct address *address,
+                                  int outcome, size_t size)
 {
     uint64_t second = clock_us() / 1000000;
 
@@ -125,8 +125,8 @@ static void answer(struct datagram *datagram, const struct address *address, int
     send_bytes(datagram, address, buffer_bytes(&datagram->sealed));
 }
 
-static void refuse(struct datagram *datagram, const struct address *address, int outcome,
-                   struct bytes bytes)
+static void refuse_sender(struct datagram *datagram, const struct address *address, int outcome,
+                          struct bytes bytes)
 {
     struct seal_refusal refusal;
     char why[WHY_SIZE];
@@ -139,7 +139,7 @@ static void refuse(struct datagram *datagram, const struct address *address, int
     }
     explain(datagram, outcome, bytes, why);
     tell_refused(datagram, address, code_of(outcome), why);
-    answer(datagram, address, outcome, bytes.size);
+    send_refusal_datagram(datagram, address, outcome, bytes.size);
 }
 
 static bool receive_one(struct datagram *datagram)
@@ -161,7 +161,7 @@ static bool receive_one(struct datagram *datagram)
     r = seal_open(&datagram->seal, &datagram->sealing->ring, bytes_of(bytes, (size_t)got),
                   &datagram->opened);
     if (r != 0) {
-        refuse(datagram, &from, r, bytes_of(bytes, (size_t)got));
+        refuse_sender(datagram, &from, r, bytes_of(bytes, (size_t)got));
     } else if (datagram->opened.size > 0) {
         feed_event(datagram->feed, (struct event){.kind = EVENT_DATAGRAM,
                                                   .address = from,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The node port's UDP side: gossip, sealed (proto/seal.h). What cannot be sent or taken at once is
- * lost, as datagrams are. What does not open is dropped and logged, and whoever sent it is told
- * why, at a bounded rate and in fewer bytes than came. */
+ * The node port's UDP side: sealed gossip (proto/seal.h). A datagram that cannot be sent at once is
+ * lost. One that cannot be opened is logged and dropped. Its sender is told why, at a bounded rate
+ * and in fewer bytes than it sent. */
 #pragma once
 
 #include "node/io/feed.h"

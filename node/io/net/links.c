@@ -112,7 +112,7 @@ static void end_link(struct link *link, int error, const char *why)
 
 /* In words, to the log and, where this node dialled, to the core. What the other side is told is on
  * the wire already. */
-static void refuse(struct link *link, const char *why)
+static void refuse_handshake(struct link *link, const char *why)
 {
     char address[ADDRESS_TEXT_SIZE];
 
@@ -172,9 +172,9 @@ static void on_open(struct link *link)
         (void)snprintf(why, sizeof(why),
                        "another node answers at its address: %016" PRIx64 " instead of %016" PRIx64,
                        proven, link->peer);
-        refuse(link, why);
+        refuse_handshake(link, why);
     } else if (!has_key(link)) {
-        refuse(link, "the key that both had was removed during the handshake");
+        refuse_handshake(link, "the key that both had was removed during the handshake");
     } else {
         link->phase = LINK_UP;
         forget_stranger(link);
@@ -200,7 +200,7 @@ static void on_bytes(struct connection *connection, struct bytes arrived)
     if (connection->input.kept.size > 0 && link->phase == LINK_UP && link->peer)
         feed_link(link, (struct event){.kind = EVENT_LINK_BYTES, .from = connection->id});
     if (r != 0 && connection->state == CONNECTION_OPEN)
-        refuse(link, channel_why(&link->channel));
+        refuse_handshake(link, channel_why(&link->channel));
 }
 
 static void seal(struct connection *connection, struct bytes content, struct buffer *wire)
@@ -224,7 +224,7 @@ static void on_message(struct connection *connection, struct bytes message)
 
 static void on_refused(struct connection *connection, const char *why)
 {
-    refuse(link_of(connection), why);
+    refuse_handshake(link_of(connection), why);
 }
 
 static void on_ended(struct connection *connection, int error)
@@ -290,9 +290,9 @@ static void on_timer(struct ev_loop *loop, ev_timer *watcher, int events)
     }
 }
 
-/* Strangers who connect and say nothing, not enough or nonsense must not keep nodes out: a
- * handshake is a matter of milliseconds, so who came before the others makes room. */
-static void make_room(struct links *links)
+/* Connections that never finish the handshake must not lock peers out. A handshake takes
+ * milliseconds, so the oldest is closed. */
+static void evict_oldest_handshake(struct links *links)
 {
     struct connections *set = &links->connections;
     struct link *oldest = NULL;
@@ -330,7 +330,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     links->strangers++;
     shake(link);
     if (links->strangers > links->strangers_max)
-        make_room(links);
+        evict_oldest_handshake(links);
 }
 
 int links_init(struct links *links, const struct address *address, struct batch *batch,

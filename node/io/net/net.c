@@ -144,7 +144,7 @@ struct address net_from_socket(const struct sockaddr_storage *socket)
     return address;
 }
 
-static int prepare(int fd, const struct address *address, int family, int type)
+static int prepare_socket(int fd, const struct address *address, int family, int type)
 {
     const int on = 1, off = 0, receive_size = DATAGRAM_RECEIVE_SIZE;
     struct sockaddr_storage socket;
@@ -172,7 +172,7 @@ int net_listen(const struct address *address, int type)
 
     if (fd < 0)
         return -errno;
-    r = prepare(fd, address, family, type);
+    r = prepare_socket(fd, address, family, type);
     if (r < 0) {
         (void)close(fd);
         return r;

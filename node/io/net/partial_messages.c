@@ -24,7 +24,8 @@ static uint64_t age_ms(const struct connection *connection, uint64_t now_ms)
     return since_ms > 0 && now_ms > since_ms ? now_ms - since_ms : 0;
 }
 
-/* Who holds the most for the longest: a message that is on its way is there soon. */
+/* The connection that has held the most bytes for longest. A healthy sender completes its message
+ * soon. */
 static struct connection *idlest(const struct connections *set)
 {
     uint64_t now_ms = clock_us() / 1000, most = 0;

@@ -20,7 +20,7 @@ __attribute__((format(printf, 2, 3))) static int unusable(char *ret_error, const
     return SEALING_E_UNUSABLE;
 }
 
-static const char *why(int outcome)
+static const char *key_error_text(int outcome)
 {
     switch ((enum key_ring_outcome)outcome) {
     case KEY_RING_E_EMPTY:
@@ -37,7 +37,7 @@ static const char *why(int outcome)
     return "holds something that is no key";
 }
 
-/* What the eye does not see: a digit too few, a blank, what an editor put before the first. */
+/* The length reveals faults that are hard to see: a missing digit, a blank, a byte order mark. */
 static unsigned line_size(struct bytes text, unsigned line)
 {
     const uint8_t *end = memchr(text.data, '\n', text.size);
@@ -75,7 +75,7 @@ static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_erro
                     "cluster_key_file = %.200s: %s%s: must hold 32 bytes, or lines of %d "
                     "hexadecimal digits, as 'shoald --make-key FILE' writes them; copy it from a "
                     "node that has it",
-                    path, why(r), place, 2 * CLUSTER_KEY_SIZE);
+                    path, key_error_text(r), place, 2 * CLUSTER_KEY_SIZE);
 }
 
 int sealing_init(struct sealing *sealing, const struct config *config,

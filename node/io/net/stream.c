@@ -100,7 +100,7 @@ struct bytes output_pending(const struct output *output)
     return bytes_of(output->queue.data + output->sent, output->queue.size - output->sent);
 }
 
-/* What is gone is moved over only when it is the greater part, so each byte moves once. */
+/* The buffer is compacted only when most of it was sent, so each byte moves once. */
 struct buffer *output_open(struct output *output)
 {
     if (output->sent > output->queue.size / 2) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who may mint, and when a kept copy may go: the rules that lose data when they are bent. */
+ * Who may mint, and when a hint may go: the rules that lose data when they are bent. */
 #include "node/store/state_file.h"
 #include "tests/sim/node_fixture.h"
 

@@ -48,7 +48,7 @@ static bool exists(const struct rig *rig, uint64_t file)
     return disk_read(&rig->disk, file, 0, 1, &bytes);
 }
 
-/* Puts, removals and kept copies in several segments, and a clean stop. */
+/* Puts, removals and hints in several segments, and a clean stop. */
 static void init(struct rig *rig)
 {
     rig_init(rig, SEGMENT);
@@ -94,7 +94,7 @@ static void test_a_clean_start_reads_no_log(void **state)
     assert_true(status_of(&rig).from_checkpoint);
     assert_true(rig.log_bytes_read < log_bytes(&rig) / 20);
     assert_int_equal(status_of(&rig).keys, before.keys);
-    assert_int_equal(status_of(&rig).kept, before.kept);
+    assert_int_equal(status_of(&rig).hints, before.hints);
     assert_int_equal(status_of(&rig).live_bytes, before.live_bytes);
     assert_int_equal(store_hints_count(rig.store, 102), 1);
     assert_fine(rig_check_opened(&rig), 0);

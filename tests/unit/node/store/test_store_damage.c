@@ -20,7 +20,7 @@ static void assert_fine(const char *complaint, uint64_t file, uint64_t bit)
                  complaint);
 }
 
-/* Two segments: keys put once, twice, erased; kept copies; the second is begun. */
+/* Two segments: keys put once, twice, erased; hints; the second is begun. */
 static void init(struct rig *rig)
 {
     rig_init(rig, SEGMENT);

@@ -246,7 +246,7 @@ static void check_part(struct data_dir *part, uint64_t store_id, unsigned loops,
         kept += expected.kept > 0;
     }
     assert_int_equal(status.keys, keys);
-    assert_int_equal(status.kept, kept);
+    assert_int_equal(status.hints, kept);
     assert_false(status.lost_keys);
 }
 
