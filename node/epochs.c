@@ -39,6 +39,7 @@ void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids)
 /* Whether the condition holds, and all that was written until it began to hold is synced. */
 static bool holds_durably(const struct replica *replica, struct sync_wait *wait, bool condition)
 {
+    assert(wait->write <= replica->appended);
     if (!wait->begun)
         wait->write = replica->appended;
     wait->begun = condition;
@@ -69,6 +70,7 @@ static uint32_t progress_flags(struct node *node)
         epoch->stage == EPOCH_COPYING && replica->repair && repair_copied(replica->repair);
     uint32_t flags = 0;
 
+    assert(replica->open);
     if (holds_durably(replica, &node->epochs.copied, copied))
         flags |= NOTE_COPIED;
     if (has_drained(node))
@@ -102,6 +104,7 @@ void epochs_report(struct node *node)
         facts.flags = progress_flags(node);
     if (facts.epoch == told->epoch && facts.serial == told->serial && facts.flags == told->flags)
         return;
+    assert(facts.epoch >= told->epoch);
     *told = facts;
     note_tell(node->env.effects, MACHINE_CONTROL, &facts, bytes_of(NULL, 0), (struct after){0});
 }

@@ -11,6 +11,7 @@ static void ask_for_layout(struct node *node)
 {
     struct message ask = {.kind = MESSAGE_LAYOUT_GET};
 
+    assert(!node->cluster.layout);
     if (node->env.now_ms < node->joining.asked_ms + LAYOUT_ASK_MS)
         return;
     for (unsigned i = 0; i < node->cluster.member_count; i++) {
@@ -46,6 +47,7 @@ void joining_answer(struct node *node, uint64_t link, const struct message *ques
 {
     struct message reply = {.kind = MESSAGE_LAYOUT, .id = question->id};
 
+    assert(question->kind == MESSAGE_LAYOUT_GET);
     buffer_clear(&node->env.scratch);
     if (node->cluster.layout)
         layout_encode(node->cluster.layout, &node->env.scratch);

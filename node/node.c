@@ -87,6 +87,7 @@ static void tell_facts(struct node *node)
 /* Tells the other modules what the store has reached. */
 static void spread_store_news(struct node *node, bool had_failed)
 {
+    assert(node->replica.disk_failed || !had_failed); /* a disk failure is final */
     if (node->replica.disk_failed && !had_failed) {
         clients_close_all(&node->clients);
         peers_close_all(&node->peers);
@@ -101,12 +102,14 @@ static void step_store(struct node *node, const struct event *event)
 {
     const bool had_failed = node->replica.disk_failed;
 
+    assert(node->replica.store);
     replica_disk_event(&node->replica, event);
     spread_store_news(node, had_failed);
 }
 
 void node_open_store(struct node *node, const struct note *note)
 {
+    assert(node->env.incarnation == 0);
     assert(note->incarnation != 0);
     node->env.incarnation = note->incarnation;
     replica_open(&node->replica, note);
@@ -120,6 +123,8 @@ static void greet_control(struct node *node)
                               .incarnation = node->replica.stored_incarnation,
                               .store_id = node->env.store_id};
 
+    assert(node->env.phase == NODE_OPENING);
+    assert(!node->replica.store);
     node->env.started_ms = node->env.now_ms;
     note_tell(node->env.effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});
 }
@@ -171,6 +176,7 @@ static void tick_modules(struct node *node)
 {
     const uint64_t gap_ms = node->env.now_ms - node->peers.ticked_ms;
 
+    assert(node->requests.queued_count <= node->requests.count);
     requests_wake(&node->requests);
     listing_wake(&node->listing);
     background_wake(&node->background);
@@ -193,6 +199,7 @@ static void tick_modules(struct node *node)
 
 void node_close_store(struct node *node)
 {
+    assert(node->env.phase >= NODE_STOPPING);
     node->stopping.ending = true;
     node->stopping.until_ms = node->env.now_ms + END_MS;
     check_ended(node);

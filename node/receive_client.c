@@ -12,6 +12,7 @@ enum { RELOAD_PAUSE_MS = 100 };
 
 static void replace_keys(struct node *node, struct bytes secrets)
 {
+    assert(secrets.size % CLUSTER_KEY_SIZE == 0);
     cluster_keys_replace(&node->env.keys, bytes_of_string(node->env.config.cluster_name), secrets);
     node->env.key_count = key_ring_ids(secrets, node->env.key_ids);
 }
@@ -23,6 +24,7 @@ static void reload_request(struct node *node, struct client *client,
     const char *why = "the files were read a moment ago; try again";
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
+    assert(request->method == RPC_RELOAD);
     if (node->env.now_ms < node->reload_ms) {
         rpc_error_encode(&answer, request->id, RPC_OVERLOADED, why, &details);
         client_note_error(&node->clients, RPC_OVERLOADED, why, client->id);
@@ -43,6 +45,7 @@ static void answer_reload(struct node *node, const struct event *event)
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     char why[RPC_MESSAGE_SIZE_MAX];
 
+    assert(event->kind == EVENT_RELOADED);
     if (event->bytes.size > 0) {
         (void)snprintf(why, sizeof(why), "%.*s", (int)event->bytes.size,
                        (const char *)event->bytes.data);
@@ -76,6 +79,7 @@ static void ask_control(struct node *node, struct client *client, const struct r
 {
     struct loop_status sum;
 
+    assert(rpc_changes_members(request->method));
     if (node->asks_control) {
         requests_refuse(&node->requests, client->id, request, RPC_OVERLOADED,
                         "another change of members is being planned; try again");

@@ -46,6 +46,7 @@ void receive_control(struct node *node, const struct event *event)
     struct bytes bytes;
     struct note note;
 
+    assert(event->from < MACHINES_MAX);
     note_read(event->bytes, &note, &bytes);
     switch (note.kind) {
     case NOTE_BEGIN:

@@ -40,6 +40,7 @@ static bool hold_for_epoch(struct node *node, uint64_t link, const struct messag
     struct buffer *held = &node->epochs.held;
     struct env *env = &node->env;
 
+    assert(request->epoch != 0);
     if ((epoch && number <= epoch->number) || link & SIBLING_LINK)
         return false;
     if (env->now_ms >= node->epochs.later_told_ms + LATER_TELL_MS) {
@@ -92,6 +93,7 @@ void receive_peer_held(struct node *node)
         if (message_decode(reader_bytes(&reader, reader_u32(&reader)), &request) && sender)
             on_request(node, &arrival, since_ms);
     }
+    assert(!reader.failed);
 }
 
 /* A reply, or the news that none will come. */

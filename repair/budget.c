@@ -35,6 +35,7 @@ uint64_t budget_bytes(const struct budget *budget)
  * not rise when requests slow down. */
 static uint64_t rate(const struct budget *budget)
 {
+    assert(!idle(budget));
     if (budget->load < LIGHT_LOAD)
         return (uint64_t)BUDGET_RATE_MIN * LIGHT_LOAD / budget->load;
     return MAX((uint64_t)BUDGET_RATE_MIN, budget->load / OPERATIONS_PER_RECORD);

@@ -5,6 +5,7 @@
 
 static uint64_t *row_of(const struct coverage *coverage, unsigned partition)
 {
+    assert(partition < coverage->layout->parameters.partitions);
     return &coverage->compared_ms[(size_t)partition * coverage->layout->owner_count];
 }
 
@@ -16,6 +17,7 @@ static bool owns(const struct coverage *coverage, unsigned partition)
 /* Sets a flag of a partition, and keeps the count of such partitions. */
 static void set_flag(bool *flag, unsigned *count, bool value)
 {
+    assert(!*flag || *count > 0);
     *count += (unsigned)value - (unsigned)*flag;
     *flag = value;
 }
@@ -62,12 +64,14 @@ void coverage_away(struct coverage *coverage)
 
 static void complete(struct coverage *coverage, struct coverage_partition *partition)
 {
+    assert(!coverage->unsettled && !partition->spoiled); /* R-vote */
     set_flag(&partition->recovering, &coverage->recovering, false);
     set_flag(&partition->uncopied, &coverage->uncopied, false);
 }
 
 void coverage_inherit(struct coverage *coverage, const struct coverage *former)
 {
+    assert(coverage->layout->parameters.partitions == former->layout->parameters.partitions);
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
         const bool alone = coverage_oldest_ms(coverage, p) == UINT64_MAX;
 
@@ -86,6 +90,7 @@ void coverage_expect(struct coverage *coverage, const struct layout *from)
             set_flag(&coverage->partitions[p].uncopied, &coverage->uncopied, true);
     }
     coverage->incoming = coverage->uncopied;
+    assert(coverage->incoming <= coverage->owned);
 }
 
 bool coverage_settle(struct coverage *coverage)
@@ -100,6 +105,7 @@ bool coverage_settle(struct coverage *coverage)
 
 void coverage_begin(struct coverage *coverage)
 {
+    assert(coverage->recovering <= coverage->owned);
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++)
         coverage->partitions[p].spoiled = false;
 }

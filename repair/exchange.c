@@ -30,6 +30,7 @@ bool exchange_record_next(struct reader *reader, struct exchange_record *ret_rec
 static void begin_question(const struct tree_view *view, enum exchange_question kind,
                            struct buffer *question)
 {
+    assert(view->self.loop < view->self.loops);
     static_assert(LAYOUT_MEMBERS_MAX <= 256, "a member is one byte");
     buffer_append_u8(question, (uint8_t)kind);
     buffer_append_u8(question, (uint8_t)view->self.member);
@@ -69,6 +70,7 @@ void exchange_begin(struct exchange *exchange, struct tree_range range, uint32_t
 {
     const struct query query = {range, EXCHANGE_ONE_LEVEL};
 
+    assert(range.bits % TREE_LEVEL_BITS == 0);
     exchange->salt = salt;
     buffer_clear(&exchange->wanted);
     buffer_clear(&exchange->ranges);
@@ -90,6 +92,7 @@ static void *peek(const struct buffer *stack, size_t size, size_t depth)
 /* The first of `elements` ends up on top. */
 static void push_all(struct buffer *stack, size_t size, const struct buffer *elements)
 {
+    assert(elements->size % size == 0);
     for (size_t i = 0; i < elements->size / size; i++)
         buffer_append(stack, peek(elements, size, i), size);
 }
@@ -115,6 +118,7 @@ static void ask_ranges(struct exchange *exchange, unsigned records, struct buffe
         buffer_append(question, prefix, (query->range.bits + 7) / 8);
         work += 1 + exchange_scan_work(query->range.bits + query->detail * TREE_LEVEL_BITS, mine);
     }
+    assert(exchange->asked > 0);
 }
 
 /* Each with the hash that is here now: a write that was under way has arrived by the next round
@@ -130,6 +134,7 @@ static void ask_records(struct exchange *exchange, unsigned records, struct buff
         buffer_append_u64(question,
                           tree_sum(&exchange->view, (struct tree_range){*position, 64}).hash);
     }
+    assert(exchange->asked > 0);
 }
 
 void exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question)
@@ -160,6 +165,7 @@ static void take_sums(struct exchange *exchange, struct tree_range range, unsign
     unsigned differing = 0;
     uint64_t items = 0;
 
+    assert(bits == TREE_LEVEL_BITS || bits == 2 * TREE_LEVEL_BITS);
     for (unsigned i = 0; i < 1U << bits; i++) {
         const struct query part = {tree_part(range, bits, i), EXCHANGE_ONE_LEVEL};
         const struct tree_sum mine = tree_sum(&exchange->view, part.range);
@@ -183,6 +189,7 @@ static bool take_ranges(struct exchange *exchange, unsigned answered, struct rea
     CLEANUP(buffer_fini) struct buffer ranges = {0};
     CLEANUP(buffer_fini) struct buffer wanted = {0};
 
+    assert(answered * sizeof(struct query) <= exchange->ranges.size);
     for (unsigned i = 0; i < answered && !reader->failed; i++) {
         const struct query *query = peek(&exchange->ranges, sizeof(*query), i);
         const unsigned detail = reader_u8(reader), bits = detail * TREE_LEVEL_BITS;

@@ -28,6 +28,7 @@ void exchange_record_append(struct buffer *answer, const struct exchange_record 
 static void append_sums(const struct tree_view *view, struct tree_range range, unsigned bits,
                         uint32_t salt, struct buffer *answer)
 {
+    assert(bits <= 2 * TREE_LEVEL_BITS);
     for (unsigned i = 0; i < 1U << bits; i++) {
         uint64_t digest = exchange_digest(tree_sum(view, tree_part(range, bits, i)).hash, salt);
 
@@ -45,6 +46,7 @@ static int answer_root(const struct tree_view *view, struct reader *reader, bool
     const bool patient = reader_u8(reader);
     const uint64_t theirs = reader_u64(reader);
 
+    assert(answer->size == 0); /* an empty answer means that the roots are equal */
     if (reader->failed)
         return EXCHANGE_E_MALFORMED;
     if (theirs == root.hash)

@@ -17,6 +17,7 @@ static unsigned window(const struct handoff_sender *sender, unsigned nodes, uint
 bool handoff_may_send(const struct handoff_sender *sender, const struct budget *budget,
                       unsigned nodes, uint64_t now_ms)
 {
+    assert(sender->credit <= HANDOFF_CREDIT_MAX);
     if (sender->batch >= budget_records(budget) || sender->batch_bytes >= budget_bytes(budget))
         return false;
     return sender->under_way < window(sender, nodes, now_ms) && sender->bytes < HANDOFF_BYTES_MAX &&

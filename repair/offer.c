@@ -54,6 +54,7 @@ bool offer_take(struct offer *offer, struct bytes answer)
     struct reader reader = {.rest = answer};
     bool same = false;
 
+    assert(offer->bits > 0 && offer->bits <= 64);
     for (unsigned i = 0; i < offer->count; i++) {
         if (i == 0 || part_of(offer, i) != part_of(offer, i - 1))
             same = reader_u8(&reader) == 1;
@@ -66,6 +67,7 @@ unsigned offer_sort_out(struct offer *offer, struct tree_item ret_items[static O
 {
     unsigned moved = 0, left = 0;
 
+    assert(offer->count <= OFFER_ITEMS_MAX);
     for (unsigned i = 0; i < offer->count; i++) {
         if (offer->lacking[i])
             offer->items[left++] = offer->items[i];

@@ -95,6 +95,7 @@ static void add_partners(struct purge *purge, uint32_t *added, unsigned partitio
     const struct layout *layout = purge->layout;
     const bool all = purge->step == PURGE_HELD;
 
+    assert(partition < layout->parameters.partitions);
     for (unsigned i = 0; i < (all ? layout->member_count : layout->owner_count); i++) {
         const unsigned member = all ? i : layout->owners[partition * layout->owner_count + i];
         const uint64_t id = layout->members[member].id;
@@ -112,6 +113,8 @@ static void begin_step(struct purge *purge, enum purge_step step)
     const struct tree_owner self = purge_self(purge);
     uint32_t added[LAYOUT_MEMBERS_MAX] = {0};
 
+    assert(purge->step == PURGE_IDLE && step != PURGE_IDLE);
+    assert(purge->answered == purge->asked);
     purge->step = step;
     purge->failed = false;
     purge->asked = purge->answered = 0;
@@ -135,6 +138,7 @@ static bool partner_owns(const struct purge *purge, struct tree_owner partner, u
 {
     const struct layout *layout = purge->layout;
 
+    assert(item < purge->count);
     return tree_place(layout, partner, layout_partition(layout, purge->items[item].position)) >= 0;
 }
 
@@ -145,6 +149,7 @@ bool purge_ask(struct purge *purge, struct purge_question *ret_question)
 
     if (purge->asked == partner_count(purge))
         return false;
+    assert(purge->step != PURGE_IDLE);
     partner = partner_at(purge, purge->asked);
     buffer_clear(question);
     buffer_append_u8(question, (uint8_t)purge->step);
@@ -168,6 +173,7 @@ bool purge_ask(struct purge *purge, struct purge_question *ret_question)
 
 static void blame(struct purge *purge, struct tree_owner partner)
 {
+    assert(partner.member < purge->layout->member_count);
     purge->blocker = purge->layout->members[partner.member].id;
     purge->blocked = true;
 }
@@ -176,6 +182,7 @@ static void take_held(struct purge *purge, struct reader *reader)
 {
     const uint64_t wall_ms = reader_u64(reader);
 
+    assert(purge->step == PURGE_HELD);
     purge->earliest_ms = MIN(purge->earliest_ms, wall_ms);
     while (reader->rest.size > 0 && !reader->failed) {
         const unsigned shard = reader_u16(reader) % PURGE_SHARDS;
@@ -186,6 +193,7 @@ static void take_held(struct purge *purge, struct reader *reader)
 
 static void take_verdicts(struct purge *purge, struct tree_owner partner, struct reader *reader)
 {
+    assert(purge->step == PURGE_COMPARE || purge->step == PURGE_CONFIRM);
     for (unsigned i = 0; i < purge->count; i++) {
         unsigned verdict;
 
@@ -204,6 +212,7 @@ static unsigned gather(struct purge *purge, unsigned first, bool (*passes)(unsig
 {
     unsigned next = first;
 
+    assert(first <= purge->count);
     for (unsigned i = first; i < purge->count; i++) {
         const struct tree_item item = purge->items[i];
 
@@ -237,6 +246,7 @@ static struct purge_findings end_step(struct purge *purge)
     const enum purge_step step = purge->step;
     struct purge_findings findings = {.items = purge->items};
 
+    assert(purge->answered == partner_count(purge));
     purge->step = PURGE_IDLE;
     if (purge->failed) {
         purge->next_ms = purge->now_ms + period_ms(purge);
@@ -256,6 +266,7 @@ static void read_answer(struct purge *purge, struct tree_owner partner, struct b
 {
     struct reader reader = {.rest = answer};
 
+    assert(!purge->failed);
     if (reader_u8(&reader) != purge->step)
         reader.failed = true;
     if (purge->step == PURGE_CONFIRM) {
@@ -296,6 +307,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
         .work = SEARCH_WORK,
     };
 
+    assert(max > 0 && max <= PURGE_BATCH_MAX);
     for (purge->count = 0; round->running && search.work > 0 && purge->count < max;) {
         const unsigned partition = layout_partition(layout, search.next);
 
@@ -320,6 +332,7 @@ static void book(struct purge *purge, unsigned visited)
                              (strips ? purge->count * owners : purge->count / ERASED_PER_RECORD);
     uint64_t bytes = 0;
 
+    assert(visited <= SEARCH_WORK);
     for (unsigned i = 0; strips && i < purge->count; i++)
         bytes += (uint64_t)purge->items[i].size * owners;
     purge->next_ms =
@@ -385,6 +398,7 @@ static bool has_round(struct purge *purge, enum purge_kind kind)
 {
     struct purge_round *round = &purge->rounds[kind];
 
+    assert(kind == PURGE_ERASE || kind == PURGE_STRIP);
     if (round->running)
         return true;
     if (kind == PURGE_ERASE && !purge->blocked) {

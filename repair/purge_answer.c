@@ -43,6 +43,7 @@ static void answer_held(const struct purge *purge, uint64_t mark, struct buffer 
     const struct layout *layout = purge->layout;
     const struct tree_owner self = purge_self(purge);
 
+    assert(mark != 0);
     buffer_append_u64(answer, purge_wall_ms(purge));
     source->held(source->context, mark, answer);
     /* Partitions that have moved away, and are not dropped yet. */
@@ -72,6 +73,8 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
     const struct purge_config *config = &purge->config;
     const struct tree_owner self = purge_self(purge);
 
+    assert(step == PURGE_COMPARE || step == PURGE_COMMIT);
+    assert(purge->epoch->stage == EPOCH_STABLE); /* R-settle */
     while (reader->rest.size >= PURGE_ITEM_SIZE) {
         struct tree_item item = {.position = reader_u64(reader)};
         enum purge_verdict verdict = PURGE_NO;

@@ -46,6 +46,7 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
 {
     struct repair *repair = mem_alloc(sizeof(*repair));
 
+    assert(!config->copying || config->next);
     tree_unite(config->layout, config->next ? config->next : config->layout, &repair->owners);
     coverage_init(&repair->coverage, &repair->owners, config->self);
     repair->coverage.unsettled = config->unsettled;
@@ -166,6 +167,7 @@ static void end_partner_turn(struct repair *repair)
     const uint64_t interval_ms =
         MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * repair->partner_count);
 
+    assert(repair->stage == STAGE_ROOT || repair->stage == STAGE_PAUSED);
     repair->stage = STAGE_IDLE;
     partner->due_ms = repair->now_ms;
     if (partner->differing)
@@ -182,6 +184,7 @@ static void give_up_turn(struct repair *repair)
 {
     struct partner *partner = &repair->partners[repair->turn];
 
+    assert(repair->turn < repair->partner_count);
     repair->stage = STAGE_IDLE;
     partner->demanded |= partner->exact;
     partner->due_ms = repair->now_ms + RETRY_MS +
@@ -192,6 +195,8 @@ static void begin_turn(struct repair *repair)
 {
     struct partner *partner = &repair->partners[repair->turn];
 
+    assert(repair->stage == STAGE_IDLE);
+    assert(partner->up);
     repair->begun_ms = MAX(repair->now_ms, UINT64_C(1));
     repair->exchange.view.other = partner->owner;
     coverage_begin(&repair->coverage);
@@ -213,6 +218,7 @@ static void begin_turn(struct repair *repair)
 
 static void ask_next(struct repair *repair)
 {
+    assert(repair->question.size == 0);
     if (repair->stage == STAGE_PAUSED && exchange_done(&repair->exchange)) {
         repair->partners[repair->turn].differing &= (uint16_t) ~(1U << repair->sixteenth);
         coverage_end(&repair->coverage, repair->exchange.view.other,
@@ -240,6 +246,7 @@ static bool take_root(struct repair *repair, struct bytes answer)
     struct partner *partner = &repair->partners[repair->turn];
     struct exchange_root root;
 
+    assert(partner->differing == 0);
     if (!exchange_take_root(&repair->exchange.view, answer, &root))
         return false;
     for (unsigned i = 0; i < TREE_FANOUT; i++) {
@@ -355,6 +362,7 @@ void repair_step(struct repair *repair, const struct repair_event *event,
         repair->behind_since_ms = 0;
     else if (repair->behind_since_ms == 0)
         repair->behind_since_ms = repair->now_ms;
+    assert(ret_effects->question.size == 0 || ret_effects->records.size == 0);
 }
 
 /* --- what can be seen of it --- */
@@ -433,5 +441,6 @@ void repair_status(const struct repair *repair, struct repair_status *ret_status
                                (unsigned)__builtin_popcount(partner->differing) /
                                (coverage->layout->owner_count - 1);
     }
+    assert(status.recovering <= status.behind);
     *ret_status = status;
 }

@@ -80,5 +80,6 @@ unsigned tree_items(const struct tree_view *view, struct tree_range range,
             count += view->source.items(view->source.context, clip(view->layout, range, p),
                                         ret_items + count, max - count);
     }
+    assert(count <= max);
     return count;
 }

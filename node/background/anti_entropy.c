@@ -58,6 +58,7 @@ static void repair_batch_free(struct background *background, struct repair_batch
 {
     struct repair_batch **at = &background->batches;
 
+    assert(background->env->peer_bytes >= batch->charged);
     while (*at != batch)
         at = &(*at)->next;
     *at = batch->next;
@@ -84,6 +85,7 @@ static void end_answer(struct background *background, struct repair_batch *batch
     const struct message message = {
         .id = batch->call, .timeout_ms = batch->pause_ms, .payload = buffer_bytes(&batch->bytes)};
 
+    assert(batch->waiting == 0);
     /* After a disk failure the link is closed, and the records may not be written. */
     if (!background->replica->disk_failed)
         send_exchanged(background, batch->link, message, batch->synced);
@@ -99,6 +101,7 @@ static void append_to_answer(void *owner, struct replica_op *op, int outcome,
     struct repair_batch *batch = CONTAINER_OF(op, struct repair_op, op)->batch;
     struct exchange_record record = {.position = op->key.position};
 
+    assert(batch->waiting > 0);
     if (found && batch->bytes.size + found->object.size < ANSWER_SIZE_MAX)
         record = (struct exchange_record){0, found->key.bucket, found->key.key, found->object};
     if (outcome != STORE_E_ABSENT && outcome != STORE_E_UNREADABLE)
@@ -114,6 +117,7 @@ static void begin_answer(struct background *background, uint64_t link,
     const unsigned count = (unsigned)(answer->reads.size / sizeof(*items));
     struct repair_batch *batch = repair_batch_new(background, count, answer->work.bytes);
 
+    assert(question->payload.size > 0);
     batch->link = link;
     batch->call = question->id;
     batch->synced = question->payload.data[0] == EXCHANGE_OFFER;
@@ -138,6 +142,7 @@ void anti_entropy_question(struct background *background, uint64_t link,
 {
     struct exchange_answer answer = {0};
 
+    assert(message->kind == MESSAGE_EXCHANGE);
     if (background->replica->repair && background_works(background) &&
         cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
         background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2 &&
@@ -176,6 +181,7 @@ static bool all_owners_answer(const struct background *background, const struct 
  */
 static int replace_damaged(struct background *background, struct replica_merge *merge)
 {
+    assert(merge->key->space == STORE_OWN);
     if (!all_owners_answer(background, merge->key))
         return 0;
     if (store_floor(background->replica->store) == STORE_FLOOR_RESERVE)
@@ -202,6 +208,7 @@ static void end_merge(struct background *background, struct repair_batch *batch)
     const unsigned changed = batch->changed;
     const bool outdated = merge_is_outdated(background, batch);
 
+    assert(batch->waiting == 0);
     background->env->counters.repair_records += changed;
     repair_batch_free(background, batch);
     if (!outdated)
@@ -215,6 +222,8 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
     struct repair_op *own = CONTAINER_OF(op, struct repair_op, op);
     struct replica_merge merge = {.key = &op->key, .object = own->object};
 
+    assert(op->exclusive);
+    assert(own->batch->waiting > 0);
     if (merge_is_outdated(background, own->batch))
         outcome = 0;
     else if (!background_works(background))
@@ -245,6 +254,7 @@ static bool begin_merge(struct background *background, struct bytes records)
     struct repair_batch *batch;
     unsigned count = 0;
 
+    assert(background->exchange_epoch); /* R-end */
     while (exchange_record_next(&reader, &record))
         count++;
     batch = repair_batch_new(background, count, records.size);
@@ -306,6 +316,7 @@ static bool ask_partner(struct background *background, struct tree_owner partner
 
 static void step_repair(struct background *background, struct repair_event event)
 {
+    assert(background->replica->repair);
     while (event.kind) {
         struct repair_effects effects;
 
@@ -365,6 +376,7 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
 {
     const struct call *call = background->exchange_call;
 
+    assert(!call || call->kind == CALL_EXCHANGE);
     if (!background_works(background) || background->cluster->self_member < 0)
         return;
     if (!background->replica->repair)

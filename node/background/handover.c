@@ -35,6 +35,7 @@ static uint64_t keys_left_in(const struct background *background, unsigned parti
 {
     const struct tree_source source = store_tree_source(background->replica->store);
 
+    assert(background->cluster->self_member >= 0);
     if (epoch_owns(background->cluster->epoch, partition,
                    (unsigned)background->cluster->self_member))
         return 0;
@@ -66,6 +67,7 @@ static void call_owners(struct background *background, enum call_kind kind, stru
     const struct epoch *epoch = batch->epoch;
     const unsigned partition = layout_partition(epoch->from, batch->last);
 
+    assert(kind == CALL_OFFER || kind == CALL_HANDOVER);
     batch->failed |= handover_is_outdated(background, batch);
     cluster_stamp(epoch, message);
     for (unsigned member = 0; member < epoch->from->member_count && !batch->failed; member++) {
@@ -87,6 +89,7 @@ static void send_offer(struct background *background)
     struct buffer *question = &background->env->scratch;
     struct message message = {.kind = MESSAGE_EXCHANGE};
 
+    assert(background->handover.batch->waiting == 0);
     buffer_clear(question);
     offer_ask(&background->handover.batch->offer, question);
     message.payload = buffer_bytes(question);
@@ -104,6 +107,7 @@ void handover_fini(struct background *background)
 
 static void move_on(struct handover *handover, uint64_t last)
 {
+    assert(last >= handover->position);
     handover->position = last + 1;
     handover->sending |= handover->position == 0;
 }
@@ -180,6 +184,7 @@ static uint64_t send_records(struct background *background, unsigned partition)
     struct handover_batch *batch = background->handover.batch;
     uint64_t bytes = 0;
 
+    assert(batch->waiting == 0);
     while (batch->waiting < batch->offer.count && bytes < budget_bytes(&background->env->budget)) {
         const struct tree_item *item = &batch->offer.items[batch->waiting];
         struct replica_op *op = &batch->reads[batch->waiting++];
@@ -207,6 +212,7 @@ static void begin_handover_batch(struct background *background, unsigned partiti
     struct handover_batch *batch = mem_alloc(sizeof(*batch) + reads * sizeof(*batch->reads));
     uint64_t bytes = 0;
 
+    assert(cluster_settled(background->cluster)); /* R-show */
     assert(!handover->batch);
     handover->batch = batch;
     batch->epoch = epoch_ref(background->cluster->epoch);

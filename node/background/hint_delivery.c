@@ -51,6 +51,7 @@ static struct handoff *handoff_for(struct background *background, const struct p
 {
     struct handoff *handoff = map_get(&background->handoffs, peer_key(peer->id, peer->loop));
 
+    assert(peer->loops > 0);
     if (!handoff) {
         handoff = mem_alloc(sizeof(*handoff));
         map_set(&background->handoffs, peer_key(peer->id, peer->loop), handoff);
@@ -70,6 +71,7 @@ static void item_end(struct background *background, struct handoff_item *item, b
 {
     struct handoff *handoff = item->handoff;
 
+    assert(handoff->items.count == handoff->sender.under_way);
     handoff_done(&handoff->sender, item->size, failed, background->env->now_ms);
     wake_for(background, handoff);
     epoch_free(item->epoch);
@@ -80,6 +82,7 @@ static void drop_target(struct store_record *record, uint64_t target)
 {
     unsigned kept = 0;
 
+    assert(record->key.space == STORE_HINT);
     for (unsigned i = 0; i < record->target_count; i++)
         if (record->targets[i] != target)
             record->targets[kept++] = record->targets[i];
@@ -97,6 +100,7 @@ static void remove_delivered(void *owner, struct replica_op *op, int outcome,
     struct store_record record;
     int r = 0;
 
+    assert(op->exclusive);
     if (same) {
         record = *found;
         record.key = op->key;
@@ -116,6 +120,7 @@ static void remove_delivered(void *owner, struct replica_op *op, int outcome,
 void hint_delivery_reply(struct background *background, struct handoff_item *item,
                          const struct message *message)
 {
+    assert(!item->op.exclusive);
     if (!message || message->outcome != MESSAGE_DONE || !(message->flags & MESSAGE_SYNC)) {
         item_end(background, item, true);
         return;
@@ -164,6 +169,7 @@ static void send_item(struct background *background, struct handoff *handoff,
     struct handoff_item *item = mem_alloc(sizeof(*item) + key->bucket.size + key->key.size);
     uint8_t *at = item->block;
 
+    assert(key->space == STORE_HINT);
     item->handoff = handoff;
     item->epoch = epoch_ref(background->cluster->epoch);
     item->size = record->object.size;
@@ -193,6 +199,7 @@ static void send_batch(struct background *background, struct peer *peer)
     unsigned skipped = 0;
     bool more = true;
 
+    assert(handoff->sender.batch == 0);
     while (more &&
            handoff_may_send(&handoff->sender, &background->env->budget,
                             background->cluster->layout->member_count, background->env->now_ms)) {

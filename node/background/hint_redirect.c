@@ -16,6 +16,7 @@ static bool is_misdirected(const struct background *background, const struct sto
 {
     struct place place;
 
+    assert(hint->key.space == STORE_HINT);
     cluster_place(background->cluster, background->cluster->epoch, hint->key.bucket, hint->key.key,
                   &place);
     for (unsigned i = 0; i < hint->target_count; i++)
@@ -44,6 +45,7 @@ static void redirect_run(void *owner, struct replica_op *op, int outcome,
     struct buffer *object = &background->env->scratch;
     struct store_record hint = found ? *found : (struct store_record){0};
 
+    assert(op->exclusive);
     hint.key = op->key;
     direct_to_owners(background->cluster->epoch->to, &hint);
     if (hint.target_count > 0 && outcome == STORE_E_UNREADABLE) {

@@ -97,6 +97,8 @@ static void strip_run(void *owner, struct replica_op *op, int outcome,
     const struct strip_op *strip = CONTAINER_OF(op, struct strip_op, op);
     struct strip_batch *batch = strip->batch;
 
+    assert(op->exclusive);
+    assert(batch->waiting > 0);
     if (outcome == 0 && is_working(background) &&
         tree_hash(op->key.position, found->object) == strip->hash)
         background->env->counters.stripped +=
@@ -113,6 +115,7 @@ static void begin_strips(struct background *background, struct asker asker,
 {
     struct strip_batch *batch = mem_alloc(sizeof(*batch) + answer->count * sizeof(*batch->ops));
 
+    assert(answer->count > 0 && answer->count <= PURGE_BATCH_MAX);
     *batch = (struct strip_batch){background->strips, asker, answer->bytes, answer->wall_ms,
                                   answer->count};
     background->strips = batch;
@@ -163,10 +166,9 @@ void purging_question(struct background *background, uint64_t link, const struct
 static bool call_member(struct background *background, const struct purge_question *question)
 {
     struct peer *peer = peer_find(background->peers, question->id, question->loop);
-    struct message message = {.kind = MESSAGE_PURGE,
+    struct message message = {.kind = MESSAGE_PURGE, .payload = question->bytes};
 
-                              .payload = question->bytes};
-
+    assert(question->id != background->env->config.node_id);
     cluster_stamp(background->cluster->epoch, &message);
     return peer_usable(peer) &&
            peers_call(background->peers, peer,
@@ -186,6 +188,7 @@ static void send_questions(struct background *background)
 
 void purging_answer(struct background *background, unsigned number, const struct message *message)
 {
+    assert(background->purge);
     take_purge_answer(background, number, message ? message->payload : bytes_of(NULL, 0));
     send_questions(background);
 }
@@ -206,6 +209,7 @@ static void start_purging(struct background *background)
                                         .locked = locked,
                                         .loops_of = loops_of};
 
+    assert(!background->purge);
     background->purge = purge_new(&config, background->cluster->epoch);
 }
 
@@ -217,6 +221,7 @@ uint64_t purging_wake_ms(const struct background *background)
 
 void purging_wake(struct background *background)
 {
+    assert(is_working(background));
     background->purged_ms = background->env->now_ms;
     purge_tick(background->purge, background->env->now_ms, background->env->wall_ms,
                background->cluster->all_announced);

@@ -108,6 +108,7 @@ static void survey_partition(struct background *background, unsigned partition)
     bool counts = false; /* the first owner with the best copy counts the keys */
     uint64_t keys;
 
+    assert(partition % background->env->config.loops == background->env->config.loop);
     for (unsigned i = 0; i < owners; i++) {
         const unsigned member = background->cluster->layout->owners[partition * owners + i];
         const enum copy copy = copy_at(background, member, partition);
@@ -144,6 +145,7 @@ static void take_survey(struct background *background)
     const struct cluster *cluster = background->cluster;
     struct repair_status status;
 
+    assert(background->replica->repair);
     repair_status(background->replica->repair, &status);
     survey->was_behind = status.behind > 0;
     if (cluster->layout->members[cluster->self_member].weight == 0) /* no read asks this member */
@@ -178,6 +180,7 @@ static void take_survey(struct background *background)
 
 static const struct survey_share *share_of(const struct background *background, unsigned loop)
 {
+    assert(loop < background->env->config.loops);
     return loop == background->env->config.loop ? &background->survey.own
                                                 : &background->loops[loop].survey;
 }
@@ -276,6 +279,7 @@ static bool report_of_node(const struct background *background, struct survey_re
 
 void survey_demand_all(struct background *background)
 {
+    assert(background->cluster->layout);
     demand_here(background);
     for (unsigned i = 0; i < background->cluster->layout->member_count; i++)
         background->partners[i].demand.stage = SURVEY_WANTED;
@@ -323,6 +327,7 @@ static void ask_for_report(struct background *background, struct peer *peer)
     struct survey_demand *demand = demand_for(background, peer);
     const bool demands = demand && !has_begun(demand, peer);
 
+    assert(compares(peer));
     if (lane_ping(background->peers, &peer->interactive, demands ? MESSAGE_REPAIR : 0) && demands)
         *demand = (struct survey_demand){SURVEY_SENT, peer->interactive.link};
 }
@@ -362,6 +367,7 @@ struct bytes survey_answer(struct background *background, const struct message *
 {
     struct survey_report report;
 
+    assert(ping->kind == MESSAGE_PING);
     if (ping->flags & MESSAGE_REPAIR)
         demand_here(background);
     buffer_clear(&background->env->scratch);

@@ -13,6 +13,7 @@ static struct effect *append_effect(struct effects *effects, const struct effect
 {
     struct effect *added;
 
+    assert(effect->kind != 0);
     assert(effects->count < EFFECTS_MAX);
     if (effects->count == effects->capacity) {
         effects->capacity = MAX(16U, effects->capacity * 2);
@@ -53,6 +54,7 @@ void effects_log(struct effects *effects, enum log_level level, const char *form
     va_list arguments;
     int size;
 
+    assert(level >= LOG_ERROR && level <= LOG_DEBUG);
     va_start(arguments, format);
     size = vsnprintf(line, sizeof(line), format, arguments);
     va_end(arguments);

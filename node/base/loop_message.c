@@ -6,6 +6,7 @@ void note_tell(struct effects *effects, unsigned machine, const struct note *not
 {
     struct effect *effect;
 
+    assert(note->kind != 0);
     assert(machine < MACHINES_MAX);
     effect =
         effects_add(effects, &(struct effect){.kind = EFFECT_TELL, .to = machine, .after = after},

@@ -28,6 +28,7 @@ static void grow_map(struct map *map)
 {
     struct map old = *map;
 
+    assert((old.capacity & (old.capacity - 1)) == 0);
     map->capacity = MAX((unsigned)CAPACITY_MIN, old.capacity * 2);
     map->at = mem_alloc(map->capacity * sizeof(*map->at));
     for (unsigned i = 0; i < old.capacity; i++)
@@ -67,6 +68,7 @@ void *map_remove(struct map *map, uint64_t key)
         map->at[hole] = map->at[at];
         hole = at;
     }
+    assert(map->count > 0);
     map->at[hole] = (struct map_entry){0};
     map->count--;
     return value;
@@ -74,6 +76,7 @@ void *map_remove(struct map *map, uint64_t key)
 
 bool map_next(const struct map *map, unsigned *cursor, struct map_entry *ret_entry)
 {
+    assert(*cursor <= map->capacity);
     while (*cursor < map->capacity) {
         *ret_entry = map->at[(*cursor)++];
         if (ret_entry->key)

@@ -7,6 +7,7 @@ enum { FILE_VERSION = 1, FRAME_SIZE = 20 };
 
 void small_file_begin(struct buffer *contents, uint64_t magic)
 {
+    assert(contents->size == 0);
     buffer_append_u64(contents, magic);
     buffer_append_u32(contents, FILE_VERSION);
 }
@@ -14,10 +15,12 @@ void small_file_begin(struct buffer *contents, uint64_t magic)
 void small_file_end(struct buffer *contents)
 {
     buffer_append_u64(contents, digest64(buffer_bytes(contents)));
+    assert(contents->size >= FRAME_SIZE);
 }
 
 void small_file_replace(struct effects *effects, enum node_file file, struct buffer *contents)
 {
+    assert(file == NODE_FILE_CLUSTER || file == NODE_FILE_STATE);
     small_file_end(contents);
     effects_add(effects, &(struct effect){.kind = EFFECT_FILE_REPLACE, .file = file},
                 buffer_bytes(contents));

@@ -91,6 +91,7 @@ struct timer *timers_pop(struct timers *timers, uint64_t now_ms)
     if (timers->count == 0 || timers->at[0].at_ms > now_ms)
         return NULL;
     timer = timers->at[0].timer;
+    assert(timer->place == 1);
     timers_cancel(timers, timer);
     return timer;
 }

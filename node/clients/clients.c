@@ -78,6 +78,7 @@ void clients_send(struct clients *clients, uint64_t client, const struct buffer 
     CLEANUP(buffer_fini) struct buffer scratch = {0};
     struct bytes answer = buffer_bytes(buffer);
 
+    assert(answer.size > 0);
     if (!to)
         return;
     if (to->string_errors)
@@ -93,6 +94,8 @@ void client_note_error(struct clients *clients, enum rpc_error error, const char
     const struct client *from = map_get(&clients->connections, client);
     char address[ADDRESS_TEXT_SIZE];
 
+    assert(error != RPC_OK);
+    assert(error < ARRAY_SIZE(clients->refused_log_ms));
     if (!from)
         return;
     clients->env->counters.errors++;
@@ -110,6 +113,7 @@ void clients_opened(struct clients *clients, const struct event *event)
 {
     struct client *client = mem_alloc(sizeof(*client));
 
+    assert(!map_get(&clients->connections, event->from));
     client->id = event->from;
     client->address = event->address;
     client->expected[false] = EXPECTED_BYTES;
@@ -123,6 +127,7 @@ void clients_half_closed(struct clients *clients, const struct event *event)
 {
     struct client *client = map_get(&clients->connections, event->from);
 
+    assert(event->kind == EVENT_CLIENT_FINISHED);
     if (!client)
         return;
     client->half_closed = true;
@@ -131,6 +136,7 @@ void clients_half_closed(struct clients *clients, const struct event *event)
 
 void clients_closed(struct clients *clients, const struct event *event)
 {
+    assert(event->kind == EVENT_CLIENT_CLOSED);
     mem_free(map_remove(&clients->connections, event->from));
 }
 

@@ -28,6 +28,7 @@ bool tokens_load(struct clients *clients, struct bytes text)
 /* Looks up the token that the client showed last. */
 static void find_token(struct clients *clients, struct client *client)
 {
+    assert(client->showed_token);
     client->token = auth_find(&clients->auth, client->token_digest);
     if (client->token < 0)
         return;
@@ -72,6 +73,7 @@ static void close_tokenless(struct clients *clients, const struct client *client
 {
     char address[ADDRESS_TEXT_SIZE];
 
+    assert(client->token < 0);
     address_text(&client->address, address);
     effects_log(clients->env->effects, LOG_INFO,
                 "client-refused code=no_token client=%s reason=\"it showed no token within 10 s\"",
@@ -102,6 +104,7 @@ void tokens_tick(struct clients *clients)
 
 const struct auth_token *client_token(const struct clients *clients, const struct client *client)
 {
+    assert(client->token < (int)clients->auth.count);
     return client->token < 0 ? NULL : &clients->auth.at[client->token];
 }
 
@@ -139,6 +142,7 @@ static void deny(struct clients *clients, const struct client *client,
     bool writes = request->method == RPC_PUT || request->method == RPC_DELETE;
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
+    assert(clients->auth.count > 0);
     rpc_unauthorized_encode(&answer, request->id, message, needs,
                             writes ? request->options.retry : -1,
                             request->method == RPC_HELLO ? clients->env->cluster_id : NULL);
@@ -153,6 +157,8 @@ static void deny(struct clients *clients, const struct client *client,
 static bool take_token(struct clients *clients, struct client *client,
                        const struct rpc_request *request)
 {
+    assert(request->method == RPC_HELLO);
+    assert(request->options.token.data);
     auth_digest(request->options.token, client->token_digest);
     client->showed_token = true;
     client->token_name[0] = '\0';

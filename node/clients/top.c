@@ -43,6 +43,7 @@ void top_begin_second(struct top *top, struct top_sampler *sampler, uint64_t now
 
 static void append_sample(const struct row *sample, struct buffer *samples)
 {
+    assert(sample->samples == 1);
     buffer_append(samples, sample, sizeof(*sample));
     buffer_append(samples, sample->request.bucket.data, sample->request.bucket.size);
     buffer_append(samples, sample->request.key.data, sample->request.key.size);
@@ -57,6 +58,7 @@ static bool next_sample(struct reader *samples, struct row *ret_sample)
     memcpy(ret_sample, head.data, sizeof(*ret_sample));
     ret_sample->request.bucket = reader_bytes(samples, ret_sample->request.bucket.size);
     ret_sample->request.key = reader_bytes(samples, ret_sample->request.key.size);
+    assert(!samples->failed);
     return true;
 }
 
@@ -118,11 +120,13 @@ static int by_client(const void *left, const void *right)
 
 static uint64_t key_score(const struct row *row)
 {
+    assert(row->samples <= row->requests);
     return row->samples >= MIN(row->requests, (uint64_t)SAMPLES_OF_HOT_KEY) ? row->requests : 0;
 }
 
 static uint64_t client_score(const struct row *row)
 {
+    assert(row->requests > 0);
     return row->request.client.address.port ? 1 + row->total_us / row->requests : 0;
 }
 

@@ -16,6 +16,7 @@ static unsigned list_add(struct preflist *list, uint16_t member)
 {
     unsigned at = 0;
 
+    assert(list->count <= PREFLIST_MAX);
     while (at < list->count && list->member[at] != member)
         at++;
     if (at == list->count && at < PREFLIST_MAX)
@@ -28,6 +29,7 @@ static void add_other_layout(struct place *place, const struct layout *other)
     const struct preflist read = place->list;
     struct preflist more;
 
+    assert(place->epoch->stage != EPOCH_STABLE);
     static_assert(2 * LAYOUT_OWNERS_MAX <= PREFLIST_MAX, "the owners of both layouts fit");
     layout_preflist(other, place->partition, &more);
     place->list.count = read.owner_count;
@@ -40,6 +42,7 @@ static void add_other_layout(struct place *place, const struct layout *other)
         (void)list_add(&place->list, read.member[i]);
     for (unsigned i = more.owner_count; i < more.count; i++)
         (void)list_add(&place->list, more.member[i]);
+    assert(place->writers <= place->list.count);
 }
 
 void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
@@ -131,6 +134,8 @@ const struct cluster_member *cluster_update(struct cluster *cluster, const struc
     struct cluster_member *member = find_or_add(cluster, note->id);
     struct member_meta meta;
 
+    assert(note->kind == NOTE_MEMBER);
+    assert(note->state <= GOSSIP_REMOVED);
     member->address = note->address;
     member->state = note->state;
     member->incarnation = note->incarnation;
@@ -160,6 +165,7 @@ void cluster_enter(struct cluster *cluster, struct epoch *epoch)
     cluster->layout = epoch_read_layout(epoch);
     cluster->self_member = layout_find(cluster->layout, cluster->env->config.node_id);
     cluster->all_announced = false;
+    assert(cluster->self_member >= 0);
 }
 
 void cluster_note_announced(struct cluster *cluster, uint64_t number)
@@ -195,6 +201,7 @@ bool cluster_is_stray(const struct cluster *cluster, uint64_t id)
 
 void cluster_note_refusal(struct cluster *cluster, const struct note *note, struct bytes why)
 {
+    assert(note->kind == NOTE_REFUSED);
     cluster->refused.at_ms = cluster->env->now_ms;
     cluster->refused.address = note->address;
     (void)snprintf(cluster->refused.why, sizeof(cluster->refused.why), "%.*s", (int)why.size,

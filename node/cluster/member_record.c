@@ -70,6 +70,7 @@ static void decode_keys(struct reader *reader, struct member_meta *meta)
 {
     uint8_t count = reader_u8(reader);
 
+    assert(meta->key_count == 0);
     reader->failed |= count > CLUSTER_KEYS_MAX;
     for (unsigned i = 0; i < count && !reader->failed; i++)
         meta->key_ids[meta->key_count++] = reader_u32(reader);

@@ -42,6 +42,7 @@ void announcements_meet(struct announcements *announcements, uint64_t peer, bool
 {
     struct contact *contact = map_get(&announcements->contacts, peer);
 
+    assert(peer != announcements->agreement->self);
     if (!contact) {
         contact = mem_alloc(sizeof(*contact));
         contact->id = peer;
@@ -82,6 +83,7 @@ static void announce(const struct announcements *announcements, const struct con
                                 own->cluster,       own->number,        own->digest,
                                 own->wanted};
 
+    assert(announcements->sequence > 0);
     buffer_append_u8(&message, KIND_ANNOUNCE);
     for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
         buffer_append_u64(&message, numbers[i]);
@@ -165,6 +167,7 @@ static void ask_for_part(struct announcements *announcements, uint64_t now_ms)
     struct fetch *fetch = &announcements->fetch;
     CLEANUP(buffer_fini) struct buffer message = {0};
 
+    assert(fetch->need.peer != 0);
     buffer_append_u8(&message, KIND_FETCH);
     buffer_append_u64(&message, fetch->need.digest);
     buffer_append_u32(&message, (uint32_t)fetch->bytes.size);
@@ -192,6 +195,7 @@ static void on_fetch(const struct announcements *announcements, uint64_t peer,
     buffer_append_u32(&message, offset);
     buffer_append_u32(&message, (uint32_t)whole.size);
     buffer_append(&message, whole.data + offset, MIN(whole.size - offset, (size_t)PART_SIZE));
+    assert(message.size <= GOSSIP_MESSAGE_SIZE_MAX);
     announcements->send(announcements->context, peer, buffer_bytes(&message));
 }
 
@@ -202,6 +206,7 @@ static bool give_to_agreement(struct agreement *agreement, const struct fetch *f
     CLEANUP(changes_fini) struct changes changes = {0};
     CLEANUP(epoch_freep) struct epoch *epoch = NULL;
 
+    assert(fetch->bytes.size > 0);
     if (fetch->need.is_epoch) {
         if (epoch_decode(reader.rest, agreement->epoch, &epoch) != 0 ||
             epoch->digest != fetch->need.digest)

@@ -33,6 +33,7 @@ static void append_epoch(struct buffer *file, const struct control *control)
 {
     CLEANUP(buffer_fini) struct buffer epoch = {0};
 
+    assert(control->layout == control->epoch->from);
     epoch_encode(control->epoch, &epoch);
     buffer_append_u32(file, (uint32_t)epoch.size);
     buffer_append(file, epoch.data, epoch.size);
@@ -48,6 +49,8 @@ void control_persist(struct control *control)
     CLEANUP(buffer_fini) struct buffer file = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0};
 
+    assert(control->banned.count <= ARRAY_SIZE(control->banned.at));
+    assert(control->incarnation != 0);
     if (control->layout)
         layout_encode(control->layout, &layout);
     small_file_begin(&file, CLUSTER_MAGIC);
@@ -175,6 +178,7 @@ static bool load_cluster(struct control *control, struct bytes bytes, char *ret_
     struct cluster_file file;
     struct reader wanted;
 
+    assert(!control->epoch);
     if (!read_cluster(bytes, &file)) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "the file \"cluster\" in the data directory is damaged: move it away; the "
@@ -234,6 +238,7 @@ bool control_load(struct control *control, const struct bytes *states, char *ret
 {
     struct bytes cluster = control->config.cluster_file;
 
+    assert(!control->gossip);
     control->config.cluster_file = control->config.state_file = bytes_of(NULL, 0);
     if (cluster.data && !load_cluster(control, cluster, ret_error))
         return false;

@@ -50,6 +50,7 @@ static bool read_targets(struct reader *reader, enum packed_type type, struct pl
 {
     struct packed head;
 
+    assert(command->count == 0);
     if (!packed_next(reader, &head) || head.type != type || head.number == 0 ||
         head.number > ARRAY_SIZE(command->targets) ||
         (command->verb == PLAN_REPLACE && head.number != 2))
@@ -95,6 +96,7 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
 {
     const struct layout_member *member = &plan->to->members[index];
 
+    assert(index < plan->to->member_count);
     pack_map(buffer, 6);
     pack_entry_str(buffer, "name", member->name);
     pack_entry_str(buffer, "zone", member->zone);

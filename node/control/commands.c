@@ -14,6 +14,7 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
 {
     struct plan_node *nodes = mem_alloc(gossip_count(control->gossip) * sizeof(*nodes));
 
+    assert(control->gossip);
     *ret_count = 0;
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
         const struct member_meta *meta;
@@ -55,6 +56,7 @@ static void want_plan(struct control *control, const char *method,
 {
     char names[PLAN_TEXT_SIZE] = "";
 
+    assert(!plan->refusal[0]);
     if (plan->changes.count == 0)
         return;
     for (unsigned i = 0; i < command->count; i++) {
@@ -77,6 +79,7 @@ static unsigned count_owned(const struct control *control)
     const struct layout *layout = epoch_read_layout(control->epoch);
     unsigned self = (unsigned)layout_find(layout, control->config.node_id), count = 0;
 
+    assert(self < layout->member_count);
     for (unsigned p = 0; p < layout->parameters.partitions; p++)
         count += layout_owns(layout, p, self);
     return count;
@@ -131,6 +134,7 @@ static void list_joiners(const struct control *control, struct plan_command *com
     unsigned count, room = LAYOUT_MEMBERS_MAX - control->layout->member_count;
     CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &count);
 
+    assert(command->verb == PLAN_ADD && command->count == 0);
     for (unsigned i = 0; i < count && command->count < room; i++) {
         bool fits = control_running(control, nodes[i].id)->flags & MEMBER_JOIN &&
                     !nodes[i].differs && control_is_stray(control, nodes[i].id) &&
@@ -189,6 +193,7 @@ static void add_joiners(struct control *control)
 
 void control_add_joiners(struct control *control)
 {
+    assert(control->phase == SERVING);
     if (control->joiners_ms && control->now_ms >= control->joiners_ms) {
         control->joiners_ms = some_ask_to_join(control) ? control->now_ms + JOINERS_MS : 0;
         if (adds_joiners(control))

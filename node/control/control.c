@@ -42,6 +42,7 @@ void control_tell_state(struct control *control)
                                        (control->has_twin ? NOTE_TWIN : 0) |
                                        (control->is_out ? NOTE_OUT : 0)};
 
+    assert(control->phase != SERVING || control->epoch);
     control_tell_all(control, &note, bytes_of_string(control->forming));
 }
 
@@ -55,6 +56,7 @@ const struct layout_member *control_unseen(const struct control *control, unsign
     const struct layout_member *member = &control->layout->members[index];
     struct gossip_member seen;
 
+    assert(index < control->layout->member_count);
     if (member->removed || member->id == control->config.node_id ||
         (control->gossip && gossip_find(control->gossip, member->id, &seen)))
         return NULL;
@@ -102,6 +104,7 @@ static void start_loops(struct control *control)
     struct note note = {.kind = NOTE_BEGIN, .kept_incarnation = control->kept_incarnation};
     uint64_t last = control->kept_incarnation;
 
+    assert(control->incarnation == 0);
     for (unsigned i = 0; i < control->config.loops; i++)
         last = MAX(last, control->loops[i].incarnation);
     /* The rest tells processes apart that began with the same file. */
@@ -122,6 +125,7 @@ static void start_loops(struct control *control)
 /* All stores have the incarnation: theirs must never be lower than the file's. */
 static void begin_gossiping(struct control *control)
 {
+    assert(control->incarnation != 0);
     control_persist(control);
     control_start_gossip(control);
     control_commit(control); /* a removed node must not begin to serve */
@@ -129,6 +133,7 @@ static void begin_gossiping(struct control *control)
 
 static void take_hello(struct control *control, struct loop_facts *loop, const struct note *note)
 {
+    assert(!loop->said_hello);
     loop->said_hello = true;
     loop->flags = note->flags;
     loop->incarnation = note->incarnation;
@@ -154,6 +159,7 @@ void control_stop(struct control *control)
 
 static void end_loops(struct control *control)
 {
+    assert(control->phase == STOPPING);
     control->phase = ENDING;
     control->stopping_until_ms = control->now_ms + END_MS;
     control_leave(control);
@@ -183,6 +189,7 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
     uint32_t news = loop->flags ^ note->flags;
     bool new_tokens = loop->tokens_digest != note->tokens_digest;
 
+    assert(loop->said_hello);
     loop->tokens_digest = note->tokens_digest;
     loop->flags = note->flags;
     loop->store_id = note->store_id;
@@ -274,6 +281,7 @@ static void tick_control(struct control *control)
 
 static void take_seeds(struct control *control, struct bytes bytes)
 {
+    assert(bytes.size % sizeof(struct address) == 0);
     control->seed_count =
         (unsigned)MIN(bytes.size / sizeof(struct address), (size_t)GOSSIP_SEEDS_MAX);
     if (control->seed_count > 0)
@@ -289,6 +297,7 @@ void control_step(struct control *control, const struct event *event, struct eff
                                           .from = event->address,
                                           .bytes = event->bytes};
 
+    assert(!control->effects); /* steps do not nest */
     control->effects = effects;
     control->now_ms = event->now_ms;
     control->wall_ms = event->wall_ms;

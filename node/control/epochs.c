@@ -36,6 +36,7 @@ static void tell_epoch(struct control *control)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
 
+    assert(layout_find(control->layout, control->config.node_id) >= 0);
     epoch_encode(control->epoch, &bytes);
     control_tell_all(control, &(struct note){.kind = NOTE_EPOCH, .epoch = control->epoch->number},
                      buffer_bytes(&bytes));
@@ -139,6 +140,7 @@ static unsigned count_loops(const struct control *control, uint32_t flags)
     for (unsigned i = 0; i < control->config.loops; i++) {
         const struct loop_facts *loop = &control->loops[i];
 
+        assert(loop->epoch <= control->epoch->number);
         count += loop->epoch == control->epoch->number && (loop->epoch_flags & flags) == flags;
     }
     return count;
@@ -163,6 +165,7 @@ static bool epoch_may_end(struct control *control)
     const struct epoch *epoch = control->epoch;
     uint32_t length_ms = control->config.epoch_ms ? control->config.epoch_ms : EPOCH_MS;
 
+    assert(control->wall_ms >= epoch->held_until_ms);
     if (epoch->stage == EPOCH_COPYING)
         return all_loops(control, NOTE_COPIED);
     if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch))
@@ -193,6 +196,7 @@ static void feed_agreement(struct control *control)
     struct agreement *agreement = &control->agreement;
     bool ignoring = true;
 
+    assert(control->epoch && !control->is_out);
     for (unsigned i = 0; i < control->config.loops; i++)
         ignoring &= control->loops[i].ignore_serial == control->ignore_serial;
     if (ignoring)

@@ -15,6 +15,7 @@ enum {
 
 static bool knows_nobody(const struct control *control)
 {
+    assert(control->gossip);
     return gossip_count(control->gossip) == 1;
 }
 
@@ -88,6 +89,7 @@ static void ban(struct control *control, const struct address *seed)
 {
     struct gate_addresses *banned = &control->banned;
 
+    assert(banned->count <= ARRAY_SIZE(banned->at));
     if (gate_addresses_hold(banned, seed))
         return;
     if (banned->count == ARRAY_SIZE(banned->at)) /* the oldest makes room */

@@ -15,6 +15,7 @@ static bool has_key_id(const uint32_t *ids, unsigned count, uint32_t id)
 {
     bool found = false;
 
+    assert(count <= CLUSTER_KEYS_MAX);
     for (unsigned i = 0; i < count && !found; i++)
         found = ids[i] == id;
     return found;
@@ -35,6 +36,7 @@ static void add_objector(struct objectors *objectors, const char *name)
     size_t room = sizeof(objectors->names) - objectors->size;
     int size;
 
+    assert(objectors->size < sizeof(objectors->names));
     if (objectors->count++ >= NAMES_SHOWN_MAX)
         return;
     size = snprintf(objectors->names + objectors->size, room, "%s%s", objectors->size ? ", " : "",
@@ -106,6 +108,7 @@ bool control_allows_keys(const struct control *control, const uint32_t *ids, uns
 
 void control_keys(struct control *control, struct bytes secrets)
 {
+    assert(secrets.size % CLUSTER_KEY_SIZE == 0);
     /* The first layout is made with the key that is the first then, on all nodes. */
     if (!control->layout)
         cluster_keys_derive(&control->keys, bytes_of_string(control->config.cluster_name),

@@ -101,6 +101,7 @@ static void adopt(struct control *control, struct layout *first)
 {
     CLEANUP(epoch_freep) struct epoch *epoch = epoch_first(first);
 
+    assert(!control->epoch);
     agreement_resume(&control->agreement, epoch);
     control_begin_epochs(control);
 }
@@ -153,6 +154,7 @@ static void note_forming(struct control *control, const char *why, bool conflict
 
 static void set_serving(struct control *control)
 {
+    assert(control->layout && !control->is_out);
     if (control->phase != JOINING)
         return;
     control->phase = SERVING;
@@ -289,6 +291,7 @@ static void log_differs(struct control *control, const struct member_meta *meta,
     const struct member_meta *mine = map_get(&control->metas, control->config.node_id);
     unsigned differs = member_differs(mine, meta);
 
+    assert(mine);
     if (before)
         differs &= ~member_differs(mine, before);
     for (unsigned i = 0; i < MEMBER_SETTINGS; i++) {
@@ -346,6 +349,7 @@ static void gossip_tells(void *context, const struct gossip_member *member)
     bool news = member->changed_ms == control->now_ms || !control_name_of(control, member->id);
     struct member_meta decoded;
 
+    assert(member->state < ARRAY_SIZE(states));
     if (member->payload.size && member_meta_decode(member->payload, &decoded)) {
         log_differs(control, &decoded, meta);
         *meta_of(control, member->id) = decoded;
@@ -384,6 +388,7 @@ static void gossip_forgets(void *context, uint64_t id)
     struct control *control = context;
     const char *name = control_name_of(control, id);
 
+    assert(id != control->config.node_id);
     if (name)
         effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=forgotten",
                     name, id);
@@ -464,6 +469,7 @@ void control_start_gossip(struct control *control)
                                    .incarnation = control->incarnation,
                                    .seed = prng_next(&control->prng)};
 
+    assert(!control->gossip);
     describe_self(control, meta);
     member_meta_encode(meta, &payload);
     control->gossip = gossip_new(&config, buffer_bytes(&payload), control->now_ms);
@@ -483,6 +489,7 @@ void control_leave(struct control *control)
 {
     struct gossip_effects effects = gossip_effects(control);
 
+    assert(control->phase == ENDING);
     if (control->gossip && !control->has_twin)
         gossip_leave(control->gossip, &effects);
 }

@@ -15,6 +15,7 @@ static void stop_serving(struct control *control)
     bool drained = agreement->removed_in && control->epoch->goals[self].leaving &&
                    control->layout->members[self].weight == 0;
 
+    assert(!control->is_out);
     control->is_out = true;
     if (control->phase == SERVING)
         control->phase = JOINING;
@@ -44,6 +45,7 @@ static bool others_have_all(const struct agreement *agreement)
     const struct layout *layout = epoch_read_layout(agreement->epoch);
     unsigned self = (unsigned)layout_find(layout, agreement->self);
 
+    assert(agreement->certain);
     for (unsigned p = 0; p < layout->parameters.partitions; p++) {
         bool covered = !layout_owns(layout, p, self);
 

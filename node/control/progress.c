@@ -15,6 +15,7 @@ static enum epoch_wait wait_of(const struct control *control, unsigned index,
         id == control->config.node_id ? own : agreement_heard(&control->agreement, id);
     const struct member_meta *meta = control_running(control, id);
 
+    assert(index < epoch->from->member_count);
     if (!agreement_stays(&control->agreement, id))
         return WAIT_NOTHING;
     if (!meta)
@@ -36,6 +37,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     const struct epoch *epoch = control->epoch;
     const struct layout *to = epoch->to;
 
+    assert(to->member_count == epoch->from->member_count);
     progress->number = epoch->number;
     progress->stage = epoch->stage;
     progress->held_until_ms = epoch->held_until_ms;
@@ -60,6 +62,7 @@ static bool list_waiting(const struct control *control, const struct announcemen
     struct epoch_waiting *before = mem_copy(progress->waiting, count * sizeof(*before));
     unsigned at = 0, kept = 0;
 
+    assert(count <= ARRAY_SIZE(progress->waiting));
     progress->count = 0;
     for (unsigned i = 0; i < control->layout->member_count; i++) {
         const struct layout_member *member = &control->layout->members[i];

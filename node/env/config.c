@@ -42,10 +42,12 @@ static void set_defaults(struct node_config *config)
 #undef DEFAULT
     if (config->read_repair_per_million == UINT32_MAX)
         config->read_repair_per_million = 0;
+    assert(config->loop < config->loops);
 }
 
 void node_config_copy(struct node_config *config, const struct node_config *from)
 {
+    assert(from->bucket_count <= NODE_BUCKETS_MAX);
     *config = *from;
     for (unsigned i = 0; i < config->expect_count; i++)
         config->expect[i] = mem_string(config->expect[i]);

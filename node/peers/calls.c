@@ -18,7 +18,9 @@ static struct call *call_new(struct peers *peers)
 {
     struct call *call = peers->free_call;
 
+    assert(peers->calls_open <= peers->call_count);
     if (call) {
+        assert(call->kind == CALL_FREE);
         peers->free_call = call->next;
         mem_prefetch(peers->free_call, sizeof(*call));
         call->id += UINT64_C(1) << CALL_SLOT_BITS;
@@ -62,6 +64,7 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
     if (!lane->greeted || peers->calls_open >= CALLS_MAX ||
         (what.kind != CALL_PING && queue_is_full(lane, what.kind, bytes)))
         return NULL;
+    assert(lane->link != 0);
     call = call_new(peers);
     call->kind = what.kind;
     call->bytes = bytes;
@@ -131,6 +134,7 @@ void call_end(struct peers *peers, struct call *call)
     if (call->next) /* replies mostly come in the order of their calls */
         mem_prefetch(call->next->next, sizeof(*call));
     assert(lane->outstanding > 0);
+    assert(lane->outstanding_bytes >= call->bytes);
     lane->outstanding--;
     lane->outstanding_bytes -= call->bytes;
     lane->pinging &= call->kind != CALL_PING;
@@ -160,6 +164,7 @@ void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kin
 
 static enum message_kind answer_kind(enum call_kind kind)
 {
+    assert(kind != CALL_FREE);
     switch (kind) {
     case CALL_PING:
         return MESSAGE_PONG;

@@ -17,6 +17,7 @@ static void compare_wall(struct peers *peers, struct peer *peer, uint64_t told_m
     int64_t offset_ms = MIN(MAX(peer->wall.offset_ms, least_ms), most_ms);
     bool differs = MAX(offset_ms, -offset_ms) > (peer->wall.differs ? AGREES_MS : DIFFERS_MS);
 
+    assert(member); /* a peer is forgotten together with its member */
     if (differs != peer->wall.differs && peers->env->config.loop == 0 && peer->loop == 0) {
         effects_log(
             peers->env->effects, differs ? LOG_WARNING : LOG_INFO,
@@ -31,6 +32,7 @@ static void compare_wall(struct peers *peers, struct peer *peer, uint64_t told_m
 void peer_clock_sample(struct peers *peers, struct peer *peer, const struct message *answer,
                        uint64_t asked_ms)
 {
+    assert(answer->kind == MESSAGE_HELLO || answer->kind == MESSAGE_PONG);
     if (answer->clock_ms)
         remote_clock_sample(&peer->clock, answer->clock_ms, asked_ms, peers->env->now_ms);
     peer->wall.known = answer->wall_ms != 0;

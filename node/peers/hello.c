@@ -39,6 +39,7 @@ void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_i
         .wall_ms = peers->env->wall_ms,
     };
 
+    assert(peers->env->incarnation != 0);
     peers_send(peers, link->id, &hello, (struct after){0});
 }
 
@@ -181,6 +182,8 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
 {
     struct bytes cluster = bytes_of_string(peers->env->config.cluster_name);
 
+    assert(hello->kind == MESSAGE_HELLO);
+    assert(!link->greeted);
     if (hello->version_min > LINK_VERSION || hello->version_max < LINK_VERSION) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "no common protocol version: %d here, %u to %u at the peer; upgrade one "
@@ -220,6 +223,7 @@ void hello_remember(struct peers *peers, const struct message *hello)
     const struct cluster_member *member = cluster_find(peers->cluster, hello->node_id);
     struct last_hello *last = map_get(&peers->last_hellos, hello->node_id);
 
+    assert(hello->node_id != peers->env->config.node_id);
     if (!member || (last && last->incarnation == hello->incarnation))
         return;
     if (!last) {

@@ -28,6 +28,7 @@ static const char *lane_name(const struct lane *lane)
 
 static unsigned lane_number(const struct lane *lane)
 {
+    assert(lane->peer->loop < LOOPS_MAX);
     return 2 * lane->peer->loop + lane_is_bulk(lane);
 }
 
@@ -50,12 +51,14 @@ const char *peer_name(const struct peers *peers, const struct peer *peer)
 
 static void link_free(struct peers *peers, uint64_t id)
 {
+    assert(map_get(&peers->links, id));
     mem_free(map_remove(&peers->links, id));
     peers_queue(peers, (struct arrival){.kind = ARRIVAL_LINK_GONE, .link = id});
 }
 
 static void lose_link(struct peers *peers, struct lane *lane)
 {
+    assert(lane->link || !lane->greeted);
     if (lane->link)
         link_free(peers, lane->link);
     if (lane->greeted)
@@ -69,6 +72,7 @@ static void lose_link(struct peers *peers, struct lane *lane)
 
 void lane_close(struct peers *peers, struct lane *lane)
 {
+    assert(!lane->peer->sibling);
     if (lane->link)
         effects_add(peers->env->effects,
                     &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = lane->link},
@@ -80,6 +84,8 @@ void lane_dial(struct peers *peers, struct lane *lane)
 {
     uint64_t wait = (uint64_t)DIAL_MS_MIN << MIN(lane->dial_failures, 5U);
 
+    assert(!lane->link && !lane->dialling);
+    assert(!lane->peer->gone);
     wait = MIN(wait, (uint64_t)DIAL_MS_MAX);
     lane->dialling = true;
     lane->dial_ms = peers->env->now_ms + wait / 2 + prng_below(&peers->env->prng, wait);
@@ -103,6 +109,8 @@ void peers_link_up(struct peers *peers, const struct event *event)
     struct lane *lane = find_dialled(peers, event);
     struct link *link;
 
+    assert(!(event->from & SIBLING_LINK));
+    assert(!map_get(&peers->links, event->from));
     /* A hello needs this run's incarnation. With an older one the peer would take this process for
      * a twin. */
     if (!peers->env->incarnation || (event->peer && (!lane || !lane->dialling || lane->link))) {
@@ -127,6 +135,7 @@ void peers_link_up(struct peers *peers, const struct event *event)
 
 static void report_refusal(struct peers *peers, const struct address *address, struct bytes why)
 {
+    assert(why.size > 0);
     note_tell(peers->env->effects, MACHINE_CONTROL,
               &(struct note){.kind = NOTE_REFUSED, .address = *address}, why, (struct after){0});
 }
@@ -137,6 +146,7 @@ static void log_unreachable(struct peers *peers, struct lane *lane, int error)
     const struct cluster_member *member = cluster_find(peers->cluster, lane->peer->id);
     char address[ADDRESS_TEXT_SIZE];
 
+    assert(!lane->greeted);
     if (lane_is_bulk(lane) || lane->dial_failures < DIALS_SILENT || lane->refusal[0])
         return;
     address_text(&lane->peer->address, address);
@@ -154,6 +164,7 @@ void peers_link_down(struct peers *peers, const struct event *event)
     struct link *link = event->from ? map_get(&peers->links, event->from) : NULL;
     struct lane *lane = find_dialled(peers, event);
 
+    assert(event->kind == EVENT_LINK_DOWN);
     peers->others_refuse |= event->error == ECONNREFUSED;
     if (link && link->lane) {
         link->lane->dial_failures++;
@@ -181,6 +192,7 @@ static void link_refuse(struct peers *peers, struct link *link, const char *why)
     const char *name = member ? member->meta.name : "";
     char address[ADDRESS_TEXT_SIZE];
 
+    assert(!link->lane || link->lane->link == link->id);
     report_refusal(peers, &link->address, bytes_of_string(why));
     if (link->lane && strcmp(link->lane->refusal, why) != 0) {
         effects_log(peers->env->effects, LOG_ERROR,
@@ -221,6 +233,7 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
     struct message refused = {.kind = MESSAGE_REFUSED};
     char why[LINK_REFUSAL_SIZE];
 
+    assert(!link->lane || !link->lane->greeted);
     if (!hello_check(peers, link, message, why)) {
         /* The process that holds the identity may be dead by now. A ping finds that out. */
         if (!link->lane && peer_of(peers, message->node_id))
@@ -262,6 +275,7 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
 
 static void queue_message(struct peers *peers, struct link *link, const struct message *message)
 {
+    assert(link->greeted);
     if (!message_is_reply(message->kind))
         peers_queue(peers, (struct arrival){.kind = ARRIVAL_REQUEST,
                                             .from_member = link->of_member,

@@ -25,6 +25,8 @@ static void check_silence(struct peers *peers, struct peer *peer)
     /* The peer may itself be waiting for a silent node. Then it still answers a ping. */
     bool quiet = since_ms + SILENCE_MS / 2 <= peers->awake_ms;
 
+    assert(!peer->sibling);
+    assert(since_ms <= peers->awake_ms);
     if (silent && !peer->interactive.down) {
         peer->interactive.down = true;
         effects_log(peers->env->effects, LOG_WARNING,
@@ -43,6 +45,8 @@ static void check_silence(struct peers *peers, struct peer *peer)
 /* A peer that answers other calls may have dropped these. */
 static void check_age(struct peers *peers, const struct lane *lane)
 {
+    assert((lane->first_call == NULL) == (lane->outstanding == 0));
+    assert(lane->outstanding <= peers->calls_open);
     for (const struct call *call = lane->first_call;
          call && call->sent_awake_ms + CALL_AGE_MS <= peers->awake_ms; call = call->next)
         peers_queue(peers, (struct arrival){.kind = ARRIVAL_LOST,
@@ -52,6 +56,7 @@ static void check_age(struct peers *peers, const struct lane *lane)
 
 static void keep_dialled(struct peers *peers, struct lane *lane)
 {
+    assert(!(lane->link && lane->dialling));
     if (!lane->link && !lane->dialling && !lane->peer->gone &&
         peers->env->now_ms >= lane->dial_ms && peers->env->phase < NODE_STOPPING &&
         !peers->cluster->is_out)
@@ -67,6 +72,7 @@ static bool bulk_may_stay(struct peers *peers, struct peer *peer)
     struct lane *bulk = &peer->bulk;
     const struct call *oldest = bulk->first_call;
 
+    assert(oldest || bulk->outstanding_bytes == 0);
     if (oldest && oldest->late_awake_ms + CALL_AGE_MS <= peers->awake_ms)
         return false;
     if (!peer->interactive.greeted) {
@@ -100,6 +106,7 @@ static void check_alone(struct peers *peers, bool heard)
 {
     unsigned others = 0;
 
+    assert(peers->heard_awake_ms <= peers->awake_ms);
     peers->others_refuse &= !heard;
     if (heard || peers->others_refuse || !peers->reached || peers->env->phase != NODE_SERVING) {
         peers->heard_awake_ms = peers->awake_ms;

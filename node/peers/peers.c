@@ -8,6 +8,7 @@
 
 void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster)
 {
+    assert(cluster->env == env);
     *peers = (struct peers){.env = env, .cluster = cluster};
     siblings_init(peers);
 }
@@ -21,6 +22,7 @@ struct effect *peers_send(struct peers *peers, uint64_t link, const struct messa
     if (link & SIBLING_LINK) {
         const struct note note = {.kind = NOTE_FRAME};
 
+        assert((link & ~SIBLING_LINK) < peers->env->config.loops);
         effect.kind = EFFECT_TELL;
         effect.to = MACHINE_LOOP + (link & ~SIBLING_LINK);
         buffer_append(&peers->env->effects->bytes, &note, sizeof(note));
@@ -32,6 +34,7 @@ struct effect *peers_send(struct peers *peers, uint64_t link, const struct messa
 void peers_queue(struct peers *peers, struct arrival arrival)
 {
     if (peers->arrival_count == peers->arrival_capacity) {
+        assert(peers->arrivals_taken <= peers->arrival_count);
         peers->arrival_capacity = MAX(64U, 2 * peers->arrival_capacity);
         peers->arrivals = mem_resize(peers->arrivals, peers->arrival_capacity, sizeof(arrival));
     }

@@ -7,6 +7,7 @@
 
 void siblings_init(struct peers *peers)
 {
+    assert(peers->links.count == 0);
     for (unsigned i = 0; i < peers->env->config.loops; i++) {
         struct peer *sibling = &peers->siblings[i];
         struct link *link;

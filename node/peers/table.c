@@ -37,6 +37,7 @@ static bool loops_meet(const struct peers *peers, unsigned loop, unsigned loops)
 {
     unsigned a = peers->env->config.loops, b = loops;
 
+    assert(loop < loops);
     while (b > 0) { /* Euclid */
         unsigned rest = a % b;
 
@@ -50,6 +51,8 @@ static struct peer *peer_new(struct peers *peers, uint64_t id, unsigned loop)
 {
     struct peer *peer = mem_alloc(sizeof(*peer));
 
+    assert(id != peers->env->config.node_id);
+    assert(!peer_find(peers, id, loop));
     peer->id = id;
     peer->loop = loop;
     peer->interactive.peer = peer->bulk.peer = peer;
@@ -62,6 +65,8 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
 {
     struct address address = member->address;
 
+    assert(member->has_meta);
+    assert(member->meta.loops >= 1 && member->meta.loops <= LOOPS_MAX);
     address.port = (uint16_t)(address.port + peer->loop * member->meta.port_step);
     if ((!address_equal(&peer->address, &address) || peer->loops != member->meta.loops) &&
         peer->interactive.link)
@@ -103,6 +108,7 @@ void peers_member(struct peers *peers, const struct cluster_member *member)
 
 void peers_forget(struct peers *peers, uint64_t id)
 {
+    assert(cluster_is_stray(peers->cluster, id));
     for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
         struct peer *peer = map_remove(&peers->table, peer_key(id, loop));
 
@@ -128,6 +134,7 @@ static void follow_removals(struct peers *peers)
     struct map_entry entry;
     unsigned cursor = 0;
 
+    assert(peers->cluster->epoch);
     while (map_next(&peers->links, &cursor, &entry)) {
         struct link *link = entry.value;
         const bool listens =

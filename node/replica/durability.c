@@ -24,6 +24,7 @@ static void store_has_opened(struct replica *replica)
 {
     struct store_status status;
 
+    assert(!replica->open);
     store_status(replica->store, &status);
     if (status.lost_keys && !replica->lost_history) {
         replica->lost_history = true;
@@ -102,6 +103,8 @@ void replica_open(struct replica *replica, const struct note *note)
 {
     struct store_options options = replica->env->config.store;
 
+    assert(!replica->store);
+    assert(note->kind == NOTE_BEGIN);
     history_begin(replica, note);
     options.partitions = replica->env->config.partitions;
     options.loops = replica->env->config.loops;
@@ -141,6 +144,7 @@ static void log_space(struct replica *replica)
                                           [STORE_FLOOR_RESERVE] = "all writes except deletes"};
     const enum store_floor floor = store_floor(replica->store);
 
+    assert(floor < ARRAY_SIZE(refused));
     if (replica->env->config.loop > 0 || floor == replica->logged_floor)
         return;
     replica->logged_floor = floor;
@@ -156,6 +160,7 @@ static void log_space(struct replica *replica)
 
 void replica_disk_space(struct replica *replica, const struct event *event)
 {
+    assert(event->kind == EVENT_DISK_SPACE);
     replica->free_bytes = event->free_bytes;
     replica->total_bytes = event->total_bytes;
     if (!replica->store)

@@ -13,6 +13,7 @@ void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes 
     struct reply_link *link = reply_link_of(replica, link_id);
     struct handoff_credit credit;
 
+    assert(reply->kind == MESSAGE_APPLIED);
     if (!link)
         return;
     credit = handoff_grant(&replica->hint_receiver, &link->handoff_period, &replica->env->budget,

@@ -24,6 +24,8 @@ void replica_save_state(struct replica *replica, bool clean)
                               .lost_history = replica->lost_history,
                               .recovered = replica->recovered};
 
+    assert(file.incarnation != 0);
+    assert(!clean || replica->synced >= replica->appended);
     if (replica->store)
         store_status(replica->store, &status);
     file.purged_below = replica->purged_below;
@@ -44,6 +46,7 @@ void replica_save_state(struct replica *replica, bool clean)
  * repeats it while the process lives. */
 void history_note_lost(struct replica *replica)
 {
+    assert(replica->disk_failed);
     replica->lost_history = true;
     replica->note_ms = replica->env->now_ms;
     replica_save_state(replica, false);
@@ -64,6 +67,7 @@ static void persist_format(struct replica *replica)
 {
     char text[FORMAT_SIZE];
 
+    assert(replica->env->config.segment_count == 0);
     effects_add(replica->env->effects,
                 &(struct effect){.kind = EFFECT_FILE_REPLACE, .file = NODE_FILE_FORMAT},
                 format_text(replica, text));
@@ -150,11 +154,13 @@ static bool load_state(struct replica *replica, char *ret_error)
 
 bool replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE])
 {
+    assert(!replica->has_state);
     return load_format(replica, ret_error) && load_state(replica, ret_error);
 }
 
 void history_begin(struct replica *replica, const struct note *note)
 {
+    assert(replica->env->incarnation == note->incarnation);
     if (replica->has_state && replica->stored_incarnation < note->kept_incarnation)
         replica->lost_history = true; /* an older copy of the store was put back */
     if (!replica->has_state && note->store_id)

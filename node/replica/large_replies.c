@@ -22,6 +22,7 @@ bool replica_waits_for_link(struct replica *replica, struct replica_op *op)
 {
     struct reply_link *link = op->link ? map_get(&replica->reply_links, op->link) : NULL;
 
+    assert(op->large == 0);
     if (!link || link->unsent < UNSENT_MAX ||
         store_size(replica->store, &op->key) <= STORE_LARGE_SIZE)
         return false;
@@ -35,6 +36,7 @@ void replica_count_unsent(struct replica *replica, struct replica_op *op, uint64
 
     if (!link)
         return;
+    assert(!op->exclusive);
     op->large = size;
     link->unsent += size;
     replica->unsent += size;
@@ -62,6 +64,7 @@ void replica_link_gone(struct replica *replica, uint64_t id)
     for (struct replica_op *op = link->waiting.first; op; op = op->behind)
         op->deadline_ms = 1; /* the peer is gone: time out at once */
     replica_list_move(&replica->starting, &link->waiting);
+    assert(replica->unsent >= link->unsent);
     replica->unsent -= link->unsent;
     mem_free(link);
 }

@@ -84,6 +84,7 @@ static void turn_over(struct recent *recent, uint64_t now_ms)
 {
     struct table *table = NULL;
 
+    assert(recent->tables[0]->count == RECENT_TABLE_IDS);
     while (recent->count == RECENT_TABLES_MAX ||
            (recent->count > 0 && now_ms - recent->tables[recent->count - 1]->last_ms > RECENT_MS)) {
         mem_free(table);
@@ -98,6 +99,7 @@ static void turn_over(struct recent *recent, uint64_t now_ms)
         recent->tables[i] = recent->tables[i - 1];
     recent->tables[0] = table;
     recent->count++;
+    assert(recent->count <= RECENT_TABLES_MAX);
 }
 
 /* A table is larger than the processor's cache, so ids enter it several at a time. */
@@ -150,6 +152,7 @@ void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)
 
 static const struct place *find_mark(const struct recent *recent, uint64_t mark)
 {
+    assert(mark != 0);
     for (unsigned i = recent->newest_count; i > 0; i--) {
         if (recent->newest[i - 1].mark == mark)
             return &recent->newest[i - 1];

@@ -35,6 +35,7 @@ struct replica_op *replica_list_take(struct replica_list *list)
 {
     struct replica_op *op = list->first;
 
+    assert(list->count > 0);
     list->first = op->behind;
     list->count--;
     return op;
@@ -42,17 +43,21 @@ struct replica_op *replica_list_take(struct replica_list *list)
 
 void replica_list_move(struct replica_list *to, struct replica_list *from)
 {
+    assert(to != from);
     while (from->first)
         replica_list_add(to, replica_list_take(from));
+    assert(from->count == 0);
 }
 
 void replica_begin(struct replica *replica, struct replica_op *op)
 {
     struct replica_op *holder = op->exclusive ? map_get(&replica->locks, lock_of(&op->key)) : NULL;
 
+    assert(replica->open);
     op->next = NULL;
     op->last = op;
     if (holder) {
+        assert(holder != op);
         holder->last->next = op;
         holder->last = op;
         return;
@@ -69,6 +74,7 @@ static void finish_op(struct replica *replica, struct replica_op *op, int outcom
     struct replica_op *waiting = op->next;
 
     if (waiting) {
+        assert(op->exclusive && waiting->exclusive);
         waiting->last = op->last;
         map_set(&replica->locks, lock_of(&op->key), waiting);
     } else if (op->exclusive) {

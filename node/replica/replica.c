@@ -4,6 +4,7 @@
 void replica_init(struct replica *replica, struct env *env, const struct cluster *cluster,
                   struct peers *peers)
 {
+    assert(peers->env == env);
     *replica = (struct replica){.env = env,
                                 .cluster = cluster,
                                 .peers = peers,
@@ -42,6 +43,7 @@ void replica_report_damaged(struct replica *replica, const struct store_key *key
 {
     struct damaged_key *damaged = &replica->damaged;
 
+    assert(hint_for == 0 || key->space == STORE_HINT);
     assert(key->bucket.size > 0);
     if (damaged->bucket_size > 0)
         return; /* the next write or delivery of this key reports it again */

@@ -45,6 +45,7 @@ static struct peer_op *peer_op_new(struct replica *replica, size_t size)
 
 static void peer_op_free(struct replica *replica, struct peer_op *op)
 {
+    assert(replica->late_ops >= op->late);
     assert(replica->env->peer_bytes >= op->size);
     replica->env->peer_bytes -= op->size;
     epoch_free(TAKE(op->epoch));
@@ -97,6 +98,7 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
                                   .replaces = outcome == REPLICA_UNREAD};
     int r = outcome;
 
+    assert(op->exclusive);
     /* Even a record that needs no change may not have reached the disk. */
     if (replica->disk_failed || replica->disk_stalled)
         r = replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
@@ -136,6 +138,7 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
     bool digest =
         (read->flags & MESSAGE_DIGEST) && record && record->object.size > DIGEST_NOT_WORTH_SIZE;
 
+    assert(!op->exclusive);
     if (replica->disk_failed || replica->env->now_ms >= op->deadline_ms) {
         record = NULL; /* it may be unwritten, or the peer has timed out (R-deadline) */
         outcome = replica->disk_failed ? STORE_E_FAILED : REPLICA_E_OVERLOADED;
@@ -192,6 +195,7 @@ static void send_refusal(struct replica *replica, uint64_t link, const struct me
 {
     bool apply = reply->kind == MESSAGE_APPLIED;
 
+    assert(reply->outcome != MESSAGE_DONE);
     if (!link)
         return;
     replica->env->counters.operations[apply ? METRICS_APPLY : METRICS_READ][reply->outcome]++;
@@ -249,6 +253,7 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     struct place place;
     struct peer_op *op;
 
+    assert(message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ);
     if (!replica->cluster->layout || !replica->open ||
         (replica->env->phase != NODE_SERVING && replica->env->phase != NODE_STOPPING)) {
         send_refusal(replica, link, &reply);

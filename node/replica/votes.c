@@ -61,6 +61,7 @@ void votes_start(struct replica *replica)
                                          .budget = &replica->env->budget,
                                          .seed = prng_next(&replica->env->prng)};
 
+    assert(replica->open);
     replica->repair = repair_new(&config, replica->env->now_ms);
     if (config.former)
         repair_free(config.former);
@@ -72,6 +73,7 @@ void votes_start(struct replica *replica)
 
 static void set_lost_history(struct replica *replica, bool lost)
 {
+    assert(lost || replica->recovered);
     replica->lost_history = lost;
     votes_check(replica);
     replica_save_state(replica, false);
@@ -80,6 +82,7 @@ static void set_lost_history(struct replica *replica, bool lost)
 
 static void lose_votes(struct replica *replica, struct repair_event event)
 {
+    assert(event.kind == REPAIR_LOST || event.kind == REPAIR_LOST_ALL);
     replica->recovery_syncs = false;
     votes_note(replica, event);
     if (!replica->lost_history)
@@ -88,6 +91,7 @@ static void lose_votes(struct replica *replica, struct repair_event event)
 
 void votes_lose(struct replica *replica, unsigned partition)
 {
+    assert(partition < replica->env->config.partitions);
     lose_votes(replica, (struct repair_event){.kind = REPAIR_LOST, .partition = partition});
 }
 
@@ -111,6 +115,8 @@ void votes_told_older(struct replica *replica, struct bytes peer_name)
 
 static void end_recovery(struct replica *replica)
 {
+    assert(replica->catching_up);
+    assert(replica->synced >= replica->recovery_write);
     replica->recovery_syncs = false;
     replica->recovered = true;
     store_forgive(replica->store);
@@ -120,6 +126,7 @@ static void end_recovery(struct replica *replica)
 
 void votes_lose_key(struct replica *replica, uint64_t position)
 {
+    assert(replica->cluster->layout);
     recent_forget(replica->recent, position, replica->env->now_ms);
     votes_lose(replica, layout_partition(replica->cluster->layout, position));
 }
@@ -132,6 +139,7 @@ static void lose_key(void *replica, uint64_t position)
 /* R-sync: what was fetched must survive a power loss before store/state says that it is there. */
 void votes_tick(struct replica *replica)
 {
+    assert(replica->repair);
     store_drop_lost(replica->store, lose_key, replica);
     if (!replica->catching_up || !repair_all_vote(replica->repair) ||
         store_purge_source(replica->store).waiting(replica->store, PURGE_SUSPECT) > 0)

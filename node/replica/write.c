@@ -25,6 +25,7 @@ int replica_erase(struct replica *replica, const struct tree_item *items, unsign
     int r = store_erase_items(replica->store, items, count, &write);
     const struct layout *layout = replica->cluster->layout;
 
+    assert(replica->cluster->self_member >= 0);
     for (unsigned i = 0; i < count; i++)
         if (!layout_owns(layout, layout_partition(layout, items[i].position),
                          (unsigned)replica->cluster->self_member))
@@ -120,6 +121,7 @@ static bool add_target(struct store_record *record, uint64_t target)
 {
     if (target == 0)
         return false;
+    assert(record->key.space == STORE_HINT);
     for (unsigned i = 0; i < record->target_count; i++)
         if (record->targets[i] == target)
             return false;
@@ -176,6 +178,7 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     bool changed = false;
     int r;
 
+    assert(!(merge->replaces && found));
     if (!decode_both(replica, found, merge))
         return STORE_E_UNREADABLE;
     if (found) {

@@ -67,6 +67,7 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
 
 static int64_t retry_after_ms(enum rpc_error error)
 {
+    assert(error != RPC_OK);
     if (error == RPC_OVERLOADED)
         return RETRY_SOON_MS;
     return error == RPC_NOT_READY ? RETRY_LATER_MS : -1;
@@ -107,6 +108,7 @@ void requests_begin_queued(struct requests *requests)
         struct request *request = requests->first_queued;
         struct rpc_details details = {-1, -1, request->options.retry, -1};
 
+        assert(request->queued);
         request_unqueue(requests, request);
         if (map_get(&requests->clients->connections, request->client)) {
             request_begin(requests, request);
@@ -123,6 +125,7 @@ static void refuse_late(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = {-1, -1, 0, -1};
 
+    assert(!request->begun);
     if (request->forwarded_here) {
         request_refuse(requests, request, MESSAGE_NOT_READY);
     } else {
@@ -158,6 +161,7 @@ static void start_request(struct requests *requests, struct request *request, ui
         request_begin(requests, request);
         return;
     }
+    assert(request->client != 0);
     request->queued = true;
     requests->queued_count++;
     request->queue_previous = requests->last_queued;
@@ -225,6 +229,7 @@ void requests_heal(struct requests *requests, struct damaged_key damaged)
         .key = bytes_of(raw.data + damaged.bucket_size, raw.size - damaged.bucket_size)};
     struct request *request;
 
+    assert(damaged.bucket_size <= raw.size);
     if (requests->env->now_ms < requests->heal_ms || requests->env->phase != NODE_SERVING ||
         requests->env->request_bytes > requests->env->config.inflight_bytes_max / 2)
         return;
@@ -248,6 +253,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
     enum rpc_error error;
     int r = rpc_request_decode(message->payload, &decoded, &refusal);
 
+    assert(link & SIBLING_LINK);
     if (r != 0) {
         assert(false); /* the sibling has decoded the same bytes */
         return;
@@ -292,6 +298,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     bool fits = r == 0 && !decoded.notification &&
                 (decoded.method == RPC_PUT || decoded.method == RPC_DELETE);
 
+    assert(message->kind == MESSAGE_FORWARD);
     if (message->flags & MESSAGE_HOP && link & SIBLING_LINK) {
         take_hop(requests, link, message);
         return;

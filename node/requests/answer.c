@@ -66,6 +66,7 @@ static void fail_oversized(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = {-1, -1, 1, -1};
 
+    assert(!request->answered);
     request_fail(requests, request, RPC_TOO_LARGE, &details,
                  "the values of this key are together larger than an answer may be; a get with "
                  "`head` gives the context with which one value replaces them all");
@@ -79,6 +80,7 @@ static enum rpc_error note_answer(struct requests *requests, const struct reques
     char message[RPC_MESSAGE_SIZE_MAX];
     struct rpc_response response;
 
+    assert(request->stage == REQUEST_FORWARDED);
     if (error != RPC_OK && rpc_response_decode(answer, &response) == 0) {
         (void)snprintf(message, sizeof(message), "%.*s", (int)response.message.size,
                        (const char *)response.message.data);
@@ -124,6 +126,7 @@ enum request_next request_fail(struct requests *requests, struct request *reques
     char message[RPC_MESSAGE_SIZE_MAX];
     va_list arguments;
 
+    assert(error != RPC_OK);
     va_start(arguments, format);
     (void)vsnprintf(message, sizeof(message), format, arguments);
     va_end(arguments);
@@ -144,6 +147,7 @@ enum request_next request_refuse(struct requests *requests, struct request *requ
     struct message reply = {
         .kind = MESSAGE_FORWARDED, .id = request->link_call, .outcome = outcome};
 
+    assert(outcome != MESSAGE_DONE);
     assert(request->forwarded_here && !request->answered);
     request->answered = true;
     requests->env->counters.operations[METRICS_FORWARD][outcome]++;
@@ -202,6 +206,7 @@ void answer_get(struct requests *requests, struct request *request)
     const struct get_coordinator *get = &request->get;
     bool head = request->options.head;
 
+    assert(get->outcome == GET_OK);
     pack_map(answer, 4U + head + request->options.explain);
     request_pack_values(requests, request, &get->merged, answer);
     pack_str(answer, "context");
@@ -231,6 +236,7 @@ static void fail_quorum(struct requests *requests, struct request *request,
     const bool late = request->get.outcome == GET_E_TIMEOUT;
     const bool owners = details->got >= details->needed;
 
+    assert(late || request->get.outcome == GET_E_UNAVAILABLE);
     if (owners) {
         details->needed = (int)request->pr;
         details->got = (int)get_coordinator_owners(&request->get);
@@ -251,6 +257,7 @@ static void name_catching_up(const struct request *request, struct buffer *ret_w
 {
     const char *before = "; catching up, so that they do not count as owners: ";
 
+    assert(request->get.count == request->place.list.count);
     for (unsigned i = 0; i < request->get.count; i++) {
         const struct get_target *target = &request->get.targets[i];
         const char *name = place_member(&request->place, i)->name;
@@ -273,6 +280,7 @@ void answer_get_failed(struct requests *requests, struct request *request)
     const struct rpc_details nothing_done = {-1, -1, 0, -1};
     const char *lacking;
 
+    assert(request->get.answered);
     name_catching_up(request, &words);
     lacking = (const char *)words.data;
     switch (request->get.outcome) {
@@ -308,6 +316,7 @@ void answer_put(struct requests *requests, struct request *request)
 {
     struct buffer *answer = request_answer_begin(requests, request);
 
+    assert(request->put.outcome == PUT_OK);
     pack_map(answer,
              4U + request->options.return_body + request->options.lww + request->options.explain);
     pack_str(answer, "layout");
@@ -339,6 +348,8 @@ void answer_put_failed(struct requests *requests, struct request *request)
     struct rpc_details details = {(int)put->needed, (int)put->got, 1, RETRY_LATER_MS};
     const bool late = put->outcome == PUT_E_TIMEOUT;
 
+    assert(put->outcome != PUT_OK);
+    assert(put->got < put->needed);
     request_fail(requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
                  "%s=%u %s; %s that %s it: %u", lacks[put->lacks].option, put->needed,
                  late ? "was not met in time" : "cannot be met", lacks[put->lacks].who,

@@ -15,6 +15,7 @@ void request_name(struct requests *requests, struct request *request)
 {
     uint64_t content = UINT64_MAX; /* of a delete */
 
+    assert(request->method != RPC_GET);
     if (!is_named(request)) {
         request_draw_id(requests, request);
         request->name = request->options.request_id;
@@ -48,6 +49,7 @@ bool request_was_applied(const struct request *request, const struct object *obj
 /* An older node stores a put under the client's own id. */
 static bool took_attempt(const struct requests *requests, const struct request *request)
 {
+    assert(request->options.retry);
     return replica_took(requests->replica, &request->write_op.key, &request->name) ||
            replica_took(requests->replica, &request->write_op.key, &request->options.request_id);
 }
@@ -73,6 +75,7 @@ static void mint(struct requests *requests, struct request *request, struct obje
 {
     struct recent_put put;
 
+    assert(version->dot.actor.run == requests->replica->run); /* R-actor */
     /* Once a hint is delivered, only its object still shows that the request was applied. */
     if (request->options.retry || request->write_op.key.space == STORE_HINT)
         version->flags |= VERSION_RETRY;
@@ -99,6 +102,7 @@ static bool make_last_write(struct requests *requests, const struct request *req
                               .age_us = (requests->env->now_ms - request->sent_ms) * 1000,
                               .after_us = request->options.after_us};
 
+    assert(request->options.lww);
     context_of(&requests->replaced, object);
     if (request->has_context)
         context_join(&requests->replaced, &request->context);
@@ -118,6 +122,7 @@ static void put_version(struct requests *requests, struct request *request,
     const struct context *replaced = request->has_context ? &request->context : NULL;
     struct version version = {.request_id = request->name};
 
+    assert(!request->was_applied);
     if (request->options.lww) {
         if (!make_last_write(requests, request, object, &version))
             return;
@@ -134,6 +139,8 @@ static void put_version(struct requests *requests, struct request *request,
 /* A delete without a context leaves its id, so that its other attempts remove nothing newer. */
 static void delete_found(struct request *request, struct object *object)
 {
+    assert(request->method == RPC_DELETE);
+    assert(request->get_started);
     if (is_named(request) && request->context.clock.count > 0)
         context_mark(&request->context, &request->name,
                      request->options.retry ? ATTEMPT_RETRY : ATTEMPT_FIRST);

@@ -20,6 +20,7 @@ static const char *failure(const struct requests *requests, const struct request
 static bool is_behind(const struct get_coordinator *get, const struct get_target *target,
                       struct bytes merged)
 {
+    assert(target->state == GET_MERGED);
     if (target->reply.data)
         return !bytes_equal(target->reply, merged);
     return target->digest.low != get->digest.low || target->digest.high != get->digest.high;
@@ -30,6 +31,7 @@ static const char *get_verdict(const struct requests *requests, const struct req
 {
     const struct get_target *target = &request->get.targets[i];
 
+    assert(i < request->get.count);
     switch ((enum get_state)target->state) {
     case GET_UNASKED:
         return target->down ? "down" : "not_asked";
@@ -55,6 +57,7 @@ static const char *put_verdict(const struct requests *requests, const struct req
 {
     const struct put_target *target = &request->put.targets[i];
 
+    assert(i < request->put.count);
     switch ((enum put_state)target->state) {
     case PUT_UNASKED:
         return target->down ? "down" : "not_asked";
@@ -91,6 +94,7 @@ void explain_get(const struct requests *requests, const struct request *request,
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
 
+    assert(request->get_started);
     if (request->get.has_merged)
         object_encode(&request->get.merged, &merged);
     pack_str(buffer, "explain");
@@ -106,6 +110,7 @@ void explain_get(const struct requests *requests, const struct request *request,
 void explain_put(const struct requests *requests, const struct request *request,
                  struct buffer *buffer)
 {
+    assert(request->options.explain);
     pack_str(buffer, "explain");
     pack_array(buffer, request->put.count);
     for (unsigned i = 0; i < request->put.count; i++) {
@@ -142,6 +147,7 @@ void explain_text(const struct requests *requests, const struct request *request
                         place_member(&request->place, i)->name,
                         i < request->place.writers ? "owner" : "fallback", verdict,
                         asked_us ? MAX(until_us, asked_us) - asked_us : 0);
+        assert((size_t)size < sizeof(line));
         buffer_append(text, line, (size_t)size);
     }
 }

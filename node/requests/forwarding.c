@@ -31,6 +31,7 @@ static int best_owner(const struct requests *requests, const struct request *req
 
 static int first_fallback(const struct requests *requests, const struct request *request)
 {
+    assert(request->options.sloppy);
     if (request->forwarded_here)
         return request->place.self;
     for (unsigned i = request->place.list.owner_count; i < request->place.list.count; i++) {
@@ -83,6 +84,7 @@ static void encode_for_owner(struct requests *requests, struct request *request,
                                  .key = request->key,
                                  .value = request->value};
 
+    assert(request->method != RPC_GET);
     if (request_repeatable(request) && !(request->options.set & RPC_OPTION_REQUEST_ID)) {
         request_draw_id(requests, request);
         request->options.set |= RPC_OPTION_REQUEST_ID;
@@ -99,6 +101,7 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
     enum rpc_error error = RPC_UNAVAILABLE;
     const char *why = "no node that may coordinate this write can be reached from here";
 
+    assert(!request->put_started);
     if (request->refusal == MESSAGE_OVERLOADED) {
         error = RPC_OVERLOADED;
         why = "the nodes that may coordinate this write have too much under way";
@@ -137,6 +140,8 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
     struct message message = {.kind = MESSAGE_FORWARD,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
+    assert(!request->forward_call);
+    assert(!(request->forward_tried & (1U << target)));
     /* The coordinator's own answer, with its counts, should be here in time. */
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)FORWARD_MARGIN_MS);
     request->stage = REQUEST_FORWARDED;
@@ -171,6 +176,7 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
 {
     int target;
 
+    assert(!request->answered);
     mark_repeated(request);
     do {
         target = gives_up(request) ? -1 : best_owner(requests, request);
@@ -215,6 +221,7 @@ enum request_next forwarding_hop(struct requests *requests, struct request *requ
                               .payload = buffer_bytes(&request->block),
                               .timeout_ms = request_remaining_ms(requests, request)};
 
+    assert(request->hop->sibling);
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)HOP_MARGIN_MS);
     cluster_stamp(requests->cluster->epoch, &message);
     request->stage = REQUEST_FORWARDED;
@@ -235,6 +242,7 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
+    assert(request->stage == REQUEST_FORWARDED);
     assert(!request->hop || message->outcome == MESSAGE_DONE);
     if (message->outcome != MESSAGE_DONE || message->payload.size == 0) {
         request->refusal = message->outcome;
@@ -249,6 +257,7 @@ enum request_next forwarding_lost(struct requests *requests, struct request *req
 {
     struct rpc_details details = {-1, -1, 1, -1};
 
+    assert(!request->forward_call);
     request->forward_lost = true;
     if (request_repeatable(request) && requests->env->now_ms < request->deadline_ms)
         return REQUEST_FORWARDS;

@@ -192,6 +192,7 @@ static bool ask_more(struct get_coordinator *get, enum get_outcome lack, struct 
     unsigned n = lack == GET_E_STALE ? get->owner_count : options->n;
     bool asked_now = false;
 
+    assert(!get->answered);
     for (unsigned round = 0; round <= PREFLIST_MAX; round++) {
         unsigned coming = tally.owners + tally.fallbacks + tally.pending_owners +
                           MIN(tally.pending_fallbacks, tally.absent_owners);
@@ -216,6 +217,7 @@ static bool ask_more(struct get_coordinator *get, enum get_outcome lack, struct 
 
 static bool all_voted(const struct get_coordinator *get, unsigned count)
 {
+    assert(count <= get->count);
     for (unsigned i = 0; i < count; i++)
         if (!is_answer(&get->targets[i]) || !get->targets[i].caught_up)
             return false;
@@ -224,6 +226,8 @@ static bool all_voted(const struct get_coordinator *get, unsigned count)
 
 static void search_on(struct get_coordinator *get, uint64_t now_us, struct get_effects *effects)
 {
+    assert(get->options.context);
+    assert(get->search != SEARCH_EXHAUSTED);
     if (get->search == SEARCH_OWNERS && all_voted(get, get->owner_count)) {
         get->search = get->count > get->owner_count ? SEARCH_FALLBACKS : SEARCH_EXHAUSTED;
         for (int target; (target = next_fallback(get)) >= 0;)
@@ -258,6 +262,7 @@ static void conclude(struct get_coordinator *get, enum get_outcome outcome,
 /* Whether the object behind the target's digest is part of `merged`. */
 static bool match_digest(const struct get_coordinator *get, struct get_target *target)
 {
+    assert(target->state == GET_DIGEST);
     assert(get->has_merged);
     if (!target->is_item_hash)
         return target->digest.low == get->digest.low && target->digest.high == get->digest.high;
@@ -329,6 +334,7 @@ static void renew_digest(struct get_coordinator *get)
 
 static void merge(struct get_coordinator *get, struct get_target *target, struct bytes encoded)
 {
+    assert(!get->too_large);
     for (unsigned i = 0; i < get->reply_count; i++) {
         if (bytes_equal(get->replies[i], encoded)) {
             target->reply = get->replies[i];
@@ -428,6 +434,7 @@ static void apply_get_event(struct get_coordinator *get, const struct get_event 
 
 static void ask_everyone(struct get_coordinator *get, uint64_t now_us, struct get_effects *effects)
 {
+    assert(effects->ask_count == 0);
     for (unsigned asked = 0; asked < get->options.n; asked++) {
         int target = next_owner(get);
 

@@ -58,6 +58,7 @@ bool options_resolve(struct requests *requests, struct request *request)
     const struct rpc_options *options = &request->options;
     unsigned owners = request->place.list.owner_count;
 
+    assert(owners > 0);
     request->n = owners;
     if (options->n != 0 &&
         !resolve_option(requests, request, RPC_OPTION_N, "n", options->n, &request->n))

@@ -24,6 +24,7 @@ bool overload_refuses(const struct overload *overload, uint64_t busy_us, unsigne
 {
     uint64_t allowed = MAX(overload->least, overload->per_s * OVERLOAD_DELAY_MS / 1000);
 
+    assert(times > 0);
     return busy_us >= OVERLOAD_BUSY_US && overload->under_way >= allowed * times;
 }
 

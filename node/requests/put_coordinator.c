@@ -95,6 +95,7 @@ static void stand_in(struct put_coordinator *put, unsigned owner, uint64_t now_u
 
 static void on_start(struct put_coordinator *put, uint64_t now_us, struct put_effects *effects)
 {
+    assert(effects->ask_count == 0);
     if (put->self < put->owner_count)
         send_copy(put, put->self, -1, now_us, effects);
     else
@@ -120,6 +121,7 @@ static void on_failed(struct put_coordinator *put, const struct put_event *event
     struct put_target *target = &put->targets[event->target];
     unsigned owner = target->owner ? event->target : target->stands_for;
 
+    assert(owner < put->owner_count);
     if (target->state != PUT_ASKED)
         return;
     target->state = PUT_REFUSED;
@@ -137,6 +139,7 @@ static void on_down(struct put_coordinator *put, unsigned index, uint64_t now_us
 {
     const struct put_target *target = &put->targets[index];
 
+    assert(target->down);
     if (target->state != PUT_ASKED || index == put->self)
         return;
     if (!target->owner)
@@ -192,6 +195,7 @@ static bool satisfied(const struct put_quorum *options, const struct copies *cop
 static void name_lack(struct put_coordinator *put, const struct put_quorum *options,
                       const struct copies *best)
 {
+    assert(!satisfied(options, best));
 
     put->lacks = PUT_LACKS_DW;
     put->needed = options->dw;
@@ -222,6 +226,7 @@ static bool quorum_holds(const struct put_coordinator *put, const struct put_quo
 {
     const struct copies now = count_copies(put, quorum->owners, false);
 
+    assert(quorum->owners != 0);
     return satisfied(quorum, &now);
 }
 
@@ -232,6 +237,7 @@ static bool decide(struct put_coordinator *put, const struct put_event *event)
     const struct put_quorum *other = &put->options.other;
     const struct copies now = count_copies(put, put->quorum.owners, false);
 
+    assert(!put->answered);
     put->acks.owners = now.owners;
     put->acks.fallbacks = now.all - now.owners;
     put->acks.durable = now.durable;

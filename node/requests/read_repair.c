@@ -14,6 +14,7 @@ static void renew_hint(struct requests *requests, const struct request *request)
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     unsigned owners = request->place.list.owner_count;
 
+    assert(request->hint_for != 0);
     if (get_coordinator_owners(&request->get) < owners - owners / 2)
         return;
     object_encode(&request->get.merged, &encoded);
@@ -33,6 +34,7 @@ void read_repair(struct requests *requests, struct request *request)
     unsigned targets[PREFLIST_MAX];
     unsigned count;
 
+    assert(request->get.finished);
     if (!object_fits(&request->get.merged) ||
         requests->env->request_bytes - request->held > requests->env->config.inflight_bytes_max / 2)
         return;

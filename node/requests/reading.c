@@ -35,6 +35,7 @@ static bool read_there(struct requests *requests, struct request *request, unsig
                               .flags = digest ? MESSAGE_DIGEST : 0,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
+    assert((int)target != request->place.self);
     if (digest && request->r < request->place.list.owner_count) /* `r: all` checks every copy */
         message.flags |= MESSAGE_ITEM_HASH;
     if (request->options.retry) {
@@ -63,6 +64,7 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
 {
     const struct rpc_details details = {-1, -1, -1, RETRY_SOON_MS};
 
+    assert(request->method == RPC_GET);
     if (!request->answered) { /* else it only waits for others, to repair them */
         request_fail(requests, request, RPC_OVERLOADED, &details,
                      "this node has too much under way for a value of this size; try again later "
@@ -191,6 +193,7 @@ enum request_next reading_start(struct requests *requests, struct request *reque
     bool down[PREFLIST_MAX];
     uint32_t costs[PREFLIST_MAX];
 
+    assert(!request->get_started);
     requests->hedge_credit =
         MIN(requests->hedge_credit + HEDGE_CREDIT_PER_READ, (uint64_t)HEDGE_CREDIT_MAX);
     if (request->method == RPC_GET) {

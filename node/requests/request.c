@@ -83,6 +83,7 @@ void request_unqueue(struct requests *requests, struct request *request)
 {
     if (!request->queued)
         return;
+    assert(requests->queued_count > 0);
     request->queued = false;
     requests->queued_count--;
     if (request->queue_previous)
@@ -100,6 +101,7 @@ void request_wait_for_disk(struct requests *requests, struct request *request, b
     struct request **first = synced ? &requests->first_synced : &requests->first_written;
     struct request **last = synced ? &requests->last_synced : &requests->last_written;
 
+    assert(!request->waits_written && !request->waits_synced);
     if (synced) {
         effects_add(requests->env->effects,
                     &(struct effect){.kind = EFFECT_DISK_SYNC,
@@ -165,6 +167,7 @@ static void recycle_buffer(struct buffer *buffer)
 
 void request_memory_free(struct request *request)
 {
+    assert(request->timer.place == 0);
     get_coordinator_fini(&request->get);
     context_fini(&request->context);
     buffer_fini(&request->block);
@@ -244,6 +247,7 @@ void request_arm(struct requests *requests, struct request *request)
 {
     uint64_t at_ms = request->half_told ? request->deadline_ms : request->half_ms;
 
+    assert(!request->done);
     if (request->stage == REQUEST_READING && !request->hedged) {
         uint64_t p95_us = 0;
 

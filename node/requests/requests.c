@@ -95,6 +95,7 @@ static bool coordinates(const struct request *request)
 /* R-coordinator: a get is coordinated where it arrives, a write at an owner. */
 static enum request_next route(struct requests *requests, struct request *request)
 {
+    assert(!request->place.epoch);
     cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), request->bucket,
                   request->key, &request->place);
     for (unsigned i = 0; i < request->place.list.count; i++)
@@ -170,6 +171,7 @@ void requests_failed(struct requests *requests, const struct call_for *call, uns
 {
     struct request *request = call->owner;
 
+    assert(!request->done);
     assert(outcome != MESSAGE_DONE);
     if (call->kind != CALL_FORWARD) {
         requests_reply(requests, call, &(struct message){.outcome = outcome});
@@ -205,6 +207,7 @@ static enum request_next fail_late(struct requests *requests, struct request *re
 {
     struct rpc_details details = {-1, -1, 0, -1};
 
+    assert(requests->env->now_ms >= request->deadline_ms);
     if (request->queued) {
         details.retry_after_ms = RETRY_SOON_MS;
         return request_fail(requests, request, RPC_OVERLOADED, &details,
@@ -231,6 +234,7 @@ static enum request_next get_timer(struct requests *requests, struct request *re
     struct get_event event = {.kind = over ? GET_DEADLINE : half ? GET_HALF : GET_HEDGE};
     bool before_write = request->method != RPC_GET; /* must leave time for the write */
 
+    assert(request->get_started);
     request->hedged |= event.kind == GET_HEDGE;
     if (event.kind == GET_HALF && before_write)
         event.kind = GET_DEADLINE;
@@ -296,6 +300,8 @@ void requests_fini(struct requests *requests)
         requests->free_request = request->next;
         request_memory_free(request);
     }
+    assert(requests->count == 0);
+    assert(requests->env->request_bytes == 0);
     timers_fini(&requests->timers);
     buffer_fini(&requests->answer);
     object_fini(&requests->changed);

@@ -30,6 +30,7 @@ static const char *stage_text(const struct request *request)
 /* The nodes that were asked to coordinate; the last one answered, or was waited for. */
 static void append_coordinators(const struct request *request, struct buffer *text)
 {
+    assert(request->stage == REQUEST_FORWARDED);
     for (unsigned i = 0; i < request->place.list.count; i++) {
         const char *name;
 
@@ -73,6 +74,7 @@ static struct held_up find_held_up(const struct requests *requests, const struct
     const uint64_t read_us = request->write_us ? request->write_us : requests->env->now_us;
     struct held_up longest = {requests->env->config.name, 0};
 
+    assert(!request->put_started || request->place.self >= 0);
     if (!request->begun || request->hop)
         longest.us = requests->env->now_us - request->begun_us;
     consider(&longest, requests->env->config.name, request->write_us,
@@ -121,6 +123,7 @@ static void log_slow(struct requests *requests, const struct request *request, e
 static void note_slow(struct requests *requests, const struct request *request, enum rpc_error code,
                       uint64_t took_us)
 {
+    assert(requests->slow_lines <= SLOW_LINES_MAX);
     requests->env->counters.slow++;
     if (requests->env->now_ms >= requests->slow_window_ms + SLOW_WINDOW_MS) {
         requests->slow_window_ms = requests->env->now_ms;

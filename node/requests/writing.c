@@ -15,6 +15,7 @@ enum { EXPIRED_MS = 60000 };
 
 static enum request_next decline(struct request *request, enum message_outcome why)
 {
+    assert(!request->put_started);
     request->refusal = why;
     return REQUEST_DECLINES;
 }
@@ -24,6 +25,7 @@ static enum request_next fail_local(struct requests *requests, struct request *r
 {
     struct rpc_details details = {-1, -1, 0, error == RPC_OVERLOADED ? RETRY_SOON_MS : -1};
 
+    assert(!request->put_started); /* the error says that this attempt changed nothing */
     return request_fail(requests, request, error, &details, "%s", why);
 }
 
@@ -73,6 +75,7 @@ static enum request_next fail_store(struct requests *requests, struct request *r
 {
     enum message_outcome why = replica_outcome(requests->replica, outcome);
 
+    assert(outcome != 0);
     if (request->forwarded_here || why != MESSAGE_OVERLOADED)
         return decline(request, why);
     return fail_local(
@@ -125,6 +128,7 @@ static int store_object(struct requests *requests, struct request *request,
 static enum request_next answer_nothing_to_delete(struct requests *requests,
                                                   struct request *request)
 {
+    assert(request->method == RPC_DELETE);
     request->put = (struct put_coordinator){0};
     request->put.acks.owners = request->get.answers.owners;
     request->put.acks.fallbacks = request->get.answers.fallbacks;
@@ -151,6 +155,7 @@ static enum request_next write_local(struct requests *requests, struct request *
     bool down[PREFLIST_MAX];
     int r;
 
+    assert(!request->put_started);
     object_clear(object);
     if (record && !object_decode(object, record->object))
         return decline(request, MESSAGE_UNREADABLE);
@@ -237,6 +242,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     bool blind_delete = !request_mints(request) && !request->has_context;
     bool forgotten;
 
+    assert(get->answered);
     if (blind_delete && get->outcome != GET_OK) {
         return request_fail(requests, request, RPC_INCOMPLETE, &details,
                             "a delete without a context reads first, and fewer than r=%u replicas "
@@ -273,6 +279,7 @@ static bool put_there(struct requests *requests, struct request *request, unsign
                               .flags = request->dw > 0 ? MESSAGE_SYNC : 0,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
+    assert(!request->put_calls[target]);
     cluster_stamp(request->place.epoch, &message);
     if (stands_for >= 0)
         message.target = place_member(&request->place, stands_for)->id;

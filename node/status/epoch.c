@@ -31,6 +31,7 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
     const struct epoch_progress *progress = &node->progress;
     uint64_t now_ms = node->env.now_ms;
 
+    assert(progress->count <= ARRAY_SIZE(progress->waiting));
     if (progress->number == 0 || node->cluster.is_out) {
         pack_nil(buffer);
         return;

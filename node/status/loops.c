@@ -7,6 +7,7 @@
 /* The members of which this loop cannot reach a loop that it needs. */
 static void mark_routed_around(const struct node *node, uint64_t *marks)
 {
+    assert(!node->cluster.layout || node->peers.by_member);
     for (unsigned i = 0; node->cluster.layout && i < node->cluster.layout->member_count; i++) {
         const struct member_peers *peers = &node->peers.by_member[i];
         bool usable = true, known = false;
@@ -59,6 +60,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
     if (!node->replica.store)
         return;
     store_status(node->replica.store, &store);
+    assert(store.dead_keys <= store.keys);
     status->keys = store.keys - store.dead_keys;
     observe_purging(node, status);
     status->live_bytes = store.live_bytes;
@@ -137,6 +139,7 @@ void loops_tick(struct node *node)
 
 void loops_take_status(struct node *node, unsigned loop, struct bytes told)
 {
+    assert(loop != node->env.config.loop);
     assert(loop < node->env.config.loops && told.size == sizeof(node->loops[loop]));
     memcpy(&node->loops[loop], told.data, told.size);
 }

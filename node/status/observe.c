@@ -18,6 +18,7 @@ static bool is_shown(const struct metrics *metrics, const char *name)
 
 static void observe_peers(const struct node *node, struct metrics *metrics)
 {
+    assert(metrics->peer_count == 0);
     for (unsigned i = 0; node->cluster.layout && i < node->cluster.layout->member_count; i++) {
         const struct layout_member *member = &node->cluster.layout->members[i];
         const struct peer *peer = peer_of(&node->peers, member->id);
@@ -89,6 +90,7 @@ void observe_waiting(const struct node *node, char ret_for[static NODE_ERROR_SIZ
     char address[ADDRESS_TEXT_SIZE];
     int size;
 
+    assert(node->env.phase != NODE_SERVING || node->cluster.layout);
     ret_for[0] = '\0';
     if (node->env.phase == NODE_JOINING)
         (void)snprintf(ret_for, NODE_ERROR_SIZE, "%s", node->cluster.forming);

@@ -21,6 +21,7 @@ static void pack_entry_text(struct buffer *buffer, const char *name, const char 
 
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer)
 {
+    assert(count <= CLUSTER_KEYS_MAX);
     pack_str(buffer, "keys");
     pack_array(buffer, count);
     for (unsigned i = 0; i < count; i++)
@@ -29,6 +30,7 @@ void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer
 
 static void pack_differs(unsigned differs, struct buffer *buffer)
 {
+    assert(differs < 1U << MEMBER_SETTINGS);
     pack_str(buffer, "differs");
     pack_array(buffer, (uint32_t)__builtin_popcount(differs));
     for (unsigned i = 0; i < MEMBER_SETTINGS; i++)
@@ -224,6 +226,7 @@ static void pack_loop_address(const struct node *node, uint64_t id, unsigned par
     char address[MEMBER_CLIENT_SIZE_MAX + 8];
     uint64_t port;
 
+    assert(!gossiped || gossiped->meta.loops > 0);
     if (!colon) {
         pack_entry_str(buffer, "address", client_address(node, id));
         return;
@@ -238,6 +241,7 @@ static void pack_loop_address(const struct node *node, uint64_t id, unsigned par
 static void pack_locations(const struct node *node, const struct place *place, unsigned from,
                            unsigned to, struct buffer *buffer)
 {
+    assert(from <= to && to <= place->list.count);
     pack_array(buffer, to - from);
     for (unsigned i = from; i < to; i++) {
         const struct layout_member *member = place_member(place, i);
@@ -256,6 +260,7 @@ void status_pack_locate(const struct node *node, struct bytes bucket, struct byt
 {
     struct place place;
 
+    assert(node->cluster.epoch);
     cluster_place(&node->cluster, node->cluster.epoch, bucket, key, &place);
     pack_map(buffer, 5);
     pack_entry_uint(buffer, "partition", place.partition);
@@ -296,6 +301,7 @@ void status_pack_layout(const struct node *node, struct buffer *buffer)
 {
     const struct layout *layout = node->cluster.layout;
 
+    assert(layout);
     pack_map(buffer, 8);
     pack_entry_uint(buffer, "version", layout->version);
     pack_entry_uint(buffer, "digest", layout->digest);
@@ -408,6 +414,7 @@ static void pack_members(const struct node *node, const struct loop_status *sum,
     unsigned layout_count = layout ? layout->member_count : 0, unseen = 0;
     unsigned owned[LAYOUT_MEMBERS_MAX] = {0}; /* partitions, by member */
 
+    assert(layout_count <= ARRAY_SIZE(owned));
     for (unsigned i = 0; layout && i < layout->parameters.partitions * layout->owner_count; i++)
         owned[layout->owners[i]]++;
     for (unsigned i = 0; i < layout_count; i++)
@@ -516,6 +523,7 @@ void status_pack(const struct node *node, const struct auth_token *token, struct
     char waiting[NODE_ERROR_SIZE];
     struct loop_status sum;
 
+    assert(node->env.phase < ARRAY_SIZE(phases));
     loops_sum(node, &sum);
     observe_waiting(node, waiting);
     pack_map(buffer, 43);

@@ -79,6 +79,7 @@ static void resize_ranges(struct store_census *census, unsigned bits)
     const unsigned finer = MAX(bits, census->bits);
     struct census_range *ranges = mem_alloc(sizeof(*ranges) << bits);
 
+    assert(bits >= BITS_MIN);
     for (uint64_t i = 0; i >> bits == 0; i++)
         ranges[i].due_s = NEVER;
     for (uint64_t i = 0; i >> finer == 0; i++) {
@@ -112,9 +113,11 @@ void store_census_count(struct store *store, const struct entry *entry, bool add
 
     if (entry->flags & ENTRY_HINT) {
         store_note_held(store, entry->position);
+        assert(added || census->shards[purge_shard(entry->position)].hints > 0);
         census->shards[purge_shard(entry->position)].hints += one;
     }
     if (kind != PURGE_KINDS) {
+        assert(added || census->waiting[kind] > 0);
         census->waiting[kind] += one;
         range->waiting[kind] |= added;
     }
@@ -138,6 +141,7 @@ static void judge_range(struct store *store, uint64_t number)
     struct index_cursor cursor = store_index_from(&store->index, range.first);
     uint32_t due_s = NEVER;
 
+    assert(census->ranges[number].due_s <= census->wall_s);
     for (struct entry *entry; (entry = store_tree_next(store, &cursor, tree_last(range)));) {
         const bool due = entry->due_s <= census->wall_s;
 
@@ -191,16 +195,19 @@ void store_expire(struct store *store, uint64_t wall_ms)
 
 static uint64_t mark(void *context)
 {
+    assert(!((struct store *)context)->recovery);
     return ++((struct store *)context)->writer.next_sequence;
 }
 
 static uint64_t count_waiting(void *context, enum purge_kind kind)
 {
+    assert(kind < PURGE_KINDS);
     return ((struct store *)context)->census.waiting[kind];
 }
 
 static bool is_ripe(const struct entry *entry, const struct purge_search *search)
 {
+    assert(entry->position <= search->last);
     if (search->kind == PURGE_SUSPECT)
         return true;
     return entry->sequence < search->cut.sequence &&
@@ -218,6 +225,7 @@ static unsigned find_in_range(struct store *store, struct purge_search *search,
     bool *promised = &store->census.ranges[number].waiting[search->kind];
     unsigned count = 0;
 
+    assert(max > 0);
     if (*promised) {
         struct index_cursor cursor = store_index_from(&store->index, search->next);
 

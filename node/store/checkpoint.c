@@ -39,6 +39,7 @@ static uint64_t lag_of(const struct store *store)
 {
     const uint64_t grown = store->writer.appended - store->checkpoint.begun;
 
+    assert(store->checkpoint.begun <= store->writer.appended);
     return grown - MIN(grown, store->checkpoint.offset);
 }
 
@@ -94,6 +95,7 @@ static uint8_t *put64(uint8_t *at, uint64_t value)
 
 static void encode_entry(uint8_t *at, const struct entry *entry)
 {
+    assert(entry->size != 0);
     at = put64(at, entry->position);
     at = put64(at, entry->sequence | ((uint64_t)entry->flags << 56));
     at = put32(at, entry->fingerprint);
@@ -106,6 +108,7 @@ static void encode_entry(uint8_t *at, const struct entry *entry)
 
 static void encode_hint(struct buffer *object, const struct hint *hint)
 {
+    assert(hint->target_count <= STORE_TARGETS_MAX);
     buffer_append_u16(object, hint->partition);
     buffer_append_u8(object, hint->target_count);
     for (unsigned i = 0; i < hint->target_count; i++)
@@ -120,6 +123,7 @@ static void encode_shard(const struct store *store, unsigned number, struct buff
 {
     const struct index_shard *shard = &store->index.shards[number];
 
+    assert(number < INDEX_SHARDS);
     if (shard->count == 0)
         return;
     buffer_append_u32(object, number);
@@ -150,6 +154,7 @@ static void write_record(struct store *store, enum log_kind kind, uint64_t offse
     struct store_checkpoint *checkpoint = &store->checkpoint;
     struct log_record record = {.kind = kind};
 
+    assert((kind == LOG_ROOT) == (offset == 0));
     record.record.object = buffer_bytes(&checkpoint->object);
     checkpoint->write =
         store_writer_aside(&store->writer, checkpoint->file, offset, &record, ret_size);
@@ -160,6 +165,7 @@ static void append_record(struct store *store, enum log_kind kind)
 {
     uint64_t size;
 
+    assert(store->checkpoint.offset >= CHECKPOINT_ROOT_SIZE);
     write_record(store, kind, store->checkpoint.offset, &size);
     store->checkpoint.offset += size;
 }
@@ -168,6 +174,7 @@ static void begin_round(struct store *store)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
 
+    assert(checkpoint->state == CHECKPOINT_IDLE);
     checkpoint->state = CHECKPOINT_CUT;
     checkpoint->file++;
     checkpoint->offset = CHECKPOINT_ROOT_SIZE;
@@ -184,6 +191,8 @@ static void cut_slice(struct store *store, struct effects *effects)
     struct buffer *object = &checkpoint->object;
     size_t head;
 
+    assert(checkpoint->shard < INDEX_SHARDS);
+    assert(store->compaction.state == COMPACTION_IDLE);
     store_writer_end(&store->writer, &checkpoint->cover_segment, &checkpoint->cover_offset);
     buffer_clear(object);
     buffer_append_u64(object, checkpoint->cover_segment);
@@ -236,6 +245,8 @@ static void close_round(struct store *store)
     struct buffer *object = &checkpoint->object;
     uint64_t size;
 
+    assert(checkpoint->shard == INDEX_SHARDS);
+    assert(checkpoint->write <= store->writer.synced); /* R-sync */
     buffer_clear(object);
     buffer_append_u64(object, checkpoint->replay_segment);
     buffer_append_u64(object, checkpoint->replay_offset);
@@ -259,6 +270,7 @@ static void close_round(struct store *store)
 
 static void unlink_checkpoint(uint64_t file, uint64_t write, struct effects *effects)
 {
+    assert(file >= STORE_CHECKPOINT);
     effects_add(effects,
                 &(struct effect){.kind = EFFECT_DISK_UNLINK,
                                  .file = file,
@@ -270,6 +282,8 @@ static void end_round(struct store *store, struct effects *effects)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
 
+    assert(checkpoint->write <= store->writer.synced); /* R-sync */
+    assert(checkpoint->former < checkpoint->file);
     if (checkpoint->former)
         unlink_checkpoint(checkpoint->former, checkpoint->write, effects);
     checkpoint->former = checkpoint->file;
@@ -288,6 +302,7 @@ static void continue_round(struct store *store, struct effects *effects)
     uint64_t ahead_max = store->stopping ? STOP_AHEAD_BYTES : AHEAD_BYTES;
     bool synced = checkpoint->write <= store->writer.synced;
 
+    assert(checkpoint->state != CHECKPOINT_IDLE);
     if (synced)
         checkpoint->ahead = 0;
     if (checkpoint->state == CHECKPOINT_CUT && (checkpoint->ahead < ahead_max || lag_of(store) > 0))

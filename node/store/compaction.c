@@ -27,6 +27,7 @@ void store_compaction_fini(struct store_compaction *compaction)
 
 static uint64_t debt_of(const struct store *store)
 {
+    assert(store->compaction.paid <= store->writer.appended);
     return store->writer.appended - store->compaction.paid;
 }
 
@@ -59,6 +60,7 @@ static void copy_live(struct store *store, const struct log_record *record, bool
     struct log_record copy = *record;
     uint64_t segment, offset;
 
+    assert(!log_is_removal(record->kind));
     if (damaged) {
         store_state_unreadable(store, entry);
         copy.kind = LOG_UNREADABLE;
@@ -119,6 +121,7 @@ static void copy_bucket(struct store *store, uint32_t first)
     struct store_compaction *compaction = &store->compaction;
     unsigned count = 0;
 
+    assert(first <= compaction->item_count);
     for (uint32_t at = first; at != 0; at = compaction->items[at - 1].next) {
         if (count == compaction->sorted_capacity) {
             compaction->sorted_capacity = MAX(64U, 2 * count);
@@ -144,6 +147,7 @@ static void forget_items(struct store_compaction *compaction)
 
 static void end_compaction(struct store_compaction *compaction)
 {
+    assert(compaction->item_count == 0);
     compaction->state = COMPACTION_IDLE;
     compaction->look = true;
 }
@@ -181,6 +185,7 @@ static void settle_victims(struct store *store)
     struct store_victims *victims = &compaction->victims;
     unsigned kept = 0;
 
+    assert(compaction->bucket == ARRAY_SIZE(compaction->buckets));
     mark_lost(store);
     compaction->first_staying = UINT64_MAX;
     for (unsigned i = 0; i < store->segments.count && compaction->first_staying == UINT64_MAX; i++)
@@ -203,6 +208,7 @@ static void copy_removal(struct store *store)
     struct store_compaction *compaction = &store->compaction;
     const struct compaction_item *item = &compaction->items[compaction->removals - 1];
 
+    assert(compaction->first_staying != 0);
     compaction->removals = item->next;
     if (item->segment > compaction->first_staying ||
         store_segments_find(&store->segments, item->segment)->doubtful)
@@ -213,6 +219,7 @@ static void end_copies(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
+    assert(compaction->removals == 0);
     forget_items(compaction);
     /* R-sync: what made the other records dead must be synced as well, not the copies alone. */
     compaction->write = store->writer.last_number;
@@ -227,6 +234,7 @@ static void copy_on(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
+    assert(compaction->state == COMPACTION_COPY);
     while (compaction->first_staying == 0 || compaction->removals != 0) {
         const uint64_t before = store_writer_unsynced(&store->writer);
 
@@ -261,6 +269,7 @@ static void hold_record(struct store_compaction *compaction, const struct scan_i
                            : &compaction->buckets[position >> (64 - COMPACTION_BUCKET_BITS)];
     struct bytes bytes = store_scan_bytes(&compaction->scan, item);
 
+    assert(compaction->victim < compaction->victims.count);
     if (compaction->item_count == compaction->item_capacity) {
         compaction->item_capacity = MAX(64U, 2 * compaction->item_capacity);
         compaction->items =
@@ -302,6 +311,7 @@ static void take_void(struct store *store, const struct scan_item *item)
     uint64_t segment, offset;
     bool needed = false;
 
+    assert(copy.kind == LOG_VOID);
     while (reader.rest.size >= 8)
         needed |= store_writer_voided(&store->writer, reader_u64(&reader));
     if (!item->object_damaged && needed)
@@ -314,6 +324,7 @@ static void begin_victim(struct store *store)
     const struct segment *segment =
         store_segments_find(&store->segments, compaction->victims.at[compaction->victim]);
 
+    assert(segment && segment->id != store->writer.segment);
     compaction->damaged_at = UINT64_MAX;
     store_scan_start(&compaction->scan, store->options.store_id, segment->id, segment->size,
                      SCAN_TURN_SIZE);
@@ -377,6 +388,7 @@ static void begin_compaction(struct store *store, struct effects *effects)
     struct store_compaction *compaction = &store->compaction;
     struct store_victims *victims = &compaction->victims;
 
+    assert(compaction->state == COMPACTION_IDLE);
     if (!compaction->look || store_checkpoint_wanted(store))
         return;
     compaction->look = false;
@@ -401,6 +413,7 @@ static void read_victim(struct store *store, struct effects *effects)
     struct store_compaction *compaction = &store->compaction;
     struct effect read = {.kind = EFFECT_DISK_READ, .file = compaction->scan.segment};
 
+    assert(compaction->state == COMPACTION_READ);
     compaction->token = STORE_TOKEN_OWN | ++store->next_token;
     read.to = compaction->token;
     compaction->scan.read_size =
@@ -428,6 +441,7 @@ static void work_on(struct store *store, struct effects *effects)
 /* Nothing was copied yet. */
 static void abandon(struct store_compaction *compaction)
 {
+    assert(compaction->state == COMPACTION_READ || compaction->state == COMPACTION_WAIT);
     forget_items(compaction);
     memset(compaction->buckets, 0, sizeof(compaction->buckets));
     end_compaction(compaction);
@@ -439,6 +453,8 @@ static void void_victims(struct store *store, struct effects *effects)
     struct log_record record = {.kind = LOG_VOID};
     uint64_t segment, offset;
 
+    assert(compaction->write <= store->writer.synced); /* R-sync */
+    assert(compaction->victims.count > 0);
     buffer_clear(&compaction->ids);
     for (unsigned i = 0; i < compaction->victims.count; i++)
         buffer_append_u64(&compaction->ids, compaction->victims.at[i]);
@@ -458,7 +474,9 @@ static void forget_segments(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
 
+    assert(compaction->write <= store->writer.synced); /* R-sync */
     for (unsigned i = 0; i < compaction->victims.count; i++) {
+        assert(store_segments_find(&store->segments, compaction->victims.at[i])->live == 0);
         store_segments_remove(&store->segments, compaction->victims.at[i]);
         store_writer_note_void(&store->writer, compaction->victims.at[i]);
         store->compactions++;
@@ -507,6 +525,7 @@ void store_compaction_read(struct store *store, const struct event *event, struc
 {
     struct store_compaction *compaction = &store->compaction;
 
+    assert(event->from & STORE_TOKEN_OWN);
     if (compaction->state != COMPACTION_WAIT || event->from != compaction->token || store->failed)
         return;
     /* A segment that was missing when the store opened reads as an empty one. */

@@ -6,6 +6,7 @@
 void store_copy_begin(struct store_copy *copy, const struct store *from,
                       const struct store_segment *segment)
 {
+    assert(!from->recovery);
     copy->from = from;
     copy->segment = segment->id;
     store_scan_start(&copy->scan, from->options.store_id, segment->id, segment->size,
@@ -17,6 +18,7 @@ static bool is_live(const struct store_copy *copy, const struct scan_item *item)
 {
     const struct entry *entry = store_state_find(copy->from, &item->record.record.key);
 
+    assert(item->kind == SCAN_RECORD);
     return entry && entry->segment == copy->segment && entry->offset == item->offset;
 }
 

@@ -26,6 +26,7 @@ void store_state_renew_removal(struct store *store, const struct log_record *rec
     CLEANUP(buffer_fini) struct buffer list = {0};
     struct log_record renewed = {.kind = record->kind, .record = record->record};
 
+    assert(log_is_removal(record->kind));
     for (struct reader reader = {.rest = record->record.object};
          reader.rest.size >= LOG_PURGED_SIZE;) {
         const uint8_t *key = reader.rest.data;
@@ -42,6 +43,7 @@ void store_state_renew_removal(struct store *store, const struct log_record *rec
 /* An absent key may owe that to a removal that is still under way. */
 static uint64_t write_to_await(const struct store *store)
 {
+    assert(store->removal_write <= store->writer.last_number);
     return store->removal_write > store->writer.synced ? store->writer.last_number : 0;
 }
 

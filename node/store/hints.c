@@ -22,6 +22,7 @@ void store_hints_fini(struct store_hints *hints)
 
 static uint32_t *head_of(const struct store_hints *hints, uint64_t position)
 {
+    assert(hints->head_bits >= HEAD_BITS_MIN);
     /* Mixed, as keys may crowd in one part of the ring. */
     return &hints->heads[position * UINT64_C(0x9e3779b97f4a7c15) >> (64 - hints->head_bits)];
 }
@@ -76,6 +77,7 @@ static struct hint_target *find_target(const struct store_hints *hints, uint64_t
 
 static struct hint_target *new_target(struct store_hints *hints, uint64_t target)
 {
+    assert(hints->target_count <= hints->target_capacity);
     if (hints->target_count == hints->target_capacity) {
         hints->target_capacity = MAX(8U, hints->target_capacity * 2);
         hints->targets =
@@ -87,6 +89,7 @@ static struct hint_target *new_target(struct store_hints *hints, uint64_t target
 
 static void count_targets(struct store_hints *hints, const struct hint *slot)
 {
+    assert(slot->target_count <= STORE_TARGETS_MAX);
     for (unsigned i = 0; i < slot->target_count; i++) {
         struct hint_target *target = find_target(hints, slot->targets[i]);
 
@@ -122,6 +125,7 @@ static void rehash(struct store_hints *hints)
 
 static void resize_slots(struct store_hints *hints, uint32_t capacity)
 {
+    assert(capacity >= hints->count);
     hints->slots = mem_resize(hints->slots, capacity, sizeof(*hints->slots));
     hints->capacity = capacity;
 }
@@ -130,6 +134,7 @@ static struct hint *add_hint(struct store_hints *hints, const struct store_key *
 {
     struct hint *slot;
 
+    assert(key->space == STORE_HINT);
     assert(hints->count < UINT32_MAX);
     if (hints->head_bits == 0 || hints->count >> hints->head_bits != 0)
         rehash(hints);
@@ -177,6 +182,7 @@ static uint32_t *link_to(const struct store_hints *hints, uint32_t number)
 {
     uint32_t *link = head_of(hints, hints->slots[number - 1].position);
 
+    assert(number >= 1 && number <= hints->count);
     while (*link != number)
         link = &hints->slots[*link - 1].next;
     return link;
@@ -187,6 +193,7 @@ static void drop_hint(struct store_hints *hints, struct hint *slot)
 {
     uint32_t number = (uint32_t)(slot - hints->slots) + 1;
 
+    assert(hints->bytes >= slot->size);
     *link_to(hints, number) = slot->next;
     uncount_targets(hints, slot);
     hints->name_bytes -= (uint64_t)slot->bucket_size + slot->key_size;
@@ -241,6 +248,7 @@ bool store_hints_walk(const struct store_hints *hints, const struct store_target
     const uint64_t stop = left - MIN(left, (uint64_t)WALK_MAX);
     const struct hint *slot = NULL;
 
+    assert(target->id == 0 || target->loop < target->loops);
     while (!slot && left > stop)
         slot = is_for(&hints->slots[--left], target) ? &hints->slots[left] : NULL;
     *cursor = slot || left > 0 ? left + 1 : 0;

@@ -39,6 +39,7 @@ static struct index_table table_new(uint32_t places, uint32_t slots)
 {
     struct index_table table = {.slots = slots, .places = places};
 
+    assert(places > 0 && places <= INDEX_SHARDS);
     table.at = mem_pages((size_t)places * slots * sizeof(struct entry));
     return table;
 }
@@ -59,6 +60,7 @@ static void table_free(struct index_table *table, const struct entry *end)
 
 static void array_free(struct store_index *index, const struct index_shard *shard)
 {
+    assert(index->slots >= shard->slots);
     index->slots -= shard->slots;
     if (shard->apart)
         mem_free(shard->at);
@@ -170,6 +172,7 @@ static bool move_shard(struct store_index *index, struct index_shard *shard,
         larger.at[next++] = *entry;
         larger.count++;
     }
+    assert(larger.count == shard->count);
     array_free(index, shard);
     index->slots += larger.slots;
     *shard = larger;
@@ -183,6 +186,7 @@ static void set_apart(struct store_index *index, struct index_shard *shard, uint
 {
     struct index_shard larger;
 
+    assert(capacity > 0);
     do {
         larger =
             (struct index_shard){.capacity = capacity, .slots = capacity + overflow, .apart = true};
@@ -207,6 +211,7 @@ static bool put_into_table(struct store_index *index, struct index_shard *shard)
                                  .slots = table->slots,
                                  .at = table->at + (size_t)table->used * table->slots};
 
+    assert(table->used <= table->places);
     if (shard->count > larger.capacity || table->used == table->places ||
         (table->used > 0 && number <= table->last))
         return false;
@@ -221,6 +226,7 @@ static void move_next(struct store_index *index)
     const struct entry *end =
         shard->slots > 0 && !shard->apart ? shard->at + shard->slots : NULL; /* in `former` */
 
+    assert(index->moved <= INDEX_SHARDS);
     if (shard->slots > 0 && !put_into_table(index, shard) && !shard->apart)
         set_apart(index, shard, shard->capacity, shard->slots - shard->capacity);
     if (index->moved == INDEX_SHARDS)
@@ -234,6 +240,8 @@ static void begin_table(struct store_index *index)
 {
     uint64_t shards = 0, slots;
 
+    assert(!index->former.at);
+    assert(index->count > 0);
     for (unsigned i = 0; i < INDEX_SHARDS; i++)
         shards += index->shards[i].slots > 0; /* loops have a part of the ring each */
     slots = index->count * 100 / FULL_PERCENT * 9 / 8 / shards + OVERFLOW_SLOTS;
@@ -319,6 +327,7 @@ static void begin_shrinking(struct store_index *index)
 {
     const bool small = index->count < TABLE_FROM;
 
+    assert(!index->former.at);
     index->peak = 0;
     for (unsigned i = 0; i < INDEX_SHARDS; i++)
         if (index->shards[i].slots > 0 && (small || index->shards[i].count == 0))

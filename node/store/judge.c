@@ -54,6 +54,7 @@ static void note_voids(struct store *store)
 static void report_damage(struct store *store, enum store_fault fault, uint64_t segment,
                           uint64_t offset, uint64_t size)
 {
+    assert(store->recovery);
     if (fault == STORE_FAULT_TORN || fault == STORE_FAULT_HOLE)
         store->torn_bytes += size;
     else if (fault != STORE_FAULT_SUPERSEDED)
@@ -203,6 +204,7 @@ static bool is_torn_tail(const struct store_recovery *recovery, unsigned index, 
 {
     const struct file *file = &recovery->files[index];
 
+    assert(index < recovery->file_count);
     if (file->has_batch && file->last_batch > offset)
         return false;
     for (unsigned i = index + 1; i < recovery->file_count; i++) {
@@ -219,6 +221,7 @@ static void judge_suspect(struct store *store, const struct suspect *suspect)
     struct entry *entry;
     enum store_fault fault = suspect->record ? STORE_FAULT_RECORD : STORE_FAULT_RANGE;
 
+    assert(suspect->file < recovery->file_count);
     if (file->superseded || (file->listed && suspect->offset >= file->listed_end)) {
         fault = STORE_FAULT_SUPERSEDED;
     } else if (is_hole(store, file, suspect->offset)) {
@@ -255,6 +258,7 @@ static void judge_end(struct store *store, struct file *file)
     uint64_t expected = file->listed ? file->listed_end : 0;
     struct segment *segment = store_segments_find(&store->segments, file->id);
 
+    assert(segment && !file->superseded);
     if (!file->listed && file->id == recovery->synced_segment)
         expected = recovery->synced_offset;
     if (seen < expected && is_hole(store, file, seen)) {
@@ -330,6 +334,7 @@ static void judge_checkpoints(struct store *store, struct effects *effects)
     const struct store_load *load = &recovery->load;
     struct store_checkpoint *checkpoint = &store->checkpoint;
 
+    assert(checkpoint->state == CHECKPOINT_IDLE);
     checkpoint->file = MAX(STORE_CHECKPOINT, load->newest);
     for (unsigned i = 0; i < recovery->checkpoint_count; i++) {
         if (!load->found || recovery->checkpoints[i] != load->file)
@@ -352,6 +357,8 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     struct store_recovery *recovery = store->recovery;
     struct store_writer *writer = &store->writer;
 
+    assert(recovery->file == recovery->file_count);
+    assert(writer->last_number == 0);
     judge_files(store);
     judge_newest(store);
     tell_missing(store, effects);

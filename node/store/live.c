@@ -37,6 +37,8 @@ bool store_state_recount(struct store *store)
     struct index_cursor cursor = {0};
     const struct entry *entry;
 
+    assert(store->recovery);
+    assert(store->segments.live == 0);
     store->own = store->unreadable = 0;
     store_tree_reset(&store->tree, store->options.partitions);
     while ((entry = store_index_next(&store->index, &cursor)) != NULL) {
@@ -122,6 +124,7 @@ void store_state_readable(struct store *store, struct entry *entry, struct bytes
 
 void store_state_rehash(struct store *store, struct entry *entry, struct bytes object)
 {
+    assert(!store->recovery);
     store_state_readable(store, entry, object);
     entry->hash = tree_hash(entry->position, object);
     store_tree_recount(store, entry->position);
@@ -130,6 +133,8 @@ void store_state_rehash(struct store *store, struct entry *entry, struct bytes o
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,
                       uint32_t size)
 {
+    assert(segment <= UINT32_MAX && offset <= UINT32_MAX);
+    assert(size >= LOG_RECORD_SIZE);
     count(store, entry, false);
     entry->segment = (uint32_t)segment;
     entry->offset = (uint32_t)offset;
@@ -142,6 +147,7 @@ void store_state_follow(struct store *store, const struct log_record *record, st
 {
     struct entry *entry = store_state_find(store, &record->record.key);
 
+    assert(to.segment > from.segment);
     if (log_is_removal(record->kind))
         store_segments_find(&store->segments, to.segment)->removals += record->size;
     else if (entry && entry->segment == from.segment && entry->offset == from.offset)

@@ -9,6 +9,7 @@ void store_load_start(struct store_load *load, const struct store_segment *files
 {
     unsigned first = 0;
 
+    assert(load->file_count == 0);
     while (first < count && files[first].id < STORE_CHECKPOINT)
         first++;
     if (first == count)
@@ -27,6 +28,7 @@ void store_load_fini(struct store_load *load)
 
 void store_load_reject(struct store *store, struct store_load *load)
 {
+    assert(store->recovery);
     store_index_fini(&store->index);
     store_tree_reset(&store->tree, store->options.partitions);
     store_census_reset(&store->census);
@@ -91,6 +93,7 @@ static void take_hint(struct store *store, const struct entry *entry, struct rea
     struct store_record record = {.key = {.space = STORE_HINT, .position = entry->position}};
     size_t bucket_size, key_size;
 
+    assert(entry->flags & ENTRY_HINT);
     record.key.partition = reader_u16(reader);
     record.target_count = reader_u8(reader);
     if (record.target_count > STORE_TARGETS_MAX) {
@@ -126,6 +129,7 @@ static void take_shard(struct store *store, struct store_load *load, struct read
     uint64_t former = 0;
     bool has_hints = false;
 
+    assert(load->shards <= INDEX_SHARDS);
     if (reader->failed || shard >= load->shards || store->index.shards[shard].count > 0) {
         reader->failed = true;
         return;
@@ -157,6 +161,7 @@ static void take_slice(struct store *store, struct store_load *load, struct byte
     struct load_stamp stamp;
     unsigned first, last;
 
+    assert(!load->closed);
     stamp.segment = (uint32_t)reader_u64(&reader);
     stamp.offset = (uint32_t)reader_u64(&reader);
     first = reader_u32(&reader);
@@ -200,6 +205,7 @@ static void take_close(struct store_load *load, struct bytes object)
     struct reader reader = {.rest = object};
     uint64_t entries;
 
+    assert(!load->closed);
     load->replay_segment = reader_u64(&reader);
     load->replay_offset = reader_u64(&reader);
     load->cover_segment = reader_u64(&reader);
@@ -220,6 +226,7 @@ static void take_close(struct store_load *load, struct bytes object)
 
 static const struct store_segment *current_checkpoint(const struct store_load *load)
 {
+    assert(load->file_count > 0);
     return &load->files[load->file_count - 1];
 }
 
@@ -232,6 +239,7 @@ static void load_root(struct store *store, struct store_load *load)
     struct log_batch batch;
     struct reader reader;
 
+    assert(!load->rooted);
     load->rooted = true;
     load->failed = true;
     if (log_decode_batch(place, bytes, &batch) != 0 ||
@@ -257,6 +265,7 @@ static bool scan(struct store *store, struct store_load *load)
 {
     struct scan_item item;
 
+    assert(load->rooted);
     for (;;) {
         store_scan_next(&load->scan, &item);
         if (item.kind == SCAN_MORE)
@@ -307,5 +316,6 @@ bool store_load_next(struct store *store, struct store_load *load, struct effect
 
 void store_load_feed(struct store_load *load, struct bytes bytes, int error)
 {
+    assert(!load->found);
     store_scan_feed(&load->scan, bytes, error);
 }

@@ -35,6 +35,7 @@ void store_mend_suspect(struct store *store)
 {
     struct index_cursor cursor = {0};
 
+    assert(store->recovery);
     for (struct entry *entry;
          store->lost_keys && (entry = store_index_next(&store->index, &cursor));)
         set_suspect(store, entry, entry->sequence < store->options.purged_below);
@@ -45,6 +46,7 @@ void store_acquit(struct store *store, const struct tree_item *item)
 {
     struct entry *entry = store_index_find(&store->index, item->position, false, item->fingerprint);
 
+    assert(!store->recovery);
     if (entry)
         set_suspect(store, entry, false);
 }
@@ -94,6 +96,7 @@ void store_mend_mark_lost(struct store *store)
 {
     struct index_cursor cursor = {0};
 
+    assert(store->mending);
     for (struct entry *entry; (entry = next_stuck(store, &cursor));)
         store_state_unreadable(store, entry);
 }
@@ -143,6 +146,7 @@ void store_mend_tick(struct store *store, struct effects *effects)
 {
     const struct segment *open;
 
+    assert(!store->recovery && !store->failed);
     if (store->suspect_hints)
         erase_suspect_hints(store);
     if (!store->mending) {

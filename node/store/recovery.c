@@ -32,6 +32,7 @@ static struct suspect *suspect(struct store_recovery *recovery, uint64_t offset,
     struct file *file = &recovery->files[recovery->file];
     struct suspect *added;
 
+    assert(recovery->file < recovery->file_count);
     if (recovery->suspect_count == recovery->suspect_capacity) {
         recovery->suspect_capacity = MAX(16U, recovery->suspect_capacity * 2);
         recovery->suspects =
@@ -48,6 +49,7 @@ static void suspect_record(struct store_recovery *recovery, const struct scan_it
     struct suspect *added = suspect(recovery, item->offset, item->size);
     struct store_key *key = &added->header.record.key;
 
+    assert(item->object_damaged);
     added->record = true;
     added->header = item->record;
     added->header.record.object = bytes_of(NULL, 0);
@@ -89,6 +91,7 @@ static void believe_batch(struct store_recovery *recovery, const struct log_batc
  * all that was written. */
 static void take_batch(struct store_recovery *recovery, const struct scan_item *item)
 {
+    assert(item->kind == SCAN_BATCH);
     recovery->ours = true;
     recovery->opening = item->batch;
     if (item->offset > 0)
@@ -97,6 +100,7 @@ static void take_batch(struct store_recovery *recovery, const struct scan_item *
 
 static void take_segment_list(struct store_recovery *recovery, const struct log_record *record)
 {
+    assert(record->kind == LOG_SEGMENTS);
     believe_batch(recovery, &recovery->opening, 0);
     if (recovery->scan.segment <= recovery->lister)
         return; /* the checkpoint knows better */
@@ -111,6 +115,7 @@ static void take_key(struct store *store, const struct scan_item *item)
     const struct log_record *record = &item->record;
     struct entry *entry = store_state_find(store, &record->record.key);
 
+    assert(!item->object_damaged);
     store->recovery->files[store->recovery->file].last_record = item->offset;
     if (store_load_covers(&store->recovery->load, record->record.key.position,
                           store->recovery->scan.segment, item->offset))
@@ -151,6 +156,7 @@ static void take_removal(struct store *store, const struct scan_item *item)
     struct reader reader = {.rest = item->record.record.object};
     struct store_key key = {.nameless = true};
 
+    assert(log_is_removal(item->record.kind));
     store->recovery->files[store->recovery->file].last_record = item->offset;
     store_segments_find(&store->segments, store->recovery->scan.segment)->removals += item->size;
     if (item->record.kind == LOG_ERASE)
@@ -165,6 +171,7 @@ static void take_removal(struct store *store, const struct scan_item *item)
 /* A note of the log about itself. */
 static void take_note(struct store_recovery *recovery, const struct log_record *record)
 {
+    assert(record->kind == LOG_SEGMENTS || record->kind == LOG_VOID);
     if (record->kind == LOG_SEGMENTS)
         take_segment_list(recovery, record);
     else
@@ -208,6 +215,7 @@ static bool scan_file(struct store *store)
     struct file *file = &recovery->files[recovery->file];
     struct scan_item item;
 
+    assert(recovery->scan.segment == file->id);
     do {
         store_scan_next(&recovery->scan, &item);
         if (item.kind == SCAN_BATCH)
@@ -239,6 +247,7 @@ static void begin_file(struct store *store)
 
 static void emit_recovery_read(struct store *store, struct effect *read, struct effects *effects)
 {
+    assert(read->size > 0);
     store->recovery->token = STORE_TOKEN_OWN | ++store->next_token;
     read->kind = EFFECT_DISK_READ;
     read->to = store->recovery->token;
@@ -258,6 +267,7 @@ static void scan_log(struct store *store, struct effects *effects)
 {
     struct store_recovery *recovery = store->recovery;
 
+    assert(recovery->loaded);
     while (recovery->file < recovery->file_count) {
         if (!scan_file(store))
             break;
@@ -277,6 +287,7 @@ static void retry_log_read(struct store *store, const struct event *event, struc
 {
     struct store_recovery *recovery = store->recovery;
 
+    assert(event->error != 0);
     recovery->again_ms = store->now_ms + AGAIN_MS;
     if (recovery->told_ms != 0 && store->now_ms < recovery->told_ms + TELL_MS)
         return;
@@ -323,6 +334,7 @@ static void merge_files(struct store *store)
     unsigned count = recovery->file_count + load->segment_count, f = 0, k = 0, n = 0;
     struct file *merged = mem_alloc(count * sizeof(*merged));
 
+    assert(store->segments.count == 0);
     while (f < recovery->file_count || k < load->segment_count) {
         const struct load_segment *known = k < load->segment_count ? &load->segments[k] : NULL;
         const struct file *file = f < recovery->file_count ? &recovery->files[f] : NULL;
@@ -357,6 +369,7 @@ static void take_load(struct store *store)
     struct store_recovery *recovery = store->recovery;
     const struct store_load *load = &recovery->load;
 
+    assert(load->found);
     recovery->ours = true;
     believe_synced(recovery, load->cover_segment, load->cover_offset);
     recovery->sequence_max = load->next_sequence - 1;
@@ -398,6 +411,7 @@ static void begin_log(struct store *store, struct effects *effects)
 {
     struct store_recovery *recovery = store->recovery;
 
+    assert(!recovery->loaded);
     recovery->loaded = true;
     merge_files(store);
     if (recovery->load.found && !store_state_recount(store))
@@ -451,6 +465,7 @@ void store_recovery_start(struct store *store, const struct store_segment *segme
     CLEANUP(mem_freep)
     struct store_segment *files = mem_copy(segments, segment_count * sizeof(*segments));
 
+    assert(store->index.count == 0);
     if (segment_count)
         qsort(files, segment_count, sizeof(*files), compare_segments);
     store->recovery = recovery;
@@ -466,6 +481,7 @@ void store_recovery_step(struct store *store, const struct event *event, struct 
 {
     struct store_recovery *recovery = store->recovery;
 
+    assert(event->kind == EVENT_DISK_READ);
     if (event->from != recovery->token)
         return;
     if (!recovery->loaded) {

@@ -6,6 +6,7 @@ void store_scan_start(struct store_scan *scan, uint64_t store_id, uint64_t segme
 {
     struct buffer buffer = scan->buffer;
 
+    assert(chunk_size > 0);
     buffer_clear(&buffer);
     *scan = (struct store_scan){
         .store_id = store_id,
@@ -106,6 +107,7 @@ static bool next_batch(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
 
+    assert(!scan->in_batch);
     if (bytes.size < LOG_BATCH_SIZE && !at_end(scan)) {
         item->kind = SCAN_MORE;
         return true;
@@ -150,6 +152,7 @@ static void hunt(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
 
+    assert(scan->hunting);
     for (; bytes.size >= LOG_BATCH_SIZE; bytes.data += LOG_ALIGN, bytes.size -= LOG_ALIGN) {
         struct log_batch batch;
 
@@ -186,6 +189,7 @@ static void skip_batch(struct store_scan *scan, struct scan_item *item)
 {
     uint64_t end = MIN(scan->batch_end, scan->size);
 
+    assert(scan->in_batch);
     damage(item, scan->at, end);
     scan->at = end;
     scan->in_batch = false;
@@ -196,6 +200,7 @@ static void yield_record(struct store_scan *scan, struct bytes bytes, struct sca
 {
     struct log_record *record = &item->record;
 
+    assert(bytes.size >= record->header_size);
     item->kind = SCAN_RECORD;
     item->offset = scan->at;
     item->size = record->size;
@@ -208,6 +213,7 @@ static void next_record(struct store_scan *scan, struct scan_item *item)
     struct bytes bytes = unscanned(scan);
     struct log_record *record = &item->record;
 
+    assert(scan->at < scan->batch_end);
     if (bytes.size < LOG_RECORD_SIZE && !at_end(scan)) {
         item->kind = SCAN_MORE;
         return;

@@ -27,6 +27,7 @@ static bool next_segment(struct store *store)
     struct store_scrub *scrub = &store->scrub;
     const uint64_t done = scrub->scan.segment;
 
+    assert(scrub->end == 0);
     scrub->pending_bytes = 0;
     for (unsigned i = 0; i < store->segments.count; i++) {
         const struct segment *segment = &store->segments.at[i];
@@ -47,6 +48,8 @@ static void end_pass(struct store_scrub *scrub, uint64_t now_ms)
 {
     const uint64_t rest_ms = MAX(REST_FACTOR * (now_ms - scrub->begin_ms), (uint64_t)REST_MS_MIN);
 
+    assert(scrub->token == 0);
+    assert(scrub->begin_ms <= now_ms);
     store_scan_fini(&scrub->scan);
     scrub->begin_ms = now_ms + MIN(rest_ms, (uint64_t)REST_MS_MAX);
     scrub->last = 0;
@@ -87,6 +90,7 @@ static void check_record(struct store *store, struct segment *segment, const str
     struct entry *entry =
         store_index_find_at(&store->index, record->key.position, segment->id, item->offset);
 
+    assert(item->kind == SCAN_RECORD);
     if (item->object_damaged)
         store_mend_found(store, segment, item->offset, effects);
     if (!entry || item->record.kind != LOG_PUT)
@@ -125,6 +129,7 @@ static bool check_bytes(struct store *store, const struct event *event, struct e
 
 void store_scrub_read(struct store *store, const struct event *event, struct effects *effects)
 {
+    assert(event->from == store->scrub.token);
     store->scrub.token = 0;
     if (!check_bytes(store, event, effects))
         store->scrub.end = 0;

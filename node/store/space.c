@@ -66,6 +66,7 @@ static bool is_space_error(const struct store *store, int error)
 
 bool store_space_stall(struct store *store, const struct event *event, struct effects *effects)
 {
+    assert(!store->failed);
     /* R-sync: a repetition holds writes that were acknowledged, and cannot wait. */
     if (event->kind != EVENT_WRITE_FAILED || store->failed_once ||
         !is_space_error(store, event->error))
@@ -103,6 +104,7 @@ static void seal_if_dead(struct store *store)
     const uint64_t room = store->writer.segment_bytes;
     uint64_t copied;
 
+    assert(!store_stalled(store));
     if (!open || (!store->idle && store_floor(store) == STORE_FLOOR_NONE) ||
         store->compaction.state != COMPACTION_IDLE)
         return;
@@ -131,6 +133,7 @@ static void note_idleness(struct store *store)
 
 void store_space_tick(struct store *store, struct effects *effects)
 {
+    assert(!store->recovery);
     note_idleness(store);
     if (!store_stalled(store))
         seal_if_dead(store);

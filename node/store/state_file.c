@@ -23,6 +23,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
 {
     size_t boot_size = strnlen(file->boot_id, STORE_BOOT_SIZE - 1);
 
+    assert(file->loops <= UINT8_MAX);
     small_file_begin(buffer, file->purged_below ? STORE_STATE_MAGIC_PURGED : STORE_STATE_MAGIC);
     buffer_append_u64(buffer, file->store_id);
     buffer_append_u64(buffer, file->incarnation);

@@ -245,6 +245,7 @@ static int read_again(struct store *store, struct pending *pending, bool refused
     struct entry *entry;
     int r = lookup(store, &pending->key, &entry);
 
+    assert(!store->recovery);
     if (r != 0)
         return r;
     if (entry->segment == pending->segment && entry->offset == pending->offset) {
@@ -315,6 +316,7 @@ static bool read_done(struct store *store, const struct event *event, struct eff
 
 static void disk_failed(struct store *store, const struct event *event, struct effects *effects)
 {
+    assert(event->kind == EVENT_WRITE_FAILED || event->kind == EVENT_SYNC_FAILED);
     if (store->failed || store_space_stall(store, event, effects))
         return;
     if (store->failed_once) {
@@ -504,6 +506,7 @@ int store_put_unreadable(struct store *store, const struct store_record *record,
     uint64_t segment, offset;
     int r;
 
+    assert(!store->recovery);
     mark.record.object = bytes_of(NULL, 0);
     r = room_for(store, &mark.record);
     if (r != 0)

@@ -4,6 +4,7 @@
 
 void store_tree_reset(struct store_tree *tree, unsigned partitions)
 {
+    assert(partitions > 0);
     mem_free(tree->leaves);
     tree->bits = (unsigned)MAX(__builtin_ctz(partitions), (int)TREE_STORED_BITS);
     tree->leaves = mem_alloc(sizeof(*tree->leaves) << tree->bits);
@@ -77,6 +78,7 @@ static struct tree_sum sum_range(const void *context, struct tree_range range)
     const uint64_t last = tree_last(range);
     struct tree_sum sum = {0};
 
+    assert(range.bits <= 64);
     if (range.bits <= store->tree.bits) {
         for (uint64_t leaf = range.first >> shift; leaf <= last >> shift; leaf++)
             tree_sum_add(&sum, store->tree.leaves[leaf]);

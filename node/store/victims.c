@@ -64,6 +64,7 @@ static bool is_worth_it(const struct store *store, const struct candidate *candi
 {
     const struct segment *segment = candidate->segment;
 
+    assert(candidate->room >= segment->size);
     if (segment_may_lack_removals(segment) && segment->live == 0)
         return candidate->swept;
     if (candidate->urgent || candidate->swept || candidate->live < candidate->room / 3)
@@ -129,6 +130,7 @@ static bool has_place(const struct store *store, const struct store_victims *vic
 {
     const uint64_t live = victims->live + candidate->live, usual = store->options.segment_bytes / 2;
 
+    assert(victims->count <= STORE_VICTIMS_MAX);
     if (live - (candidate->swept ? candidate->segment->removals : 0) > store_space_share(store))
         return false; /* copies that find no space would hold up deletes */
     if (victims->count == 0 || (victims->count < USUAL_COUNT && live <= usual))
@@ -146,6 +148,7 @@ void store_victims_choose(const struct store *store, uint64_t debt,
     /* A sweep may take long to free any space. */
     unsigned count = pressed ? find_candidates(store, false, &candidates) : 0;
 
+    assert(store->compaction.state == COMPACTION_IDLE);
     if (count == 0)
         count = find_candidates(store, true, &candidates);
     ret_victims->count = 0;

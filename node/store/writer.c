@@ -30,6 +30,7 @@ static void grow_queue(struct store_writer *writer)
     unsigned capacity = MAX(16U, writer->capacity * 2);
     struct write *queue = mem_alloc(capacity * sizeof(*queue));
 
+    assert(writer->count == writer->capacity);
     for (unsigned i = 0; i < writer->capacity; i++)
         queue[i] = *nth(writer, i);
     mem_free(writer->queue);
@@ -64,6 +65,7 @@ static void seal_batch(struct store_writer *writer, struct write *write)
         .record_count = write->record_count,
     };
 
+    assert(write->bytes.size >= write->batch_at + LOG_BATCH_SIZE);
     log_encode_batch(write->bytes.data + write->batch_at, place_in(writer, write, write->batch_at),
                      &batch);
 }
@@ -73,6 +75,7 @@ static void begin_batch(struct write *write)
 {
     static const uint8_t blank[LOG_BATCH_SIZE];
 
+    assert(write->bytes.size % LOG_ALIGN == 0);
     write->batch_at = write->bytes.size;
     write->record_count = 0;
     buffer_append(&write->bytes, blank, sizeof(blank));
@@ -83,6 +86,8 @@ static void open_segment(struct store_writer *writer, struct write *write)
 {
     struct log_record record = {.kind = LOG_SEGMENTS};
 
+    assert(write->bytes.size == 0);
+    assert(writer->next_segment > writer->segment);
     writer->segment = writer->next_segment++;
     writer->offset = 0;
     write->segment = writer->segment;
@@ -135,6 +140,7 @@ static struct write *add_write(struct store_writer *writer)
 {
     struct write *write;
 
+    assert(!writer->open);
     if (writer->count == writer->capacity)
         grow_queue(writer);
     write = nth(writer, writer->count++);
@@ -200,6 +206,7 @@ uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t
 {
     struct write *write;
 
+    assert(file >= STORE_CHECKPOINT);
     assert(!writer->open);
     write = add_write(writer);
     store_writer_end(writer, &write->segment, &write->offset);
@@ -217,6 +224,7 @@ uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t
 
 void store_writer_emit(struct store_writer *writer, struct effects *effects)
 {
+    assert(writer->emitted <= writer->count);
     if (writer->count == 0 && !writer->announced) {
         (void)open_write(writer, 0);
         writer->announced = true;
@@ -237,11 +245,13 @@ void store_writer_hurry(uint64_t number, struct effects *effects)
 
 void store_writer_written(struct store_writer *writer, uint64_t number)
 {
+    assert(number <= writer->last_number);
     writer->written = MAX(writer->written, number);
 }
 
 void store_writer_synced(struct store_writer *writer, uint64_t number)
 {
+    assert(number <= writer->last_number);
     writer->synced = MAX(writer->synced, number);
     writer->written = MAX(writer->written, number);
     while (writer->emitted > 0 && nth(writer, 0)->number <= number) {
@@ -258,12 +268,14 @@ void store_writer_synced(struct store_writer *writer, uint64_t number)
         writer->count--;
         writer->emitted--;
     }
+    assert(writer->count > 0 || writer->unsynced_bytes == 0);
 }
 
 static void move_records(struct store_writer *writer, const struct write *old, struct write *write)
 {
     size_t at = old->batch_at + LOG_BATCH_SIZE;
 
+    assert(old->number == write->number);
     if (old->aside)
         return;
     write->record_count = old->record_count;
