@@ -31,7 +31,7 @@ struct node {
     struct {
         uint64_t asked_ms;
         unsigned turn; /* who is asked for the layout next */
-    } joining;
+    } layout_fetch;
     struct {
         struct note told; /* the last NOTE_EPOCH_FACTS */
         uint64_t serial;  /* of the last NOTE_IGNORE */
@@ -58,9 +58,9 @@ void receive_peer(struct node *node);                              /* all that h
 void receive_peer_held(struct node *node); /* looks at the requests that wait for their epoch */
 void receive_control(struct node *node, const struct event *event);
 
-void joining_tick(struct node *node);
-void joining_answer(struct node *node, uint64_t link, const struct message *question);
-void joining_learned(struct node *node, struct bytes encoded);
+void layout_fetch_tick(struct node *node);
+void layout_fetch_answer(struct node *node, uint64_t link, const struct message *question);
+void layout_fetch_learned(struct node *node, struct bytes encoded);
 
 void epochs_enter(struct node *node, struct epoch *epoch); /* takes the reference */
 void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids);

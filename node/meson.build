@@ -15,8 +15,8 @@ subdir('control')
 subdir('status')
 
 node_lib = static_library('node',
-  'joining.c',
   'epochs.c',
+  'layout_fetch.c',
   'node.c',
   'receive_client.c',
   'receive_control.c',

@@ -189,7 +189,7 @@ static void tick_modules(struct node *node)
         replica_tick(&node->replica);
         background_tick(&node->background, gap_ms);
     }
-    joining_tick(node);
+    layout_fetch_tick(node);
     receive_peer_held(node);
     epochs_report(node);
     loops_tick(node);

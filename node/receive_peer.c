@@ -26,7 +26,7 @@ static void dispatch_request(struct node *node, uint64_t link, const struct mess
 
         peers_send(&node->peers, link, &pong, (struct after){0});
     } else if (message->kind == MESSAGE_LAYOUT_GET) {
-        joining_answer(node, link, message);
+        layout_fetch_answer(node, link, message);
     }
 }
 
@@ -134,7 +134,7 @@ static void on_call_end(struct node *node, const struct arrival *arrival)
         break;
     case CALL_LAYOUT:
         if (reply)
-            joining_learned(node, reply->payload);
+            layout_fetch_learned(node, reply->payload);
         break;
     case CALL_REPAIR:
     case CALL_ABANDONED:
@@ -162,7 +162,7 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
     case ARRIVAL_GREETED:
         if (arrival->message->flags & MESSAGE_OLDER)
             votes_told_older(&node->replica, arrival->message->name);
-        joining_tick(node);
+        layout_fetch_tick(node);
         break;
     case ARRIVAL_LINK_GONE:
         replica_link_gone(&node->replica, arrival->link);

@@ -65,7 +65,7 @@ void store_recovery_step(struct store *store, const struct event *event, struct 
 void store_recovery_tick(struct store *store, struct effects *effects);
 void store_recovery_free(struct store_recovery *recovery);
 
-/* When all is read (judge.c): says what counts, what is damaged and what was cut off, and
+/* When all is read (torn_or_corrupt.c): says what counts, what is damaged and what was cut off, and
  * opens the store. */
 void store_recovery_judge(struct store *store, struct effects *effects);
 struct file *store_recovery_file(struct store_recovery *recovery, uint64_t id); /* NULL: none */

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the owners and fallbacks of a key: hashes it to a partition, and looks that up in the
+ * epoch's layouts. ring/placement.c has assigned the partitions to the members. */
+#include "node/cluster/cluster.h"
+
+static unsigned list_add(struct preflist *list, uint16_t member)
+{
+    unsigned at = 0;
+
+    assert(list->count <= PREFLIST_MAX);
+    while (at < list->count && list->member[at] != member)
+        at++;
+    if (at == list->count && at < PREFLIST_MAX)
+        list->member[list->count++] = member;
+    return at;
+}
+
+static void add_other_layout(struct place *place, const struct layout *other)
+{
+    const struct preflist read = place->list;
+    struct preflist more;
+
+    assert(place->epoch->stage != EPOCH_STABLE);
+    static_assert(2 * LAYOUT_OWNERS_MAX <= PREFLIST_MAX, "the owners of both layouts fit");
+    layout_preflist(other, place->partition, &more);
+    place->list.count = read.owner_count;
+    for (unsigned i = 0; i < more.owner_count; i++)
+        place->other_owners |= UINT32_C(1) << list_add(&place->list, more.member[i]);
+    if (place->other_owners == (UINT32_C(1) << read.owner_count) - 1)
+        place->other_owners = 0;
+    place->writers = place->list.count;
+    for (unsigned i = read.owner_count; i < read.count; i++)
+        (void)list_add(&place->list, read.member[i]);
+    for (unsigned i = more.owner_count; i < more.count; i++)
+        (void)list_add(&place->list, more.member[i]);
+    assert(place->writers <= place->list.count);
+}
+
+void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                   struct bytes key, struct place *ret_place)
+{
+    const bool present = epoch == cluster->epoch;
+    const struct layout *layout = present ? cluster->layout : epoch_read_layout(epoch);
+    const int self =
+        present ? cluster->self_member : layout_find(layout, cluster->env->config.node_id);
+
+    assert(epoch);
+    ret_place->epoch = epoch;
+    ret_place->position = ring_position(layout->parameters.ring_seed, bucket, key);
+    ret_place->partition = layout_partition(layout, ret_place->position);
+    layout_preflist(layout, ret_place->partition, &ret_place->list);
+    ret_place->writers = ret_place->list.owner_count;
+    ret_place->other_owners = 0;
+    if (epoch->stage != EPOCH_STABLE)
+        add_other_layout(ret_place, layout == epoch->from ? epoch->to : epoch->from);
+    ret_place->self = -1;
+    for (unsigned i = 0; i < ret_place->list.count && ret_place->self < 0; i++)
+        if (ret_place->list.member[i] == self)
+            ret_place->self = (int)i;
+}
+
+bool place_has_owner(const struct place *place, uint64_t id)
+{
+    for (unsigned i = 0; i < place->writers; i++)
+        if (place_member(place, i)->id == id)
+            return !place_member(place, i)->removed;
+    return false;
+}
