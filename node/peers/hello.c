@@ -43,40 +43,35 @@ void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_i
     peers_send(peers, link->id, &hello, (struct after){0});
 }
 
-/* The first line of `a` that is not in `b`; both are sorted lines. Empty: there is none. */
-static struct bytes line_missing(struct bytes a, struct bytes b)
+static struct bytes next_line(struct reader *lines)
 {
-    while (a.size) {
-        const uint8_t *end = memchr(a.data, '\n', a.size);
-        size_t size = end ? (size_t)(end - a.data) + 1 : a.size;
-        struct bytes line = bytes_of(a.data, size);
-        bool at_start = b.size >= size && memcmp(b.data, line.data, size) == 0;
+    const uint8_t *end = lines->rest.size ? memchr(lines->rest.data, '\n', lines->rest.size) : NULL;
 
-        if (!end || !at_start)
-            return line;
-        a = bytes_of(a.data + size, a.size - size);
-        b = bytes_of(b.data + size, b.size - size);
-    }
-    return bytes_of(NULL, 0);
+    return reader_bytes(lines, end ? (size_t)(end - lines->rest.data) + 1 : lines->rest.size);
 }
 
+/* Both lists are sorted. Where they first differ, the lower name is missing from the other list. */
 static bool check_expect(const struct peers *peers, const struct message *hello, char *ret_why)
 {
-    struct bytes mine = buffer_bytes(&peers->cluster->expect);
-    struct bytes odd = line_missing(mine, hello->expect);
+    struct reader mine = {.rest = buffer_bytes(&peers->cluster->expect)};
+    struct reader theirs = {.rest = hello->expect};
     const char *side = "only here";
+    struct bytes odd, other;
 
-    if (peers->cluster->layout || hello->layout || bytes_equal(mine, hello->expect))
+    if (peers->cluster->layout || hello->layout || bytes_equal(mine.rest, theirs.rest))
         return true;
-    if (odd.size == 0) {
-        odd = line_missing(hello->expect, mine);
+    do {
+        odd = next_line(&mine);
+        other = next_line(&theirs);
+    } while (bytes_equal(odd, other));
+    if (odd.size == 0 || (other.size > 0 && bytes_compare(other, odd) < 0)) {
+        odd = other;
         side = "only at the peer";
     }
     (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                    "the lists under `expect` differ: '%.*s' is named %s; give all nodes the "
                    "same list",
-                   (int)(odd.size ? MIN(odd.size - 1, 64U) : 0),
-                   odd.size ? (const char *)odd.data : "", side);
+                   (int)MIN(odd.size - 1, 64U), (const char *)odd.data, side);
     return false;
 }
 
