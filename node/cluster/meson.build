@@ -6,3 +6,4 @@ cluster_lib = static_library('cluster',
   dependencies: [env_dep, gossip_dep])
 cluster_dep = declare_dependency(link_with: cluster_lib, dependencies: [env_dep, gossip_dep])
 unit_tests += {'node/cluster/member': [cluster_dep, vectors_dep]}
+unit_tests += {'node/cluster/cluster': cluster_dep}

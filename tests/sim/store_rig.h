@@ -139,3 +139,18 @@ static inline int rig_remove(struct rig *rig, struct store_key *key, uint64_t *r
         count--;
     return store_erase_items(rig->store, &items[count ? count - 1 : 0], count > 0, ret_write);
 }
+
+static inline bool rig_has_file(const struct rig *rig, uint64_t file)
+{
+    struct bytes bytes;
+
+    return disk_read(&rig->disk, file, 0, 1, &bytes);
+}
+
+static inline struct store_status rig_status(const struct rig *rig)
+{
+    struct store_status status;
+
+    store_status(rig->store, &status);
+    return status;
+}

@@ -2,8 +2,7 @@
  *
  * What loops do while owners change. Four nodes, three copies: OLD gets the weight 0, so that one
  * key moves from A, B and OLD to A, B and NEW. */
-#include "node/machine.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/node/machine_fixture.h"
 
 #include <stdio.h>
 
@@ -17,21 +16,9 @@ static char key[NODE_RIG_KEY_SIZE];
         node_rig_run(&(f)->rig, 1);                                                                \
     }
 
-static struct node *node_of(struct fixture *f, unsigned machine)
-{
-    return f->rig.machines[machine].node;
-}
-
 static struct epoch *epoch_of(struct fixture *f, unsigned machine)
 {
     return node_of(f, machine)->cluster.epoch;
-}
-
-static struct tree_sum root_of(struct fixture *f, unsigned machine)
-{
-    const struct tree_source source = store_tree_source(node_of(f, machine)->replica.store);
-
-    return source.sum(source.context, (struct tree_range){0});
 }
 
 static struct fixture *formed(void **state)

@@ -1,25 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Anti-entropy among whole nodes. No read takes part in a repair here. */
-#include "node/machine.h"
 #include "proto/memory.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/node/machine_fixture.h"
 
 #include <stdio.h>
 
 enum { KEYS = 60, SOON_MS = 3000 };
-
-static struct node *node_of(struct fixture *f, unsigned machine)
-{
-    return f->rig.machines[machine].node;
-}
-
-static struct tree_sum root_of(struct fixture *f, unsigned machine)
-{
-    const struct tree_source source = store_tree_source(node_of(f, machine)->replica.store);
-
-    return source.sum(source.context, (struct tree_range){0});
-}
 
 /* Through machine 0. `value` NULL: deletes. */
 static void write_all(struct fixture *f, const char *value)

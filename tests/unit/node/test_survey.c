@@ -1,18 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What nodes report about their replicas, and the method `repair`. */
-#include "node/machine.h"
 #include "proto/unpack.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/node/machine_fixture.h"
 
 #include <stdio.h>
 
 enum { KEYS = 40, SOON_MS = 3000 };
-
-static struct node *node_of(struct fixture *f, unsigned machine)
-{
-    return f->rig.machines[machine].node;
-}
 
 /* A number of the machine's report, as machine 0 shows it; -1: there is no report. */
 static int64_t shown(struct fixture *f, unsigned machine, const char *key)

@@ -1,42 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/object.h"
+#include "tests/unit/proto/object_steps.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
-static const struct actor actor_a = {.run = 1, .e = 1};
-static const struct actor actor_b = {.run = 2, .e = 1};
-static const struct actor actor_c = {.run = 3, .e = 1};
 static const uint8_t tree_key[HASH_KEY_SIZE] = {7};
 
-static struct request_id id_of(unsigned number)
-{
-    return (struct request_id){{(uint8_t)(number >> 8), (uint8_t)number}};
-}
-
 /* A put as a coordinator does it; returns the dot. */
-static struct dot put_version(struct object *object, const struct context *context,
-                              struct actor actor, struct version version)
-{
-    version.dot.actor = actor;
-    version.dot.counter = object_next_counter(object, context, actor);
-    assert_true(object_put(object, context, &version));
-    return version.dot;
-}
-
-static bool objects_equal(const struct object *a, const struct object *b)
-{
-    CLEANUP(buffer_fini) struct buffer bytes_a = {0};
-    CLEANUP(buffer_fini) struct buffer bytes_b = {0};
-
-    object_encode(a, &bytes_a);
-    object_encode(b, &bytes_b);
-    assert_int_equal(bytes_a.size, object_encoded_size(a));
-    return bytes_equal(buffer_bytes(&bytes_a), buffer_bytes(&bytes_b));
-}
-
 /* An object with all there is: three actors, siblings, a dead id, stamp, expiry, flags. */
 static void make_rich(struct object *object)
 {

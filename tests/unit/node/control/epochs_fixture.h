@@ -3,16 +3,9 @@
  * Shared by the tests of epochs between controls. Machine A is called n0, B n1, and so on. */
 #pragma once
 
-#include "tests/sim/control_rig.h"
+#include "tests/unit/node/control/control_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
-#define AT(machine) (UINT64_C(1) << (machine))
-#define TEST(name)  cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 enum { A, B, C, D, E, F, SHELF };
 enum {
@@ -20,19 +13,6 @@ enum {
     SOON_MS = 400,
     DEAD_MS = 10000, /* gossip has noticed a death, or a return */
 };
-
-static inline int setup(void **state)
-{
-    *state = test_calloc(1, sizeof(struct control_rig));
-    return 0;
-}
-
-static inline int teardown(void **state)
-{
-    control_rig_fini(*state);
-    test_free(*state);
-    return 0;
-}
 
 static inline struct control_rig *form(void **state, unsigned members)
 {

@@ -2,15 +2,7 @@
  *
  * Copies of a cluster stay apart from it, and nodes that only moved get back in. */
 #include "node/metrics/metrics.h"
-#include "tests/sim/control_rig.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
-#define AT(machine) (UINT64_C(1) << (machine))
+#include "tests/unit/node/control/control_fixture.h"
 
 enum { A, B, C, COPY_A, COPY_B, COPY_C };
 enum {
@@ -20,19 +12,6 @@ enum {
     SETTLE_MS = 20000,
     CERTAIN_MS = 150000,
 };
-
-static int setup(void **state)
-{
-    *state = test_calloc(1, sizeof(struct control_rig));
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    control_rig_fini(*state);
-    test_free(*state);
-    return 0;
-}
 
 static struct control_rig *form_and_copy(struct control_rig *rig)
 {

@@ -18,14 +18,6 @@ static void assert_fine(const char *complaint, uint64_t at)
         fail_msg("at %llu: %s", (unsigned long long)at, complaint);
 }
 
-static struct store_status status_of(const struct rig *rig)
-{
-    struct store_status status;
-
-    store_status(rig->store, &status);
-    return status;
-}
-
 /* The newest. */
 static struct disk_file *checkpoint_file(struct rig *rig)
 {
@@ -39,13 +31,6 @@ static struct disk_file *checkpoint_file(struct rig *rig)
     }
     assert_non_null(found);
     return found;
-}
-
-static bool exists(const struct rig *rig, uint64_t file)
-{
-    struct bytes bytes;
-
-    return disk_read(&rig->disk, file, 0, 1, &bytes);
 }
 
 /* Puts, removals and hints in several segments, and a clean stop. */
@@ -86,16 +71,16 @@ static void test_a_clean_start_reads_no_log(void **state)
 
     (void)state;
     init(&rig);
-    before = status_of(&rig);
+    before = rig_status(&rig);
     assert_true(before.checkpoints > 0);
     rig_end(&rig, RIG_KILL);
     rig.log_bytes_read = 0;
     rig_open(&rig);
-    assert_true(status_of(&rig).from_checkpoint);
+    assert_true(rig_status(&rig).from_checkpoint);
     assert_true(rig.log_bytes_read < log_bytes(&rig) / 20);
-    assert_int_equal(status_of(&rig).keys, before.keys);
-    assert_int_equal(status_of(&rig).hints, before.hints);
-    assert_int_equal(status_of(&rig).live_bytes, before.live_bytes);
+    assert_int_equal(rig_status(&rig).keys, before.keys);
+    assert_int_equal(rig_status(&rig).hints, before.hints);
+    assert_int_equal(rig_status(&rig).live_bytes, before.live_bytes);
     assert_int_equal(store_hints_count(rig.store, 102), 1);
     assert_fine(rig_check_opened(&rig), 0);
     rig_fini(&rig);
@@ -120,7 +105,7 @@ static void test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint(void *
     rig_end(&rig, RIG_KILL);
     rig.log_bytes_read = 0;
     rig_open(&rig);
-    assert_true(status_of(&rig).from_checkpoint);
+    assert_true(rig_status(&rig).from_checkpoint);
     assert_true(rig.log_bytes_read > 0 && rig.log_bytes_read < log_bytes(&rig) / 2);
     assert_fine(rig_check_opened(&rig), 0);
     rig_fini(&rig);
@@ -145,18 +130,18 @@ static void test_what_is_lost_or_unreadable_stays_so(void **state)
     rig_flip(&rig, 1, UINT64_C(8) * 250); /* an object */
     rig_flip(&rig, 1, UINT64_C(8) * 970); /* a header */
     reopen(&rig);
-    assert_true(status_of(&rig).lost_keys);
-    assert_int_equal(status_of(&rig).unreadable, 1);
+    assert_true(rig_status(&rig).lost_keys);
+    assert_int_equal(rig_status(&rig).unreadable, 1);
     rig.options.checkpoint_bytes = SEGMENT;
     reopen(&rig);
     assert_int_equal(rig_put(&rig, STORE_OWN, 9, 300), 0);
     rig_stop(&rig);
     for (unsigned i = 0; i < 3; i++) {
         reopen(&rig);
-        assert_true(status_of(&rig).from_checkpoint);
-        assert_true(status_of(&rig).lost_keys);
-        assert_true(status_of(&rig).corrupt_bytes > 0);
-        assert_int_equal(status_of(&rig).unreadable, 1);
+        assert_true(rig_status(&rig).from_checkpoint);
+        assert_true(rig_status(&rig).lost_keys);
+        assert_true(rig_status(&rig).corrupt_bytes > 0);
+        assert_int_equal(rig_status(&rig).unreadable, 1);
         assert_int_equal(rig_get(&rig, STORE_OWN, 0, &version), STORE_E_UNREADABLE);
         assert_int_equal(rig_put(&rig, STORE_OWN, 8, 600), 0);
         rig_stop(&rig);
@@ -191,7 +176,7 @@ static bool opens_whole(struct rig *rig, uint64_t at)
     bool from_checkpoint;
 
     rig_open(rig);
-    from_checkpoint = status_of(rig).from_checkpoint;
+    from_checkpoint = rig_status(rig).from_checkpoint;
     assert_fine(rig_check(rig), at);
     rig_end(rig, RIG_KILL);
     return from_checkpoint;
@@ -257,7 +242,7 @@ static void test_a_checkpoint_that_is_cut_or_unreadable_costs_no_key(void **stat
         rig.fail_count = 2;
         rig_open(&rig);
         rig.fail_read = 0;
-        assert_false(status_of(&rig).lost_keys);
+        assert_false(rig_status(&rig).lost_keys);
         assert_fine(rig_check(&rig), k);
         rig_end(&rig, RIG_KILL);
     }
@@ -283,21 +268,21 @@ static void test_only_the_newest_whole_checkpoint_counts(void **state)
     rig_stop(&rig);
     rig_end(&rig, RIG_KILL);
     assert_true(checkpoint_file(&rig)->id > former.id);
-    assert_false(exists(&rig, former.id));
+    assert_false(rig_has_file(&rig, former.id));
     /* Older, and of another round than the root's that would follow. */
     disk_write(&rig.disk, former.id, 0, buffer_bytes(&former.bytes));
     disk_write(&rig.disk, former.id + 100, 0, buffer_bytes(&former.bytes));
     rig_open(&rig);
-    assert_true(status_of(&rig).from_checkpoint);
+    assert_true(rig_status(&rig).from_checkpoint);
     assert_fine(rig_check(&rig), 0);
     for (unsigned i = 0; i < 40; i++)
         assert_int_equal(rig_put(&rig, STORE_OWN, i % KEYS, 200), 0);
     rig_stop(&rig);
     assert_true(checkpoint_file(&rig)->id > former.id + 100);
-    assert_false(exists(&rig, former.id));
-    assert_false(exists(&rig, former.id + 100));
+    assert_false(rig_has_file(&rig, former.id));
+    assert_false(rig_has_file(&rig, former.id + 100));
     reopen(&rig);
-    assert_true(status_of(&rig).from_checkpoint);
+    assert_true(rig_status(&rig).from_checkpoint);
     buffer_fini(&former.bytes);
     rig_fini(&rig);
 }
@@ -326,7 +311,7 @@ static void test_a_failed_sync_spoils_no_checkpoint(void **state)
         /* All is synced; but what a failed sync covered is lost unless it was written again. */
         rig_end(&rig, RIG_POWER_LOSS);
         rig_open(&rig);
-        assert_true(status_of(&rig).from_checkpoint);
+        assert_true(rig_status(&rig).from_checkpoint);
         assert_fine(rig_check_opened(&rig), k);
         rig_fini(&rig);
         if (k > syncs)
@@ -362,11 +347,11 @@ static void test_a_round_ends_with_a_failed_sync(void **state)
         rig_sync(&rig);
         rig_turn(&rig);
     }
-    assert_false(exists(&rig, broken));
+    assert_false(rig_has_file(&rig, broken));
     rig_settle(&rig, 100);
     rig_end(&rig, RIG_POWER_LOSS);
     rig_open(&rig);
-    assert_true(status_of(&rig).from_checkpoint);
+    assert_true(rig_status(&rig).from_checkpoint);
     assert_fine(rig_check_opened(&rig), 0);
     rig_fini(&rig);
 }
@@ -394,12 +379,12 @@ static void test_a_checkpoint_counts_once_it_and_its_log_are_synced(void **state
     rig_turn(&rig);
     assert_true(rooted(checkpoint_file(&rig)));
     rig_turn(&rig);
-    assert_true(exists(&rig, former));
-    assert_int_equal(status_of(&rig).checkpoints, 0);
+    assert_true(rig_has_file(&rig, former));
+    assert_int_equal(rig_status(&rig).checkpoints, 0);
     rig_sync(&rig);
     rig_turn(&rig);
-    assert_false(exists(&rig, former));
-    assert_int_equal(status_of(&rig).checkpoints, 1);
+    assert_false(rig_has_file(&rig, former));
+    assert_int_equal(rig_status(&rig).checkpoints, 1);
     rig_fini(&rig);
 }
 
@@ -429,7 +414,7 @@ static void test_no_round_begins_while_a_compaction_is_under_way(void **state)
         rig_sync(&rig);
         rig_turn_again(&rig);
     }
-    assert_int_equal(status_of(&rig).compactions, 0);
+    assert_int_equal(rig_status(&rig).compactions, 0);
     rig.options.checkpoint_bytes = UINT64_MAX;
     reopen(&rig);
     assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);
@@ -437,7 +422,7 @@ static void test_no_round_begins_while_a_compaction_is_under_way(void **state)
         assert_int_equal(rig_put(&rig, STORE_OWN, 5 + i % 2, 1500), 0);
         rig_settle(&rig, 20);
     }
-    assert_true(!exists(&rig, 1) && exists(&rig, 2));
+    assert_true(!rig_has_file(&rig, 1) && rig_has_file(&rig, 2));
     rig.options.read_only = true; /* reads the whole log */
     reopen(&rig);
     assert_fine(rig_check_opened(&rig), 0);
@@ -456,8 +441,8 @@ static void test_a_segment_that_a_checkpoint_knows_is_missed(void **state)
     disk_unlink(&rig.disk, rig.disk.files[0].id);
     for (unsigned i = 0; i < 3; i++) {
         rig_open(&rig);
-        assert_true(status_of(&rig).from_checkpoint);
-        assert_true(status_of(&rig).lost_keys);
+        assert_true(rig_status(&rig).from_checkpoint);
+        assert_true(rig_status(&rig).lost_keys);
         assert_fine(rig_check(&rig), i);
         assert_int_equal(rig_put(&rig, STORE_OWN, 8, 900), 0);
         rig_stop(&rig);
@@ -473,7 +458,7 @@ static void test_no_checkpoint_begins_without_room_for_it(void **state)
 
     (void)state;
     init(&rig);
-    before = status_of(&rig).checkpoints;
+    before = rig_status(&rig).checkpoints;
     reopen(&rig);
     store_set_space(rig.store, SEGMENT - 1, 1000000);
     for (unsigned i = 0; i < 100; i++) {
@@ -484,11 +469,11 @@ static void test_no_checkpoint_begins_without_room_for_it(void **state)
         rig_turn(&rig);
         rig_sync(&rig);
     }
-    assert_int_equal(status_of(&rig).checkpoints, 0);
+    assert_int_equal(rig_status(&rig).checkpoints, 0);
     assert_true(before > 0);
     store_set_space(rig.store, 500000, 1000000);
     rig_stop(&rig);
-    assert_int_equal(status_of(&rig).checkpoints, 1);
+    assert_int_equal(rig_status(&rig).checkpoints, 1);
     rig_fini(&rig);
 }
 

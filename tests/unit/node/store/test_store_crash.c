@@ -176,13 +176,6 @@ static void churn(struct rig *rig, unsigned rounds)
     }
 }
 
-static bool exists(const struct rig *rig, uint64_t file)
-{
-    struct bytes bytes;
-
-    return disk_read(&rig->disk, file, 0, 1, &bytes);
-}
-
 static void reopen(struct rig *rig)
 {
     rig_end(rig, RIG_KILL);
@@ -209,8 +202,8 @@ static void test_a_removal_outlives_what_was_written_twice(void **state)
     rig_settle(&rig, 5);
     assert_int_equal(rig_erase(&rig, STORE_OWN, 2), 0);
     churn(&rig, 12);
-    assert_true(exists(&rig, 1));
-    assert_false(exists(&rig, 2));
+    assert_true(rig_has_file(&rig, 1));
+    assert_false(rig_has_file(&rig, 2));
     reopen(&rig);
     rig_fini(&rig);
 }
@@ -232,7 +225,7 @@ static void test_a_removal_is_not_counted_as_what_it_hides(void **state)
     assert_int_equal(rig_put(&rig, STORE_OWN, 2, 100), 0);
     assert_int_equal(rig_erase(&rig, STORE_OWN, 2), 0);
     churn(&rig, 12);
-    assert_true(exists(&rig, 1));
+    assert_true(rig_has_file(&rig, 1));
     reopen(&rig);
     rig_fini(&rig);
 }
@@ -258,13 +251,13 @@ static void test_a_given_up_segment_is_not_missed_when_the_word_for_it_moves(voi
     }
     assert_int_equal(rig_put(&rig, STORE_OWN, 3, 2000), 0); /* begins the third segment */
     rig_settle(&rig, 10);
-    assert_false(exists(&rig, 1));
-    assert_true(exists(&rig, 2) && exists(&rig, 3));
+    assert_false(rig_has_file(&rig, 1));
+    assert_true(rig_has_file(&rig, 2) && rig_has_file(&rig, 3));
     assert_int_equal(rig_put(&rig, STORE_OWN, 1, 50), 0);
     assert_int_equal(rig_put(&rig, STORE_OWN, 2, 50), 0);
     rig_settle(&rig, 20);
-    assert_false(exists(&rig, 2));
-    assert_true(exists(&rig, 3) && !exists(&rig, 4));
+    assert_false(rig_has_file(&rig, 2));
+    assert_true(rig_has_file(&rig, 3) && !rig_has_file(&rig, 4));
     reopen(&rig);
     rig_fini(&rig);
 }
@@ -322,11 +315,11 @@ static void test_a_removed_segment_that_comes_back_does_not_count(void **state)
     assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);
     assert_int_equal(rig_erase(&rig, STORE_HINT, 1), 0);
     churn(&rig, 20);
-    assert_false(exists(&rig, 1));
-    assert_false(exists(&rig, 2));
+    assert_false(rig_has_file(&rig, 1));
+    assert_false(rig_has_file(&rig, 2));
     disk_write(&rig.disk, 1, 0, buffer_bytes(&first));
     reopen(&rig);
-    assert_false(exists(&rig, 1));
+    assert_false(rig_has_file(&rig, 1));
     buffer_fini(&first);
     rig_fini(&rig);
 }

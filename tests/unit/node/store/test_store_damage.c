@@ -255,13 +255,6 @@ static void test_a_record_that_can_be_read_again_is_no_longer_damaged(void **sta
     rig_fini(&rig);
 }
 
-static bool exists(const struct rig *rig, uint64_t file)
-{
-    struct bytes bytes;
-
-    return disk_read(&rig->disk, file, 0, 1, &bytes);
-}
-
 /* A segment that the disk refuses to read stays, and is compacted when it can be read. */
 static void test_a_read_that_fails_while_compacting_loses_nothing(void **state)
 {
@@ -275,7 +268,7 @@ static void test_a_read_that_fails_while_compacting_loses_nothing(void **state)
         assert_int_equal(rig_put(&rig, STORE_OWN, 7, 1500), 0);
         assert_int_equal(rig_put(&rig, STORE_OWN, 9, 1500), 0);
         rig_settle(&rig, 20);
-        assert_true(k > 1 || exists(&rig, 1));
+        assert_true(k > 1 || rig_has_file(&rig, 1));
         assert_true(is_whole(&rig));
         rig.fail_read = 0;
         for (unsigned i = 0; i < 3; i++) {
@@ -283,7 +276,7 @@ static void test_a_read_that_fails_while_compacting_loses_nothing(void **state)
             assert_int_equal(rig_put(&rig, STORE_OWN, 9, 1500), 0);
             rig_settle(&rig, 20);
         }
-        assert_false(exists(&rig, 1));
+        assert_false(rig_has_file(&rig, 1));
         assert_fine(rig_check(&rig), 0, k);
         rig_end(&rig, RIG_KILL);
         rig_open(&rig);
@@ -323,9 +316,9 @@ static void outlive_segment(bool late)
         assert_int_equal(rig_put(&rig, STORE_OWN, 3 + i % 3, 3000), 0);
         rig_settle(&rig, 30);
     }
-    assert_true(exists(&rig, 1));
+    assert_true(rig_has_file(&rig, 1));
     for (uint64_t file = 2; file < 6; file++) /* where the copy was, and the removal */
-        assert_false(exists(&rig, file));
+        assert_false(rig_has_file(&rig, file));
     rig_end(&rig, RIG_KILL);
     rig_open(&rig);
     assert_int_equal(rig_get(&rig, STORE_OWN, 1, &version), STORE_E_ABSENT);

@@ -22,14 +22,6 @@ static void assert_fine(const char *complaint)
         fail_msg("%s", complaint);
 }
 
-static struct store_status status(void)
-{
-    struct store_status now;
-
-    store_status(rig.store, &now);
-    return now;
-}
-
 static struct entry *entry_of(unsigned number)
 {
     char name[16];
@@ -72,7 +64,7 @@ static void open_harmed(bool checkpoints, enum harm harm)
     rig_end(&rig, RIG_KILL);
     do_harm(harm);
     rig_open(&rig);
-    assert_int_equal(status().from_checkpoint, checkpoints);
+    assert_int_equal(rig_status(&rig).from_checkpoint, checkpoints);
 }
 
 static void note_lost(void *context, uint64_t position)
@@ -117,7 +109,7 @@ static void assert_whole(void)
     rig.lies = rig.holes = false;
     for (unsigned i = 0; i < 3; i++) {
         assert_fine(rig_check(&rig));
-        assert_int_equal(status().corrupt_bytes, 0);
+        assert_int_equal(rig_status(&rig).corrupt_bytes, 0);
         rig_end(&rig, RIG_POWER_LOSS);
         rig.options.read_only = i == 0;
         rig_open(&rig);
@@ -143,7 +135,7 @@ static bool crash_while_forgiving(bool checkpoints, enum harm harm, unsigned ste
         rig_open(&rig);
         rig.holes = true; /* it may ask for another comparison */
         assert_fine(rig_check(&rig));
-        assert_int_equal(status().unreadable, 0);
+        assert_int_equal(rig_status(&rig).unreadable, 0);
         rig_scrub(&rig, SEGMENT);
         fetch_from_peers();
         forgive();
@@ -174,7 +166,7 @@ static void test_lost_keys_wait_for_forgiveness(void **state)
         open_harmed(false, harm);
         fetch_from_peers();
         let_work();
-        assert_true(status().lost_keys);
+        assert_true(rig_status(&rig).lost_keys);
         rig_fini(&rig);
     }
 }
@@ -183,7 +175,7 @@ static void test_a_damaged_value_needs_no_forgiveness(void **state)
 {
     (void)state;
     open_harmed(false, HARM_VALUE);
-    assert_true(status().corrupt_bytes > 0);
+    assert_true(rig_status(&rig).corrupt_bytes > 0);
     fetch_from_peers();
     let_work();
     assert_whole();
@@ -194,7 +186,7 @@ static void test_records_of_a_missing_file_differ_before_any_read(void **state)
     (void)state;
     for (enum harm harm = HARM_CUT; harm <= HARM_MISSING; harm++) {
         open_harmed(true, harm);
-        assert_int_equal(status().unreadable, harm == HARM_CUT ? 5 : 6);
+        assert_int_equal(rig_status(&rig).unreadable, harm == HARM_CUT ? 5 : 6);
         rig_fini(&rig);
     }
 }
@@ -208,7 +200,7 @@ static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void
     position = entry_of(HIT)->position;
     assert_fine(rig_check(&rig));
     let_work();
-    assert_int_equal(status().unreadable, 1); /* the rest of its batch was saved */
+    assert_int_equal(rig_status(&rig).unreadable, 1); /* the rest of its batch was saved */
     assert_int_equal(lost_count, 0);
     forgive();
     assert_int_equal(lost_count, 1);
@@ -219,10 +211,10 @@ static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void
     rig_stop(&rig);
     rig_end(&rig, RIG_KILL);
     rig_open(&rig);
-    assert_true(status().lost_keys);
+    assert_true(rig_status(&rig).lost_keys);
     assert_fine(rig_check_opened(&rig));
     forgive();
-    assert_int_equal(status().keys, KEYS - 1);
+    assert_int_equal(rig_status(&rig).keys, KEYS - 1);
     assert_whole();
 }
 
@@ -258,9 +250,9 @@ static void test_the_scrub_finds_damage_that_nobody_reads(void **state)
         rig_scrub(&rig, 100);
         do_harm(harm);
         rig_scrub(&rig, 100);
-        assert_int_equal(status().unreadable, harm == HARM_VALUE);
+        assert_int_equal(rig_status(&rig).unreadable, harm == HARM_VALUE);
         let_work();
-        assert_int_equal(status().unreadable, unreadable[harm]);
+        assert_int_equal(rig_status(&rig).unreadable, unreadable[harm]);
         fetch_from_peers();
         let_work();
         assert_whole();
@@ -278,7 +270,7 @@ static void test_damage_in_the_open_segment_costs_one_key_at_most(void **state)
         rig_flip(&rig, rig.store->writer.segment, 8 * byte);
         rig_scrub(&rig, 333);
         let_work();
-        assert_in_range(status().unreadable, 0, 1);
+        assert_in_range(rig_status(&rig).unreadable, 0, 1);
         fetch_from_peers();
         let_work();
         assert_whole();
@@ -305,14 +297,14 @@ static void test_the_scrub_reads_a_whole_log_once_and_rests(void **state)
     init(false);
     rig.log_bytes_read = 0;
     rig_scrub(&rig, 50);
-    assert_int_equal(rig.log_bytes_read, status().log_bytes);
-    assert_int_equal(status().scrub_pending_bytes, 0);
+    assert_int_equal(rig.log_bytes_read, rig_status(&rig).log_bytes);
+    assert_int_equal(rig_status(&rig).scrub_pending_bytes, 0);
     assert_false(rig.store->mending);
     rig_pass(&rig, 50000);
     assert_int_equal(store_scrub(rig.store, 50, &rig.effects), 0);
     rig_pass(&rig, 10000);
     assert_int_equal(store_scrub(rig.store, 50, &rig.effects), 50);
-    assert_int_equal(status().scrub_pending_bytes, status().log_bytes - 50);
+    assert_int_equal(rig_status(&rig).scrub_pending_bytes, rig_status(&rig).log_bytes - 50);
     assert_whole();
 }
 
@@ -333,7 +325,7 @@ static void test_refusals_writes_and_compaction_are_no_damage_to_the_scrub(void 
         rig_settle(&rig, 3);
         assert_false(rig.store->mending);
     }
-    assert_true(status().compactions > 10);
+    assert_true(rig_status(&rig).compactions > 10);
     rig_settle(&rig, 30);
     assert_whole();
 }

@@ -27,14 +27,6 @@ static int stop(void **state)
     return 0;
 }
 
-static struct store_status status(void)
-{
-    struct store_status now;
-
-    store_status(rig.store, &now);
-    return now;
-}
-
 static uint64_t mark(void)
 {
     return store_purge_source(rig.store).mark(rig.store);
@@ -81,7 +73,7 @@ static void assert_waiting(uint64_t wall_ms, unsigned dead, unsigned erased, uns
     const unsigned reads = rig.reads;
 
     store_expire(rig.store, wall_ms);
-    assert_int_equal(status().dead_keys, dead);
+    assert_int_equal(rig_status(&rig).dead_keys, dead);
     assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), wall_ms}, false), erased);
     assert_int_equal(search(PURGE_STRIP, (struct purge_cut){mark(), wall_ms}, false), stripped);
     assert_int_equal(rig.reads, reads);
@@ -104,7 +96,7 @@ static void test_the_index_knows_what_waits(void **state)
                           .stamp = (uint64_t)HOUR_MS << 16});
     assert_int_equal(search(PURGE_ERASE, (struct purge_cut){before, NOW_MS}, false), 0);
     for (unsigned run = 0; run < 3; run++) { /* as written, from the log, from a checkpoint */
-        assert_int_equal(status().from_checkpoint, run == 2);
+        assert_int_equal(rig_status(&rig).from_checkpoint, run == 2);
         assert_waiting(NOW_MS + 1000, 3, 2, 2);
         assert_waiting(NOW_MS, 2, 1, 1);
         assert_waiting(HOUR_MS + 1000, 3, 3, 2);
@@ -140,7 +132,7 @@ static void test_erased_keys_leave_memory_and_disk(void **state)
     full = store_memory(rig.store);
     assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), NOW_MS}, true), KEYS / 4);
     rest(NOW_MS);
-    assert_int_equal(status().compactions, 0);
+    assert_int_equal(rig_status(&rig).compactions, 0);
     assert_in_range(store_memory(rig.store), 0, full - 1);
     rest(HOUR_MS);
     assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), HOUR_MS}, true),
@@ -150,7 +142,7 @@ static void test_erased_keys_leave_memory_and_disk(void **state)
     for (unsigned i = 0; i < rig.disk.file_count; i++)
         disk += rig.disk.files[i].seen.size;
     assert_in_range(disk, 0, SEGMENT + SEGMENT / 8); /* the open segment is allocated whole */
-    assert_in_range(status().log_bytes, 0, SEGMENT / 8);
+    assert_in_range(rig_status(&rig).log_bytes, 0, SEGMENT / 8);
     writes = rig.writes;
     rest(HOUR_MS);
     assert_int_equal(rig.writes, writes);
@@ -166,7 +158,7 @@ static void test_cold_data_does_not_keep_removals_for_ever(void **state)
         assert_int_equal(rig_put(&rig, STORE_OWN, MIN(i, 10U), 1000), 0);
         assert_int_equal(rig_erase(&rig, STORE_OWN, 10), 0);
         rig_settle(&rig, 30);
-        assert_in_range(status().log_bytes, 0, 40000);
+        assert_in_range(rig_status(&rig).log_bytes, 0, 40000);
     }
 }
 

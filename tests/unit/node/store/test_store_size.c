@@ -28,19 +28,11 @@ static int teardown(void **state)
     return 0;
 }
 
-static struct store_status status(void)
-{
-    struct store_status now;
-
-    store_status(rig.store, &now);
-    return now;
-}
-
 static void restart(void)
 {
     rig_end(&rig, RIG_KILL);
     rig_open(&rig);
-    assert_false(status().lost_keys);
+    assert_false(rig_status(&rig).lost_keys);
 }
 
 /* Of more keys than the rig's model knows. */
@@ -81,15 +73,15 @@ static void test_a_checkpoint_holds_many_hints_for_long_keys(void **state)
 {
     (void)state;
     stop_with_many_long_hints(0);
-    assert_int_equal(status().checkpoints, 1);
+    assert_int_equal(rig_status(&rig).checkpoints, 1);
 }
 
 static void test_a_shard_that_fits_no_record_costs_the_checkpoint_only(void **state)
 {
     (void)state;
     stop_with_many_long_hints(INDEX_SHARD_BITS);
-    assert_int_equal(status().checkpoints, 0);
-    assert_false(status().failed);
+    assert_int_equal(rig_status(&rig).checkpoints, 0);
+    assert_false(rig_status(&rig).failed);
 }
 
 static void test_a_put_writes_no_more_as_segments_become_many(void **state)
@@ -105,7 +97,7 @@ static void test_a_put_writes_no_more_as_segments_become_many(void **state)
         assert_in_range(rig.store->writer.appended, 0, (key + 1) * KIB * 3 / 2);
     }
     restart();
-    assert_int_equal(status().keys, KEYS);
+    assert_int_equal(rig_status(&rig).keys, KEYS);
 }
 
 /* Returns the largest size of the log, in percent of what is live. */
@@ -120,9 +112,9 @@ static uint64_t overwrite(unsigned keys, size_t size, unsigned per_turn, unsigne
             rig_turn(&rig);
         if (i % per_sync == 0)
             rig_sync(&rig);
-        largest = MAX(largest, status().log_bytes);
+        largest = MAX(largest, rig_status(&rig).log_bytes);
     }
-    return largest * 100 / status().live_bytes;
+    return largest * 100 / rig_status(&rig).live_bytes;
 }
 
 static void test_compaction_and_checkpoints_keep_up_though_syncs_are_rare(void **state)
@@ -130,9 +122,9 @@ static void test_compaction_and_checkpoints_keep_up_though_syncs_are_rare(void *
     (void)state;
     start(64 * KIB);
     assert_in_range(overwrite(1000, 4 * KIB, 10, 80), 100, 300);
-    assert_true(status().checkpoints >= 8);
+    assert_true(rig_status(&rig).checkpoints >= 8);
     restart();
-    assert_int_equal(status().keys, 1000);
+    assert_int_equal(rig_status(&rig).keys, 1000);
 }
 
 static void test_compaction_keeps_up_though_turns_are_large(void **state)
@@ -160,7 +152,7 @@ static void test_compaction_comes_to_rest_on_a_nearly_full_disk(void **state)
     assert_int_equal(put(0, 8), 0);
     store_set_space(rig.store, 80 * MIB, 1000 * MIB);
     rig_settle(&rig, 200);
-    assert_int_equal(status().compactions, 1);
+    assert_int_equal(rig_status(&rig).compactions, 1);
 }
 
 int main(void)

@@ -21,14 +21,6 @@ static void start(unsigned loops)
     rig_open(&rig);
 }
 
-static struct store_status status(void)
-{
-    struct store_status now;
-
-    store_status(rig.store, &now);
-    return now;
-}
-
 /* With compactions and checkpoints; stops when the store stalls. */
 static void work(void)
 {
@@ -53,13 +45,14 @@ static void test_any_write_may_find_no_space_for_a_while(void **state)
         rig.fail_count = 3;
         work();
         stalled = store_stalled(rig.store);
-        assert_true(stalled || (status().compactions > 0 && status().checkpoints > 0));
+        assert_true(stalled ||
+                    (rig_status(&rig).compactions > 0 && rig_status(&rig).checkpoints > 0));
         for (unsigned i = 0; crash == RIG_CRASHES && i < rig.fail_count; i++)
             rig_pass(&rig, 500);
         rig.fail_write = 0;
         if (crash == RIG_CRASHES) { /* none: space has returned */
             work();
-            assert_false(store_stalled(rig.store) || status().failed);
+            assert_false(store_stalled(rig.store) || rig_status(&rig).failed);
             assert_null(rig_check(&rig));
         }
         rig_end(&rig, (enum rig_crash)(crash % RIG_CRASHES));
@@ -105,11 +98,11 @@ static void test_compaction_copies_no_more_than_its_share_of_the_space(void **st
         assert_int_equal(rig_put(&rig, STORE_OWN, MIN(i, 1U), 1000), 0);
     store_set_space(rig.store, SEGMENT, DISK);
     rig_settle(&rig, 50);
-    assert_int_equal(status().compactions, 0);
+    assert_int_equal(rig_status(&rig).compactions, 0);
     store_set_allocated(rig.store, SEGMENT);
     store_set_space(rig.store, 0, DISK);
     rig_settle(&rig, 50);
-    assert_int_equal(status().compactions, 1);
+    assert_int_equal(rig_status(&rig).compactions, 1);
     rig_fini(&rig);
 }
 
@@ -123,7 +116,7 @@ static void test_deletes_give_back_the_space_of_the_open_segment(void **state)
     store_set_space(rig.store, 3 * SEGMENT, DISK);
     rig_pass(&rig, 50);
     rig_settle(&rig, 50);
-    assert_in_range(status().log_bytes, 0, 1000);
+    assert_in_range(rig_status(&rig).log_bytes, 0, 1000);
     assert_null(rig_check(&rig));
     rig_fini(&rig);
 }

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The owners of a key, and the epoch by which a peer's request is served. */
+#include "node/cluster/cluster.h"
+#include "tests/unit/node/env/env_fixture.h"
+
+static struct effects effects;
+static struct env env;
+static struct cluster cluster;
+
+static int setup(void **state)
+{
+    (void)state;
+    env_fixture_init(&env, &effects);
+    cluster_init(&cluster, &env);
+    cluster_enter(&cluster, first_epoch(5, PARTITIONS, 1));
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    cluster_fini(&cluster);
+    env_fixture_fini(&env);
+    return 0;
+}
+
+static void begin_draining(unsigned node)
+{
+    CLEANUP(changes_fini) struct changes changes = {0};
+    const struct change drain = change_of(CHANGE_DRAIN, node, 0);
+
+    changes_add(&changes, &drain);
+    cluster_enter(&cluster, epoch_next(cluster.epoch, &changes));
+    assert_int_equal(cluster.epoch->stage, EPOCH_COPYING);
+}
+
+static void enter_next(void)
+{
+    cluster_enter(&cluster, epoch_next(cluster.epoch, &(struct changes){0}));
+}
+
+/* Checks many keys against both layouts. Returns how many of them move. */
+static unsigned check_places(const struct layout *read, const struct layout *other)
+{
+    unsigned moving = 0;
+
+    for (unsigned key = 0; key < 200; key++) {
+        struct place place;
+
+        cluster_place(&cluster, cluster.epoch, bytes_of_string("b"), bytes_of(&key, sizeof(key)),
+                      &place);
+        for (unsigned i = 0; i < place.list.count; i++) {
+            const bool reads = layout_owns(read, place.partition, place.list.member[i]);
+            const bool others = layout_owns(other, place.partition, place.list.member[i]);
+
+            assert_int_equal(i < place.list.owner_count, reads);
+            assert_int_equal(i < place.writers, reads || others);
+            assert_int_equal(place.other_owners >> i & 1, others && place.writers > 3);
+            assert_int_equal(place_has_owner(&place, place_member(&place, i)->id), reads || others);
+            assert_int_equal((int)i == place.self, place.list.member[i] == A);
+        }
+        moving += place.other_owners != 0;
+    }
+    return moving;
+}
+
+static void test_a_place_has_the_owners_of_both_layouts(void **state)
+{
+    (void)state;
+    assert_int_equal(check_places(cluster.layout, cluster.layout), 0);
+    begin_draining(B);
+    assert_in_range(check_places(cluster.epoch->from, cluster.epoch->to), 1, 199);
+    enter_next();
+    assert_in_range(check_places(cluster.epoch->to, cluster.epoch->from), 1, 199);
+}
+
+static void test_a_request_may_be_one_stable_epoch_late(void **state)
+{
+    struct message request = {0};
+
+    (void)state;
+    cluster_stamp(cluster.epoch, &request);
+    enter_next();
+    assert_ptr_equal(cluster_epoch_for(&cluster, &request), cluster.epoch);
+    enter_next();
+    assert_null(cluster_epoch_for(&cluster, &request));
+}
+
+static void test_old_owners_serve_until_all_have_announced_the_change(void **state)
+{
+    struct message request = {0};
+
+    (void)state;
+    cluster_stamp(cluster.epoch, &request);
+    begin_draining(B);
+    cluster_note_announced(&cluster, cluster.previous->number);
+    assert_ptr_equal(cluster_epoch_for(&cluster, &request), cluster.previous);
+    cluster_note_announced(&cluster, cluster.epoch->number);
+    assert_null(cluster_epoch_for(&cluster, &request));
+}
+
+static void test_strangers_and_ignored_members_are_not_heard(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer ids = {0};
+
+    (void)state;
+    buffer_append_u64(&ids, C + 1);
+    cluster_ignore(&cluster, buffer_bytes(&ids));
+    assert_true(cluster_listens_to(&cluster, B + 1));
+    assert_false(cluster_listens_to(&cluster, C + 1));
+    assert_false(cluster_listens_to(&cluster, F + 1));
+    cluster_ignore(&cluster, bytes_of(NULL, 0));
+    assert_true(cluster_listens_to(&cluster, C + 1));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        MODULE_TEST(test_a_place_has_the_owners_of_both_layouts),
+        MODULE_TEST(test_a_request_may_be_one_stable_epoch_late),
+        MODULE_TEST(test_old_owners_serve_until_all_have_announced_the_change),
+        MODULE_TEST(test_strangers_and_ignored_members_are_not_heard),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

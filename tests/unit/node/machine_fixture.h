@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * For tests of whole nodes that look inside a node. */
+#pragma once
+
+#include "node/machine.h"
+#include "tests/sim/node_fixture.h"
+
+static inline struct node *node_of(struct fixture *f, unsigned machine)
+{
+    return f->rig.machines[machine].node;
+}
+
+static inline struct tree_sum root_of(struct fixture *f, unsigned machine)
+{
+    const struct tree_source source = store_tree_source(node_of(f, machine)->replica.store);
+
+    return source.sum(source.context, (struct tree_range){0});
+}

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One link to one peer: its hello, its calls, and when the peer counts as down. */
+#include "node/peers/peers.h"
+#include "tests/unit/node/env/env_fixture.h"
+
+enum { LINK = 7, PEER = B + 1, TICK_MS = 50 };
+
+static struct effects effects;
+static struct env env;
+static struct cluster cluster;
+static struct peers peers;
+static struct peer *peer;
+
+static void meet_peer(void)
+{
+    const struct note note = {.kind = NOTE_MEMBER, .id = PEER, .state = GOSSIP_ALIVE};
+    CLEANUP(buffer_fini) struct buffer record = {0};
+
+    member_meta_encode(&(struct member_meta){.name = "b", .loops = 1}, &record);
+    peers_member(&peers, cluster_update(&cluster, &note, buffer_bytes(&record)));
+    peer = peer_of(&peers, PEER);
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    env_fixture_init(&env, &effects);
+    cluster_init(&cluster, &env);
+    peers_init(&peers, &env, &cluster);
+    meet_peer();
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    peers_fini(&peers);
+    cluster_fini(&cluster);
+    env_fixture_fini(&env);
+    return 0;
+}
+
+/* Takes all arrivals, and returns their kinds by bit. Pings are left out. */
+static unsigned take_arrivals(void)
+{
+    unsigned kinds = 0;
+
+    for (struct arrival arrival; peers_next(&peers, &arrival);)
+        kinds |= arrival.call.kind == CALL_PING ? 0 : 1U << arrival.kind;
+    return kinds;
+}
+
+static unsigned run_for(unsigned ms)
+{
+    unsigned kinds = 0;
+
+    for (unsigned i = 0; i < ms / TICK_MS; i++) {
+        env.now_ms += TICK_MS;
+        peers_tick(&peers);
+        kinds |= take_arrivals();
+    }
+    return kinds;
+}
+
+static unsigned receive(struct message message)
+{
+    CLEANUP(buffer_fini) struct buffer frame = {0};
+
+    message_encode(&message, &frame);
+    peers_link_bytes(&peers, LINK, buffer_bytes(&frame));
+    return take_arrivals();
+}
+
+static unsigned greet(const char *expect)
+{
+    run_for(5000); /* longer than any pause between two dials */
+    assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 1);
+    peers_link_up(&peers, &(struct event){.kind = EVENT_LINK_UP, .from = LINK, .peer = PEER});
+    return receive((struct message){.kind = MESSAGE_HELLO,
+                                    .version_min = LINK_VERSION,
+                                    .version_max = LINK_VERSION,
+                                    .node_id = PEER,
+                                    .incarnation = 1,
+                                    .store_id = 1,
+                                    .name = bytes_of_string("b"),
+                                    .cluster = bytes_of_string("test"),
+                                    .partitions = PARTITIONS,
+                                    .n_max = 3,
+                                    .expect = bytes_of_string(expect)});
+}
+
+static struct call *greet_and_call(void)
+{
+    struct message question = {.kind = MESSAGE_LAYOUT_GET};
+
+    assert_int_equal(greet("a\nb\nd\n"), 1U << ARRIVAL_GREETED);
+    return peers_call(&peers, peer, (struct call_for){.kind = CALL_LAYOUT}, &question,
+                      (struct after){0});
+}
+
+static void test_a_silent_peer_is_down_until_its_next_byte(void **state)
+{
+    const struct message reply = {.kind = MESSAGE_LAYOUT, .id = greet_and_call()->id};
+
+    (void)state;
+    assert_int_equal(run_for(1000 - TICK_MS), 0);
+    assert_int_equal(run_for(TICK_MS), 1U << ARRIVAL_DOWN);
+    assert_false(peer_usable(peer));
+    assert_int_equal(receive(reply), 1U << ARRIVAL_REPLY);
+    assert_true(peer_usable(peer));
+    assert_int_equal(receive(reply), 0);
+}
+
+static void test_a_stall_of_this_loop_is_no_silence_of_the_peer(void **state)
+{
+    (void)state;
+    assert_non_null(greet_and_call());
+    env.now_ms += 60000;
+    assert_int_equal(run_for(TICK_MS), 0);
+    assert_true(peer_usable(peer));
+}
+
+static void test_a_reply_of_the_wrong_kind_ends_the_link_and_its_calls(void **state)
+{
+    const struct message reply = {.kind = MESSAGE_PONG, .id = greet_and_call()->id};
+
+    (void)state;
+    assert_int_equal(receive(reply), 1U << ARRIVAL_LINK_GONE | 1U << ARRIVAL_LOST);
+    assert_int_equal(take_effects(&env, EFFECT_LINK_CLOSE), 1);
+    assert_int_equal(peers.calls_open, 0);
+}
+
+static void test_an_abandoned_call_ends_unreported(void **state)
+{
+    struct call *call = greet_and_call();
+
+    (void)state;
+    call_abandon(call);
+    assert_int_equal(peers.calls_open, 1);
+    assert_int_equal(receive((struct message){.kind = MESSAGE_LAYOUT, .id = call->id}), 0);
+    assert_int_equal(peers.calls_open, 0);
+}
+
+static void test_a_refusal_names_a_node_that_only_one_side_expects(void **state)
+{
+    static const char *const cases[][2] = {
+        {"a\nb\n", "'d' is named only here"},
+        {"b\nd\n", "'a' is named only here"},
+        {"a\nb\nc\nd\n", "'c' is named only at the peer"},
+        {"a\nb\nbb\nd\n", "'bb' is named only at the peer"},
+        {"a\nb\nd\ne\n", "'e' is named only at the peer"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        assert_int_equal(greet(cases[i][0]), 1U << ARRIVAL_LINK_GONE);
+        assert_non_null(strstr(peer->interactive.refusal, cases[i][1]));
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        MODULE_TEST(test_a_silent_peer_is_down_until_its_next_byte),
+        MODULE_TEST(test_a_stall_of_this_loop_is_no_silence_of_the_peer),
+        MODULE_TEST(test_a_reply_of_the_wrong_kind_ends_the_link_and_its_calls),
+        MODULE_TEST(test_an_abandoned_call_ends_unreported),
+        MODULE_TEST(test_a_refusal_names_a_node_that_only_one_side_expects),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
