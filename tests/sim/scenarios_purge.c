@@ -53,11 +53,13 @@ static bool late_hint(struct sim_cluster *cluster)
     const unsigned leader = cluster->first_owner[KEY];
     const unsigned away = owner_at(cluster, owner_at(cluster, 0) == leader);
 
-    driver_kill(&cluster->driver, away);
-    if (!rest(cluster, 2 * SECOND_US) || !put(cluster, leader) || !rest(cluster, SECOND_US))
+    if (!rest(cluster, SECOND_US))
         return false;
     network_block(&cluster->network, stranger(cluster), away, true);
-    driver_start(&cluster->driver, away);
+    network_block(&cluster->network, leader, away, true);
+    if (!put(cluster, leader) || !rest(cluster, 2 * SECOND_US))
+        return false;
+    network_block(&cluster->network, leader, away, false);
     return rest(cluster, AMPLE_US) && delete_key(cluster, leader) && is_not_purged(cluster) &&
            heal(cluster);
 }

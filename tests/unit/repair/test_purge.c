@@ -62,7 +62,7 @@ static enum purge_match match(void *context, struct tree_item *item, uint64_t se
 
 static void held(void *context, uint64_t sequence, struct buffer *shards)
 {
-    if (((struct member *)context)->hinted >= sequence)
+    if (((struct member *)context)->hinted >= MAX(sequence, UINT64_C(1)))
         buffer_append_u16(shards, 0);
 }
 
