@@ -110,7 +110,7 @@ groups:
           summary: "another process has the identity of {{ $labels.instance }}: end one of them"
       - alert: ShoalPurgeWaits
         expr: >-
-          (shoal_peer_blocks_purge == 1) * ignoring (peer) group_left
+          (shoal_peer_blocks_purge == 1) * ignoring (peer) group_left ()
           (shoal_purge_waiting_keys and shoal_purge_waiting_seconds > 900)
         labels: {severity: ticket}
         annotations:
