@@ -129,7 +129,7 @@ static void on_call_end(struct node *node, const struct arrival *arrival)
         listing_reply(&node->listing, &arrival->call, reply);
         break;
     case CALL_PING:
-        if (reply && arrival->link == arrival->peer->interactive.link)
+        if (reply && !arrival->peer->ignored && arrival->link == arrival->peer->interactive.link)
             survey_pong(&node->background, arrival->peer, reply);
         break;
     case CALL_LAYOUT:
