@@ -215,11 +215,12 @@ static bool ask_more(struct get_coordinator *get, enum get_outcome lack, struct 
     return true;
 }
 
+/* A fallback that is catching up gets no hints back, so its answer is final. */
 static bool all_voted(const struct get_coordinator *get, unsigned count)
 {
     assert(count <= get->count);
     for (unsigned i = 0; i < count; i++)
-        if (!is_answer(&get->targets[i]) || !get->targets[i].caught_up)
+        if (!is_answer(&get->targets[i]) || (get->targets[i].owner && !get->targets[i].caught_up))
             return false;
     return true;
 }
