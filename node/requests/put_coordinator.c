@@ -222,12 +222,9 @@ static bool is_hopeless(struct put_coordinator *put, const struct put_quorum *qu
     return true;
 }
 
-static bool quorum_holds(const struct put_coordinator *put, const struct put_quorum *quorum)
+static unsigned owners_without(const struct put_quorum *quorum, const struct copies *copies)
 {
-    const struct copies now = count_copies(put, quorum->owners, false);
-
-    assert(quorum->owners != 0);
-    return satisfied(quorum, &now);
+    return (unsigned)__builtin_popcount(quorum->owners) - copies->owners;
 }
 
 /* Whether the client can be told how it ends: w, pw and dw hold in both sets of owners, or cannot
@@ -236,13 +233,18 @@ static bool decide(struct put_coordinator *put, const struct put_event *event)
 {
     const struct put_quorum *other = &put->options.other;
     const struct copies now = count_copies(put, put->quorum.owners, false);
+    const struct copies there =
+        other->owners ? count_copies(put, other->owners, false) : (struct copies){0};
+    /* Later reads may ask either set, so the answer reports the weaker one. */
+    const struct copies *told =
+        owners_without(other, &there) > owners_without(&put->quorum, &now) ? &there : &now;
 
     assert(!put->answered);
-    put->acks.owners = now.owners;
-    put->acks.fallbacks = now.all - now.owners;
-    put->acks.durable = now.durable;
+    put->acks.owners = told->owners;
+    put->acks.fallbacks = told->all - told->owners;
+    put->acks.durable = told->durable;
     put->outcome = PUT_OK;
-    if (satisfied(&put->quorum, &now) && (!other->owners || quorum_holds(put, other)))
+    if (satisfied(&put->quorum, &now) && (!other->owners || satisfied(other, &there)))
         return true;
     put->outcome = event->kind == PUT_DEADLINE ? PUT_E_TIMEOUT : PUT_E_UNAVAILABLE;
     return is_hopeless(put, &put->quorum) || (other->owners && is_hopeless(put, other));
