@@ -7,6 +7,14 @@
 
 #include <stdio.h>
 
+/* With one copy of each key, a new member has no other owner to wait for. An added one copies
+ * before reads ask it, and the operator who forced a replacement has accepted the loss. */
+static bool starts_as_only_copy(const struct epoch *epoch, const struct layout_member *self)
+{
+    return epoch->to->owner_count == 1 && epoch->from->owner_count == 1 && epoch->number > 1 &&
+           self->rev == epoch->number;
+}
+
 void votes_check(struct replica *replica)
 {
     const struct layout_member *self =
@@ -15,6 +23,8 @@ void votes_check(struct replica *replica)
             : NULL;
     const char *why = "";
 
+    if (self && starts_as_only_copy(replica->cluster->epoch, self))
+        replica->recovered = true;
     if (replica->lost_history)
         why = "the store lost part of its history";
     else if (self && self->store_id != replica->env->store_id && !replica->recovered)
