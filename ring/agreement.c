@@ -235,6 +235,9 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
         return false;
     if (!epoch || !agreement->certain)
         return named;
+    /* An old data directory may know none of the present members. */
+    if (named && peer->said.number > epoch->number + 1 && layout_find(epoch->from, peer->id) < 0)
+        return true;
     return (peer->said.number > epoch->number || (peer->said.number == epoch->number && !named)) &&
            peer->said.digest != epoch->digest && agreement_stays(agreement, peer->id);
 }
