@@ -21,6 +21,8 @@ void checker_fini(struct checker *checker)
 {
     ledger_fini(&checker->ledger);
     object_fini(&checker->decoded);
+    for (unsigned i = 0; i < LEDGER_KEYS * LEDGER_NODES; i++)
+        clock_fini(&checker->held[i / LEDGER_NODES][i % LEDGER_NODES]);
     for (unsigned i = 0; i < LEDGER_NODES; i++)
         for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
             mem_free(checker->unsynced[i][loop].values);
@@ -113,7 +115,7 @@ static void lose_writes(struct checker *checker, uint8_t bit, bool wiped, uint64
                                       ledger_may_be_gone(&checker->ledger, op->value));
 
         if (wiped)
-            op->wiped |= bit & checker->owners[op->key];
+            op->wiped |= bit & checker_ever_owners(checker, op->key);
         if (unseen && (wiped || recent))
             op->lost |= bit;
         if (silent_since_us > 0 && (op->lost | value->lost) & bit)
@@ -240,15 +242,18 @@ void checker_object(struct checker *checker, unsigned key, const struct object *
         check_gone(checker, key, object, where);
 }
 
-void checker_stored(struct checker *checker, struct bytes bucket, struct bytes key,
-                    struct bytes object)
+void checker_stored(struct checker *checker, unsigned machine, const struct store_record *record)
 {
-    int found = ledger_key_find(bucket, key);
+    int found = ledger_key_find(record->key.bucket, record->key.key);
 
-    if (found < 0 || !object_decode(&checker->decoded, object))
+    if (found < 0 || !object_decode(&checker->decoded, record->object))
         checker_broken(checker, 4, found, "a node stores something that nobody put");
     else
         checker_object(checker, (unsigned)found, &checker->decoded, "in a store");
+    if (found >= 0 && record->key.space == STORE_OWN)
+        clock_join(&checker->held[found][machine], &checker->decoded.clock);
+    if (checker->outsiders >> machine & 1)
+        return; /* it took no part in the purges */
     for (unsigned i = 0; i < checker->decoded.version_count && !checker->failed; i++) {
         const struct dot *dot = &checker->decoded.versions[i].dot;
 

@@ -70,10 +70,12 @@ bool checker_context_met(const struct checker *checker, const struct op *read)
     for (unsigned i = 0; i < read->context.clock.count; i++) {
         const struct dot dot = read->context.clock.at[i];
         const unsigned value = ledger_dot_find(ledger, read->key, dot);
-        const bool destroyed = value ? ledger->values[value].lost != 0 : checker->any_lost;
+        const bool destroyed =
+            value ? ledger->values[value].lost || ledger->ops[ledger->values[value].op].lost
+                  : checker->any_lost;
 
         if (!clock_covers(&read->covers.clock, dot) &&
-            !(destroyed && read->owners == (int)checker->n_max))
+            !(destroyed && read->owners >= (int)(checker->n_max - checker->copies_lacking)))
             return false;
     }
     return true;

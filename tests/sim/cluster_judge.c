@@ -59,10 +59,12 @@ static bool beyond_repair(const struct sim_cluster *cluster, unsigned node, unsi
 {
     const uint64_t damaged = tree_hash(store_key_of(cluster, key).position, bytes_of(NULL, 0));
 
-    if (!(cluster->faults.enabled & FAULT_DAMAGE) || node != cluster->faults.victim)
+    if (!(cluster->faults.enabled & FAULT_DAMAGE) || node != cluster->faults.victim ||
+        !driver_is_member(&cluster->driver, node))
         return false;
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
-        if (key_hash(cluster, i, key) != (i == node ? damaged : 0))
+        if (driver_is_member(&cluster->driver, i) &&
+            key_hash(cluster, i, key) != (i == node ? damaged : 0))
             return false;
     return true;
 }
@@ -87,7 +89,8 @@ static bool catching_up(const struct machine *machine)
 
 static bool connected(const struct machine *from, const struct machine *to)
 {
-    return from == to || peer_usable(peer_find(&from->parts[MACHINE_LOOP].node->peers, to->id, 0));
+    return from == to || from->retired || to->retired ||
+           peer_usable(peer_find(&from->parts[MACHINE_LOOP].node->peers, to->id, 0));
 }
 
 /* What the faults have left undone, apart from the data; NULL: nothing. */
@@ -95,11 +98,15 @@ static const char *unrest(const struct sim_cluster *cluster)
 {
     const struct driver *driver = &cluster->driver;
 
-    if (cluster_serving(cluster) < driver->nodes)
+    if (cluster_serving(cluster) < (unsigned)__builtin_popcount(driver->members))
         return "a node does not serve";
+    if (membership_unfinished(cluster))
+        return membership_unfinished(cluster);
     for (unsigned i = 0; i < driver->nodes * driver->nodes; i++)
         if (!connected(&driver->machines[i / driver->nodes], &driver->machines[i % driver->nodes]))
             return "two nodes are not connected";
+    if (operator_waits(cluster))
+        return "the operator still waits";
     if (faults_rotating(&cluster->faults))
         return "key rotation is stuck";
     return workload_idle(&cluster->workload) ? NULL : "a client still waits";
@@ -111,6 +118,8 @@ static const char *unrepaired(const struct sim_cluster *cluster, int *ret_key)
     if (cluster->stored_us + POLL_US > cluster->heap.now_us)
         return "nodes still write";
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        if (!driver_is_member(&cluster->driver, i))
+            continue;
         if (driver_kept_count(&cluster->driver.machines[i]) > 0)
             return "hints are left";
         if (catching_up(&cluster->driver.machines[i]))
@@ -128,8 +137,11 @@ bool cluster_quiet(struct sim_cluster *cluster)
     uint64_t united_us = since_us;
 
     for (uint64_t now_us = since_us; cluster_run(cluster, now_us); now_us += POLL_US) {
-        const char *wrong = unrest(cluster);
+        const char *wrong;
         int key = -1;
+
+        operator_tidy(cluster);
+        wrong = unrest(cluster);
 
         if (wrong)
             united_us = now_us;
@@ -263,7 +275,8 @@ static void judge_key(struct sim_cluster *cluster, unsigned key, const struct bu
     if (beyond_repair(cluster, cluster->faults.victim, key))
         return;
     for (unsigned i = 0; i < cluster->driver.nodes && !cluster->checker.failed; i++)
-        read_finally(cluster, key, i, &object);
+        if (driver_is_member(&cluster->driver, i))
+            read_finally(cluster, key, i, &object);
 }
 
 bool cluster_judge(struct sim_cluster *cluster)
@@ -277,7 +290,8 @@ bool cluster_judge(struct sim_cluster *cluster)
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         cluster->checker.started_us[i] = cluster->driver.machines[i].started_us;
         for (unsigned loop = 0; loop < cluster->driver.machines[i].loops; loop++)
-            read_disk(cluster, i, loop, &holdings);
+            if (driver_is_member(&cluster->driver, i))
+                read_disk(cluster, i, loop, &holdings);
     }
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         judge_key(cluster, key, holdings.at[key]);

@@ -9,9 +9,8 @@
 
 enum { POLL_US = 100000, PATIENCE_US = 30000000 };
 
-/* Without the store's help, so that the run goes on as if nobody had looked. */
-static bool peek(const struct driver_part *part, const struct tree_item *item,
-                 struct log_record *ret_record)
+bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
+                  struct log_record *ret_record)
 {
     const struct store *store = part->node->replica.store;
     const struct entry *entry =
@@ -40,7 +39,7 @@ void cluster_on_purge(void *context, const struct driver_part *part,
         unsigned key;
 
         cluster->stored_us = cluster->heap.now_us;
-        if (!peek(part, &answer->items[i], &record) ||
+        if (!cluster_peek(part, &answer->items[i], &record) ||
             !object_decode(&checker->decoded, record.record.object))
             continue; /* damaged: the other owners show it */
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);

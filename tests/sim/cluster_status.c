@@ -29,21 +29,21 @@ static bool is_true(const msgpack_object *map, const char *key)
     return found && found->type == MSGPACK_OBJECT_BOOLEAN && found->via.boolean;
 }
 
-/* All nodes are known and believed alive, by gossip and on the data path. */
+/* All members are known and believed alive, by gossip and on the data path. */
 static bool check_members(const struct sim_cluster *cluster, const msgpack_object *status)
 {
     const msgpack_object *members = unpack_find(status, "members");
+    int alive = 0;
 
     if (!members || members->type != MSGPACK_OBJECT_ARRAY ||
-        members->via.array.size != cluster->driver.nodes)
+        members->via.array.size > cluster->driver.nodes)
         return false;
     for (uint32_t i = 0; i < members->via.array.size; i++) {
         const msgpack_object *member = &members->via.array.ptr[i];
 
-        if (!is_text(member, "state", "alive") || is_true(member, "routed_around"))
-            return false;
+        alive += is_text(member, "state", "alive") && !is_true(member, "routed_around");
     }
-    return true;
+    return alive == __builtin_popcount(cluster->driver.members);
 }
 
 /* False: not all believe each other alive, or something is still under way. */
@@ -79,6 +79,8 @@ bool cluster_ask(struct sim_cluster *cluster)
     for (unsigned round = 1; !well && round <= ROUNDS_MAX; round++) {
         well = true;
         for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+            if (!driver_is_member(&cluster->driver, i))
+                continue;
             workload_ask(&cluster->workload, 0, i);
             if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US / 4))
                 return false;

@@ -75,6 +75,8 @@ bool driver_rotate(struct driver *driver, unsigned index)
         return false;
     machine->key_step++;
     for (unsigned i = 0; i < driver->nodes; i++) {
+        if (!driver_is_member(driver, i))
+            continue;
         if (!understands(machine, &driver->machines[i]) ||
             !understands(&driver->machines[i], machine))
             driver->hooks.broken(driver->hooks.context,

@@ -5,6 +5,8 @@
 #include "proto/memory.h"
 #include "tests/sim/driver_parts.h"
 
+enum { LAG_POLL_US = 10000 };
+
 /* Between two loops of a node the checkers look at frames, too. */
 static void show_frame(struct driver *driver, const struct driver_part *part, struct bytes told)
 {
@@ -49,6 +51,10 @@ void driver_take_mail(struct driver *driver, struct driver_part *part)
 {
     uint32_t life = part->machine->life;
 
+    if (part->node && part->machine->knobs.loops_lag) {
+        driver_push(driver, part, DRIVER_MAIL, driver->heap->now_us + LAG_POLL_US, NULL);
+        return;
+    }
     while (part->machine->life == life && part->mail) {
         struct driver_mail mail;
         struct event event = {.kind = EVENT_TOLD};

@@ -6,7 +6,6 @@
 
 #include <stdio.h>
 
-static const char *const names[DRIVER_NODES] = {"alpha", "beta", "gamma", "delta", "epsilon"};
 static const char *const zones[DRIVER_NODES] = {"z1", "z2", "z3", "z4", "z5"};
 
 static void end_part(struct driver *driver, struct driver_part *part)
@@ -65,7 +64,9 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .cluster_key = driver_primary_key(driver, machine),
         .partitions = driver->config.partitions,
         .n_max = driver->config.n_max,
-        .expect_count = driver->nodes,
+        .expect_count =
+            machine->index % DRIVER_NODES < driver->config.nodes ? driver->config.nodes : 0,
+        .join = machine->joins,
         .has_seeds = true,
         .siblings_max = driver->config.siblings_max,
         .epoch_ms = driver->config.epoch_ms,
@@ -75,9 +76,9 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
                   .kept_bytes_max = driver->config.kept_bytes_max},
         .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
     };
-    for (unsigned i = 0; i < driver->nodes; i++) /* "any order" */
-        config->expect[i] = names[(i + machine->index) % driver->nodes];
-    (void)snprintf(config->name, sizeof(config->name), "%s", names[machine->index % DRIVER_NODES]);
+    for (unsigned i = 0; i < config->expect_count; i++) /* "any order" */
+        config->expect[i] = driver->machines[(i + machine->index) % config->expect_count].name;
+    (void)snprintf(config->name, sizeof(config->name), "%s", machine->name);
     (void)snprintf(config->zone, sizeof(config->zone), "%s",
                    zones[machine->index % DRIVER_NODES % driver->config.zones]);
     (void)snprintf(config->advertise_client, sizeof(config->advertise_client), "10.0.0.%u:%u",
@@ -237,10 +238,28 @@ void driver_move(struct driver *driver, unsigned index)
 
     assert(!driver->machines[index].running);
     do {
-        host = (uint8_t)(1 + prng_below(&driver->prng, DRIVER_HOSTS));
+        host = (uint8_t)(1 + prng_below(&driver->prng, driver->nodes + DRIVER_SPARE_HOSTS));
         address = driver_address(host);
     } while (driver_machine_at(driver, &address) != DRIVER_NOWHERE);
     driver->machines[index].host = host;
+}
+
+unsigned driver_add(struct driver *driver)
+{
+    const unsigned index = driver->nodes++;
+
+    assert(index < DRIVER_NODES);
+    driver->machines[index].key_step = driver->machines[__builtin_ctz(driver->members)].key_step;
+    driver_move(driver, index);
+    return index;
+}
+
+void driver_retire(struct driver *driver, unsigned index)
+{
+    if (driver->machines[index].running)
+        driver_kill(driver, index);
+    driver->machines[index].retired = true;
+    driver->machines[index].host = 0;
 }
 
 void driver_clone(struct driver *driver, unsigned index)

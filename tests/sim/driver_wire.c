@@ -66,7 +66,7 @@ unsigned driver_machine_at(const struct driver *driver, const struct address *ad
         struct address other = driver_address(driver->machines[i].host);
 
         other.port = address->port;
-        if (address_equal(address, &other))
+        if (driver->machines[i].host != 0 && address_equal(address, &other))
             return i;
     }
     return DRIVER_NOWHERE;

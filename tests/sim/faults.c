@@ -14,9 +14,10 @@ enum {
 };
 
 static const char *const names[FAULT_COUNT] = {
-    "kill",  "power",     "freeze",   "stop",   "break",      "split",   "one_way", "loss",
-    "delay", "slow_disk", "bad_disk", "wipe",   "skew",       "replace", "full",    "narrow",
-    "sleep", "jump",      "move",     "rotate", "client_cut", "damage",  "restore"};
+    "kill",   "power",   "freeze",    "stop",     "break", "split",  "one_way",
+    "loss",   "delay",   "slow_disk", "bad_disk", "wipe",  "skew",   "replace",
+    "full",   "narrow",  "sleep",     "jump",     "move",  "rotate", "client_cut",
+    "damage", "restore", "members",   "give_up"};
 
 static const struct driver_machine_knobs healthy = {
     .write_us_max = 100, .sync_us_max = 2000, .read_us_max = 200, .free_bytes = DRIVER_SPACE};
@@ -71,7 +72,7 @@ void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled,
     faults->pause_us_max = (uint32_t)between(faults, SECOND_US / 4, 3 * SECOND_US);
     faults->down_max = prng_chance(&faults->prng, 200000) ? faults->driver->nodes : 2;
     faults->victim = (unsigned)prng_below(&faults->prng, faults->driver->nodes);
-    for (unsigned i = 0; i < faults->driver->nodes; i++)
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
         driver->machines[i].knobs = healthy;
 }
 
@@ -86,17 +87,25 @@ static void plan_next(struct faults *faults, uint64_t pause_us_max)
     plan(faults, faults->kind, 0, faults->next_us);
 }
 
-bool faults_near(const struct faults *faults)
+bool faults_near(const struct faults *faults, uint64_t within_us)
 {
-    return now_us(faults) < faults->changed_us + NEAR_US ||
-           (faults->running && now_us(faults) + NEAR_US > faults->next_us);
+    within_us = MIN(within_us, (uint64_t)NEAR_US);
+    return now_us(faults) < faults->changed_us + within_us ||
+           (faults->running && now_us(faults) + within_us > faults->next_us);
 }
 
 void faults_start(struct faults *faults)
 {
     faults->running = true;
-    plan_next(faults, faults->pause_us_max);
+    if (faults->enabled & ~FAULT_OPERATOR)
+        plan_next(faults, faults->pause_us_max);
     plan(faults, faults->kind, 1, now_us(faults) + WATCH_US);
+}
+
+void faults_hasten(struct faults *faults)
+{
+    if (faults->running && faults->enabled & ~FAULT_OPERATOR)
+        plan_next(faults, prng_chance(&faults->prng, 500000) ? 2000 : NEAR_US);
 }
 
 static unsigned count_down(const struct faults *faults)
@@ -104,7 +113,7 @@ static unsigned count_down(const struct faults *faults)
     unsigned count = 0;
 
     for (unsigned i = 0; i < faults->driver->nodes; i++)
-        count += !driver_running(faults->driver, i);
+        count += !driver_running(faults->driver, i) && !faults->driver->machines[i].retired;
     return count;
 }
 
@@ -122,7 +131,8 @@ static void start(struct faults *faults, unsigned index)
 bool faults_rotating(const struct faults *faults)
 {
     for (unsigned i = 0; i < faults->driver->nodes; i++)
-        if (faults->driver->machines[i].key_step < faults->key_step)
+        if (driver_is_member(faults->driver, i) &&
+            faults->driver->machines[i].key_step < faults->key_step)
             return true;
     return false;
 }
@@ -135,12 +145,13 @@ static void watch(struct faults *faults, bool all)
 
         driver_tell_space(faults->driver, i);
         /* A hasty operator, who relies on the nodes to refuse a step that comes too early. */
-        if (machine->key_step < faults->key_step && prng_chance(&faults->prng, 500000))
+        if (driver_is_member(faults->driver, i) && machine->key_step < faults->key_step &&
+            prng_chance(&faults->prng, 500000))
             (void)driver_rotate(faults->driver, i);
         if (machine->running && driver_disk_failed(faults->driver, i) &&
             (all || prng_chance(&faults->prng, 100000)))
             driver_kill(faults->driver, i);
-        if (machine->running)
+        if (machine->running || machine->retired)
             continue;
         if (faults->revive_us[i] == 0)
             faults->revive_us[i] = now_us(faults) + between(faults, 1, 2 * SECOND_US);
@@ -335,7 +346,8 @@ static void happen(struct faults *faults, uint32_t fault)
     } else if (fault == FAULT_MOVE) {
         move(faults, index);
     } else if (fault == FAULT_ROTATE) {
-        if (!faults_rotating(faults) && faults->key_step < DRIVER_KEY_STEPS_MAX)
+        if (!faults->keys_fixed && !faults_rotating(faults) &&
+            faults->key_step < DRIVER_KEY_STEPS_MAX)
             faults->key_step += DRIVER_ROTATION_STEPS;
     } else if (fault == FAULT_CLIENT_CUT) {
         cut_client(faults, index);
@@ -362,8 +374,6 @@ static void relent(struct faults *faults, uint32_t fault, unsigned index)
 
 void faults_event(struct faults *faults, const struct heap_event *event)
 {
-    uint32_t fault;
-
     if (event->kind == faults->kind && event->number == 1) {
         watch(faults, !faults->running);
         plan(faults, faults->kind, 1, now_us(faults) + WATCH_US);
@@ -376,8 +386,8 @@ void faults_event(struct faults *faults, const struct heap_event *event)
         relent(faults, (uint32_t)(event->number >> 8), (unsigned)event->number & 0xff);
         return;
     }
-    fault = 1U << prng_below(&faults->prng, FAULT_COUNT);
-    if (faults->enabled & fault)
-        happen(faults, fault);
-    plan_next(faults, faults->enabled & fault ? faults->pause_us_max : 1);
+    if (now_us(faults) != faults->next_us)
+        return; /* it was hastened */
+    happen(faults, 1U << driver_pick(&faults->prng, faults->enabled & ~FAULT_OPERATOR));
+    plan_next(faults, faults->pause_us_max);
 }

@@ -30,7 +30,10 @@ enum fault {
     FAULT_CLIENT_CUT = 1 << 20, /* between libshoal and one machine */
     FAULT_DAMAGE = 1 << 21,     /* a node starts again with a wrong bit or sector in its store */
     FAULT_RESTORE = 1 << 22,    /* a backup is taken, and put back later */
-    FAULT_COUNT = 23,
+    FAULT_MEMBERS = 1 << 23,    /* an operator adds, drains, reweights and cancels (operator.h) */
+    FAULT_GIVE_UP = 1 << 24,    /* and replaces members, or removes them as lost */
+    FAULT_OPERATOR = FAULT_MEMBERS | FAULT_GIVE_UP,
+    FAULT_COUNT = 25,
     FAULT_ALL = (1 << FAULT_COUNT) - 1,
 };
 
@@ -49,6 +52,7 @@ struct faults {
     unsigned key_step;                /* that all nodes are to reach */
     uint64_t revive_us[DRIVER_NODES]; /* when its process is started again; 0: not planned */
     uint32_t kind;                    /* of the heap's events; the next one too */
+    bool keys_fixed;                  /* no rotation begins now */
     unsigned happened;                /* how many */
 };
 
@@ -56,10 +60,11 @@ struct faults {
 void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled, uint32_t kind,
                  uint64_t seed);
 void faults_start(struct faults *faults);
+void faults_hasten(struct faults *faults); /* the next one comes within milliseconds */
 /* Nothing goes wrong any more, and all that ended, or still ends, is started again. */
 void faults_end(struct faults *faults);
-bool faults_near(
-    const struct faults *faults); /* one is about to begin, or has just begun or ended */
+/* One is about to begin, or has just begun or ended: within this time, and within 100 ms. */
+bool faults_near(const struct faults *faults, uint64_t within_us);
 bool faults_rotating(const struct faults *faults); /* some node has steps left */
 void faults_event(struct faults *faults, const struct heap_event *event);
 

@@ -397,7 +397,8 @@ static void packet_stall(struct network *network, struct network_packet *packet)
 
 static bool packet_stalls(struct network *network, const struct network_packet *packet)
 {
-    if (network_between(network, packet->from, packet->to)->blocked)
+    if (network_between(network, packet->from, packet->to)->blocked ||
+        network_between(network, packet->from, packet->to)->streams_blocked)
         return true;
     if (network->down[packet->to] == NETWORK_POWERED_OFF)
         return true;

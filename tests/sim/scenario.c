@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/scenario.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
-#include <string.h>
 
 struct workload_order order_of(unsigned node, enum rpc_method method)
 {
@@ -80,7 +80,7 @@ bool rest(struct sim_cluster *cluster, uint64_t us)
 
 unsigned owner_at(const struct sim_cluster *cluster, unsigned nth)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES; i++) {
         if (cluster->checker.owners[KEY] >> i & 1 && nth-- == 0)
             return i;
     }
@@ -90,7 +90,7 @@ unsigned owner_at(const struct sim_cluster *cluster, unsigned nth)
 
 unsigned stranger(const struct sim_cluster *cluster)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES; i++) {
         if (!(cluster->checker.owners[KEY] >> i & 1))
             return i;
     }
@@ -100,7 +100,7 @@ unsigned stranger(const struct sim_cluster *cluster)
 
 void cut_off(struct sim_cluster *cluster, unsigned alone)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES; i++) {
         network_block(&cluster->network, i, alone, i != alone);
         network_block(&cluster->network, alone, i, i != alone);
     }
@@ -112,14 +112,15 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     bool kept;
 
     options.scripted = true;
-    options.n_max = 3;
-    options.nodes = scenario->nodes > 0 ? scenario->nodes : DRIVER_NODES;
+    options.n_max = scenario->copies > 0 ? scenario->copies : 3;
+    options.nodes = scenario->nodes > 0 ? scenario->nodes : SCENARIO_NODES;
     if (scenario->loops > 0)
         options.loops = scenario->loops;
     sim_cluster_init(&cluster, &options);
     printf("scenario %s seed %llu: ", scenario->name, (unsigned long long)options.seed);
     (void)fflush(stdout);
-    kept = cluster_form(&cluster) && cluster_quiet(&cluster) && scenario->run(&cluster) &&
+    kept = cluster_form(&cluster) && cluster_quiet(&cluster) &&
+           (scenario->script ? script_run(&cluster, scenario->script) : scenario->run(&cluster)) &&
            cluster_quiet(&cluster) && cluster_judge(&cluster);
     if (kept)
         printf("kept, %.1f s\n", (double)cluster.heap.now_us / 1e6);
@@ -132,14 +133,14 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 
 bool cluster_scenarios(const struct cluster_options *options, const char *only)
 {
-    static const struct scenario *const lists[] = {scenarios_basic, scenarios_library,
-                                                   scenarios_operations, scenarios_purge,
-                                                   scenarios_repair};
+    static const struct scenario *const lists[] = {scenarios_basic,   scenarios_library,
+                                                   scenarios_members, scenarios_operations,
+                                                   scenarios_purge,   scenarios_repair};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {
         for (const struct scenario *scenario = lists[i]; scenario->name; scenario++) {
-            if (only && strcmp(only, scenario->name) != 0)
+            if (only && fnmatch(only, scenario->name, 0) != 0)
                 continue;
             found = true;
             kept &= run(scenario, *options);

@@ -1,23 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Scripted runs of a simulated cluster, and the steps they are made of. A scenario starts on a
- * formed cluster with three copies. All checkers run during it and after it. A step returns false,
+ * formed cluster. All checkers run during it and after it. A step returns false,
  * 0 or NULL when a promise was broken. */
 #pragma once
 
 #include "tests/sim/cluster.h"
 
-enum { SECOND_US = 1000000, KEY = 0, LWW_KEY = LEDGER_KEYS - 1 };
+enum { SECOND_US = 1000000, SCENARIO_NODES = 5, KEY = 0, LWW_KEY = LEDGER_KEYS - 1 };
 
 struct scenario {
     const char *name; /* NULL ends a list */
     bool (*run)(struct sim_cluster *cluster);
-    unsigned nodes; /* 0: DRIVER_NODES */
-    unsigned loops; /* of each node; 0: drawn from the seed */
+    const char *script; /* in place of `run`: see script.c */
+    unsigned nodes;     /* 0: SCENARIO_NODES */
+    unsigned copies;    /* 0: three */
+    unsigned loops;     /* of each node; 0: drawn from the seed */
 };
 
-extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_operations[],
-    scenarios_purge[], scenarios_repair[];
+extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_members[],
+    scenarios_operations[], scenarios_purge[], scenarios_repair[];
+
+bool script_run(struct sim_cluster *cluster, const char *script);
 
 /* A request of client 0 for KEY, with default options. */
 struct workload_order order_of(unsigned node, enum rpc_method method);

@@ -6,10 +6,10 @@
 
 static bool put_here_get_there(struct sim_cluster *cluster)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES; i++) {
         unsigned value = put(cluster, i);
 
-        if (value == 0 || !get(cluster, (i + 2) % DRIVER_NODES, value))
+        if (value == 0 || !get(cluster, (i + 2) % SCENARIO_NODES, value))
             return false;
     }
     return true;
@@ -56,9 +56,9 @@ static bool kill_all(struct sim_cluster *cluster)
 
     if (value == 0)
         return false;
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         driver_kill(&cluster->driver, i);
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         driver_start(&cluster->driver, i);
     return rest(cluster, 10 * SECOND_US) && get(cluster, 1, value);
 }
@@ -107,14 +107,14 @@ static bool lose_power_once(struct sim_cluster *cluster)
         if (order.key != KEY && !cluster_call(cluster, &order))
             return false;
     }
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         driver_power_loss(&cluster->driver, i, false);
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         driver_start(&cluster->driver, i);
     for (uint32_t us = 200; us < 10000; us += us / 2) { /* the next start has to know it, too */
         if (!rest(cluster, us))
             return false;
-        for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        for (unsigned i = 0; i < SCENARIO_NODES; i++) {
             driver_kill(&cluster->driver, i);
             driver_start(&cluster->driver, i);
         }
@@ -195,7 +195,7 @@ static bool other_loops(struct sim_cluster *cluster)
     if (!rest(cluster, 5 * SECOND_US))
         return false;
     value = put(cluster, stranger(cluster));
-    for (unsigned i = 0; i < DRIVER_NODES && value != 0; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES && value != 0; i++) {
         if (i != gone)
             driver_kill(&cluster->driver, i);
         if (!expect(cluster, driver_reshard(&cluster->driver, i, 1 + i % DRIVER_LOOPS_MAX),
@@ -242,7 +242,7 @@ static bool forward_twice(struct sim_cluster *cluster, unsigned entry)
 
 static bool lost_second_forward(struct sim_cluster *cluster)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         if (!(cluster->checker.owners[KEY] >> i & 1) && !forward_twice(cluster, i))
             return false;
     return true;

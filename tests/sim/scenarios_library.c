@@ -12,12 +12,12 @@ static bool outlives_its_seed(struct sim_cluster *cluster)
 
     if (put(cluster, 0) == 0)
         return false;
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         driver_kill(&cluster->driver, i);
     driver_start(&cluster->driver, seed);
     if (!rest(cluster, SECOND_US / 2) || !cluster_call(cluster, &order))
         return false;
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         if (i != seed)
             driver_start(&cluster->driver, i);
     if (!rest(cluster, 60 * SECOND_US) || !succeed(cluster, &order, "a get while the seed runs"))
@@ -42,7 +42,7 @@ static bool puts_avoid(struct sim_cluster *cluster, unsigned sick)
     }
     if (!rest(cluster, 10 * SECOND_US))
         return false;
-    direct.node = (sick + 1) % DRIVER_NODES;
+    direct.node = (sick + 1) % SCENARIO_NODES;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         direct = on_key(key, direct);
         routed = on_key(key, routed);
@@ -92,7 +92,7 @@ static bool warm_up(struct sim_cluster *cluster, struct workload_order order)
  * first attempt arrives later, and must not remove the value that was put meanwhile. */
 static bool delete_then_put(struct sim_cluster *cluster, uint64_t until_us)
 {
-    const unsigned other = (cluster->first_owner[KEY] + 1) % DRIVER_NODES;
+    const unsigned other = (cluster->first_owner[KEY] + 1) % SCENARIO_NODES;
     struct workload_order order = library_order(RPC_DELETE);
     unsigned value;
 
@@ -131,7 +131,7 @@ static bool cut_delete(struct sim_cluster *cluster)
  * and another client has written. The other client's value must win. */
 static bool late_lww(struct sim_cluster *cluster)
 {
-    const unsigned paused = cluster->first_owner[LWW_KEY], other = (paused + 1) % DRIVER_NODES;
+    const unsigned paused = cluster->first_owner[LWW_KEY], other = (paused + 1) % SCENARIO_NODES;
     struct workload_order first = on_key(LWW_KEY, library_order(RPC_PUT)),
                           second = on_key(LWW_KEY, order_of(other, RPC_PUT));
     const struct op *op;
@@ -155,7 +155,7 @@ static bool silent_owners(struct sim_cluster *cluster)
 
     if (!warm_up(cluster, order))
         return false;
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES; i++) {
         driver_kill(&cluster->driver, i);
         driver_start(&cluster->driver, i);
         network_block(&cluster->network, WORKLOAD_LIBRARY_ENDPOINT, i,

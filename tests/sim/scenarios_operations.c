@@ -21,7 +21,7 @@ static bool long_pause(struct sim_cluster *cluster)
  * the clocks say. */
 static bool last_writes_win(struct sim_cluster *cluster)
 {
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES; i++) {
         struct workload_order order = on_key(LWW_KEY, order_of(i, RPC_PUT));
         const struct op *op;
 
@@ -56,7 +56,7 @@ static bool changed_addresses(struct sim_cluster *cluster)
 {
     unsigned value = 0;
 
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES; i++) {
         driver_kill(&cluster->driver, i);
         driver_move(&cluster->driver, i);
         driver_start(&cluster->driver, i);
@@ -64,11 +64,11 @@ static bool changed_addresses(struct sim_cluster *cluster)
         if (value == 0 || !shows(cluster, library_order(RPC_GET), value))
             return false;
     }
-    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+    for (unsigned i = 0; i < SCENARIO_NODES; i++) {
         driver_kill(&cluster->driver, i);
         driver_move(&cluster->driver, i);
     }
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         driver_start(&cluster->driver, i);
     return rest(cluster, 10 * SECOND_US) && shows(cluster, library_order(RPC_GET), value);
 }
@@ -78,7 +78,7 @@ static bool changed_addresses(struct sim_cluster *cluster)
 static bool key_rotation(struct sim_cluster *cluster)
 {
     for (unsigned step = 1; step <= DRIVER_ROTATION_STEPS; step++) {
-        for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        for (unsigned i = 0; i < SCENARIO_NODES; i++) {
             unsigned value;
 
             if (i > 0 && step < DRIVER_ROTATION_STEPS)
@@ -86,7 +86,7 @@ static bool key_rotation(struct sim_cluster *cluster)
             if (!expect(cluster, driver_rotate(&cluster->driver, i), "a safe step is accepted"))
                 return false;
             value = rest(cluster, 2 * SECOND_US) ? put(cluster, i) : 0;
-            if (value == 0 || !get(cluster, (i + 1) % DRIVER_NODES, value))
+            if (value == 0 || !get(cluster, (i + 1) % SCENARIO_NODES, value))
                 return false;
         }
     }
@@ -114,14 +114,14 @@ static void write_to_clone(struct sim_cluster *cluster, unsigned clone)
 static bool run_beside_clones(struct sim_cluster *cluster)
 {
     for (unsigned i = 0; i < 60; i++) {
-        const unsigned node = (unsigned)prng_below(&cluster->prng, DRIVER_NODES);
+        const unsigned node = (unsigned)prng_below(&cluster->prng, SCENARIO_NODES);
         unsigned value;
 
         if (!driver_running(&cluster->driver, DRIVER_NODES + node))
             driver_start(&cluster->driver, DRIVER_NODES + node);
         write_to_clone(cluster, DRIVER_NODES + node);
         value = rest(cluster, prng_below(&cluster->prng, SECOND_US / 3)) ? put(cluster, node) : 0;
-        if (value == 0 || !get(cluster, (node + 1) % DRIVER_NODES, value))
+        if (value == 0 || !get(cluster, (node + 1) % SCENARIO_NODES, value))
             return false;
     }
     for (unsigned i = DRIVER_NODES; i < DRIVER_MACHINES; i++)
@@ -135,12 +135,12 @@ static bool run_beside_clones(struct sim_cluster *cluster)
  * staging is started a second time. */
 static bool cloned_cluster(struct sim_cluster *cluster)
 {
-    const uint64_t careless = DRIVER_NODES + prng_below(&cluster->prng, DRIVER_NODES);
-    const unsigned seed = (unsigned)prng_below(&cluster->prng, DRIVER_NODES);
+    const uint64_t careless = DRIVER_NODES + prng_below(&cluster->prng, SCENARIO_NODES);
+    const unsigned seed = (unsigned)prng_below(&cluster->prng, SCENARIO_NODES);
 
     if (put(cluster, 0) == 0 || !rest(cluster, 7 * SECOND_US))
         return false;
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         driver_clone(&cluster->driver, i);
     cluster->driver.machines[careless].seeds[seed] = seed;
     for (unsigned start = 0; start < 2; start++)

@@ -59,7 +59,7 @@ static bool lost_hints(struct sim_cluster *cluster)
     driver_kill(&cluster->driver, owner_at(cluster, 0));
     if (!rest(cluster, 5 * SECOND_US) || !write_all(cluster, stranger(cluster), RPC_PUT))
         return false;
-    for (unsigned i = 0; i < DRIVER_NODES; i++)
+    for (unsigned i = 0; i < SCENARIO_NODES; i++)
         if (!(cluster->checker.owners[KEY] >> i & 1))
             wipe(cluster, i);
     driver_start(&cluster->driver, owner_at(cluster, 0));

@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Changes of members, in the language of script.c. With four nodes, draining C moves KEY from ABC
+ * to ABD. A step that begins with "try" may fail; if it succeeds, the checker holds it to its word.
+ */
+#include "tests/sim/scenario.h"
+
+/* A loop that lags would also hold up the requests of its siblings, so scripts with `lag` have one.
+ */
+const struct scenario scenarios_members[] = {
+    /* --- faults of other stores --- */
+
+    /* riak_kv 1754: writes were lost, or done twice, while nodes joined and left. */
+    {"members_under_load", .nodes = 3,
+     .script = "DEF start; wait 1000; load 4; A add DEF; members ABCDEF; D drain AE; members BCDF; "
+               "end_load;"},
+    /* riak_core 97: a leaving node stopped before all knew of it, and reads said "not found". */
+    {"members_early_exit", .nodes = 4,
+     .script = "A put; A drain C; C switching; C kill; ABD get; wait 2000; ABD get; C start; "
+               "members ABD;"},
+    /* scylladb 6088: after a restart of all, a new node overlooked a member that was down. */
+    {"members_unseen_member", .nodes = 3,
+     .script =
+         "B kill; A put; wait 200; AC kill; BD start; B add D; wait 3000; BD try_get; AC start;"
+         "members ABCD; D get;"},
+    /* scylladb 15586: a former owner kept its copy, and owned the key again after the purge. */
+    {"members_forgotten_cleanup", .nodes = 4,
+     .script = "A put 3; A weight C 0; C switching; C cut ABD; A stable; A delete 3; wait 9000; "
+               "heal; purged;"
+               "A weight C 1; A drain D; members ABC; C get;"},
+    /* scylladb 21718: a failed replacement left a wrong identity at the address. */
+    {"members_failed_replacement", .nodes = 3,
+     .script =
+         "A put; D cut AB; D start C; A replace CD; D stable; E start D; B replace DE; members ABE;"
+         "wait 3000; E get 3;"},
+    /* scylladb 20082: gossip showed a node that had never become a member. */
+    {"members_ghost", .nodes = 4,
+     .script = "A put; E start; wait 1000; E burn; A add E; A copying; A put; wait 8000; A cancel;"
+               "members ABCD; A drain C; members ABD;"},
+    /* The second attempt must not rely on what the first one has copied. */
+    {"members_repeated_removal", .nodes = 5,
+     .script = "A put; E cut B; A drain BC; wait 1500; A cancel; ABCDE stable; heal; DE cut ABC; A "
+               "cut BC;"
+               "B put; A drain BC; wait 1500; AD try_get; heal; members ADE; D get;"},
+
+    /* --- operators and crashes --- */
+
+    {"members_from_one", .nodes = 1,
+     .script = "A put 1; load 20; BC join; members ABC; end_load; C get 3;"},
+    {"members_two_at_once", .nodes = 5,
+     .script = "A put; F start; wait 1000; AB split CDE; A add F; C drain D; wait 1000; heal; "
+               "members ABCEF;"},
+    {"members_queued", .nodes = 5, .loops = 1,
+     .script =
+         "A put; A drain C; E switching; E lag; A switching; A cannot_cancel; A drain B; A put;"
+         "E resume; members ADE;"},
+    {"members_crashes_add", .nodes = 3,
+     .script = "A put; D start; wait 200; A add D; crash_until_members ABCD;"},
+    {"members_crashes_drain", .nodes = 4,
+     .script = "A put; wait 200; A drain C; crash_until_members ABD;"},
+    {"members_crashes_replace", .nodes = 3,
+     .script = "A put; D start C; wait 200; A replace CD; crash_until_members ABD;"},
+    {"members_crashes_lose", .nodes = 4,
+     .script = "A put; C burn; wait 200; A lose C; crash_until_members ABD;"},
+    {"members_full_restart", .nodes = 4,
+     .script = "try_load 100; wait 500; A split BCD; A drain C; ABCD crash; heal; ABCD start; B "
+               "copying; ABCD crash; ABCD start;"
+               "D switching; ABCD crash; ABCD start; A stable; ABCD crash; ABCD start; members "
+               "ABD; end_load;"},
+    {"members_old_directory", .nodes = 4,
+     .script =
+         "A put 3; wait 200; C back_up; A weight C 0; members ABCD; A delete; purged; C restore;"
+         "members ABCD;"},
+
+    /* --- the rules for moving: each script ends with the worst read --- */
+
+    {"members_write_to_both", .nodes = 4, .loops = 1,
+     .script =
+         "A drain C; B switching; B lag; wait 100; BC cut AD; B try_put; A get; B resume; heal;"},
+    /* The new owner is D or E, and the other one stands in for it. */
+    {"members_weaker_set", .nodes = 5, .loops = 1,
+     .script = "A drain C; B switching; B lag; wait 100; BCE cut AD; B try_sloppy_put; A try_get;"
+               "heal; wait 5000; BCD cut AE; B try_sloppy_put; A try_get; B resume; heal;"},
+    {"members_reader_lags", .nodes = 4, .loops = 1,
+     .script = "A put; A drain C; B switching; B lag; wait 100; AD cut BC; A try_put; B get; B "
+               "resume; heal;"},
+    {"members_writer_lags", .nodes = 4, .loops = 1,
+     .script =
+         "C lag; A drain C; wait 1500; AC cut BD; C put; C resume; wait 1500; BD try_get; heal;"},
+    {"members_copy_from_all", .nodes = 4,
+     .script = "AC cut BD; A put; A drain C; wait 2000; BD try_get; heal; members ABD;"},
+    {"members_all_owners_change", .nodes = 3,
+     .script = "A put; DEF start; A add DEF; A drain ABC; members DEF; D get;"},
+    {"members_all_unknown", .nodes = 3,
+     .script = "A put; A back_up; DE start; A add DE; A drain BC; members ADE; A restore;"},
+    {"members_purged_context", .nodes = 3,
+     .script = "A put; A delete; purged; D start; D cut B; A add D; wait 500; A get_with_context;"
+               "heal;"},
+    {"members_new_target", .nodes = 5,
+     .script = "A weight E 0; members ABCDE; A put; D cut B; A drain C; D copying; D burn; A put;"
+               "A weight E 1; A lose D; members ABE; E get;"},
+    {"members_source_lost", .nodes = 4,
+     .script =
+         "AC cut BD; A put; A drain C; D copying; C burn; B lose C; wait 2000; BD try_get; heal;"
+         "members ABD;"},
+    {"members_wiped_while_moving", .nodes = 4, .loops = 1,
+     .script = "A drain C; C switching; C lag; wait 100; B cut ACD; C put; A wipe; A heal B;"
+               "A cut CD; wait 3000; AB try_get; C resume; heal;"},
+    /* Only the former owner has the write. */
+    {"members_show", .nodes = 5, .loops = 1,
+     .script = "A drain C; C switching; C lag; C cut ABDE; C try_put 1; C resume; C stable; wait "
+               "6000; ABDE sync_ms 300; heal;"
+               "members ABDE; ABDE sync_ms 2;"},
+    /* Only a fallback has the write, for the former owner. */
+    {"members_home", .nodes = 4,
+     .script = "A cut BC; D cut BC; B cut C; wait 6000; A sloppy_put; A burn; B lose A; wait 500; "
+               "heal; members BCD;"},
+
+    /* --- the rules for replacing --- */
+
+    {"members_replacement_waits", .nodes = 3,
+     .script =
+         "AC cut BD; A put; D start C; B replace CD; wait 3000; BD try_get; heal; members ABD;"},
+    {"members_two_replacements", .nodes = 3,
+     .script =
+         "A put 3; D start C; A replace CD; members ABD; E start B; A replace BE; members ADE;"},
+    {"members_replaced_while_moving", .nodes = 4,
+     .script = "A put 3; D cut A; A drain B; D copying; E start C; A replace CE; B try_put; heal;"
+               "members ADE;"},
+    {"members_only_copy_replaced", .nodes = 3, .copies = 1,
+     .script = "D start A; B replace AD; members BCD; wait 3000; D get 1;"},
+    /* The machine that was given up lives on. B has agreed, and has not heard the result. */
+    {"members_zombie", .nodes = 3, .loops = 1,
+     .script = "A put 3; D start; wait 1000; B lag; C split AD; A replace CD; wait 1500; AD cut B; "
+               "A try_put; C try_get;"
+               "B resume; heal; C removed; A cannot_add C;"},
+    {"members_return_after_purge", .nodes = 4,
+     .script =
+         "A put 3; C kill; A lose C; A delete; wait 1000; purged; C start; C removed; A get 3;"},
+    {0},
+};
