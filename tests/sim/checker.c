@@ -135,12 +135,11 @@ static void lose_values(struct checker *checker, struct checker_unsynced *list, 
     list->count = 0;
 }
 
-void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_t silent_since_us)
+static void lose_copies(struct checker *checker, unsigned machine, bool wiped,
+                        uint64_t silent_since_us)
 {
     uint8_t bit = (uint8_t)(1U << machine);
 
-    for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
-        lose_values(checker, &checker->unsynced[machine][loop], bit);
     for (unsigned i = 1; wiped && i < checker->ledger.value_count; i++) {
         struct value *value = &checker->ledger.values[i];
 
@@ -150,6 +149,18 @@ void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_
     checker->any_lost = true;
     lose_writes(checker, bit, wiped, silent_since_us);
     ledger_renew_due(&checker->ledger, checker->n_max);
+}
+
+void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_t silent_since_us)
+{
+    for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
+        lose_values(checker, &checker->unsynced[machine][loop], (uint8_t)(1U << machine));
+    lose_copies(checker, machine, wiped, silent_since_us);
+}
+
+void checker_given_up(struct checker *checker, unsigned machine)
+{
+    lose_copies(checker, machine, true, 0);
 }
 
 /* --- states on their way ------------------------------------------------------------------- */

@@ -18,6 +18,9 @@ void checker_set_outsiders(struct checker *checker, unsigned outsiders, unsigned
 {
     const unsigned added = outsiders & ~checker->outsiders;
 
+    for (unsigned i = 0; i < LEDGER_NODES; i++)
+        if ((checker->doomed & ~doomed) >> i & 1) /* hints went to it until now */
+            checker_given_up(checker, i);
     checker->outsiders = (uint8_t)outsiders;
     checker->doomed = (uint8_t)doomed;
     for (unsigned i = 0; added && i < checker->ledger.op_count; i++)

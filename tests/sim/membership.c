@@ -140,7 +140,7 @@ void membership_give_up(struct sim_cluster *cluster, unsigned machine)
     if (cluster->membership.given_up >> machine & 1)
         return;
     cluster->membership.given_up |= 1U << machine;
-    checker_lost(&cluster->checker, machine, true, 0);
+    checker_given_up(&cluster->checker, machine);
     membership_publish(cluster);
 }
 

@@ -140,7 +140,7 @@ bool cluster_scenarios(const struct cluster_options *options, const char *only)
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {
         for (const struct scenario *scenario = lists[i]; scenario->name; scenario++) {
-            if (only && fnmatch(only, scenario->name, 0) != 0)
+            if (only && fnmatch(only, scenario->name, FNM_EXTMATCH) != 0)
                 continue;
             found = true;
             kept &= run(scenario, *options);
