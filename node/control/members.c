@@ -380,7 +380,10 @@ static void send_message(void *context, uint64_t peer, struct bytes message)
 
 static bool gossip_keeps(void *context, uint64_t id)
 {
-    return !control_is_stray(context, id);
+    const struct control *control = context;
+
+    /* The loops of an outdated node have an older member table than the control. */
+    return control->is_out || !control_is_stray(control, id);
 }
 
 static void gossip_forgets(void *context, uint64_t id)
