@@ -16,14 +16,6 @@ static void take_epoch(struct node *node, struct bytes encoded)
         assert(false); /* the control has encoded it */
 }
 
-static void take_layout(struct node *node, struct bytes encoded)
-{
-    CLEANUP(layout_freep) struct layout *layout = NULL;
-
-    if (!node->cluster.epoch && layout_decode(encoded, &layout) == 0)
-        epochs_enter(node, epoch_first(layout));
-}
-
 static void take_state(struct node *node, const struct note *note, struct bytes forming)
 {
     cluster_note_forming(&node->cluster, forming);
@@ -70,9 +62,6 @@ void receive_control(struct node *node, const struct event *event)
     case NOTE_IGNORE:
         epochs_ignore(node, note.serial, bytes);
         break;
-    case NOTE_LAYOUT:
-        take_layout(node, bytes);
-        break;
     case NOTE_STATE:
         take_state(node, &note, bytes);
         break;
@@ -101,6 +90,9 @@ void receive_control(struct node *node, const struct event *event)
     case NOTE_HELLO:
     case NOTE_FACTS:
     case NOTE_LEARNED:
+    case NOTE_EPOCH_FACTS:
+    case NOTE_LATER_EPOCH:
+    case NOTE_COMMAND:
         assert(false);
         break;
     }

@@ -36,7 +36,6 @@ enum note_kind {
     NOTE_BEGIN,  /* incarnation, kept_incarnation, store_id for a store without state; 0: its own */
     NOTE_MEMBER, /* CHANGED: just now; id, address, state, incarnation, bytes = payload */
     NOTE_FORGET, /* id: a node outside the layout that has been gone for a while */
-    NOTE_LAYOUT, /* bytes = the layout that is in force */
     NOTE_STATE,  /* SERVING, TWIN, OUT; bytes = what formation waits for or objects to */
     NOTE_DRAIN,  /* begin nothing new, and say DRAINED when nothing is under way */
     NOTE_END,    /* all are drained, or time is up: close the store and stop */
@@ -73,7 +72,7 @@ enum note_flag {
 };
 
 struct note {
-    unsigned kind; /* enum note_kind */
+    enum note_kind kind;
     uint32_t flags;
     uint64_t id, store_id, tokens_digest;
     uint64_t epoch, serial;

@@ -215,7 +215,7 @@ static void take_loop_note(struct control *control, const struct event *event)
 
     assert(event->from >= MACHINE_LOOP && event->from < MACHINE_LOOP + control->config.loops);
     note_read(event->bytes, &note, &bytes);
-    switch ((enum note_kind)note.kind) {
+    switch (note.kind) {
     case NOTE_HELLO:
         take_hello(control, loop, &note);
         break;
@@ -247,7 +247,6 @@ static void take_loop_note(struct control *control, const struct event *event)
     case NOTE_BEGIN:
     case NOTE_MEMBER:
     case NOTE_FORGET:
-    case NOTE_LAYOUT:
     case NOTE_STATE:
     case NOTE_DRAIN:
     case NOTE_END:

@@ -46,12 +46,8 @@ static void tell_epoch(struct control *control)
 
 void control_tell_first_epoch(struct control *control)
 {
-    CLEANUP(buffer_fini) struct buffer layout = {0};
-
     tell_ignored(control);
     tell_epoch(control);
-    layout_encode(control->layout, &layout);
-    control_tell_all(control, &(struct note){.kind = NOTE_LAYOUT}, buffer_bytes(&layout));
 }
 
 static bool several_zones(const struct layout *layout)

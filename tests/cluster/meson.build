@@ -30,6 +30,7 @@ cluster_tests = {
   'loops': 'loops share a node and answer as one',
   'node_client': 'the Node.js client keeps the rules',
   'members': 'copies, strays and differing members are noticed',
+  'restores': 'old and lost data directories rejoin',
   'pause': 'a node that hangs is routed around',
   'protocol': 'answers are as documented',
   'purge': 'dead keys are purged',

@@ -2,6 +2,7 @@
 #include "tests/sim/control_rig.h"
 
 #include "gossip/datagram.h"
+#include "node/cluster/member_record.h"
 #include "proto/memory.h"
 
 #include <stdio.h>
@@ -183,6 +184,34 @@ void control_rig_copy(struct control_rig *rig, unsigned from, unsigned to)
     buffer_append(&copy->file, original->file.data, original->file.size);
 }
 
+void control_rig_learn(struct control_rig *rig, unsigned index, const struct layout *layout)
+{
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+
+    layout_encode(layout, &bytes);
+    tell(rig, index, &(struct note){.kind = NOTE_LEARNED}, buffer_bytes(&bytes));
+}
+
+/* Clears the flag in the node's record. Such a version would count messages as malformed. */
+static void hide_epochs(uint64_t id, struct bytes bytes)
+{
+    struct datagram datagram;
+    int r = datagram_decode(bytes, digest64(bytes_of_string("rig")), &datagram);
+
+    assert(r == 0 && (datagram.kind != DATAGRAM_MESSAGE || datagram.target != id));
+    for (unsigned i = 0; i < datagram.records_count; i++) {
+        const struct record *record = &datagram.records[i];
+        CLEANUP(buffer_fini) struct buffer payload = {0};
+        struct member_meta meta;
+
+        if (record->id != id || !member_meta_decode(record->payload, &meta))
+            continue;
+        meta.flags &= ~(uint32_t)MEMBER_EPOCHS;
+        member_meta_encode(&meta, &payload);
+        memcpy((void *)record->payload.data, payload.data, payload.size);
+    }
+}
+
 static void deliver(struct control_rig *rig)
 {
     CLEANUP(effects_fini) struct effects sent = rig->sent;
@@ -194,6 +223,8 @@ static void deliver(struct control_rig *rig)
                               .address = address_of(from),
                               .bytes = effect_bytes(&sent, &sent.at[i])};
 
+        if (rig->old_id)
+            hide_epochs(rig->old_id, event.bytes);
         if (rig->translates)
             event.address.port++;
         if (prng_below(&rig->prng, 100) < rig->late_percent)

@@ -41,8 +41,9 @@ struct control_rig {
     bool translates; /* datagrams leave from another port than the advertised one */
     uint64_t now_ms;
     struct control_rig_machine machines[CONTROL_RIG_MACHINES_MAX];
-    unsigned used;                       /* no machine from here on has run */
-    unsigned n_max;                      /* 0: 3 */
+    unsigned used;   /* no machine from here on has run */
+    uint64_t old_id; /* others see this node as of a version without epochs; 0: none */
+    unsigned n_max;  /* 0: 3 */
     unsigned lost_percent, late_percent; /* of datagrams; the second applies each millisecond */
     struct prng prng;
     uint64_t messages;    /* datagrams about epochs so far */
@@ -61,6 +62,8 @@ void control_rig_stop(struct control_rig *rig, unsigned index); /* in good order
 void control_rig_kill(struct control_rig *rig, unsigned index);
 void control_rig_run(struct control_rig *rig, uint64_t ms);
 
+/* Its loop has fetched this layout from a peer. */
+void control_rig_learn(struct control_rig *rig, unsigned index, const struct layout *layout);
 uint64_t control_rig_id(const struct control_rig *rig, unsigned index);
 
 /* Asks a machine for a change. `words` are names, weights or zones, with spaces between them.
