@@ -24,10 +24,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes no requests; its /readyz says why"
       - alert: ShoalEpochWaits
-        expr: max by (member, reason) (shoal_epoch_wait_seconds{reason!~"copy|hand_over"}) > 900
+        expr: max by (member) (shoal_epoch_wait_seconds) > 900
         labels: {severity: ticket}
         annotations:
-          summary: "Purging and changes of members wait for {{ $labels.member }} ({{ $labels.reason }})"
+          summary: "Purging and changes of members wait for {{ $labels.member }}; see `shoal status`"
       - alert: ShoalChangeStuck
         expr: shoal_epoch_changes_wanted > 0
         for: 15m

@@ -28,6 +28,7 @@ static void take_state(struct node *node, const struct note *note, struct bytes 
     if (!(note->flags & (NOTE_TWIN | NOTE_OUT)) || node->cluster.is_out)
         return;
     cluster_leave(&node->cluster, note->flags & NOTE_TWIN);
+    node->progress = (struct epoch_progress){0};
     if (node->env.phase == NODE_SERVING)
         node->env.phase = NODE_JOINING;
     peers_close(&node->peers);

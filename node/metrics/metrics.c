@@ -378,18 +378,10 @@ static void epoch_text(const struct metrics *metrics, struct buffer *text)
     static const char name[] = "shoal_epoch_wait_seconds";
 
     exposition_family(text, name, EXPOSITION_GAUGE,
-                      "For how long the epoch has waited for this member, and why.");
-    if (metrics->epoch.count == 0)
-        exposition_sample(text, name, NULL, 0, 0, EXPOSITION_NUMBER);
-    for (unsigned i = 0; i < metrics->epoch.count; i++) {
-        struct epoch_waiting waiting = metrics->epoch.waiting[i];
-        const struct exposition_label labels[] = {{"member", waiting.name},
-                                                  {"reason", epoch_wait_names[waiting.what]}};
-
-        text_make_readable(waiting.name, strlen(waiting.name));
-        exposition_sample(text, name, labels, 2,
-                          (MAX(metrics->now_ms, waiting.since_ms) - waiting.since_ms) / 1000,
-                          EXPOSITION_NUMBER);
+                      "For how long the epoch has waited for this member, unless it moves data.");
+    for (unsigned i = 0; i < metrics->peer_count; i++) {
+        exposition_sample(text, name, LABEL("member", metrics->peers[i].name), 1,
+                          metrics->peers[i].epoch_wait_ms / 1000, EXPOSITION_NUMBER);
     }
 }
 

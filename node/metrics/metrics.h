@@ -8,7 +8,7 @@
 #include "node/metrics/counters.h"
 #include "node/metrics/exposition.h"
 #include "node/metrics/survey_report.h"
-#include "ring/progress.h"
+#include "ring/layout.h"
 
 /* What must be the same on all nodes. */
 enum member_setting {
@@ -50,6 +50,7 @@ struct metrics_peer {
     bool routed_around, blocks_purge;
     uint64_t mean_us, p95_us, outstanding, outstanding_bytes, clock_difference_us;
     uint64_t hints, hints_age_us;
+    uint64_t epoch_wait_ms;
 };
 
 struct metrics {
@@ -62,8 +63,9 @@ struct metrics {
     unsigned phase;     /* enum node_phase */
     bool ready, tokens_stale;
     uint64_t layout_version;
-    struct epoch_progress epoch;
-    uint64_t now_ms; /* of the times in `epoch` */
+    struct {
+        uint64_t number, stage, wanted;
+    } epoch;
     uint64_t members[METRICS_MEMBER_STATES];
     uint64_t differing[MEMBER_SETTINGS]; /* running members, by the setting that differs */
     struct {

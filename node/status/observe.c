@@ -16,6 +16,17 @@ static bool is_shown(const struct metrics *metrics, const char *name)
     return false;
 }
 
+static uint64_t epoch_wait_ms(const struct node *node, uint64_t id)
+{
+    for (unsigned i = 0; i < node->progress.count; i++) {
+        const struct epoch_waiting *waiting = &node->progress.waiting[i];
+
+        if (waiting->id == id && waiting->what != WAIT_COPY && waiting->what != WAIT_HAND_OVER)
+            return MAX(node->env.now_ms, waiting->since_ms) - waiting->since_ms;
+    }
+    return 0;
+}
+
 static void observe_peers(const struct node *node, struct metrics *metrics)
 {
     assert(metrics->peer_count == 0);
@@ -29,6 +40,7 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
         if (member->removed || member->id == node->env.config.node_id ||
             is_shown(metrics, shown->name))
             continue;
+        shown->epoch_wait_ms = epoch_wait_ms(node, member->id);
         shown->routed_around = !peer_usable(peer);
         shown->blocks_purge = member->id == metrics->load.purge_blocker;
         shown->hints = node->replica.store ? store_hints_count(node->replica.store, member->id) : 0;
@@ -63,9 +75,9 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
     loops_own_status(node, &ret_metrics->load);
     ret_metrics->purge_waiting_ms = loops_purge_waiting_ms(node, &ret_metrics->load);
     observe_peers(node, ret_metrics);
-    if (!node->cluster.is_out)
-        ret_metrics->epoch = node->progress;
-    ret_metrics->now_ms = node->env.now_ms;
+    ret_metrics->epoch.number = node->progress.number;
+    ret_metrics->epoch.stage = node->progress.stage;
+    ret_metrics->epoch.wanted = node->progress.wanted;
 }
 
 bool observe_refused(const struct node *node)

@@ -99,7 +99,7 @@ def test_a_node_that_lost_its_data_directory_is_told_what_it_needs(cluster):
     kept = nodes[1].data.rename(nodes[1].directory / 'kept')
     nodes[1].start()
     wait_logged(nodes[0], "called 'b': the layout has one .*`identity` back")
-    wait_logged(nodes[1], 'serves under layout .*`identity` back')
+    wait_logged(nodes[1], 'serves under layout .*`shoal replace`')
     nodes[1].stop()
     shutil.rmtree(nodes[1].data)
     nodes[1].data.mkdir()

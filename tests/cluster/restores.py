@@ -3,6 +3,7 @@
 """A node on an old copy of its data, or on none, finds the present epoch without an operator."""
 import shutil
 
+from admin import metrics, with_admin
 from cluster import free_block, patiently, run, wait_until, wait_whole
 
 
@@ -77,6 +78,16 @@ def test_a_backup_of_mixed_epochs_keeps_the_only_copies(cluster):
     assert 'old-store-kept' in nodes[1].log()
     for key in keys:
         assert nodes[0].call('get', 'b', key)['values'] == [b'v']
+
+
+def test_status_and_metrics_name_the_member_that_is_away(cluster):
+    nodes = cluster.add_group('ab', segment_bytes='1 MiB')
+    with_admin(nodes[0])
+    wait_whole([node.start() for node in nodes])
+    nodes[1].stop()
+    wait_until('the metric', lambda: metrics(nodes[0])['shoal_epoch_wait_seconds{member="b"}'] > 0)
+    wait_until('the status', lambda: [('b', 'away')] == [
+        (each['name'], each['reason']) for each in nodes[0].status()['epoch']['waits_for']])
 
 
 if __name__ == '__main__':
