@@ -6,12 +6,12 @@
 
 enum {
     FORMAT_FIRST = 1,
-    FORMAT_LATER = 2,                                /* each member is followed by its place */
+    FORMAT_LATER = 2, /* each member is followed by its place, and the last by the owners */
     MEMBER_SIZE_MIN = 8 + 8 + 8 + 4 + 1 + 1 + 1 + 1, /* encoded, with a name of one byte */
 };
 
 static_assert(LAYOUT_PARTITIONS_MAX <= UINT16_MAX, "Q is encoded in 16 bits");
-static_assert(LAYOUT_MEMBERS_MAX <= UINT16_MAX, "member indexes are 16 bits");
+static_assert(LAYOUT_MEMBERS_MAX - 1 <= UINT8_MAX, "owners are encoded in 8 bits");
 static_assert((int)LAYOUT_OWNERS_MAX <= (int)PREFLIST_MAX, "a preference list holds all owners");
 
 static bool parameters_valid(const struct layout_parameters *parameters)
@@ -142,8 +142,8 @@ static uint16_t *renumber(const uint16_t *table, size_t size, const uint16_t *nu
     return copy;
 }
 
-/* Takes the tables from `known` if placement has the same input there. */
-static bool place_like(struct layout *layout, const struct layout *known)
+/* Takes the tables from `known` if placement has the same input there, and any `owners` agree. */
+static bool place_like(struct layout *layout, const struct layout *known, struct bytes owners)
 {
     uint16_t ours[LAYOUT_MEMBERS_MAX], theirs[LAYOUT_MEMBERS_MAX],
         numbers[LAYOUT_MEMBERS_MAX] = {0};
@@ -160,6 +160,9 @@ static bool place_like(struct layout *layout, const struct layout *known)
             return false;
         numbers[theirs[i]] = ours[i];
     }
+    for (size_t i = 0; i < owners.size; i++)
+        if (numbers[known->owners[i]] != owners.data[i])
+            return false;
     layout->owner_count = known->owner_count;
     layout->order_count = known->order_count;
     layout->zones_shared = known->zones_shared;
@@ -168,8 +171,47 @@ static bool place_like(struct layout *layout, const struct layout *known)
     return true;
 }
 
-static void place(struct layout *layout)
+/* The owners of `before` as indexes into `nodes`. Notes which nodes have changed since. */
+static uint16_t *owners_before(const struct layout *layout, const struct layout *before,
+                               const uint16_t *indexes, struct placement_node *nodes,
+                               unsigned count)
 {
+    uint16_t numbers[LAYOUT_MEMBERS_MAX];
+
+    for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
+        numbers[i] = PLACEMENT_NOBODY;
+    for (unsigned node = 0; node < count; node++) {
+        const struct layout_member *now = &layout->members[indexes[node]];
+
+        nodes[node].changed = true;
+        for (unsigned i = 0; i < before->member_count; i++) {
+            const struct layout_member *then = &before->members[i];
+
+            if (then->place != now->place)
+                continue;
+            numbers[i] = (uint16_t)node;
+            nodes[node].changed = then->weight != now->weight || strcmp(then->zone, now->zone) != 0;
+        }
+    }
+    return renumber(before->owners, (size_t)before->parameters.partitions * before->owner_count,
+                    numbers);
+}
+
+static uint16_t *owners_given(struct bytes owners, const uint16_t *indexes, unsigned count)
+{
+    uint16_t numbers[LAYOUT_MEMBERS_MAX] = {0}, *table = mem_alloc(owners.size * sizeof(*table));
+
+    for (unsigned node = 0; node < count; node++)
+        numbers[indexes[node]] = (uint16_t)node;
+    for (size_t i = 0; i < owners.size; i++)
+        table[i] = numbers[owners.data[i]];
+    return table;
+}
+
+/* With the encoded `owners`, if there are any; else close to those of `before`, if there is one. */
+static void place(struct layout *layout, const struct layout *before, struct bytes owners)
+{
+    CLEANUP(mem_freep) uint16_t *table = NULL;
     CLEANUP(mem_freep)
     struct placement_node *nodes = mem_alloc(layout->member_count * sizeof(*nodes));
     CLEANUP(mem_freep) uint16_t *indexes = mem_alloc(layout->member_count * sizeof(*indexes));
@@ -186,6 +228,12 @@ static void place(struct layout *layout)
         nodes[node].id = member->place;
         nodes[node].weight = member->weight;
         nodes[node].zone = zone_of(layout, indexes, nodes, node, &input.zone_count);
+    }
+    if (owners.size > 0) {
+        input.owners = table = owners_given(owners, indexes, input.node_count);
+    } else if (before) {
+        input.before = table = owners_before(layout, before, indexes, nodes, input.node_count);
+        input.before_count = before->owner_count;
     }
     placement_init(&placement, &input);
     fill_tables(layout, &placement, nodes, indexes);
@@ -248,7 +296,7 @@ static uint64_t digest_of(const struct layout *layout)
 
 /* `head` has everything that stands before the members. NULL: the members are not valid. */
 static struct layout *build(const struct layout *head, const struct layout_member *members,
-                            struct layouts_known known)
+                            struct layouts_known known, struct bytes owners)
 {
     CLEANUP(layout_freep) struct layout *layout = mem_copy(head, sizeof(*head));
 
@@ -260,8 +308,8 @@ static struct layout *build(const struct layout *head, const struct layout_membe
     sort_members(layout->members, head->member_count);
     if (!members_valid(layout->members, head->member_count))
         return NULL;
-    if (!place_like(layout, known.at[0]) && !place_like(layout, known.at[1]))
-        place(layout);
+    if (!place_like(layout, known.at[0], owners) && !place_like(layout, known.at[1], owners))
+        place(layout, known.at[0], owners);
     layout->digest = digest_of(layout);
     return TAKE(layout);
 }
@@ -288,7 +336,7 @@ int layout_new(const struct layout_parameters *parameters, uint64_t version,
     sort_parents(head.parents, parent_count);
     for (unsigned i = 0; i < parent_count; i++)
         assert(head.parents[i] != 0 && (i == 0 || head.parents[i - 1] < head.parents[i]));
-    layout = build(&head, members, (struct layouts_known){0});
+    layout = build(&head, members, (struct layouts_known){0}, bytes_of(NULL, 0));
     if (!layout)
         return LAYOUT_E_MEMBERS;
     *ret_layout = layout;
@@ -303,7 +351,7 @@ struct layout *layout_derive(struct layouts_known known, uint64_t version,
     struct layout *layout;
 
     assert(version > 1 && member_count <= LAYOUT_MEMBERS_MAX);
-    layout = build(&head, members, known);
+    layout = build(&head, members, known, bytes_of(NULL, 0));
     assert(layout);
     return layout;
 }
@@ -332,7 +380,14 @@ void layout_freep(struct layout **layout)
 
 void layout_encode(const struct layout *layout, struct buffer *buffer)
 {
+    size_t size = (size_t)layout->parameters.partitions * layout->owner_count;
+
     append_body(buffer, layout);
+    if (format_of(layout) == FORMAT_LATER) {
+        buffer_reserve(buffer, size);
+        for (size_t i = 0; i < size; i++)
+            buffer->data[buffer->size++] = (uint8_t)layout->owners[i];
+    }
     buffer_append_u64(buffer, layout->digest);
 }
 
@@ -387,6 +442,21 @@ static void read_head(struct reader *reader, struct layout *ret_head)
     reader->failed |= ret_head->member_count * MEMBER_SIZE_MIN > reader->rest.size;
 }
 
+static bool owners_valid(struct bytes owners, const struct layout *head,
+                         const struct layout_member *members)
+{
+    size_t row_size = owners.size / head->parameters.partitions;
+
+    for (size_t i = 0; i < owners.size; i++) {
+        size_t column = i % row_size;
+
+        if (owners.data[i] >= head->member_count || !may_own(&members[owners.data[i]]) ||
+            memchr(owners.data + i - column, owners.data[i], column))
+            return false;
+    }
+    return true;
+}
+
 int layout_decode(struct bytes bytes, struct layout **ret_layout)
 {
     return layout_decode_known(bytes, (struct layouts_known){0}, ret_layout);
@@ -398,6 +468,8 @@ int layout_decode_known(struct bytes bytes, struct layouts_known known, struct l
     CLEANUP(mem_freep) struct layout_member *members = NULL;
     struct reader reader = {.rest = bytes};
     struct layout head = {0};
+    struct bytes owners = {0};
+    unsigned owning = 0;
 
     read_head(&reader, &head);
     if (reader.failed)
@@ -407,7 +479,11 @@ int layout_decode_known(struct bytes bytes, struct layouts_known known, struct l
         read_member(&reader, &members[i]);
         members[i].place = format_of(&head) == FORMAT_LATER ? reader_u64(&reader) : members[i].id;
         reader.failed |= members[i].place == 0;
+        owning += may_own(&members[i]);
     }
+    if (format_of(&head) == FORMAT_LATER)
+        owners = reader_bytes(&reader, (size_t)head.parameters.partitions *
+                                           MIN(owning, head.parameters.n_max));
     head.digest = reader_u64(&reader);
     for (unsigned i = 0; i < ARRAY_SIZE(known.at) && !reader.failed; i++) {
         if (known.at[i] && known.at[i]->digest == head.digest) {
@@ -416,9 +492,10 @@ int layout_decode_known(struct bytes bytes, struct layouts_known known, struct l
         }
     }
     /* The order of members is checked here: only one encoding of a layout is accepted. */
-    if (reader.failed || reader.rest.size > 0 || !members_valid(members, head.member_count))
+    if (reader.failed || reader.rest.size > 0 || !members_valid(members, head.member_count) ||
+        !owners_valid(owners, &head, members))
         return LAYOUT_E_MALFORMED;
-    layout = build(&head, members, known);
+    layout = build(&head, members, owners.size > 0 ? known : (struct layouts_known){0}, owners);
     assert(layout);
     if (layout->digest != head.digest)
         return LAYOUT_E_MALFORMED;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A layout: who owns which partition. An explicit, immutable object that is a deterministic
- * function of its member table and is named by a digest of everything in it; never a function of
- * liveness. Built once per change, read by every request. PROTOCOL.md, "Layout". */
+ * function of its member table and of the layout before it, and is named by a digest of everything
+ * in it; never a function of liveness. Built once per change, read by every request. PROTOCOL.md,
+ * "Layout". */
 #pragma once
 
 #include "proto/hash.h"
@@ -74,8 +75,8 @@ struct layout *layout_ref(struct layout *layout);
 void layout_free(struct layout *layout);
 void layout_freep(struct layout **layout); /* for CLEANUP */
 
-/* All but the resulting tables travels and is stored; decoding builds the tables again and checks
- * them against the digest that travels with them (LAYOUT_E_MALFORMED). */
+/* A first layout is encoded without its tables, a later one with its owners. Decoding builds the
+ * rest again and checks it against the digest that travels with them (LAYOUT_E_MALFORMED). */
 void layout_encode(const struct layout *layout, struct buffer *buffer);
 MUST_CHECK int layout_decode(struct bytes bytes, struct layout **ret_layout);
 
@@ -85,7 +86,8 @@ struct layouts_known {
     struct layout *at[2];
 };
 
-/* A later layout of the cluster of `known.at[0]`. The members must be valid. */
+/* The layout after `known.at[0]`, with as many of its owners as possible. The members must be
+ * valid. */
 struct layout *layout_derive(struct layouts_known known, uint64_t version,
                              const struct layout_member *members, unsigned member_count);
 /* As layout_decode. If the bytes name a known layout, the result is a reference to it. */

@@ -3,7 +3,7 @@
 
 #include "proto/memory.h"
 #include "ring/layout.h"
-#include "ring/matching.h"
+#include "ring/rebalance.h"
 
 enum { PRIMARY_SWEEPS = 8 };
 
@@ -127,8 +127,17 @@ void placement_init(struct placement *placement, const struct placement_input *i
     }
     water_fill_shares(input, zone_limit, shares);
     cost_init(&cost, input, shares);
-    matching_init(&matching, input, zone_limit, &cost, shares);
-    balance_primaries(&matching, shares);
+    if (input->owners) {
+        matching =
+            (struct matching){.input = input, .owner_count = MIN(input->n_max, input->node_count)};
+        matching.owners = mem_copy(input->owners, (size_t)input->partitions * matching.owner_count *
+                                                      sizeof(uint16_t));
+    } else {
+        matching_init(&matching, input, zone_limit, &cost, shares);
+        if (input->before)
+            rebalance(&matching, shares);
+        balance_primaries(&matching, shares);
+    }
     *placement = (struct placement){
         .owner_count = matching.owner_count,
         .order_count = order_count,

@@ -6,17 +6,20 @@
  * Each (partition, node) pair has a cost, a hash scaled by the node's fair share (cost.h). Pairs
  * are accepted from the cheapest up while the partition still wants an owner, the node is below
  * its cap (its fair share and a little more) and the zone is not full for this partition. Both
- * sides see the same cost, so this is the one stable matching: it depends on no history, and a
- * node that leaves and comes back gets its old place. Called by layout.c; a change of anything
- * here is a new LAYOUT_PLACEMENT_VERSION. */
+ * sides see the same cost, so this is the one stable matching: it depends on no history. Later
+ * layouts keep its caps, but begin with the owners before them (rebalance.h). Called by layout.c; a
+ * change of anything here is a new LAYOUT_PLACEMENT_VERSION. */
 #pragma once
 
 #include "proto/hash.h"
+
+enum { PLACEMENT_NOBODY = UINT16_MAX };
 
 struct placement_node {
     uint64_t id;
     uint32_t weight; /* above 0 */
     unsigned zone;   /* below zone_count */
+    bool changed;    /* since `before`: it is new, or has another weight or zone */
 };
 
 struct placement_input {
@@ -26,6 +29,10 @@ struct placement_input {
     const struct placement_node *nodes; /* sorted by id, at least one */
     unsigned node_count;
     unsigned zone_count; /* no zone is empty */
+    /* At most one of these tables is given. Both have a row of indexes into nodes per partition. */
+    const uint16_t *before; /* the owners so far; PLACEMENT_NOBODY for those that are gone */
+    unsigned before_count;
+    const uint16_t *owners; /* they are decided: only the fallbacks are wanted */
 };
 
 /* The caller owns the tables and frees them with placement_fini. */

@@ -413,7 +413,8 @@ static void sum_loads(struct plan *plan)
         weights += to->members[i].weight;
     for (unsigned i = 0; i < to->member_count; i++) {
         const struct plan_load *load = &plan->loads[i];
-        uint64_t percent = 100 * weights * load->after / (copies * MAX(to->members[i].weight, 1U));
+        uint64_t percent =
+            100 * weights * load->after / MAX(copies * to->members[i].weight, UINT64_C(1));
 
         plan->copies_min += load->after - MIN(load->after, load->before);
         plan->balance_percent =
@@ -425,7 +426,7 @@ static void sum_loads(struct plan *plan)
 static void make(struct planner *planner)
 {
     const struct epoch *epoch = planner->input->epoch;
-    const struct layouts_known known = {{epoch->from, epoch->to}};
+    const struct layouts_known known = {{epoch_read_layout(epoch), epoch->to}};
     CLEANUP(changes_fini) struct changes all = {0};
     CLEANUP(mem_freep) struct table *table = NULL;
     struct plan *plan = planner->plan;

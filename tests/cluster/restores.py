@@ -81,8 +81,7 @@ def test_a_backup_of_mixed_epochs_keeps_the_only_copies(cluster):
 
 
 def test_status_and_metrics_name_the_member_that_is_away(cluster):
-    nodes = cluster.add_group('ab', segment_bytes='1 MiB')
-    with_admin(nodes[0])
+    nodes = with_admin(cluster, 'ab', segment_bytes='1 MiB')
     wait_whole([node.start() for node in nodes])
     nodes[1].stop()
     wait_until('the metric', lambda: metrics(nodes[0])['shoal_epoch_wait_seconds{member="b"}'] > 0)

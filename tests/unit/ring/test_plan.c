@@ -4,9 +4,10 @@
 #include "proto/memory.h"
 #include "proto/prng.h"
 #include "ring/plan.h"
+#include "ring/water_fill.h"
 #include "tests/unit/ring/epoch_fixture.h"
 
-enum { NODES = 12, FORCE = 1, LOST = 2 };
+enum { NODES = 24, FORCE = 1, LOST = 2 };
 
 struct fixture {
     struct epoch *epoch;
@@ -57,8 +58,16 @@ static const char *ask(struct fixture *f, enum plan_verb verb, const char *names
     return f->plan.refusal;
 }
 
-#define assert_accepted(refusal) assert_string_equal(refusal, "")
-#define assert_says(text, part)  assert_non_null(strstr(text, part))
+static void assert_accepted(const char *refusal)
+{
+    assert_string_equal(refusal, "");
+}
+
+static void assert_says(const char *text, const char *part)
+{
+    if (!strstr(text, part))
+        fail_msg("\"%s\" lacks \"%s\"", text, part);
+}
 
 /* Each epoch goes through its bytes, and is decoded without help. */
 static enum epoch_stage next(struct fixture *f)
@@ -227,7 +236,7 @@ static void test_any_set_of_changes_gives_a_valid_epoch(void **state)
     }
 }
 
-static void test_a_change_moves_at_most_a_fifth_more_than_it_must(void **state)
+static void test_a_change_moves_at_most_a_twentieth_more_than_it_must(void **state)
 {
     static const struct {
         unsigned members;
@@ -235,17 +244,73 @@ static void test_a_change_moves_at_most_a_fifth_more_than_it_must(void **state)
         const char *names;
     } rows[] = {{3, PLAN_ADD, "def"},   {4, PLAN_ADD, "e"},    {10, PLAN_ADD, "k"},
                 {6, PLAN_REMOVE, "ef"}, {6, PLAN_REMOVE, "f"}, {11, PLAN_REMOVE, "b"},
-                {6, PLAN_WEIGHT, "b"}};
+                {6, PLAN_WEIGHT, "b"},  {20, PLAN_ADD, "u"}};
 
     (void)state;
-    for (unsigned i = 0; i < 5 * ARRAY_SIZE(rows); i++) {
+    for (unsigned i = 0; i < 2 * ARRAY_SIZE(rows); i++) {
         unsigned row = i % ARRAY_SIZE(rows);
         CLEANUP(fixture_fini)
         struct fixture f = {.epoch = first_epoch(rows[row].members, 1024, i), .weight = 120};
 
         assert_accepted(ask(&f, rows[row].verb, rows[row].names, 0));
-        assert_in_range(f.plan.copies, 1, f.plan.copies_min * 6 / 5);
-        assert_in_range(f.plan.balance_percent, 100, 103);
+        assert_in_range(f.plan.copies, 1, f.plan.copies_min * 21 / 20);
+        assert_in_range(f.plan.balance_percent, 100, 104);
+    }
+}
+
+static unsigned load_of(const struct layout *layout, unsigned member)
+{
+    unsigned load = 0;
+
+    for (unsigned p = 0; p < layout->parameters.partitions; p++)
+        load += layout_owns(layout, p, member);
+    return load;
+}
+
+static void assert_balanced(const struct layout *layout)
+{
+    struct placement_node nodes[NODES];
+    struct placement_input input = {
+        .partitions = layout->parameters.partitions, .n_max = 3, .nodes = nodes};
+    uint64_t shares[NODES];
+    char zones[NODES];
+
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+        unsigned zone = 0;
+
+        if (member->weight == 0)
+            continue;
+        while (zone < input.zone_count && zones[zone] != member->zone[0])
+            zone++;
+        zones[zone] = member->zone[0];
+        input.zone_count = MAX(input.zone_count, zone + 1);
+        nodes[input.node_count++] =
+            (struct placement_node){.id = i, .weight = member->weight, .zone = zone};
+    }
+    assert_int_equal(layout->zones_shared, input.zone_count < 3);
+    water_fill_shares(&input, water_fill_zone_limit(&input), shares);
+    for (unsigned i = 0; i < input.node_count; i++)
+        assert_in_range(load_of(layout, (unsigned)nodes[i].id), 1,
+                        (shares[i] >> SHARE_BITS) * 21 / 20);
+}
+
+static void test_many_changes_keep_the_balance_and_zones(void **state)
+{
+    enum { MEMBERS = 8 };
+    CLEANUP(fixture_fini) struct fixture f = {.epoch = first_epoch(MEMBERS, 1024, 0)};
+    struct prng prng = {1};
+
+    (void)state;
+    for (unsigned i = 0; i < 30; i++) {
+        unsigned node = (unsigned)prng_below(&prng, MEMBERS);
+        struct change change =
+            change_of(i & 1 ? CHANGE_ZONE : CHANGE_WEIGHT, node, (unsigned)prng_below(&prng, 4));
+
+        changes_add(&f.wanted, &change);
+        while (next(&f) != EPOCH_STABLE) {
+        }
+        assert_balanced(f.epoch->from);
     }
 }
 
@@ -259,7 +324,8 @@ int main(void)
         TEST(test_half_of_the_members_are_no_majority_even_with_all_data),
         TEST(test_two_drains_at_once_keep_all_copies),
         TEST(test_any_set_of_changes_gives_a_valid_epoch),
-        TEST(test_a_change_moves_at_most_a_fifth_more_than_it_must),
+        TEST(test_a_change_moves_at_most_a_twentieth_more_than_it_must),
+        TEST(test_many_changes_keep_the_balance_and_zones),
     };
 
     if (hash_start() < 0)

@@ -40,8 +40,6 @@ static inline void ask(struct control_rig *rig, enum rpc_method method, const ch
 }
 
 /* Exactly these machines are members. They serve in one stable epoch, and nothing is pending. */
-#define assert_settled(rig, machines) assert_true(is_settled(rig, machines))
-
 static inline bool is_settled(const struct control_rig *rig, uint64_t machines)
 {
     const struct epoch *epoch = rig->machines[__builtin_ctzll(machines)].epoch;

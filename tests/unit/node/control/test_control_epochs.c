@@ -57,7 +57,7 @@ static void test_an_epoch_waits_for_each_loop_and_each_member(void **state)
     ask(rig, RPC_WEIGHT, "n0 4", 0);
     assert_int_equal(rig->machines[A].progress.waiting[0].since_ms, since_ms);
     start(rig, B);
-    assert_settled(rig, ABC);
+    assert_true(is_settled(rig, ABC));
     assert_int_equal(number_at(rig, A), 3);
 }
 
@@ -77,7 +77,7 @@ static void test_a_new_node_waits_until_it_is_added_and_the_switch_until_it_has_
     assert_waits(rig, D, WAIT_COPY);
     rig->machines[D].withholds = 0;
     control_rig_run(rig, SOON_MS);
-    assert_settled(rig, ABC | AT(D));
+    assert_true(is_settled(rig, ABC | AT(D)));
     assert_int_equal(number_at(rig, A), 4);
 }
 
@@ -90,7 +90,7 @@ static void test_nodes_that_ask_to_join_together_move_data_once(void **state)
         start(rig, i);
     }
     control_rig_run(rig, 1000);
-    assert_settled(rig, ABC);
+    assert_true(is_settled(rig, ABC));
     assert_int_equal(number_at(rig, A), 4);
     assert_int_equal(rig->machines[C].epoch->from->owner_count, 3);
 }
@@ -104,7 +104,7 @@ static void test_a_drained_node_leaves_after_its_hand_over_and_returns_only_empt
     assert_waits(rig, D, WAIT_HAND_OVER);
     rig->machines[D].withholds = 0;
     control_rig_run(rig, SOON_MS);
-    assert_settled(rig, ABC);
+    assert_true(is_settled(rig, ABC));
     assert_true(rig->machines[D].stays_out);
     control_rig_kill(rig, D);
     start(rig, D);
@@ -114,7 +114,7 @@ static void test_a_drained_node_leaves_after_its_hand_over_and_returns_only_empt
     buffer_fini(&rig->machines[D].file);
     start(rig, D);
     ask(rig, RPC_ADD, "n3", 0);
-    assert_settled(rig, ABC | AT(D));
+    assert_true(is_settled(rig, ABC | AT(D)));
 }
 
 static void test_a_lost_node_is_ignored_first_and_refused_when_it_returns(void **state)
@@ -130,7 +130,7 @@ static void test_a_lost_node_is_ignored_first_and_refused_when_it_returns(void *
     rig->machines[B].stalls = false;
     control_rig_run(rig, 70000); /* gossip forgets it, too */
     start(rig, D);
-    assert_settled(rig, ABC);
+    assert_true(is_settled(rig, ABC));
     assert_true(rig->machines[D].stays_out);
     assert_non_null(strstr(rig->machines[D].why, "was removed from the cluster"));
 }
@@ -148,12 +148,12 @@ static void test_a_new_node_at_an_old_address_and_name_needs_a_replace(void **st
     assert_false(rig->machines[D].ever_served);
     assert_refused(rig, RPC_ADD, "n3", "shoal replace");
     ask(rig, RPC_REPLACE, "n3 n3", 0);
-    assert_settled(rig, ABC | AT(D));
+    assert_true(is_settled(rig, ABC | AT(D)));
     assert_int_equal(number_at(rig, A), 2);
     control_rig_stop(rig, D); /* the same node at a new address needs nothing */
     control_rig_copy(rig, D, E);
     start(rig, E);
-    assert_settled(rig, ABC | AT(E));
+    assert_true(is_settled(rig, ABC | AT(E)));
 }
 
 static void test_cancel_sends_new_nodes_away_whether_they_run_or_not(void **state)
@@ -166,7 +166,7 @@ static void test_cancel_sends_new_nodes_away_whether_they_run_or_not(void **stat
     ask(rig, RPC_ADD, "n3 n4", 0);
     lose(rig, E);
     ask(rig, RPC_CANCEL, "", 0);
-    assert_settled(rig, ABC);
+    assert_true(is_settled(rig, ABC));
     assert_refused(rig, RPC_CANCEL, "", "no change");
 }
 
@@ -203,7 +203,7 @@ static void test_a_change_survives_a_restart_of_all_nodes_at_any_moment(void **s
             control_rig_start(rig, i, ABC);
         }
         control_rig_run(rig, 2000);
-        assert_settled(rig, ABC | AT(D));
+        assert_true(is_settled(rig, ABC | AT(D)));
     }
 }
 

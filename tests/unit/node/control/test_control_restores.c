@@ -73,7 +73,7 @@ static void test_an_old_directory_restarts_in_the_present_epoch(void **state)
     restore(rig, C);
     assert_false(sets_aside(rig, C, old));
     control_rig_run(rig, 2000);
-    assert_settled(rig, ABC);
+    assert_true(is_settled(rig, ABC));
     assert_true(sets_aside(rig, C, old));
     pass_epochs(rig, 1);
 }
@@ -89,7 +89,7 @@ static void test_a_backup_of_mixed_ages_keeps_a_copy_of_every_partition(void **s
     for (unsigned i = B; i <= E; i++)
         restore(rig, i);
     control_rig_run(rig, DEAD_MS);
-    assert_settled(rig, ABC | AT(D) | AT(E));
+    assert_true(is_settled(rig, ABC | AT(D) | AT(E)));
     for (unsigned p = 0; p < old->from->parameters.partitions; p++) {
         unsigned kept = 0;
 
@@ -115,7 +115,7 @@ static void test_a_lost_directory_needs_one_member_or_all_during_a_change(void *
         ask(rig, RPC_WEIGHT, "n0 2", 0);
     }
     start(rig, B);
-    assert_settled(rig, ABC);
+    assert_true(is_settled(rig, ABC));
 }
 
 /* Otherwise they would count as its agreement, and replace what its present run has announced. */
@@ -163,6 +163,17 @@ static void disturb(struct control_rig *rig)
     }
 }
 
+static void check_digests(const struct control_rig *rig, uint64_t *digests)
+{
+    for (unsigned i = A; i < E; i++) { /* E may forget an epoch that only it has entered */
+        const struct epoch *epoch = rig->machines[i].epoch;
+
+        if (epoch && !digests[epoch->number])
+            digests[epoch->number] = epoch->digest;
+        assert_true(!epoch || digests[epoch->number] == epoch->digest);
+    }
+}
+
 static void test_members_agree_despite_crashes_splits_and_restores(void **state)
 {
     enum { ROUNDS = 40, STEPS = 30, EPOCHS_MAX = 4 * ROUNDS * STEPS };
@@ -176,13 +187,7 @@ static void test_members_agree_despite_crashes_splits_and_restores(void **state)
         for (unsigned step = 0; step < STEPS; step++) {
             disturb(rig);
             control_rig_run(rig, prng_below(&rig->prng, 80));
-            for (unsigned i = A; i < E; i++) { /* E may forget an epoch that only it has entered */
-                const struct epoch *epoch = rig->machines[i].epoch;
-
-                if (epoch && !digests[epoch->number])
-                    digests[epoch->number] = epoch->digest;
-                assert_true(!epoch || digests[epoch->number] == epoch->digest);
-            }
+            check_digests(rig, digests);
         }
         rig->lost_percent = 0;
         for (unsigned i = A; i < F; i++) {
@@ -192,7 +197,7 @@ static void test_members_agree_despite_crashes_splits_and_restores(void **state)
         }
         for (unsigned i = 0; i < 100 && !is_settled(rig, AT(F) - 1); i++)
             control_rig_run(rig, SOON_MS);
-        assert_settled(rig, AT(F) - 1);
+        assert_true(is_settled(rig, AT(F) - 1));
     }
     assert_true(number_at(rig, A) > 2 * ROUNDS);
 }
