@@ -101,10 +101,11 @@ static struct layouts_known layouts_of(const struct epoch *epoch)
 static bool same_owners(const struct layout *a, const struct layout *b)
 {
     assert(a->member_count == b->member_count);
-    for (unsigned p = 0; p < a->parameters.partitions; p++)
+    for (unsigned p = 0; p < a->parameters.partitions; p++) {
         for (unsigned k = 0; k < a->owner_count; k++)
             if (!layout_owns(b, p, a->owners[(size_t)p * a->owner_count + k]))
                 return false;
+    }
     return a->owner_count == b->owner_count;
 }
 

@@ -230,9 +230,11 @@ static void place(struct layout *layout, const struct layout *before, struct byt
         nodes[node].zone = zone_of(layout, indexes, nodes, node, &input.zone_count);
     }
     if (owners.size > 0) {
-        input.owners = table = owners_given(owners, indexes, input.node_count);
+        table = owners_given(owners, indexes, input.node_count);
+        input.owners = table;
     } else if (before) {
-        input.before = table = owners_before(layout, before, indexes, nodes, input.node_count);
+        table = owners_before(layout, before, indexes, nodes, input.node_count);
+        input.before = table;
         input.before_count = before->owner_count;
     }
     placement_init(&placement, &input);

@@ -87,24 +87,25 @@ static const struct plan_node *newcomer_named(struct planner *planner, const cha
     const struct plan_node *node = NULL;
     unsigned count = count_strangers(planner, name, false, &node);
 
-    if (count == 0 && count_strangers(planner, name, true, &node) > 0)
+    if (count == 0 && count_strangers(planner, name, true, &node) > 0) {
         refuse(planner,
                "%s was removed, or belongs to another cluster: start it with an empty data_dir and "
                "a `seed`",
                name);
-    else if (count == 0)
+    } else if (count == 0) {
         refuse(planner,
                "no new node called '%s' is running: start it with the cluster's key and a `seed`",
                name);
-    else if (count > 1)
+    } else if (count > 1) {
         refuse(planner, "%u new nodes are called '%s': give each its own name", count, name);
-    else if (node->old_version)
+    } else if (node->old_version) {
         refuse(planner, "%s runs a version that cannot join: upgrade it", name);
-    else if (node->differs)
+    } else if (node->differs) {
         refuse(planner, "%s has other `partitions` or `n_max` than the cluster: correct them",
                name);
-    else
+    } else {
         return node;
+    }
     return NULL;
 }
 
@@ -114,10 +115,11 @@ static void plan_add(struct planner *planner, const char *name)
     struct change change = {.kind = CHANGE_ADD};
     const struct plan_node *node;
 
-    if (row && count_strangers(planner, name, false, &node) > 0)
+    if (row && count_strangers(planner, name, false, &node) > 0) {
         refuse(planner,
                "a member is called '%s' already: rename the new node, or use `shoal replace`",
                name);
+    }
     if (row && row->goal.leaving)
         refuse(planner, "%s is leaving: give it a weight to keep it", name);
     node = row ? NULL : newcomer_named(planner, name);
@@ -178,17 +180,19 @@ static void plan_remove(struct planner *planner, const char *name)
     if (!row)
         return;
     if (!planner->command->lost && running(planner, row->member.id)) {
-        if (!row->goal.leaving)
+        if (!row->goal.leaving) {
             want(planner, (struct change){.kind = CHANGE_DRAIN,
                                           .id = row->member.id,
                                           .forced = weight_now(planner, row) == 0});
+        }
         return;
     }
-    if (!planner->command->lost && !(row->goal.joining && weight_now(planner, row) == 0))
+    if (!planner->command->lost && !(row->goal.joining && weight_now(planner, row) == 0)) {
         refuse(planner,
                "%s is away, so it cannot hand over its data: start it, or use --lost if it will "
                "not return",
                name);
+    }
     check_switched_off(planner, &row->member);
     want(planner, (struct change){.kind = CHANGE_REMOVE, .id = row->member.id});
 }
@@ -219,11 +223,12 @@ static void plan_replace(struct planner *planner, const char *old_name, const ch
 
 static void want_weight(struct planner *planner, const struct table_row *row, uint32_t weight)
 {
-    if (row && (row->goal.weight != weight || row->goal.leaving))
+    if (row && (row->goal.weight != weight || row->goal.leaving)) {
         want(planner, (struct change){.kind = CHANGE_WEIGHT,
                                       .id = row->member.id,
                                       .weight = weight,
                                       .forced = weight_now(planner, row) == 0});
+    }
 }
 
 static void want_zone(struct planner *planner, const struct table_row *row, const char *zone)
@@ -293,10 +298,11 @@ static void translate(struct planner *planner)
     bool held = planner->table->held_until_ms > wall_ms;
 
     if (command->verb == PLAN_HOLD) {
-        if (held || command->hold_ms)
+        if (held || command->hold_ms) {
             want(planner,
                  (struct change){.kind = CHANGE_HOLD,
                                  .value = command->hold_ms ? wall_ms + command->hold_ms : 0});
+        }
     } else if (held) {
         refuse(planner, "the epoch is held for a backup: end the hold with `shoal hold 0`");
     } else if (command->verb == PLAN_CANCEL) {
@@ -355,10 +361,11 @@ static void check_safety(struct planner *planner, const struct changes *all)
     if (all->count > WANTED_MAX && !removes)
         refuse(planner, "%u changes wait already: `shoal status` shows for whom",
                input->wanted->count);
-    if (owners < copies && owners < table_owner_count(planner->table))
+    if (owners < copies && owners < table_owner_count(planner->table)) {
         (void)snprintf(risk, PLAN_TEXT_SIZE,
                        "each key would have only %u of its %u copies; add a node first", owners,
                        copies);
+    }
     if (loss_is_unsafe(&loss) &&
         (removes || loss.forced > loss_of(input->epoch, input->wanted).forced)) {
         (void)snprintf(risk, PLAN_TEXT_SIZE,

@@ -277,10 +277,11 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
     (void)snprintf(name, sizeof(name), "aside.%" PRIu64,
                    control_kept_incarnation(setup->node.cluster_file));
     r = store_place_set_aside(directory, name);
-    if (r < 0)
+    if (r < 0) {
         return setup_refuse(ret_error,
                             "%s/store is an old copy and cannot be set aside: %s; move it away",
                             part.path, strerror(-r));
+    }
     log_write(
         LOG_WARNING,
         "store-set-aside directory=store/%s/%s reason=\"this old copy could bring deleted keys "
@@ -382,12 +383,13 @@ static void log_sockets(const struct setup *setup)
 {
     const char *aes = setup->node.aes ? "yes" : "no";
 
-    if (setup->ring_error)
+    if (setup->ring_error) {
         log_write(LOG_INFO, "network sockets=plain aes=%s reason=\"io_uring is not available: %s\"",
                   aes, strerror(setup->ring_error));
-    else
+    } else {
         log_write(LOG_INFO, "network sockets=%s aes=%s",
                   setup->config->io_uring ? "io_uring" : "plain", aes);
+    }
 }
 
 int setup_begin(struct setup *setup, const struct config *config, bool dry_run,

@@ -38,12 +38,13 @@ static const char *ask(struct fixture *f, enum plan_verb verb, const char *names
 
     for (unsigned i = 0; i < NODES; i++) {
         texts[i][0] = (char)('a' + i);
-        if (!(f->dead >> i & 1))
+        if (!(f->dead >> i & 1)) {
             nodes[input.node_count++] = (struct plan_node){.id = i + 1,
                                                            .name = texts[i],
                                                            .zone = "",
                                                            .weight = WEIGHT,
                                                            .old_version = f->old_version >> i & 1};
+        }
     }
     command->verb = verb;
     command->force = options & FORCE;

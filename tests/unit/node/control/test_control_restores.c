@@ -93,10 +93,11 @@ static void test_a_backup_of_mixed_ages_keeps_a_copy_of_every_partition(void **s
     for (unsigned p = 0; p < old->from->parameters.partitions; p++) {
         unsigned kept = 0;
 
-        for (unsigned i = A; i <= E; i++)
+        for (unsigned i = A; i <= E; i++) {
             kept += layout_owns(old->from, p,
                                 (unsigned)layout_find(old->from, control_rig_id(rig, i))) &&
                     (i == A || !sets_aside(rig, i, old));
+        }
         assert_true(kept > 0);
     }
 }
