@@ -50,9 +50,9 @@ class Load:
         self.process.communicate()
 
 
-def with_fourth(cluster, keys, **settings):
+def with_fourth(cluster, keys, partitions=None, **settings):
     """Three members with the keys, and a node that waits to be added."""
-    nodes, port = start(cluster, 'abc'), free_port()
+    nodes, port = start(cluster, 'abc', partitions=partitions), free_port()
     insert(nodes, keys, '--w all')
     new, = newcomers(cluster, nodes[0], 'd', listen_admin=f'127.0.0.1:{port}', segment_bytes=None, **settings)
     new.admin_port = port
@@ -84,14 +84,16 @@ def row_fourth(cluster, arguments):
     yield Figure(f'a fourth node receives its share of {arguments.keys:,} keys', copied - begun, ' s', 60, 20,
                  f'planned: {plan["seconds"]} s; old copies erased after {ended - begun:.0f} s')
     yield Figure('all bytes on links over the minimum, idle', sent / share['bytes'], '', 1.2, 1.1,
-                 f'{sent / share["keys"]:.0f} B a record')
+                 f'{sent / share["keys"]:.0f} B a record, of which '
+                 f'{total(nodes, RECORD_BYTES) / share["keys"]:.0f} B are key and object')
 
 
 def row_writes(cluster, arguments):
-    """The load replaces a tenth of the keys all the time, so the change must move the others."""
+    """The load replaces a few keys all the time, so the change must move the others. Few partitions
+    make each about as large as in a store of a million keys."""
     count = arguments.busy_keys
-    nodes = first, *_, new = with_fourth(cluster, count)
-    with contextlib.closing(Load(first, f'--keys {count // 10} --gets 0 --depth 64')) as load, load.running():
+    nodes = first, *_, new = with_fourth(cluster, count, partitions=16)
+    with contextlib.closing(Load(first, f'--keys {count * arguments.hot // 100} --gets 0 --depth 64')) as load, load.running():
         wait_until('the load has begun', lambda: load.requests > count // 2)
         moved = total(nodes, TREE_BYTES) + total(nodes, RECORD_BYTES)
         begun, before = time.monotonic(), load.requests
@@ -101,7 +103,7 @@ def row_writes(cluster, arguments):
     assert not load.errors, load.errors
     wait_copies(nodes, count)
     yield Figure(f'a fourth node joins {count:,} keys under full write load', seconds, ' s',
-                 note=f'{requests / seconds:,.0f} puts/s')
+                 note=f'{requests / seconds:,.0f} puts/s to {arguments.hot} % of the keys')
     yield Figure('bytes of repair and handover over the minimum, meanwhile', moved / new.status()['bytes'],
                  '', 1.2, 1.1)
 
@@ -156,6 +158,7 @@ def main():
     parser.add_argument('rows', nargs='*', metavar='ROW', help=f'of {", ".join(ROWS)} (all)')
     parser.add_argument('--keys', type=int, default=5000000, help='fourth (%(default)s)')
     parser.add_argument('--busy-keys', type=int, default=20000, help='writes; shrink has a quarter (%(default)s)')
+    parser.add_argument('--hot', type=int, default=1, help='writes: percent of keys replaced (%(default)s)')
     parser.add_argument('--pairs', type=int, default=10, help='latency: pairs of windows (%(default)s)')
     parser.add_argument('--window', type=int, default=2, help='latency: seconds of a window (%(default)s)')
     parser.add_argument('--nodes', type=int, default=256, help='agree (%(default)s)')

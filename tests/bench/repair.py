@@ -34,8 +34,8 @@ def figure(name, value, unit, required, target, note=''):
     return met
 
 
-def start(cluster, names):
-    nodes = started(cluster, names, segment_bytes=None)
+def start(cluster, names, **settings):
+    nodes = started(cluster, names, segment_bytes=None, **settings)
     wait_copies(nodes, 0)
     return nodes
 
