@@ -171,6 +171,8 @@ static void take_survey(struct background *background)
         .demanded_ms = survey->own.demanded_ms,
         .valid = true};
     buffer_clear(&survey->behind);
+    if (cluster->is_out) /* it has closed its links, and knows nothing of the copies */
+        return;
     for (unsigned p = background->env->config.loop;
          p < background->cluster->layout->parameters.partitions; p += background->env->config.loops)
         survey_partition(background, p);
@@ -411,7 +413,7 @@ static bool report_of_peer(const struct background *background, const struct pee
     const struct survey_peer *told = told_by(background, peer);
     const struct survey_demand *demand;
 
-    if (!told)
+    if (!told || cluster_is_stray(background->cluster, peer->id))
         return false;
     *ret_report = told->report;
     survey_report_age(ret_report, background->env->now_ms - told->at_ms);

@@ -39,6 +39,7 @@ def test_one_node_becomes_three_with_several_loops(cluster):
         assert 'RISK: ' in command(first, 'remove a --force --wait')  # the tool must move on
     check_members(others, keys)
     assert 'change-forced' in first.log()
+    assert [each['repair'] for each in others[0].status()['members'] if each['stray']] == [None]
 
 
 def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
@@ -60,6 +61,7 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
         lost.start()
         wait_until('it is told', lambda: 'was removed' in shoal('health', '--node', lost.address).stdout)
         refused('not_ready', 'empty data_dir', lost.call, 'put', 'b', 'k', 'v')
+        wait_until('it raises no alarm', lambda: 'ALARM' not in command(lost, 'status'))
     check_members([first, second, heir], keys)
 
 

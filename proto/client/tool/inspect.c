@@ -188,7 +188,8 @@ static void print_status(const json_t *status)
     printf("\n  %-12s %-8s %-8s %-22s %-22s %10s\n", "member", "zone", "state", "clients", "nodes",
            "answers in");
     json_array_foreach(members, i, member) print_member(member, json_get_string(status, "version"));
-    if (json_is_object(layout) && json_object_get(status, "partitions_degraded"))
+    if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
+        strcmp(json_get_string(status, "state"), "joining") != 0)
         tool_print_replicas(members);
     json_decref(members);
 }
@@ -237,13 +238,19 @@ static enum exit_code watch_status(struct tool *tool)
 
 static enum exit_code wait_for_change(struct tool *tool)
 {
-    json_auto_t *result = json_object();
+    json_auto_t *result = json_object(), *status = NULL;
     struct shoal_reply reply;
-    enum exit_code code = tool_call(tool, &(struct shoal_request){.method = SHOAL_PING}, &reply);
+    enum exit_code code = tool_call(tool, &(struct shoal_request){.method = SHOAL_STATUS}, &reply);
 
     if (code != TOOL_OK)
         return code;
-    code = tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result);
+    status = json_of_packed(reply.result);
+    if (json_object_get(status, "epoch")) {
+        code = tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result);
+    } else {
+        (void)fprintf(stderr, "shoal: %s runs a version that cannot change members\n", reply.node);
+        code = TOOL_ERROR;
+    }
     shoal_reply_fini(&reply);
     return code;
 }
