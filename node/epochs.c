@@ -84,6 +84,21 @@ static uint32_t progress_flags(struct node *node)
     return flags;
 }
 
+static uint64_t linked_strays(const struct node *node)
+{
+    uint64_t linked = 0, unlinked = 0;
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    while (map_next(&node->peers.table, &cursor, &entry)) {
+        const struct peer *peer = entry.value;
+
+        if (!peer->gone && cluster_is_stray(&node->cluster, peer->id))
+            *(peer_usable(peer) ? &linked : &unlinked) |= UINT64_C(1) << peer->id % 64;
+    }
+    return linked & ~unlinked;
+}
+
 void epochs_report(struct node *node)
 {
     const struct cluster *cluster = &node->cluster;
@@ -102,7 +117,9 @@ void epochs_report(struct node *node)
     }
     if (facts.epoch == cluster->epoch->number)
         facts.flags = progress_flags(node);
-    if (facts.epoch == told->epoch && facts.serial == told->serial && facts.flags == told->flags)
+    facts.linked = linked_strays(node);
+    if (facts.epoch == told->epoch && facts.serial == told->serial && facts.flags == told->flags &&
+        facts.linked == told->linked)
         return;
     assert(facts.epoch >= told->epoch);
     *told = facts;

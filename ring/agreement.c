@@ -162,6 +162,8 @@ struct announcement agreement_announcement(const struct agreement *agreement)
         return own;
     own.flags = ANNOUNCES_EPOCH | (agreement->all_announced ? ANNOUNCES_ALL : 0) |
                 (agreement->ready == epoch->number ? ANNOUNCES_READY : 0);
+    if (agreement->awaits_links)
+        return own;
     /* This run may have begun on an old copy of the data directory. So it agrees to nothing while a
      * member could still count on what an earlier run announced. */
     if (agreement_heard_all(agreement) && agreement->ignored == agreement_ignored(agreement, &ids))

@@ -37,9 +37,10 @@ struct agreement {
     bool all_announced; /* every member has announced `epoch` */
 
     /* What the rest of the node has done. The caller sets these. */
-    uint64_t ended;   /* the epoch that it may announce */
-    uint64_t ready;   /* the epoch that may end */
-    uint64_t ignored; /* agreement_ignored, once it has taken effect */
+    uint64_t ended;    /* the epoch that it may announce */
+    uint64_t ready;    /* the epoch that may end */
+    uint64_t ignored;  /* agreement_ignored, once it has taken effect */
+    bool awaits_links; /* to nodes that `wanted` adds */
 
     unsigned heard_count;
     struct heard *heard; /* private */

@@ -26,7 +26,7 @@ enum note_kind {
                        control to all loops, too */
     /* Sent whenever one of its fields changes. epoch: the loop has ended what it began in earlier
      * epochs, its store is synced, and store/state holds this epoch (R-end). serial: of the last
-     * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE. */
+     * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE; linked. */
     NOTE_EPOCH_FACTS,
     NOTE_LATER_EPOCH, /* id, epoch: this peer sent a request of a later epoch than the loop's */
     NOTE_COMMAND,     /* id = client, bytes = its request to change members; keys, live_bytes */
@@ -76,8 +76,9 @@ struct note {
     uint32_t flags;
     uint64_t id, store_id, tokens_digest;
     uint64_t epoch, serial;
-    uint64_t keys, live_bytes;              /* of the whole node */
-    unsigned method;                        /* enum rpc_method */
+    uint64_t linked;           /* bit id % 64: the loop has its links to the strays with such ids */
+    uint64_t keys, live_bytes; /* of the whole node */
+    unsigned method;           /* enum rpc_method */
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */
     struct address address;

@@ -232,6 +232,7 @@ static void take_loop_note(struct control *control, const struct event *event)
         loop->epoch = note.epoch;
         loop->epoch_flags = note.flags;
         loop->ignore_serial = note.serial;
+        loop->linked = note.linked;
         control_epochs_due(control, control->now_ms);
         break;
     case NOTE_LATER_EPOCH:

@@ -10,6 +10,7 @@
 enum {
     EPOCH_MS = 60000,
     EPOCH_MS_MIN = 1000,  /* of a stable epoch, however many keys wait */
+    LINKING_MS = 5000,    /* a new node may have died: it must not block its own removal */
     HOLD_CHECK_MS = 1000, /* the wall clock may jump */
 };
 
@@ -187,6 +188,37 @@ static void leave_if_drained(struct control *control)
     agreement_want(&control->agreement, &leave);
 }
 
+static bool has_links(const struct control *control, uint64_t id)
+{
+    for (unsigned i = 0; i < control->config.loops; i++)
+        if (!(control->loops[i].linked >> id % 64 & 1))
+            return false;
+    return control_running(control, id) != NULL;
+}
+
+/* From the next epoch on, writes need the new owners. Announcements are faster than gossip, so this
+ * member may not even have heard of them. */
+static bool awaits_links(struct control *control)
+{
+    const struct changes *wanted = &control->agreement.wanted;
+    bool missing = false;
+
+    for (unsigned i = 0; i < wanted->count; i++) {
+        const uint64_t id = wanted->at[i].id;
+
+        missing |= wanted->at[i].kind == CHANGE_ADD && control_is_stray(control, id) &&
+                   !changes_remove(wanted, id) && !has_links(control, id);
+    }
+    if (!missing)
+        control->linking_until_ms = 0;
+    else if (control->linking_until_ms == 0)
+        control->linking_until_ms = control->now_ms + LINKING_MS;
+    if (control->now_ms >= control->linking_until_ms)
+        return false;
+    control_epochs_due(control, control->linking_until_ms);
+    return true;
+}
+
 static void feed_agreement(struct control *control)
 {
     struct agreement *agreement = &control->agreement;
@@ -218,8 +250,10 @@ void control_run_epochs(struct control *control)
     control->epochs_ms = UINT64_MAX;
     if (!control->gossip || control->has_twin || control->phase >= ENDING)
         return;
-    if (control->phase == SERVING)
+    if (control->phase == SERVING) {
         feed_agreement(control);
+        agreement->awaits_links = awaits_links(control);
+    }
     agreement_step(agreement);
     control_commit(control);
     if (control->formed && !control->is_out)

@@ -21,7 +21,7 @@ struct loop_facts {
     bool said_hello;
     uint32_t flags; /* enum note_flag */
     uint64_t incarnation, store_id, tokens_digest;
-    uint64_t epoch, ignore_serial; /* NOTE_EPOCH_FACTS */
+    uint64_t epoch, ignore_serial, linked; /* NOTE_EPOCH_FACTS */
     uint32_t epoch_flags;
 };
 
@@ -61,6 +61,7 @@ struct control {
     struct announcements announcements;
     uint64_t epochs_ms; /* when control_run_epochs is due */
     uint64_t entered_ms, ignore_serial;
+    uint64_t linking_until_ms; /* it waits for links to new nodes until then; 0: it does not */
     bool told_all_announced;
     bool is_out, restarts;          /* outdated.c */
     struct epoch_progress progress; /* as last told */

@@ -23,6 +23,7 @@ struct control_rig_machine {
     bool joins;              /* its setting `join` */
     bool stalls;             /* its loop confirms nothing */
     uint32_t withholds;      /* of NOTE_COPIED, NOTE_HANDED_OVER and NOTE_PURGE_NONE */
+    uint64_t unlinked;       /* the opposite of `linked` in its NOTE_EPOCH_FACTS */
     bool hurries;            /* NOTE_PURGE_MANY */
     struct note facts;       /* what its loop said last */
     /* What the control has told its loop in this run: */

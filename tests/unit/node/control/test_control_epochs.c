@@ -81,6 +81,24 @@ static void test_a_new_node_waits_until_it_is_added_and_the_switch_until_it_has_
     assert_int_equal(number_at(rig, A), 4);
 }
 
+static void test_copying_begins_when_all_have_links_to_the_new_node_or_give_up(void **state)
+{
+    struct control_rig *rig = form(state, 3);
+
+    start(rig, D);
+    start(rig, E);
+    rig->machines[B].unlinked = UINT64_MAX;
+    ask(rig, RPC_ADD, "n3", 0);
+    assert_int_equal(number_at(rig, A), 1);
+    rig->machines[B].unlinked = ~(UINT64_C(1) << control_rig_id(rig, D) % 64);
+    control_rig_run(rig, SOON_MS);
+    assert_settled(rig, ABC | AT(D));
+    ask(rig, RPC_ADD, "n4", 0);
+    assert_int_equal(number_at(rig, A), 4);
+    control_rig_run(rig, DEAD_MS);
+    assert_settled(rig, ABC | AT(D) | AT(E));
+}
+
 static void test_nodes_that_ask_to_join_together_move_data_once(void **state)
 {
     struct control_rig *rig = form(state, 1);
@@ -274,6 +292,7 @@ int main(void)
         TEST(test_stable_epochs_end_only_as_fast_as_purging_needs),
         TEST(test_an_epoch_waits_for_each_loop_and_each_member),
         TEST(test_a_new_node_waits_until_it_is_added_and_the_switch_until_it_has_copied),
+        TEST(test_copying_begins_when_all_have_links_to_the_new_node_or_give_up),
         TEST(test_nodes_that_ask_to_join_together_move_data_once),
         TEST(test_a_drained_node_leaves_after_its_hand_over_and_returns_only_empty),
         TEST(test_a_lost_node_is_ignored_first_and_refused_when_it_returns),
