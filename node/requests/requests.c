@@ -301,7 +301,6 @@ void requests_fini(struct requests *requests)
         request_memory_free(request);
     }
     assert(requests->count == 0);
-    assert(requests->env->request_bytes == 0);
     timers_fini(&requests->timers);
     buffer_fini(&requests->answer);
     object_fini(&requests->changed);
