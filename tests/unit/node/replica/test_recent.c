@@ -47,9 +47,24 @@ static void test_recent_ids_reach_back_for_a_minute_at_70000_a_second(void **sta
     recent_free(recent);
 }
 
+static void test_an_id_is_found_at_once_with_its_latest_variant(void **state)
+{
+    struct recent *recent = recent_new((uint8_t[HASH_KEY_SIZE]){1});
+
+    (void)state;
+    for (uint16_t i = 0; i < 100; i++) {
+        const struct recent_put put = {.id = numbered(i / 3U), .variant = i};
+
+        recent_add(recent, 5, &put, 1);
+        assert_true(recent_has_put(recent, 5, &put));
+    }
+    recent_free(recent);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_id_is_found_at_once_with_its_latest_variant),
         cmocka_unit_test(test_recent_ids_reach_back_for_a_minute_at_70000_a_second),
     };
 
