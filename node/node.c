@@ -5,7 +5,6 @@
 #include "node/status/status.h"
 #include "proto/memory.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 enum {

@@ -102,11 +102,12 @@ static void answer_confirm(const struct purge *purge, struct reader *reader, str
         struct tree_item item = {.position = reader_u64(reader)};
 
         item.hash = reader_u64(reader);
-        if (source->match(source->context, &item, UINT64_MAX) == PURGE_SAME)
+        if (source->match(source->context, &item, UINT64_MAX) == PURGE_SAME) {
             buffer_append_u8(answer, PURGE_YES);
-        else
+        } else {
             buffer_append_u8(
                 answer, votes(purge, purge_self(purge), item.position) ? PURGE_NO : PURGE_NO_VOTE);
+        }
     }
 }
 

@@ -250,9 +250,10 @@ static bool take_root(struct repair *repair, struct bytes answer)
     if (!exchange_take_root(&repair->exchange.view, answer, &root))
         return false;
     for (unsigned i = 0; i < TREE_FANOUT; i++) {
-        if (!(root.differing >> i & 1))
+        if (!(root.differing >> i & 1)) {
             coverage_end(&repair->coverage, repair->exchange.view.other, sixteenth_of(i),
                          repair->begun_ms);
+        }
     }
     partner->differing = root.differing;
     partner->bytes_more = root.bytes_more / (unsigned)MAX(__builtin_popcount(root.differing), 1);

@@ -62,9 +62,10 @@ struct tree_sum tree_sum(const struct tree_view *view, struct tree_range range)
     struct tree_sum sum = {0};
 
     for (unsigned p = layout_partition(view->layout, range.first); p <= last; p++) {
-        if (tree_shared(view, p))
+        if (tree_shared(view, p)) {
             tree_sum_add(&sum,
                          view->source.sum(view->source.context, clip(view->layout, range, p)));
+        }
     }
     return sum;
 }
@@ -76,9 +77,10 @@ unsigned tree_items(const struct tree_view *view, struct tree_range range,
     unsigned count = 0;
 
     for (unsigned p = layout_partition(view->layout, range.first); p <= last; p++) {
-        if (tree_shared(view, p))
+        if (tree_shared(view, p)) {
             count += view->source.items(view->source.context, clip(view->layout, range, p),
                                         ret_items + count, max - count);
+        }
     }
     assert(count <= max);
     return count;

@@ -146,11 +146,12 @@ void anti_entropy_question(struct background *background, uint64_t link,
     if (background->replica->repair && background_works(background) &&
         cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
         background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2 &&
-        repair_answer(background->replica->repair, message->payload, &answer) == 0)
+        repair_answer(background->replica->repair, message->payload, &answer) == 0) {
         begin_answer(background, link, message, &answer);
-    else
+    } else {
         send_exchanged(background, link,
                        (struct message){.id = message->id, .outcome = MESSAGE_NOT_READY}, false);
+    }
     buffer_fini(&answer.bytes);
     buffer_fini(&answer.reads);
 }
@@ -266,9 +267,10 @@ static bool begin_merge(struct background *background, struct bytes records)
                                   layout_partition(background->cluster->layout, record.position),
                               .self = -1};
 
-        if (record.object.size > 0)
+        if (record.object.size > 0) {
             cluster_place(background->cluster, background->cluster->epoch, record.bucket,
                           record.key, &place);
+        }
         if (!place_is_own(&place) || sibling_for(background->peers, place.partition)) {
             not_merged(background, place.partition);
             continue;
@@ -364,12 +366,14 @@ static void follow_partner(struct background *background, struct tree_owner part
     links[partner.loop] = link;
     if (former && peer)
         peer->behind = true; /* until it says otherwise */
-    if (former)
+    if (former) {
         votes_note(background->replica,
                    (struct repair_event){.kind = REPAIR_DOWN, .partner = partner});
-    if (link)
+    }
+    if (link) {
         votes_note(background->replica,
                    (struct repair_event){.kind = REPAIR_UP, .partner = partner});
+    }
 }
 
 void anti_entropy_tick(struct background *background, uint64_t gap_ms)
@@ -386,10 +390,11 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
     if (cluster_settled(background->cluster))
         votes_note(background->replica, (struct repair_event){.kind = REPAIR_SETTLED});
     for (unsigned member = 0; member < background->cluster->layout->member_count; member++) {
-        for (unsigned loop = 0; loop < LOOPS_MAX; loop++)
+        for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
             follow_partner(
                 background,
                 (struct tree_owner){member, loop, background->peers->by_member[member].loops});
+        }
     }
     if (call && (!exchange_link(call->owner) ||
                  background->peers->awake_ms >=

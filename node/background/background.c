@@ -24,10 +24,11 @@ static void scrub(struct background *background)
         return;
     bytes = store_scrub(background->replica->store, budget_bytes(&background->env->budget),
                         background->env->effects);
-    if (bytes > 0)
+    if (bytes > 0) {
         background->scrub_ms =
             background->env->now_ms +
             budget_spend(&background->env->budget, background->env->now_ms, 1, bytes);
+    }
 }
 
 void background_tick(struct background *background, uint64_t gap_ms)

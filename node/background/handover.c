@@ -122,9 +122,10 @@ static void continue_handover(struct background *background)
 
     if (batch->waiting > 0)
         return;
-    if (!batch->failed && !handover_is_outdated(background, batch))
+    if (!batch->failed && !handover_is_outdated(background, batch)) {
         batch->failed =
             replica_erase(background->replica, items, offer_sort_out(&batch->offer, items)) != 0;
+    }
     if (!batch->failed && !singly && batch->offer.count > 0)
         send_offer(background);
     if (batch->waiting > 0)

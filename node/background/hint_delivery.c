@@ -7,8 +7,6 @@
 #include "proto/memory.h"
 #include "repair/handoff.h"
 
-#include <inttypes.h>
-
 /* One hint on its way to one owner. */
 struct handoff_item {
     struct replica_op op;

@@ -100,9 +100,10 @@ static void strip_run(void *owner, struct replica_op *op, int outcome,
     assert(op->exclusive);
     assert(batch->waiting > 0);
     if (outcome == 0 && is_working(background) &&
-        tree_hash(op->key.position, found->object) == strip->hash)
+        tree_hash(op->key.position, found->object) == strip->hash) {
         background->env->counters.stripped +=
             replica_strip(background->replica, found, batch->wall_ms) == 0;
+    }
     if (--batch->waiting > 0)
         return;
     send_purge_answer(background, batch->asker, buffer_bytes(&batch->answer));

@@ -3,7 +3,6 @@
  * Checks clients' tokens, if client_auth_file is set. A forwarded request was already checked by
  * the node that has its client. */
 #include "node/clients/clients.h"
-#include "proto/memory.h"
 
 #include <stdio.h>
 
@@ -63,10 +62,11 @@ void tokens_reload_failed(struct clients *clients, struct bytes why)
 
 void tokens_tell_driver(struct clients *clients, const struct client *client)
 {
-    if (clients->auth.count == 0 || client->token >= 0)
+    if (clients->auth.count == 0 || client->token >= 0) {
         effects_add(clients->env->effects,
                     &(struct effect){.kind = EFFECT_CLIENT_KNOWN, .to = client->id},
                     bytes_of(NULL, 0));
+    }
 }
 
 static void close_tokenless(struct clients *clients, const struct client *client)

@@ -6,7 +6,6 @@
 #include "proto/memory.h"
 #include "proto/rpc_options.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 /* The caller frees the list. */
@@ -67,9 +66,10 @@ static void want_plan(struct control *control, const char *method,
     }
     effects_log(control->effects, LOG_INFO, "change-wanted method=%s names=\"%s\" partitions=%u",
                 method, effects_quote(names).text, plan->partitions);
-    if (plan->risk[0])
+    if (plan->risk[0]) {
         effects_log(control->effects, LOG_WARNING, "change-forced method=%s risk=\"%s\"", method,
                     effects_quote(plan->risk).text);
+    }
     agreement_want(&control->agreement, &plan->changes);
     control_commit(control);
 }
@@ -95,9 +95,10 @@ static int run_command(struct control *control, const struct note *note,
 
     if (command_decode(request, command, ret_refusal) != 0)
         return RPC_E_REFUSED;
-    if (control->phase != SERVING)
+    if (control->phase != SERVING) {
         return rpc_refuse(ret_refusal, RPC_NOT_READY,
                           "this node does not serve: ask a member that does");
+    }
     make_plan(control, command, &plan);
     if (plan.refusal[0])
         return rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);
@@ -142,9 +143,10 @@ static void list_joiners(const struct control *control, struct plan_command *com
 
         for (unsigned k = 0; k < count && fits; k++)
             fits = k == i || nodes[k].used || strcmp(nodes[k].name, nodes[i].name) != 0;
-        if (fits)
+        if (fits) {
             (void)snprintf(command->targets[command->count++].name, NODE_NAME_SIZE_MAX + 1, "%s",
                            nodes[i].name);
+        }
     }
 }
 

@@ -66,11 +66,11 @@ void control_meet_twin(struct control *control, const struct address *twin, bool
     control->twins++;
     address_text(twin, address);
     if (may_log(control, &control->twin_log_ms)) {
-        effects_log(
-            control->effects, LOG_ERROR,
-            "identity-refused id=%016" PRIx64 " address=%s reason=\"another process has "
-            "this node's identity: its data directory was copied, or it was started twice\"",
-            control->config.node_id, address);
+        effects_log(control->effects, LOG_ERROR,
+                    "identity-refused id=%016" PRIx64
+                    " address=%s reason=\"another process has this node's identity: its data "
+                    "directory was copied, or it was started twice\"",
+                    control->config.node_id, address);
     }
     if (!may_give_way || !is_newcomer(control))
         return;
@@ -108,8 +108,8 @@ static void explain_gate_refusal(const struct control *control, const struct gat
         address_text(&refusal->stranger, there);
         (void)snprintf(
             ret_why, FORMATION_WHY_SIZE,
-            "the seed %s belongs to another copy of this cluster: remove it from `seed`. "
-            "To join it anyway, stop this node and remove `cluster` from its data_dir",
+            "the seed %s belongs to another copy of this cluster: remove it from `seed`. To join "
+            "it anyway, stop this node and remove `cluster` from its data_dir",
             there);
         return;
     }

@@ -110,9 +110,10 @@ void control_keys(struct control *control, struct bytes secrets)
 {
     assert(secrets.size % CLUSTER_KEY_SIZE == 0);
     /* The first layout is made with the key that is the first then, on all nodes. */
-    if (!control->layout)
+    if (!control->layout) {
         cluster_keys_derive(&control->keys, bytes_of_string(control->config.cluster_name),
                             secrets.data);
+    }
     control->key_count = key_ring_ids(secrets, control->key_ids);
     control_publish(control);
     control_form(control);

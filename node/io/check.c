@@ -8,7 +8,6 @@
 #include "node/io/disk/store_reader.h"
 #include "node/store/check.h"
 #include "node/store/state_file.h"
-#include "proto/memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -75,9 +74,10 @@ static int read_state(struct check *check)
 
     if (r != 0)
         return r;
-    if (!exists || store_file_decode(buffer_bytes(&bytes), &file) != 0)
+    if (!exists || store_file_decode(buffer_bytes(&bytes), &file) != 0) {
         return refuse_check(check,
                             "the next start says what helps: store/state is missing or damaged");
+    }
     boot_id_read(boot_id);
     check->options.store_id = file.store_id;
     check->options.log_end = file.log_end;

@@ -6,7 +6,6 @@
 #include "node/io/loop.h"
 #include "node/io/reload.h"
 #include "node/io/timer.h"
-#include "proto/memory.h"
 
 #include <errno.h>
 #include <signal.h>

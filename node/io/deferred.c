@@ -124,9 +124,10 @@ static void refill(struct deferred *deferred, uint64_t written, uint64_t synced)
     take_ready(deferred, &deferred->written, written);
     count = deferred->ready.count;
     take_ready(deferred, &deferred->synced, synced);
-    if (count > 0 && count < deferred->ready.count)
+    if (count > 0 && count < deferred->ready.count) {
         qsort(deferred->ready.at, deferred->ready.count, sizeof(*deferred->ready.at),
               compare_order);
+    }
 }
 
 bool deferred_next(struct deferred *deferred, uint64_t written, uint64_t synced,

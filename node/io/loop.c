@@ -3,9 +3,7 @@
 
 #include "node/io/clock.h"
 #include "node/io/log.h"
-#include "node/io/net/net.h"
 #include "node/io/timer.h"
-#include "proto/memory.h"
 
 #include <errno.h>
 #include <stdio.h>

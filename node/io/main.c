@@ -6,7 +6,6 @@
 #include "node/io/config/config.h"
 #include "node/io/core_dump.h"
 #include "node/io/log.h"
-#include "node/io/net/net.h"
 #include "node/io/setup.h"
 #include "proto/commit.h"
 #include "proto/memory.h"

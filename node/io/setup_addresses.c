@@ -6,7 +6,6 @@
 #include "node/io/setup.h"
 
 #include <netdb.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -46,17 +45,17 @@ static int resolve_node(struct setup *setup, char *ret_error)
     if (r != 0)
         return r;
     setup->node.node_address = setup->options.control.node_address;
-    if (*config->advertise_node)
+    if (*config->advertise_node) {
         r = resolve(setup, "advertise_node", config->advertise_node, &setup->node.node_address,
                     ret_error);
+    }
     if (r != 0 || !net_is_any(&setup->node.node_address))
         return r;
-    return setup_refuse(
-        ret_error,
-        "%s = %s is every address of this machine: set advertise_node to the one under "
-        "which the other nodes reach it",
-        *config->advertise_node ? "advertise_node" : "listen_node",
-        *config->advertise_node ? config->advertise_node : config->listen_node);
+    return setup_refuse(ret_error,
+                        "%s = %s is every address of this machine: set advertise_node to the one "
+                        "under which the other nodes reach it",
+                        *config->advertise_node ? "advertise_node" : "listen_node",
+                        *config->advertise_node ? config->advertise_node : config->listen_node);
 }
 
 /* The address for clients: as configured, or else derived from the other addresses. */
@@ -81,9 +80,10 @@ static int advertise_client(struct setup *setup, char *ret_error)
         address_text(&address, text);
         told = text;
     }
-    if (strlen(told) >= NODE_ADVERTISE_SIZE_MAX)
+    if (strlen(told) >= NODE_ADVERTISE_SIZE_MAX) {
         return setup_refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
                             NODE_ADVERTISE_SIZE_MAX - 1);
+    }
     (void)snprintf(setup->node.advertise_client, NODE_ADVERTISE_SIZE_MAX, "%s", told);
     return 0;
 }

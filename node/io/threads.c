@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/threads.h"
 
-#include "node/io/log.h"
 #include "proto/memory.h"
 
 #include <errno.h>

@@ -185,15 +185,16 @@ static void advance(struct listing *listing, struct gather *gather)
 {
     for (int index; (index = merge_next_owner(&gather->merge)) >= 0;)
         ask(listing, gather, (unsigned)index);
-    if (merge_state(&gather->merge) == MERGE_DONE)
+    if (merge_state(&gather->merge) == MERGE_DONE) {
         succeed(listing, gather);
-    else if (merge_state(&gather->merge) == MERGE_FAILED)
+    } else if (merge_state(&gather->merge) == MERGE_FAILED) {
         fail_quorum(listing, gather, RPC_UNAVAILABLE);
-    else if (listing->env->now_ms >= gather->deadline_ms)
+    } else if (listing->env->now_ms >= gather->deadline_ms) {
         fail_quorum(listing, gather, RPC_TIMEOUT);
-    else
+    } else {
         timers_set(&listing->gathers, &gather->timer,
                    MIN(gather->deadline_ms, listing->env->now_ms + HEDGE_MS));
+    }
 }
 
 void gather_begin(struct listing *listing, uint64_t link, const struct message *message)

@@ -304,25 +304,30 @@ static int admit(const struct listing *listing, struct page *page,
     const struct env *env = listing->env;
     struct rpc_refusal *why = &page->failure;
 
-    if (listing->cluster->is_out)
+    if (listing->cluster->is_out) {
         return rpc_refuse(why, listing->cluster->has_twin ? RPC_REFUSED : RPC_NOT_READY, "%s",
                           listing->cluster->forming);
+    }
     if (env->phase != NODE_SERVING)
         return rpc_refuse(why, RPC_NOT_READY, "this node is not serving; use another");
-    if (!cursor_open(listing, options->cursor, &page->query))
+    if (!cursor_open(listing, options->cursor, &page->query)) {
         return rpc_refuse(why, RPC_BAD_REQUEST,
                           "`cursor` is not one that this cluster gave out for this bucket and "
                           "prefix");
-    if (options->r > (int32_t)listing->cluster->layout->owner_count)
+    }
+    if (options->r > (int32_t)listing->cluster->layout->owner_count) {
         return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
                           listing->cluster->layout->owner_count);
+    }
     if (listing->pages.count >= PAGES_MAX ||
-        env->request_bytes > env->config.inflight_bytes_max / 2)
+        env->request_bytes > env->config.inflight_bytes_max / 2) {
         return rpc_refuse(why, RPC_OVERLOADED,
                           "this node has too much under way; try again later or use another");
-    if (page->deadline_ms <= env->now_ms)
+    }
+    if (page->deadline_ms <= env->now_ms) {
         return rpc_refuse(why, options->deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
                           "the timeout of this drop had passed when the node read it");
+    }
     return 0;
 }
 

@@ -100,10 +100,11 @@ static void read_run(void *owner, struct replica_op *op, int outcome,
     const uint64_t position = op->key.position;
     bool whole = outcome == STORE_E_ABSENT;
 
-    if (found)
+    if (found) {
         whole = take_record(owner, scan,
                             (struct slice_record){position, false, found->key.bucket,
                                                   found->key.key, found->object});
+    }
     if (!whole && position == scan->query.first)
         scan->unreadable = true;
     else if (!whole)
@@ -148,9 +149,10 @@ static struct scan *scan_new(struct listing *listing, const struct slice_query *
                           .waiting = count};
     listing->scans = scan;
     buffer_append_u64(&scan->slice, tree_last(rest));
-    if (count > 0 && count < found)
+    if (count > 0 && count < found) {
         slice_shorten(&scan->slice,
                       slice_end_between(items[count - 1].position, items[count].position));
+    }
     for (unsigned i = 0; i < count; i++) {
         const struct store_key key = {.partition = layout_partition(layout, query->first),
                                       .position = items[i].position,

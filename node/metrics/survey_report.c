@@ -5,9 +5,10 @@ static_assert(SURVEY_FIELDS <= 16, "a bit of the mask for each");
 
 void survey_report_add(struct survey_report *sum, const struct survey_report *part)
 {
-    for (unsigned i = 0; i < SURVEY_FIELDS; i++)
+    for (unsigned i = 0; i < SURVEY_FIELDS; i++) {
         sum->of[i] = i < SURVEY_BEHIND_MS || i > SURVEY_CHANGED ? sum->of[i] + part->of[i]
                                                                 : MAX(sum->of[i], part->of[i]);
+    }
 }
 
 void survey_report_age(struct survey_report *report, uint64_t passed_ms)

@@ -157,9 +157,10 @@ void call_abandon(struct call *call)
 void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kind kind)
 {
     assert(kind == ARRIVAL_LOST || kind == ARRIVAL_DOWN);
-    for (const struct call *call = lane->first_call; call; call = call->next)
+    for (const struct call *call = lane->first_call; call; call = call->next) {
         peers_queue(peers, (struct arrival){
                                .kind = kind, .call_id = call->id, .outcome = MESSAGE_NOT_READY});
+    }
 }
 
 static enum message_kind answer_kind(enum call_kind kind)

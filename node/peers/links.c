@@ -61,9 +61,10 @@ static void lose_link(struct peers *peers, struct lane *lane)
     assert(lane->link || !lane->greeted);
     if (lane->link)
         link_free(peers, lane->link);
-    if (lane->greeted)
+    if (lane->greeted) {
         effects_log(peers->env->effects, LOG_INFO, "link-lost peer=%016" PRIx64 " name=%s lane=%s",
                     lane->peer->id, peer_name(peers, lane->peer), lane_name(lane));
+    }
     lane->link = 0;
     lane->dialling = false;
     lane->greeted = false;
@@ -73,10 +74,11 @@ static void lose_link(struct peers *peers, struct lane *lane)
 void lane_close(struct peers *peers, struct lane *lane)
 {
     assert(!lane->peer->sibling);
-    if (lane->link)
+    if (lane->link) {
         effects_add(peers->env->effects,
                     &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = lane->link},
                     bytes_of(NULL, 0));
+    }
     lose_link(peers, lane);
 }
 
@@ -247,9 +249,10 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
     link->node_id = message->node_id;
     link->of_member = cluster_listens_to(peers->cluster, link->node_id);
     hello_remember(peers, message);
-    if (message->features & MESSAGE_FEATURE_AES)
+    if (message->features & MESSAGE_FEATURE_AES) {
         effects_add(peers->env->effects, &(struct effect){.kind = EFFECT_LINK_AES, .to = link->id},
                     bytes_of(NULL, 0));
+    }
     peers_queue(peers,
                 (struct arrival){.kind = ARRIVAL_GREETED, .link = link->id, .message = message});
     if (!link->lane) {
@@ -276,13 +279,14 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
 static void queue_message(struct peers *peers, struct link *link, const struct message *message)
 {
     assert(link->greeted);
-    if (!message_is_reply(message->kind))
+    if (!message_is_reply(message->kind)) {
         peers_queue(peers, (struct arrival){.kind = ARRIVAL_REQUEST,
                                             .from_member = link->of_member,
                                             .link = link->id,
                                             .message = message});
-    else if (link->lane && !call_answered(peers, link->lane, message))
+    } else if (link->lane && !call_answered(peers, link->lane, message)) {
         link_refuse(peers, link, "it answered with a message of another kind");
+    }
 }
 
 void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame)

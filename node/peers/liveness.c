@@ -48,10 +48,11 @@ static void check_age(struct peers *peers, const struct lane *lane)
     assert((lane->first_call == NULL) == (lane->outstanding == 0));
     assert(lane->outstanding <= peers->calls_open);
     for (const struct call *call = lane->first_call;
-         call && call->sent_awake_ms + CALL_AGE_MS <= peers->awake_ms; call = call->next)
+         call && call->sent_awake_ms + CALL_AGE_MS <= peers->awake_ms; call = call->next) {
         peers_queue(peers, (struct arrival){.kind = ARRIVAL_LOST,
                                             .call_id = call->id,
                                             .outcome = MESSAGE_OVERLOADED});
+    }
 }
 
 static void keep_dialled(struct peers *peers, struct lane *lane)
@@ -122,11 +123,10 @@ static void check_alone(struct peers *peers, bool heard)
     if (others < 2)
         return;
     peers->alone = true;
-    effects_log(
-        peers->env->effects, LOG_ERROR,
-        "alone others=%u hint=\"no machine of the others answers: probably this node is cut "
-        "off; look at its network\"",
-        others);
+    effects_log(peers->env->effects, LOG_ERROR,
+                "alone others=%u hint=\"no machine of the others answers: probably this node is "
+                "cut off; look at its network\"",
+                others);
 }
 
 void peers_tick(struct peers *peers)

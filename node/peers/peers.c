@@ -2,10 +2,6 @@
 #include "node/peers/private.h"
 #include "proto/memory.h"
 
-#include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
-
 void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster)
 {
     assert(cluster->env == env);

@@ -28,11 +28,11 @@ static void store_has_opened(struct replica *replica)
     store_status(replica->store, &status);
     if (status.lost_keys && !replica->lost_history) {
         replica->lost_history = true;
-        effects_log(
-            replica->env->effects, LOG_ERROR,
-            "store-damaged corrupt-bytes=%" PRIu64 " hint=\"records are unreadable whose "
-            "keys are unknown: this node compares all its partitions with their other owners\"",
-            status.corrupt_bytes);
+        effects_log(replica->env->effects, LOG_ERROR,
+                    "store-damaged corrupt-bytes=%" PRIu64
+                    " hint=\"records are unreadable whose keys are unknown: this node compares all "
+                    "its partitions with their other owners\"",
+                    status.corrupt_bytes);
         replica_save_state(replica, false);
     }
     if (status.torn_bytes && replica->machine_crashed) {

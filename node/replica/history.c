@@ -106,11 +106,10 @@ static bool load_format(struct replica *replica, char *ret_error)
         return true;
     flatten(format, flat_format);
     flatten(mine, flat);
-    (void)snprintf(
-        ret_error, NODE_ERROR_SIZE,
-        "store/FORMAT says: %.180s This node is: %.180s Start here what the store belongs "
-        "to, or move it away to start without it",
-        flat_format, flat);
+    (void)snprintf(ret_error, NODE_ERROR_SIZE,
+                   "store/FORMAT says: %.180s This node is: %.180s Start here what the store "
+                   "belongs to, or move it away to start without it",
+                   flat_format, flat);
     return false;
 }
 

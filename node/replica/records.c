@@ -2,7 +2,6 @@
  *
  * Reads records from the store, eight at a time, and lets one read-modify-write per key run. */
 #include "node/replica/private.h"
-#include "proto/memory.h"
 
 enum {
     STARTED_TOGETHER = 8,

@@ -4,8 +4,6 @@
 #include "node/replica/private.h"
 #include "proto/memory.h"
 
-#include <inttypes.h>
-
 enum {
     FREE_OPS_MAX = 4096,          /* operations of peers kept for reuse, */
     OP_BLOCK_SIZE = 512,          /* with this room for bucket, key and object */
@@ -118,9 +116,10 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
     if (apply->flags & MESSAGE_HANDOFF)
         hint_intake_credit(replica, apply->link, apply->object, &reply);
     note_operation(replica, apply, METRICS_APPLY, reply.outcome);
-    if (apply->id)
+    if (apply->id) {
         peers_send(replica->peers, apply->link, &reply,
                    replica_after(replica, r == 0 && (apply->flags & MESSAGE_SYNC)));
+    }
     if (r == STORE_E_UNREADABLE)
         replica_report_damaged(replica, &op->key, 0);
     peer_op_free(replica, apply);

@@ -2,9 +2,6 @@
  *
  * Admits a request, queues it, or refuses it because the node is overloaded or not ready. */
 #include "node/requests/request.h"
-#include "proto/memory.h"
-
-#include <inttypes.h>
 
 enum {
     REQUEST_OVERHEAD_BYTES = sizeof(struct request),

@@ -130,9 +130,10 @@ enum request_next request_fail(struct requests *requests, struct request *reques
     va_start(arguments, format);
     (void)vsnprintf(message, sizeof(message), format, arguments);
     va_end(arguments);
-    if (error == RPC_UNAVAILABLE && requests->peers->alone)
+    if (error == RPC_UNAVAILABLE && requests->peers->alone) {
         (void)snprintf(message + strlen(message), sizeof(message) - strlen(message),
                        "; this node is probably cut off from all others: use another");
+    }
     rpc_error_encode(&answer, request->id, error, message, &told);
     client_note_error(requests->clients, error, message, request->client);
     slow_log_request_end(requests, request, error);

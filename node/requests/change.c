@@ -86,9 +86,10 @@ static void mint(struct requests *requests, struct request *request, struct obje
     }
     version->dot.counter = object_next_counter(object, replaced, version->dot.actor);
     /* That fails if the id is used again after its first use was replaced. */
-    while (!object_put(object, replaced, version))
+    while (!object_put(object, replaced, version)) {
         request_id_set_variant(&version->request_id,
                                (uint16_t)(request_id_variant(&version->request_id) + 1));
+    }
     put = recent_put_of(version);
     buffer_append(&requests->replica->news, &put, sizeof(put));
 }
@@ -141,9 +142,10 @@ static void delete_found(struct request *request, struct object *object)
 {
     assert(request->method == RPC_DELETE);
     assert(request->get_started);
-    if (is_named(request) && request->context.clock.count > 0)
+    if (is_named(request) && request->context.clock.count > 0) {
         context_mark(&request->context, &request->name,
                      request->options.retry ? ATTEMPT_RETRY : ATTEMPT_FIRST);
+    }
     object_delete(object, &request->context);
 }
 

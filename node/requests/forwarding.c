@@ -5,7 +5,6 @@
  * Otherwise its hint would be delivered at once, it would lose the right to mint, and the clock
  * would grow with every put. */
 #include "node/requests/request.h"
-#include "proto/memory.h"
 #include "proto/token.h"
 
 enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20 };
@@ -261,8 +260,7 @@ enum request_next forwarding_lost(struct requests *requests, struct request *req
     request->forward_lost = true;
     if (request_repeatable(request) && requests->env->now_ms < request->deadline_ms)
         return REQUEST_FORWARDS;
-    return request_fail(
-        requests, request, RPC_UNKNOWN, &details,
-        "the owner that coordinates this request was lost before it answered; it may "
-        "have been done");
+    return request_fail(requests, request, RPC_UNKNOWN, &details,
+                        "the owner that coordinates this request was lost before it answered; it "
+                        "may have been done");
 }

@@ -48,10 +48,11 @@ void read_repair(struct requests *requests, struct request *request)
     for (unsigned i = 0; i < count; i++) {
         requests->env->counters.repairs++;
         message.id = 0;
-        if ((int)targets[i] == request->place.self)
+        if ((int)targets[i] == request->place.self) {
             replica_serve(requests->replica, 0, &message);
-        else
+        } else {
             (void)peers_call(requests->peers, request_peer(requests, request, targets[i]),
                              (struct call_for){.kind = CALL_REPAIR}, &message, (struct after){0});
+        }
     }
 }

@@ -2,10 +2,6 @@
  *
  * Carries out the reads that the get coordinator asks for, for a get or before a write. */
 #include "node/requests/request.h"
-#include "proto/memory.h"
-#include "proto/token.h"
-
-#include <stdio.h>
 
 enum {
     HEDGE_COST = 1000,          /* of requests->hedge_credit */
@@ -170,9 +166,10 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                               .object = message->object,
                               .digest = message->digest};
 
-    if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT)
+    if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT) {
         event =
             (struct get_event){.kind = GET_FAILED, .target = target, .outcome = message->outcome};
+    }
     return reading_step(requests, request, &event);
 }
 

@@ -2,7 +2,6 @@
  *
  * Takes each request from stage to stage. Replies, the disk and timers wake it here. */
 #include "node/requests/request.h"
-#include "proto/memory.h"
 
 static void advance(struct requests *requests, struct request *request, enum request_next next)
 {

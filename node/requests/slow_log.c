@@ -4,7 +4,6 @@
 #include "node/requests/request.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 enum {
     SLOW_LINES_MAX = 5, /* per second: one slow node delays many requests */
@@ -87,12 +86,14 @@ static struct held_up find_held_up(const struct requests *requests, const struct
 
         if (request->get_started)
             consider(&longest, name, get->asked_us, get->answered_us ? get->answered_us : read_us);
-        if (request->put_started)
+        if (request->put_started) {
             consider(&longest, name, put->asked_us,
                      put->answered_us ? put->answered_us : requests->env->now_us);
-        if (request->forward_tried & (1U << i))
+        }
+        if (request->forward_tried & (1U << i)) {
             consider(&longest, name, request->forwarded_us[i],
                      next_forward_us(requests, request, request->forwarded_us[i]));
+        }
     }
     return longest;
 }

@@ -4,9 +4,6 @@
  * copy (mint, merge, write), the copies for the others, the answer. */
 #include "node/requests/lww.h"
 #include "node/requests/request.h"
-#include "proto/memory.h"
-
-#include <stdio.h>
 
 /* By how much a value must have expired before a write gives it up: clocks differ. */
 enum { EXPIRED_MS = 60000 };
@@ -78,10 +75,9 @@ static enum request_next fail_store(struct requests *requests, struct request *r
     assert(outcome != 0);
     if (request->forwarded_here || why != MESSAGE_OVERLOADED)
         return decline(request, why);
-    return fail_local(
-        requests, request, RPC_OVERLOADED,
-        "this node holds as much as it may for its disk, or for owners that are down; "
-        "try again later");
+    return fail_local(requests, request, RPC_OVERLOADED,
+                      "this node holds as much as it may for its disk, or for owners that are "
+                      "down; try again later");
 }
 
 static int store_object(struct requests *requests, struct request *request,
@@ -255,10 +251,9 @@ enum request_next writing_after_read(struct requests *requests, struct request *
             get->forgotten || recent_forgot(requests->replica->recent, &request->options.request_id,
                                             requests->env->now_ms, requests->env->wall_ms);
         if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */
-            return fail_local(
-                requests, request, RPC_UNKNOWN,
-                "this was first sent too long ago to say whether it was done; read the key, "
-                "and put under a new 'request_id' what is still wanted");
+            return fail_local(requests, request, RPC_UNKNOWN,
+                              "this was first sent too long ago to say whether it was done; read "
+                              "the key, and put under a new 'request_id' what is still wanted");
         }
     }
     if (blind_delete || request->options.overwrite) {

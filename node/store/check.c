@@ -57,9 +57,10 @@ bool store_check_report(const struct store *store, struct buffer *text)
          status.log_bytes, status.segments);
     line(text, "corrupt     %" PRIu64 " bytes", status.corrupt_bytes);
     line(text, "unfinished  %" PRIu64 " bytes", status.torn_bytes);
-    for (unsigned i = 0; (damage = store_damage(store, i)) != NULL; i++)
+    for (unsigned i = 0; (damage = store_damage(store, i)) != NULL; i++) {
         line(text, "segment %016" PRIx64 " offset %" PRIu64 " size %" PRIu64 ": %s",
              damage->segment, damage->offset, damage->size, fault_text(damage->fault));
+    }
     if (status.refused) {
         line(text,
              "the disk refuses to read some of it: that may be whole, and the node will not open "

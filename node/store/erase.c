@@ -82,10 +82,11 @@ int store_erase_items(struct store *store, const struct tree_item *items, unsign
         buffer_append_u32(&list, entry->fingerprint);
         store_state_drop(store, entry);
     }
-    if (list.size > 0)
+    if (list.size > 0) {
         store_state_append_removal(
             store,
             &(struct log_record){.kind = LOG_PURGE, .record = {.object = buffer_bytes(&list)}});
+    }
     *ret_write = write_to_await(store);
     return 0;
 }

@@ -281,9 +281,10 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
         move_next(index);
     else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM))
         begin_table(index);
-    if (shard->count >= shard->capacity - shard->capacity / 32)
+    if (shard->count >= shard->capacity - shard->capacity / 32) {
         set_apart(index, shard, shard->capacity + MAX((uint32_t)CAPACITY_MIN, shard->capacity / 8),
                   OVERFLOW_SLOTS);
+    }
     added = insert_entry(shard, entry);
     while (!added) {
         set_apart(index, shard, shard->capacity,

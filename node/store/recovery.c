@@ -292,12 +292,11 @@ static void retry_log_read(struct store *store, const struct event *event, struc
     if (recovery->told_ms != 0 && store->now_ms < recovery->told_ms + TELL_MS)
         return;
     recovery->told_ms = MAX(store->now_ms, UINT64_C(1));
-    effects_log(
-        effects, LOG_ERROR,
-        "store-refused segment=%llu offset=%llu error=\"%s\" hint=\"the disk refuses to read "
-        "this part of the log: the store stays closed until it does\"",
-        (unsigned long long)recovery->scan.segment, (unsigned long long)recovery->scan.fed,
-        strerror(event->error));
+    effects_log(effects, LOG_ERROR,
+                "store-refused segment=%llu offset=%llu error=\"%s\" hint=\"the disk refuses to "
+                "read this part of the log: the store stays closed until it does\"",
+                (unsigned long long)recovery->scan.segment, (unsigned long long)recovery->scan.fed,
+                strerror(event->error));
 }
 
 void store_recovery_tick(struct store *store, struct effects *effects)
@@ -399,9 +398,10 @@ static void forget_load(struct store *store)
     for (unsigned i = 0; i < count; i++) {
         struct file *file = &recovery->files[i];
 
-        if (!file->absent)
+        if (!file->absent) {
             recovery->files[recovery->file_count++] =
                 (struct file){.id = file->id, .size = file->size};
+        }
     }
     merge_files(store);
 }

@@ -575,9 +575,10 @@ void store_status(const struct store *store, struct store_status *ret_status)
         .from_checkpoint = store->from_checkpoint,
         .refused = store->refused,
     };
-    if (store->writer.synced_offset > 0)
+    if (store->writer.synced_offset > 0) {
         ret_status->log_end = (struct store_log_end){.segment = store->writer.synced_segment,
                                                      .offset = store->writer.synced_offset};
+    }
 }
 
 const struct store_damage *store_damage(const struct store *store, unsigned index)

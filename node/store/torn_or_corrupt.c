@@ -145,9 +145,10 @@ static void judge_files(struct store *store)
 
 static void unlink_unused(const struct store *store, uint64_t id, struct effects *effects)
 {
-    if (!store->options.read_only)
+    if (!store->options.read_only) {
         effects_add(effects, &(struct effect){.kind = EFFECT_DISK_UNLINK, .file = id},
                     bytes_of(NULL, 0));
+    }
 }
 
 /* What lies in superseded segments was copied or is dead: it must not count. */
@@ -340,9 +341,10 @@ static void judge_checkpoints(struct store *store, struct effects *effects)
         if (!load->found || recovery->checkpoints[i] != load->file)
             unlink_unused(store, recovery->checkpoints[i], effects);
     }
-    for (unsigned i = 0; i < recovery->file_count; i++)
+    for (unsigned i = 0; i < recovery->file_count; i++) {
         store->writer.appended +=
             recovery->files[i].end - MIN(recovery->files[i].from, recovery->files[i].end);
+    }
     if (!load->found)
         return;
     checkpoint->former = load->file;

@@ -26,9 +26,10 @@ void store_tree_count(struct store_tree *tree, const struct entry *entry, bool a
 {
     const uint64_t sign = added ? 1 : -UINT64_C(1);
 
-    if (is_item(entry))
+    if (is_item(entry)) {
         tree_sum_add(&tree->leaves[entry->position >> (64 - tree->bits)],
                      (struct tree_sum){sign * hash_of(entry), sign, sign * entry->size});
+    }
 }
 
 struct tree_item store_tree_item(const struct entry *entry)

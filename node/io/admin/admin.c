@@ -8,7 +8,6 @@
 #include "node/metrics/exposition.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 

@@ -199,19 +199,23 @@ static void stat_text(struct buffer *text)
 
     if (!read_line("/proc/self/stat", stat, sizeof(stat)))
         return;
-    if (stat_field(stat, 14, &user) && stat_field(stat, 15, &system))
+    if (stat_field(stat, 14, &user) && stat_field(stat, 15, &system)) {
         append_metric(text, "process_cpu_seconds_total", EXPOSITION_COUNTER,
                       "CPU time, of the user and of the system.",
                       (user + system) * SECOND_US / ticks);
-    if (stat_field(stat, 22, &start) && boot_time(&boot))
+    }
+    if (stat_field(stat, 22, &start) && boot_time(&boot)) {
         append_metric(text, "process_start_time_seconds", EXPOSITION_GAUGE,
                       "Unix time of its start.", boot * SECOND_US + start * SECOND_US / ticks);
-    if (stat_field(stat, 23, &virtual_bytes))
+    }
+    if (stat_field(stat, 23, &virtual_bytes)) {
         exposition_one(text, "process_virtual_memory_bytes", EXPOSITION_GAUGE, "Virtual memory.",
                        virtual_bytes);
-    if (stat_field(stat, 24, &pages))
+    }
+    if (stat_field(stat, 24, &pages)) {
         exposition_one(text, "process_resident_memory_bytes", EXPOSITION_GAUGE, "Resident memory.",
                        pages * page);
+    }
 }
 
 /* With the one that reads the directory, less the three entries that are none of ours. */
@@ -237,7 +241,8 @@ void process_metrics_text(struct buffer *text)
     stat_text(text);
     if (open_descriptors(&count))
         exposition_one(text, "process_open_fds", EXPOSITION_GAUGE, "Open file descriptors.", count);
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
         exposition_one(text, "process_max_fds", EXPOSITION_GAUGE, "Limit of open file descriptors.",
                        limit.rlim_cur);
+    }
 }

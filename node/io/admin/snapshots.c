@@ -43,9 +43,10 @@ static uint64_t ask(struct admin_source *source, unsigned extras)
     for (unsigned i = 0; i < snapshots->count; i++)
         (void)__atomic_fetch_or(&snapshots->parts[i]->extras, extras, __ATOMIC_RELAXED);
     asked = __atomic_add_fetch(&snapshots->asked, 1, __ATOMIC_RELEASE);
-    for (unsigned i = 0; i < snapshots->count; i++)
+    for (unsigned i = 0; i < snapshots->count; i++) {
         mailbox_post(snapshots->threads->post.boxes[MACHINE_LOOP + i],
                      &(struct mail){.kind = MAIL_OBSERVE});
+    }
     return asked;
 }
 

@@ -170,9 +170,10 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
     if (fault)
         return config_invalid(errors, "%s: section [%s]: %s", source->text, section, fault);
     fault = config_unquote(value);
-    if (fault)
+    if (fault) {
         return config_invalid(errors, "%s: [%s] %s = %s: %s", source->text, section, key, text,
                               fault);
+    }
     if (!setting) {
         return config_invalid(errors,
                               "%s: unknown key '%s' in [%s]: n, r, w, pr, pw, dw, sloppy, lww, "
@@ -180,15 +181,18 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
                               source->text, key, section);
     }
     bucket = find_bucket(config, name);
-    if (!bucket)
+    if (!bucket) {
         return config_invalid(errors, "%s: [%s]: more than %d buckets", source->text, section,
                               NODE_BUCKETS_MAX);
-    if (bucket->options.set & (uint32_t)setting->option)
+    }
+    if (bucket->options.set & (uint32_t)setting->option) {
         return config_invalid(errors, "%s: [%s] %s = %s: given before; once is allowed",
                               source->text, section, key, text);
-    if (!parse_option(setting, value, &bucket->options))
+    }
+    if (!parse_option(setting, value, &bucket->options)) {
         return config_invalid(errors, "%s: [%s] %s = %s: must be %s", source->text, section, key,
                               text, allowed_values(setting));
+    }
     bucket->options.set |= (uint32_t)setting->option;
     return 0;
 }

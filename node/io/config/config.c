@@ -118,9 +118,10 @@ int config_invalid(char *errors, const char *format, ...)
     size = vsnprintf(errors + from, CONFIG_ERROR_SIZE - from, format, arguments);
     va_end(arguments);
     odd = config_lookalike(errors + from); /* the reader would not see it in the message either */
-    if (odd.at && from + (size_t)size < CONFIG_ERROR_SIZE)
+    if (odd.at && from + (size_t)size < CONFIG_ERROR_SIZE) {
         size += snprintf(errors + from + size, CONFIG_ERROR_SIZE - from - (size_t)size,
                          " (it holds U+%04X, %s)", odd.code, odd.name);
+    }
     if (before > 0)
         errors[before] = from + (size_t)size < CONFIG_ERROR_SIZE ? '\n' : '\0';
     return CONFIG_E_INVALID;
@@ -253,10 +254,9 @@ static void describe(const struct setting *setting, char *text, size_t size)
         return;
     case SETTING_HOST_PORT:
     case SETTING_HOST_PORTS:
-        (void)snprintf(
-            text, size,
-            "HOST:PORT with a name, an IPv4 address or an [IPv6 address], and a port from 1 to "
-            "65535");
+        (void)snprintf(text, size,
+                       "HOST:PORT with a name, an IPv4 address or an [IPv6 address], and a port "
+                       "from 1 to 65535");
         return;
     case SETTING_LEVEL:
         (void)snprintf(text, size, "error, warning, info or debug");
@@ -336,12 +336,14 @@ static int make_way(struct config *config, const struct setting *setting, const 
     *ret_skip = source->rank < origin->rank;
     if (list && source->rank > origin->rank)
         list_clear(list);
-    if (list && !*ret_skip && list->count == CONFIG_LIST_MAX)
+    if (list && !*ret_skip && list->count == CONFIG_LIST_MAX) {
         return config_invalid(ret_error, "%s: more than %d values of %s", source->text,
                               CONFIG_LIST_MAX, setting->key);
-    if (!list && source->rank == origin->rank && source->rank != CONFIG_DEFAULT)
+    }
+    if (!list && source->rank == origin->rank && source->rank != CONFIG_DEFAULT) {
         return config_invalid(ret_error, "%s: %s = %s: given before, in %s; once is allowed",
                               source->text, setting->key, text, origin->text);
+    }
     return 0;
 }
 
@@ -356,9 +358,10 @@ int config_set(struct config *config, const struct setting *setting, const char 
     bool skip;
     int r;
 
-    if (fault)
+    if (fault) {
         return config_invalid(errors, "%s: %s = %s: %s", source->text, setting->key, written,
                               fault);
+    }
     if (setting->offset == AT(listen_admin) && strcmp(text, "off") == 0)
         *text = '\0';
     if (!parse_setting(setting, text, &number)) {
@@ -493,9 +496,10 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
                                   "keeps its data in (--data-dir DIR, SHOAL_DATA_DIR, or "
                                   "data_dir = DIR in the file)");
     }
-    if (*config->name == '\0')
+    if (*config->name == '\0') {
         config_invalid(ret_error, "name is not set, and this host's name is none that a "
                                   "node can have");
+    }
     if ((config->partitions & (config->partitions - 1)) != 0)
         config_invalid(ret_error, "partitions = %u: must be a power of two", config->partitions);
     if (config->object_bytes_max < config->value_bytes_max) {
@@ -523,9 +527,10 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
 
 static void check_name(const char *origin, const char *key, const char *name, char *errors)
 {
-    if (config_lookalike(name).at)
+    if (config_lookalike(name).at) {
         config_invalid(errors, "%s: %s = %s: this name only looks like a plain one", origin, key,
                        name);
+    }
 }
 
 int config_check_names(const struct config *config, char ret_error[static CONFIG_ERROR_SIZE])
@@ -534,9 +539,10 @@ int config_check_names(const struct config *config, char ret_error[static CONFIG
         {"name", config->name}, {"zone", config->zone}, {"cluster_name", config->cluster_name}};
 
     ret_error[0] = '\0';
-    for (unsigned i = 0; i < ARRAY_SIZE(names); i++)
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
         check_name(config->origins[setting_find(names[i][0]) - table].text, names[i][0],
                    names[i][1], ret_error);
+    }
     for (unsigned i = 0; i < config->expect.count; i++)
         check_name(config->expect.origins[i], "expect", config->expect.at[i], ret_error);
     return ret_error[0] ? CONFIG_E_INVALID : 0;

@@ -2,7 +2,6 @@
 #include "node/io/config/memory_limit.h"
 
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -88,9 +88,10 @@ static const char *open_advice(int error, bool create)
 static int take_lock(struct data_dir *data, char *ret_error)
 {
     data->lock = openat(data->directory, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (data->lock < 0)
+    if (data->lock < 0) {
         return unusable(ret_error, "%s/lock: %s%s", data->path, strerror(errno),
                         open_advice(errno, true));
+    }
     if (flock(data->lock, LOCK_EX | LOCK_NB) < 0) {
         return unusable(ret_error,
                         "%s is in use by another shoald: stop it, or give this one a "
@@ -115,24 +116,27 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
 
     *data = (struct data_dir){.path = path, .directory = -1, .store = -1, .lock = -1};
     data->directory = open_directory(AT_FDCWD, path, create);
-    if (data->directory < 0)
+    if (data->directory < 0) {
         return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path,
                         strerror(-data->directory), open_advice(-data->directory, create));
+    }
     r = create ? take_lock(data, ret_error) : 0;
     if (create && r == 0)
         r = check_switch(data, store_switch_recover_beside(data->directory), ret_error);
     if (r != 0)
         return r;
     data->store = open_directory(data->directory, "store", create);
-    if (data->store < 0)
+    if (data->store < 0) {
         return unusable(ret_error, "%s/store cannot be opened: %s%s", path, strerror(-data->store),
                         open_advice(-data->store, create));
+    }
     if (create)
         return check_switch(data, store_switch_recover(data->store), ret_error);
     r = take_lock(data, ret_error);
-    if (r == 0 && store_switch_unfinished(data->store))
+    if (r == 0 && store_switch_unfinished(data->store)) {
         return unusable(ret_error,
                         "%s: a change of loops was interrupted: start the node to finish it", path);
+    }
     return r;
 }
 
@@ -144,9 +148,10 @@ int data_dir_open_fresh(const struct data_dir *data, const char *name, struct da
     if (ret_data->directory < 0)
         return unusable(ret_error, "%s: %s", data->path, strerror(errno));
     ret_data->store = open_directory(data->store, name, true);
-    if (ret_data->store < 0)
+    if (ret_data->store < 0) {
         return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name,
                         strerror(-ret_data->store));
+    }
     return 0;
 }
 
@@ -160,9 +165,10 @@ int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loop
     if (ret_data->directory < 0)
         return unusable(ret_error, "%s: %s", data->path, strerror(errno));
     ret_data->store = open_directory(data->store, name.text, loops > 1);
-    if (ret_data->store < 0)
+    if (ret_data->store < 0) {
         return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name.text,
                         strerror(-ret_data->store));
+    }
     return 0;
 }
 
@@ -317,9 +323,10 @@ int secret_file_read(int directory, const char *path, size_t size_max, struct bu
     struct stat status;
     int r;
 
-    if (fd < 0)
+    if (fd < 0) {
         return unusable(ret_error, "%s cannot be opened: %s%s", path, strerror(errno),
                         secret_remedy(errno));
+    }
     if (fstat(fd, &status) == 0 && !S_ISDIR(status.st_mode) &&
         !secret_mode_is_safe(status.st_mode, status.st_uid)) {
         r = unusable(ret_error,
@@ -360,9 +367,10 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
 static int decode_identity(const struct data_dir *data, struct bytes text, const char *name,
                            struct identity *ret_identity, char *ret_error)
 {
-    if (identity_decode(text, ret_identity) != 0)
+    if (identity_decode(text, ret_identity) != 0) {
         return unusable(ret_error, "%s/identity is damaged or of another version: restore it",
                         data->path);
+    }
     if (strcmp(ret_identity->name, name) != 0) {
         return unusable(ret_error,
                         "%s belongs to the node named '%s', but this one's name is '%s': set "
@@ -379,9 +387,10 @@ static void protect_identity(const struct data_dir *data)
 
     if (fstatat(data->directory, "identity", &status, 0) == 0 && S_ISREG(status.st_mode) &&
         (status.st_mode & (S_IRWXG | S_IRWXO)) != 0 &&
-        fchmodat(data->directory, "identity", S_IRUSR, 0) == 0)
+        fchmodat(data->directory, "identity", S_IRUSR, 0) == 0) {
         log_write(LOG_WARNING, "mode-corrected file=identity from=%03o to=400",
                   status.st_mode & 0777U);
+    }
 }
 
 int data_dir_identity(struct data_dir *data, const char *name, struct identity *ret_identity,
@@ -417,9 +426,10 @@ int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
     *data = (struct data_dir){.path = path, .store = -1, .lock = -1};
     data->directory = open_directory(AT_FDCWD, path, false);
     r = could_write(data);
-    if (r < 0)
+    if (r < 0) {
         return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path, strerror(-r),
                         open_advice(-r, true));
+    }
     if (data->directory < 0)
         return 0;
     fd = openat(data->directory, "identity", O_RDONLY | O_CLOEXEC);

@@ -61,11 +61,12 @@ static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_erro
         return unusable(ret_error, "cluster_key_file: %.480s", inner);
     }
     r = key_ring_decode(buffer_bytes(&text), ret_ring, &line);
-    if (r != 0 && text_file_is_utf16(buffer_bytes(&text)))
+    if (r != 0 && text_file_is_utf16(buffer_bytes(&text))) {
         (void)snprintf(place, sizeof(place), " (it " TEXT_FILE_UTF16 ")");
-    else if (r != 0 && line > 0)
+    } else if (r != 0 && line > 0) {
         (void)snprintf(place, sizeof(place), " in line %u, of %u characters", line,
                        line_size(buffer_bytes(&text), line));
+    }
     if (text.data)
         explicit_bzero(text.data, text.size);
     buffer_fini(&text);
