@@ -14,7 +14,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
     cluster_enter(&node->cluster, epoch);
     node->epochs.ended = node->epochs.copied = (struct sync_wait){0};
     if (changed) {
-        node->requests.leaving = false;
+        requests_set_leaving(&node->requests, false);
         (void)snprintf(node->env.cluster_id, sizeof(node->env.cluster_id), "%016" PRIx64,
                        epoch->cluster);
         peers_follow_layout(&node->peers);
@@ -56,8 +56,9 @@ static bool has_drained(struct node *node)
     assert(self >= 0);
     if (!node->background.handover.done || store_hints_count(node->replica.store, 0) > 0)
         return false;
-    node->requests.leaving = epoch->stage == EPOCH_STABLE && epoch->goals[self].leaving &&
-                             epoch->from->members[self].weight == 0;
+    requests_set_leaving(&node->requests, epoch->stage == EPOCH_STABLE &&
+                                              epoch->goals[self].leaving &&
+                                              epoch->from->members[self].weight == 0);
     return !node->requests.leaving || node->requests.count == 0;
 }
 

@@ -203,8 +203,7 @@ void receive_client(struct node *node, const struct event *event)
                     bytes_of(NULL, 0));
         return;
     }
-    if (decoded.options.set & RPC_OPTION_STRING_ERRORS)
-        client->string_errors = decoded.options.string_errors;
+    client_take_options(client, &decoded.options);
     if (!clients_allow(&node->clients, client, &decoded))
         return;
     if (r == RPC_E_REFUSED)

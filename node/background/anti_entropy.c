@@ -343,7 +343,7 @@ void anti_entropy_answer(struct background *background, struct peer *peer,
     assert(background->exchange_call);
     background->exchange_call = NULL;
     if (message)
-        peer->behind = message->flags & MESSAGE_BEHIND;
+        peer_set_behind(peer, message->flags & MESSAGE_BEHIND);
     if (!message || message->outcome != MESSAGE_DONE) {
         step_repair(background, (struct repair_event){.kind = REPAIR_NO_ANSWER});
         return;
@@ -365,7 +365,7 @@ static void follow_partner(struct background *background, struct tree_owner part
         return;
     links[partner.loop] = link;
     if (former && peer)
-        peer->behind = true; /* until it says otherwise */
+        peer_set_behind(peer, true); /* until it says otherwise */
     if (former) {
         votes_note(background->replica,
                    (struct repair_event){.kind = REPAIR_DOWN, .partner = partner});

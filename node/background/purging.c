@@ -139,10 +139,7 @@ static void serve_question(struct background *background, struct asker asker, st
 
     if (is_working(background))
         purge_answer(background->purge, question, &answer);
-    if (answer.mark > background->replica->purged_below) {
-        background->replica->purged_below = answer.mark;
-        replica_save_state(background->replica, false);
-    }
+    replica_note_purge_mark(background->replica, answer.mark);
     if (answer.count > 0 && answer.kind == PURGE_STRIP) {
         begin_strips(background, asker, &answer);
         return;

@@ -402,7 +402,8 @@ void survey_pong(struct background *background, struct peer *peer, const struct 
     told->at_ms = background->env->now_ms;
     buffer_clear(&told->behind);
     buffer_append(&told->behind, behind.data, behind.size);
-    peer->behind = behind.size > 0; /* a peer that shares no partition says so only here */
+    /* A peer that shares no partition says so only here. */
+    peer_set_behind(peer, behind.size > 0);
     if (demand && demand->stage != SURVEY_WANTED && demand->link == peer->interactive.link)
         demand->stage = told->report.of[SURVEY_UNCOMPARED] ? SURVEY_RUNNING : SURVEY_DONE;
 }

@@ -39,6 +39,13 @@ struct clients {
     struct top top;
 };
 
+/* Keeps the options of a request that apply to its whole connection. */
+static inline void client_take_options(struct client *client, const struct rpc_options *options)
+{
+    if (options->set & RPC_OPTION_STRING_ERRORS)
+        client->string_errors = options->string_errors;
+}
+
 /* False: the client's token does not allow the request, and the client was told. The request's
  * method is 0 if it could not be decoded. */
 MUST_CHECK bool clients_allow(struct clients *clients, struct client *client,

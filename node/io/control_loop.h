@@ -52,8 +52,7 @@ struct control_loop {
 /* For a process that reads its first files: a SIGHUP waits until control_loop_run takes it. */
 void control_loop_hold_hangup(bool hold);
 
-/* Binds the socket. CONTROL_LOOP_E_FAILED with a sentence. */
-enum control_loop_outcome { CONTROL_LOOP_E_FAILED = 1 };
+/* Binds the socket. LOOP_E_FAILED (loop.h) with a sentence. */
 MUST_CHECK int control_loop_init(struct control_loop *loop,
                                  const struct control_loop_options *options,
                                  char ret_error[static NODE_ERROR_SIZE]);

@@ -89,7 +89,7 @@ static const char *trouble_of(const struct message *reply)
     }
 }
 
-static void ask(struct listing *listing, struct gather *gather, unsigned index)
+static void ask_owner(struct listing *listing, struct gather *gather, unsigned index)
 {
     struct gather_owner *owner = &gather->owners[index];
     struct peer *peer = peer_of_owner(listing, gather, owner->member);
@@ -126,8 +126,8 @@ static void gather_free(struct listing *listing, struct gather *gather)
     mem_free(gather);
 }
 
-static void finish(struct listing *listing, struct gather *gather, enum message_outcome outcome,
-                   struct bytes payload)
+static void finish_gather(struct listing *listing, struct gather *gather,
+                          enum message_outcome outcome, struct bytes payload)
 {
     const struct message reply = {
         .kind = MESSAGE_LISTED, .id = gather->call, .outcome = outcome, .payload = payload};
@@ -137,12 +137,13 @@ static void finish(struct listing *listing, struct gather *gather, enum message_
     gather_free(listing, gather);
 }
 
-static void fail(struct listing *listing, struct gather *gather, const struct rpc_refusal *why)
+static void fail_gather(struct listing *listing, struct gather *gather,
+                        const struct rpc_refusal *why)
 {
-    finish(listing, gather, MESSAGE_NOT_READY, bytes_of(why, sizeof(*why)));
+    finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(why, sizeof(*why)));
 }
 
-static void fail_quorum(struct listing *listing, struct gather *gather, enum rpc_error error)
+static void fail_gather_quorum(struct listing *listing, struct gather *gather, enum rpc_error error)
 {
     struct rpc_refusal why = {0};
     char separator = ':';
@@ -160,17 +161,17 @@ static void fail_quorum(struct listing *listing, struct gather *gather, enum rpc
         }
     }
     text_make_readable(why.message, strlen(why.message)); /* a name may be cut off */
-    fail(listing, gather, &why);
+    fail_gather(listing, gather, &why);
 }
 
-static void succeed(struct listing *listing, struct gather *gather)
+static void send_merged(struct listing *listing, struct gather *gather)
 {
     CLEANUP(buffer_fini) struct buffer slice = {0};
     struct slice_record oversized;
     struct rpc_refusal why = {0};
 
     if (merge_result(&gather->merge, &slice, &oversized)) {
-        finish(listing, gather, MESSAGE_DONE, buffer_bytes(&slice));
+        finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&slice));
         return;
     }
     /* Without a bucket, the key may be one that the client's token must not see. */
@@ -178,19 +179,19 @@ static void succeed(struct listing *listing, struct gather *gather)
                      "the siblings of a key are too many or too large; resolve them. The key: %s",
                      gather->one_bucket ? rpc_quote(oversized.key).text
                                         : "ask for one bucket at a time to see its name");
-    fail(listing, gather, &why);
+    fail_gather(listing, gather, &why);
 }
 
-static void advance(struct listing *listing, struct gather *gather)
+static void advance_gather(struct listing *listing, struct gather *gather)
 {
     for (int index; (index = merge_next_owner(&gather->merge)) >= 0;)
-        ask(listing, gather, (unsigned)index);
+        ask_owner(listing, gather, (unsigned)index);
     if (merge_state(&gather->merge) == MERGE_DONE) {
-        succeed(listing, gather);
+        send_merged(listing, gather);
     } else if (merge_state(&gather->merge) == MERGE_FAILED) {
-        fail_quorum(listing, gather, RPC_UNAVAILABLE);
+        fail_gather_quorum(listing, gather, RPC_UNAVAILABLE);
     } else if (listing->env->now_ms >= gather->deadline_ms) {
-        fail_quorum(listing, gather, RPC_TIMEOUT);
+        fail_gather_quorum(listing, gather, RPC_TIMEOUT);
     } else {
         timers_set(&listing->gathers, &gather->timer,
                    MIN(gather->deadline_ms, listing->env->now_ms + HEDGE_MS));
@@ -208,8 +209,8 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
     gather->link = link;
     gather->call = message->id;
     if (listing->env->phase != NODE_SERVING) {
-        fail(listing, gather,
-             &(struct rpc_refusal){RPC_NOT_READY, "this node is not serving; use another"});
+        fail_gather(listing, gather,
+                    &(struct rpc_refusal){RPC_NOT_READY, "this node is not serving; use another"});
         return;
     }
     gather->deadline_ms = listing->env->now_ms + message->timeout_ms;
@@ -222,7 +223,7 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
         MIN((unsigned)rpc_quorum_of(query.r, layout->owner_count), layout->owner_count);
     buffer_append(&gather->question, message->payload.data, message->payload.size);
     rank_owners(listing, gather, layout);
-    advance(listing, gather);
+    advance_gather(listing, gather);
 }
 
 void gather_reply(struct listing *listing, const struct call_for *call, const struct message *reply)
@@ -238,7 +239,7 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
     gather->charged += slice.size;
     listing->env->request_bytes += slice.size;
     merge_answer(&gather->merge, call->target, slice);
-    advance(listing, gather);
+    advance_gather(listing, gather);
 }
 
 void gathers_wake(struct listing *listing)
@@ -247,7 +248,7 @@ void gathers_wake(struct listing *listing)
         struct gather *gather = CONTAINER_OF(timer, struct gather, timer);
 
         merge_hedge(&gather->merge);
-        advance(listing, gather);
+        advance_gather(listing, gather);
     }
 }
 

@@ -75,7 +75,7 @@ static int compare_keys(const void *left, const void *right)
 }
 
 /* Fills `ret_records` with all owners' records, sorted. Returns the end of the shortest slice. */
-static uint64_t collect(const struct merge *merge, struct buffer *ret_records)
+static uint64_t collect_records(const struct merge *merge, struct buffer *ret_records)
 {
     struct slice_record record;
     uint64_t last = UINT64_MAX;
@@ -95,7 +95,8 @@ static uint64_t collect(const struct merge *merge, struct buffer *ret_records)
 }
 
 /* A view into `scratch`; empty: more than an object may hold. */
-static struct bytes join(const struct slice_record *copies, size_t count, struct buffer *scratch)
+static struct bytes join_copies(const struct slice_record *copies, size_t count,
+                                struct buffer *scratch)
 {
     CLEANUP(object_fini) struct object joined = {0};
     CLEANUP(object_fini) struct object copy = {0};
@@ -117,7 +118,7 @@ bool merge_result(const struct merge *merge, struct buffer *ret_slice,
 {
     CLEANUP(buffer_fini) struct buffer collected = {0};
     CLEANUP(buffer_fini) struct buffer scratch = {0};
-    const uint64_t last = collect(merge, &collected);
+    const uint64_t last = collect_records(merge, &collected);
     const struct slice_record *all = (const struct slice_record *)collected.data;
     const size_t count = collected.size / sizeof(*all);
     const unsigned answers = merge_count(merge, MERGE_ANSWERED);
@@ -132,7 +133,7 @@ bool merge_result(const struct merge *merge, struct buffer *ret_slice,
             equal += bytes_equal(record.object, all[end].object);
         record.differs = equal < answers;
         if (equal < end - at)
-            record.object = join(&all[at], end - at, &scratch);
+            record.object = join_copies(&all[at], end - at, &scratch);
         if (at > 0 && all[at - 1].position < record.position &&
             ret_slice->size + record.object.size > SLICE_BYTES) {
             slice_shorten(ret_slice, slice_end_between(all[at - 1].position, record.position));

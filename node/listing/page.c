@@ -115,7 +115,7 @@ static void page_free(struct listing *listing, struct page *page)
     mem_free(page);
 }
 
-static void finish(struct listing *listing, struct page *page)
+static void finish_page(struct listing *listing, struct page *page)
 {
     struct client *client = map_get(&listing->clients->connections, page->client);
     const enum rpc_error error = page->slices + page->keys > 0 ? RPC_OK : page->failure.error;
@@ -135,7 +135,7 @@ static void finish(struct listing *listing, struct page *page)
 static void finish_late(struct listing *listing, struct page *page)
 {
     (void)rpc_refuse(&page->failure, RPC_TIMEOUT, "this node could not finish a page in time");
-    finish(listing, page);
+    finish_page(listing, page);
 }
 
 /* --- slices --- */
@@ -171,7 +171,7 @@ static void ask_slice(struct listing *listing, struct page *page)
     message.payload = buffer_bytes(&listing->env->scratch);
     page->call = hop(listing, (struct call_for){CALL_PAGE, page, 0}, &message);
     if (!page->call)
-        finish(listing, page);
+        finish_page(listing, page);
 }
 
 /* The cursor passes a slice only if all its deletes have met their quorum. */
@@ -180,7 +180,7 @@ static void end_slice(struct listing *listing, struct page *page)
     assert(page->deletes_waiting == 0);
     page->delete_count = 0;
     if (page->failure.error != RPC_OK) {
-        finish(listing, page);
+        finish_page(listing, page);
         return;
     }
     page->slices++;
@@ -189,7 +189,7 @@ static void end_slice(struct listing *listing, struct page *page)
     if (page->ended || page->full || page->keys >= page->request.options.limit ||
         page->slices == PAGE_SLICES_MAX || listing->env->now_ms >= page->half_ms ||
         !map_get(&listing->clients->connections, page->client))
-        finish(listing, page);
+        finish_page(listing, page);
     else
         ask_slice(listing, page);
 }
@@ -240,7 +240,7 @@ static void add_entry(struct listing *listing, struct page *page, const struct p
     page->values += page->query.values ? entry->shown_count : 0;
 }
 
-static bool has_room(const struct page *page, const struct page_entry *entry)
+static bool page_has_room(const struct page *page, const struct page_entry *entry)
 {
     const struct slice_record *record = &entry->record;
     const size_t size = record->bucket.size + record->key.size + record->object.size;
@@ -263,7 +263,7 @@ static void take_entries(struct listing *listing, struct page *page, struct byte
         if (!auth_reaches(&page->token, entry.record.bucket) ||
             !(drops ? entry_needs_delete(&entry) : entry.shown_count > 0))
             continue;
-        if (entry.record.position != taken && !has_room(page, &entry)) {
+        if (entry.record.position != taken && !page_has_room(page, &entry)) {
             page->last = entry.record.position - 1;
             page->full = true;
             return;
@@ -340,7 +340,7 @@ void listing_begin(struct listing *listing, struct client *client,
     uint8_t *names = page->names;
 
     assert(request->method == RPC_LIST || request->bucket.size > 0);
-    client->requests++;
+    client_owe_answer(client);
     page->client = client->id;
     page->request = *request;
     page->request.bucket = page->request.options.prefix = page->request.options.cursor =
@@ -356,7 +356,7 @@ void listing_begin(struct listing *listing, struct client *client,
     else if (request->method == RPC_DROP)
         page->deadline_ms -= MIN(waited_ms, (uint64_t)options->timeout_ms);
     if (admit(listing, page, options) != 0) {
-        finish(listing, page);
+        finish_page(listing, page);
         return;
     }
     page->half_ms = (listing->env->now_ms + page->deadline_ms) / 2;

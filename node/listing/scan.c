@@ -21,7 +21,7 @@ struct scan {
 };
 
 /* R-vote: a slice also says that all other keys are absent, so its partition must vote. */
-static enum message_outcome refusal(const struct listing *listing, uint64_t position)
+static enum message_outcome check_scan(const struct listing *listing, uint64_t position)
 {
     const struct cluster *cluster = listing->cluster;
     struct store_key key = {.space = STORE_OWN};
@@ -60,7 +60,7 @@ static void scan_end(struct listing *listing, struct scan *scan)
     struct after after = {0};
 
     assert(scan->waiting == 0);
-    reply.outcome = scan->unreadable ? MESSAGE_UNREADABLE : refusal(listing, scan->query.first);
+    reply.outcome = scan->unreadable ? MESSAGE_UNREADABLE : check_scan(listing, scan->query.first);
     if (reply.outcome == MESSAGE_DONE) {
         reply.payload = buffer_bytes(&scan->slice);
         after = replica_after(listing->replica, false);
@@ -70,7 +70,7 @@ static void scan_end(struct listing *listing, struct scan *scan)
 }
 
 /* False: the record cannot be sent. */
-static bool take_record(struct listing *listing, struct scan *scan, struct slice_record record)
+static bool add_to_slice(struct listing *listing, struct scan *scan, struct slice_record record)
 {
     struct object *object = &listing->object;
 
@@ -93,17 +93,17 @@ static bool take_record(struct listing *listing, struct scan *scan, struct slice
 
 /* The slice ends before a record that cannot be read. The next one then begins with that record and
  * is refused, so that another owner is asked for it. */
-static void read_run(void *owner, struct replica_op *op, int outcome,
-                     const struct store_record *found)
+static void scan_record(void *owner, struct replica_op *op, int outcome,
+                        const struct store_record *found)
 {
     struct scan *scan = CONTAINER_OF(op, struct scan_read, op)->scan;
     const uint64_t position = op->key.position;
     bool whole = outcome == STORE_E_ABSENT;
 
     if (found) {
-        whole = take_record(owner, scan,
-                            (struct slice_record){position, false, found->key.bucket,
-                                                  found->key.key, found->object});
+        whole = add_to_slice(owner, scan,
+                             (struct slice_record){position, false, found->key.bucket,
+                                                   found->key.key, found->object});
     }
     if (!whole && position == scan->query.first)
         scan->unreadable = true;
@@ -159,7 +159,8 @@ static struct scan *scan_new(struct listing *listing, const struct slice_query *
                                       .fingerprint = items[i].fingerprint,
                                       .nameless = true};
 
-        scan->reads[i] = (struct scan_read){{.key = key, .run = read_run, .owner = listing}, scan};
+        scan->reads[i] =
+            (struct scan_read){{.key = key, .run = scan_record, .owner = listing}, scan};
         scan->charged += items[i].size;
         replica_begin(listing->replica, &scan->reads[i].op);
     }
@@ -179,7 +180,7 @@ void scan_begin(struct listing *listing, uint64_t link, const struct message *me
     if (listing->env->peer_bytes > listing->env->config.inflight_bytes_max / 4)
         reply.outcome = MESSAGE_OVERLOADED; /* puts and gets come first */
     else if (slice_query_decode(buffer_bytes(&question), &query))
-        reply.outcome = refusal(listing, query.first);
+        reply.outcome = check_scan(listing, query.first);
     if (reply.outcome == MESSAGE_DONE && !cluster_epoch_for(listing->cluster, message))
         reply.outcome = MESSAGE_STALE;
     if (reply.outcome != MESSAGE_DONE) {

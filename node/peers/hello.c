@@ -43,7 +43,7 @@ void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_i
     peers_send(peers, link->id, &hello, (struct after){0});
 }
 
-static struct bytes next_line(struct reader *lines)
+static struct bytes next_name(struct reader *lines)
 {
     const uint8_t *end = lines->rest.size ? memchr(lines->rest.data, '\n', lines->rest.size) : NULL;
 
@@ -61,8 +61,8 @@ static bool check_expect(const struct peers *peers, const struct message *hello,
     if (peers->cluster->layout || hello->layout || bytes_equal(mine.rest, theirs.rest))
         return true;
     do {
-        odd = next_line(&mine);
-        other = next_line(&theirs);
+        odd = next_name(&mine);
+        other = next_name(&theirs);
     } while (bytes_equal(odd, other));
     if (odd.size == 0 || (other.size > 0 && bytes_compare(other, odd) < 0)) {
         odd = other;

@@ -176,6 +176,13 @@ static inline bool peer_usable(const struct peer *peer)
     return peer && peer->interactive.greeted && !peer->interactive.down && !peer->ignored;
 }
 
+/* Anti-entropy reports whether the peer may have missed writes. Reads then ask it last. */
+static inline void peer_set_behind(struct peer *peer, bool behind)
+{
+    assert(!peer->sibling);
+    peer->behind = behind;
+}
+
 /* What its reads took lately, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */

@@ -175,6 +175,14 @@ void history_begin(struct replica *replica, const struct note *note)
     }
 }
 
+void replica_note_purge_mark(struct replica *replica, uint64_t mark)
+{
+    if (mark <= replica->purged_below)
+        return;
+    replica->purged_below = mark;
+    replica_save_state(replica, false);
+}
+
 void replica_start_serving(struct replica *replica)
 {
     assert(replica->cluster->layout && replica->open);

@@ -132,6 +132,8 @@ MUST_CHECK int replica_erase(struct replica *replica, const struct tree_item *it
 /* R-settle: writes an own record again without old clock entries, ids and expired siblings. */
 MUST_CHECK int replica_strip(struct replica *replica, const struct store_record *found,
                              uint64_t wall_ms);
+/* Stores that the keys of records below this sequence may be purged from now on. */
+void replica_note_purge_mark(struct replica *replica, uint64_t mark);
 bool replica_locked(const struct replica *replica, const struct store_key *key);
 
 struct replica_merge {
@@ -179,6 +181,9 @@ bool replica_took(const struct replica *replica, const struct store_key *key,
  * such a request under another dot and has replaced it since, the id becomes a dead one. */
 void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
                        const struct object *incoming);
+/* For a coordinator: begins the news of a write, and adds the version that it has minted. */
+void replica_clear_news(struct replica *replica);
+void replica_add_news(struct replica *replica, const struct version *version);
 /* Call it only after the write was accepted: a retry must not take a refused write for done. */
 void replica_remember_news(struct replica *replica, const struct store_key *key,
                            uint64_t since_unix_ms);

@@ -106,6 +106,18 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
     }
 }
 
+void replica_clear_news(struct replica *replica)
+{
+    buffer_clear(&replica->news);
+}
+
+void replica_add_news(struct replica *replica, const struct version *version)
+{
+    const struct recent_put put = recent_put_of(version);
+
+    buffer_append(&replica->news, &put, sizeof(put));
+}
+
 void replica_remember_news(struct replica *replica, const struct store_key *key,
                            uint64_t since_unix_ms)
 {

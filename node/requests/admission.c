@@ -179,6 +179,11 @@ static bool is_blind(const struct rpc_request *request)
     return request->method == RPC_PUT || options->lww || options->context.data;
 }
 
+void requests_set_leaving(struct requests *requests, bool leaving)
+{
+    requests->leaving = leaving;
+}
+
 void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
                      enum rpc_error error, const char *why)
 {

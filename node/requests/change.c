@@ -73,8 +73,6 @@ static uint16_t variant_of(const struct context *replaced)
 static void mint(struct requests *requests, struct request *request, struct object *object,
                  const struct context *replaced, struct version *version)
 {
-    struct recent_put put;
-
     assert(version->dot.actor.run == requests->replica->run); /* R-actor */
     /* Once a hint is delivered, only its object still shows that the request was applied. */
     if (request->options.retry || request->write_op.key.space == STORE_HINT)
@@ -90,8 +88,7 @@ static void mint(struct requests *requests, struct request *request, struct obje
         request_id_set_variant(&version->request_id,
                                (uint16_t)(request_id_variant(&version->request_id) + 1));
     }
-    put = recent_put_of(version);
-    buffer_append(&requests->replica->news, &put, sizeof(put));
+    replica_add_news(requests->replica, version);
 }
 
 /* R-lww: the version replaces all that is known of the key (requests->replaced), and gets a higher
@@ -155,7 +152,7 @@ void request_change(struct requests *requests, struct request *request,
 {
     const struct store_key *key = &request->write_op.key;
 
-    buffer_clear(&requests->replica->news);
+    replica_clear_news(requests->replica);
     if (request->has_context)
         replica_check_evidence(requests->replica, record, object, &request->context.clock);
     if (request->get_started)

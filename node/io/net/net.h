@@ -7,7 +7,7 @@
 
 #include <sys/socket.h>
 
-enum { NET_HOST_SIZE = 254, NET_ANSWERS_MAX = 64 };
+enum { NET_HOST_SIZE = 254 };
 
 /* Splits "host:port" ("[ipv6]:port", "*:port"); true when both are there and well-formed. */
 MUST_CHECK bool net_split(const char *text, char ret_host[static NET_HOST_SIZE],
