@@ -146,6 +146,8 @@ static void check_drained(struct node *node)
         node->requests.count == 0 && node->listing.pages.count == 0 && replica_idle(&node->replica);
     bool late = node->env.now_ms >= node->stopping.until_ms;
 
+    assert(node->requests.count > 0 || node->requests.expected_bytes == 0);
+    assert(node->requests.timers.count <= node->requests.count);
     if (node->env.phase != NODE_STOPPING || node->stopping.drained || (!idle && !late))
         return;
     if (node->replica.store && !store_stop(node->replica.store))
@@ -160,6 +162,7 @@ static void check_ended(struct node *node)
     bool synced = node->replica.synced >= node->replica.appended;
     bool clean = synced && !node->replica.disk_failed;
 
+    assert(!node->stopping.ending || node->env.phase >= NODE_STOPPING);
     if (!node->stopping.ending || node->env.phase == NODE_STOPPED ||
         (!clean && !node->replica.disk_failed && node->env.now_ms < node->stopping.until_ms))
         return;

@@ -374,6 +374,7 @@ static void confirm_suspects(struct purge *purge)
 {
     struct purge_round *round = &purge->rounds[PURGE_SUSPECT];
 
+    assert(purge->step == PURGE_IDLE);
     if (!round->running)
         *round = (struct purge_round){.running = true};
     purge->kind = PURGE_SUSPECT;

@@ -117,6 +117,7 @@ static void partner_up(struct repair *repair, struct tree_owner owner)
 {
     struct partner *partner = find_partner(repair, owner);
 
+    assert(owner.loop < owner.loops);
     if (!shares_partitions(repair, owner))
         return;
     if (!partner) {
@@ -340,6 +341,7 @@ static uint64_t next_wake_ms(const struct repair *repair)
 {
     uint64_t due_ms = repair->stage == STAGE_PAUSED ? 0 : UINT64_MAX;
 
+    assert(repair->stage == STAGE_IDLE || repair->partner_count > 0);
     for (unsigned i = 0; repair->stage == STAGE_IDLE && i < repair->partner_count; i++) {
         if (repair->partners[i].up)
             due_ms = MIN(due_ms, repair->partners[i].due_ms);
@@ -400,6 +402,7 @@ bool repair_copied(const struct repair *repair)
 {
     const struct coverage *coverage = &repair->coverage;
 
+    assert(coverage->uncopied <= coverage->incoming);
     if (coverage->unsettled || coverage->uncopied > 0)
         return false;
     for (unsigned p = 0; coverage->recovering > 0 && p < repair->owners.parameters.partitions; p++)

@@ -169,6 +169,7 @@ static bool all_owners_answer(const struct background *background, const struct 
 {
     struct place place;
 
+    assert(!key->nameless);
     cluster_place(background->cluster, background->cluster->epoch, key->bucket, key->key, &place);
     for (unsigned i = 0; i < place.writers; i++)
         if ((int)i != place.self && !place_member(&place, i)->removed &&
@@ -195,11 +196,13 @@ static int replace_damaged(struct background *background, struct replica_merge *
 /* The owners have changed, and the machine that asked for these records is gone. */
 static bool merge_is_outdated(const struct background *background, const struct repair_batch *batch)
 {
+    assert(batch->epoch->number <= background->cluster->epoch->number);
     return batch->epoch->changed != background->cluster->epoch->changed;
 }
 
 static void not_merged(struct background *background, unsigned partition)
 {
+    assert(partition < background->cluster->layout->parameters.partitions);
     votes_note(background->replica,
                (struct repair_event){.kind = REPAIR_NOT_MERGED, .partition = partition});
 }

@@ -143,6 +143,7 @@ static void send_hint(void *owner, struct replica_op *op, int outcome,
                               .timeout_ms = CALL_TIMEOUT_MS};
     struct after after = {0};
 
+    assert(op->key.space == STORE_HINT);
     if (outcome == STORE_E_UNREADABLE)
         replica_report_damaged(background->replica, &op->key, item->handoff->target.id);
     if (outcome != 0) {
@@ -248,6 +249,7 @@ static void time_out_hints(struct background *background, struct peer *peer)
             return; /* the others were sent behind it */
         if (call->kind != CALL_HANDOFF)
             continue;
+        assert(call->owner);
         item_end(background, call->owner, true);
         call_abandon(call);
     }

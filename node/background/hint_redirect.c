@@ -82,6 +82,7 @@ void hint_redirect_tick(struct background *background)
     const struct store_target anyone = {0};
     struct store_record hint;
 
+    assert(background->redirects.count <= UNDER_WAY_MAX);
     if (!background_works(background) || background->cluster->epoch->changed == 1)
         return;
     for (unsigned i = 0; i < looks && background->redirects.count < UNDER_WAY_MAX; i++) {

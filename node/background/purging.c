@@ -59,6 +59,7 @@ static void take_purge_answer(struct background *background, unsigned number, st
 {
     const struct purge_findings findings = purge_take(background->purge, number, answer);
 
+    assert(findings.kept + findings.dropped <= PURGE_BATCH_MAX);
     for (unsigned i = 0; i < findings.kept; i++)
         store_acquit(background->replica->store, &findings.items[i]);
     if (findings.dropped == 0 ||
@@ -140,6 +141,7 @@ static void serve_question(struct background *background, struct asker asker, st
     if (is_working(background))
         purge_answer(background->purge, question, &answer);
     replica_note_purge_mark(background->replica, answer.mark);
+    assert(answer.count == 0 || answer.mark != 0);
     if (answer.count > 0 && answer.kind == PURGE_STRIP) {
         begin_strips(background, asker, &answer);
         return;

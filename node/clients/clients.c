@@ -26,6 +26,7 @@ void client_check_limits(struct clients *clients, struct client *client)
 static void close_if_half_closed(struct clients *clients, const struct client *client)
 {
     if (client->half_closed && client->requests == 0) {
+        assert(client->bytes == 0);
         effects_add(clients->env->effects,
                     &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
                     bytes_of(NULL, 0));

@@ -110,6 +110,7 @@ const struct auth_token *client_token(const struct clients *clients, const struc
 
 static const char *audit_code(const struct client *client, const char *needs)
 {
+    assert(client->showed_token || !client->token_name[0]);
     if (client->token >= 0)
         return strcmp(needs, "bucket") == 0 ? "bucket" : "role";
     if (client->token_name[0])

@@ -184,6 +184,7 @@ static void add_joiners(struct control *control)
     CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
     CLEANUP(plan_fini) struct plan plan = {0};
 
+    assert(control->agreement.wanted.count == 0);
     command->verb = PLAN_ADD;
     list_joiners(control, command);
     if (command->count == 0)

@@ -55,6 +55,7 @@ static void rank_owners(const struct listing *listing, struct gather *gather,
     const uint16_t *row = &layout->owners[(size_t)gather->partition * layout->owner_count];
     uint64_t costs[LAYOUT_OWNERS_MAX];
 
+    assert(layout->owner_count <= ARRAY_SIZE(gather->owners));
     for (unsigned i = 0; i < layout->owner_count; i++) {
         const struct layout_member *member = &layout->members[row[i]];
         const uint64_t cost = cost_of(listing, peer_of_owner(listing, gather, member));
@@ -140,6 +141,7 @@ static void finish_gather(struct listing *listing, struct gather *gather,
 static void fail_gather(struct listing *listing, struct gather *gather,
                         const struct rpc_refusal *why)
 {
+    assert(why->error != RPC_OK);
     finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(why, sizeof(*why)));
 }
 
@@ -148,6 +150,7 @@ static void fail_gather_quorum(struct listing *listing, struct gather *gather, e
     struct rpc_refusal why = {0};
     char separator = ':';
 
+    assert(merge_state(&gather->merge) != MERGE_DONE);
     (void)rpc_refuse(&why, error, "r=%u is not met in partition %u", gather->merge.needed,
                      gather->partition);
     for (unsigned i = 0; i < gather->merge.owner_count; i++) {
@@ -233,6 +236,7 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
     const struct bytes slice =
         reply && reply->outcome == MESSAGE_DONE ? reply->payload : bytes_of(NULL, 0);
 
+    assert(call->kind == CALL_SCAN);
     assert(owner->call);
     owner->call = NULL;
     owner->trouble = reply ? trouble_of(reply) : "is down";

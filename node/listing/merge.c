@@ -80,6 +80,7 @@ static uint64_t collect_records(const struct merge *merge, struct buffer *ret_re
     struct slice_record record;
     uint64_t last = UINT64_MAX;
 
+    assert(ret_records->size == 0);
     for (unsigned i = 0; i < merge->owner_count; i++) {
         const struct bytes slice = buffer_bytes(&merge->slices[i]);
 
@@ -101,6 +102,7 @@ static struct bytes join_copies(const struct slice_record *copies, size_t count,
     CLEANUP(object_fini) struct object joined = {0};
     CLEANUP(object_fini) struct object copy = {0};
 
+    assert(count > 1);
     for (size_t i = 0; i < count; i++) {
         const bool decoded = object_decode(&copy, copies[i].object);
 

@@ -97,6 +97,7 @@ static void pack_failure(struct listing *listing, const struct page *page, struc
     const struct rpc_details details = {
         -1, -1, page->request.method == RPC_DROP ? page->deleted : -1, lasting ? -1 : RETRY_MS};
 
+    assert(error != RPC_OK);
     rpc_error_encode(answer, page->request.id, error, page->failure.message, &details);
     client_note_error(listing->clients, error, page->failure.message, page->client);
 }
@@ -234,6 +235,7 @@ static void add_entry(struct listing *listing, struct page *page, const struct p
 {
     const size_t before = page->entries.size;
 
+    assert(page->request.method == RPC_LIST);
     entry_pack(entry, page->query.values, &page->entries);
     listing->env->request_bytes += page->entries.size - before;
     page->keys++;
@@ -258,6 +260,7 @@ static void take_entries(struct listing *listing, struct page *page, struct byte
     struct reader reader = slice_records(slice);
     uint64_t taken = page->last; /* the position of the last entry, or the end of the last slice */
 
+    assert(page->delete_count == 0);
     page->last = slice_last(slice);
     while (entry_next(&entry, listing->env, &reader)) {
         if (!auth_reaches(&page->token, entry.record.bucket) ||

@@ -143,6 +143,7 @@ static struct scan *scan_new(struct listing *listing, const struct slice_query *
     const size_t size = sizeof(struct scan) + count * sizeof(struct scan_read);
     struct scan *scan = mem_alloc(size);
 
+    assert(query->records_max <= SLICE_RECORDS_MAX);
     *scan = (struct scan){.next = listing->scans,
                           .charged = size,
                           .unreadable = count == 0 && found > 0,

@@ -61,6 +61,7 @@ void exposition_family(struct buffer *text, const char *name, enum exposition_ty
 {
     static const char *const types[] = {"counter", "gauge", "histogram"};
 
+    assert(!strchr(help, '\n'));
     assert(!strpbrk(help, "\n\\"));
     put_text(text, "# HELP ");
     put_text(text, name);
@@ -76,6 +77,7 @@ void exposition_family(struct buffer *text, const char *name, enum exposition_ty
 void exposition_sample(struct buffer *text, const char *name, const struct exposition_label *labels,
                        unsigned label_count, uint64_t value, enum exposition_unit unit)
 {
+    assert(labels || label_count == 0);
     put_text(text, name);
     for (unsigned i = 0; i < label_count; i++) {
         put_text(text, i == 0 ? "{" : ",");
@@ -118,6 +120,7 @@ void exposition_histogram(struct buffer *text, const char *name,
 void exposition_one(struct buffer *text, const char *name, enum exposition_type type,
                     const char *help, uint64_t value)
 {
+    assert(type != EXPOSITION_HISTOGRAM);
     exposition_family(text, name, type, help);
     exposition_sample(text, name, NULL, 0, value, EXPOSITION_NUMBER);
 }

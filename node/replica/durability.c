@@ -61,6 +61,8 @@ static void follow_store(struct replica *replica)
     struct store_status status;
 
     store_status(replica->store, &status);
+    assert(status.written >= replica->written && status.synced >= replica->synced);
+    assert(status.synced <= status.written);
     replica->written = status.written;
     replica->synced = status.synced;
     replica->disk_stalled = store_stalled(replica->store);
@@ -122,6 +124,7 @@ void replica_open(struct replica *replica, const struct note *note)
 
 void replica_tick(struct replica *replica)
 {
+    assert(replica->late_ops == 0 || replica->env->peer_bytes > 0);
     assert(replica->store);
     store_tick(replica->store, replica->env->now_ms, replica->env->effects);
     if (replica->disk_failed && replica->lost_history &&
@@ -131,6 +134,7 @@ void replica_tick(struct replica *replica)
 
 bool replica_idle(const struct replica *replica)
 {
+    assert(replica->reply_links.count > 0 || replica->unsent == 0);
     return replica->reads.count == 0 && replica->starting.count == 0 && replica->large.count == 0 &&
            replica->unsent == 0 && (replica->synced >= replica->appended || replica->disk_failed);
 }

@@ -120,6 +120,7 @@ static bool load_state(struct replica *replica, char *ret_error)
     char part[16] = "";
     int r;
 
+    assert(replica->env->store_id == 0);
     replica->env->store_id = replica->env->config.new_store_id;
     if (!state.data && replica->env->config.segment_count == 0)
         return true;

@@ -37,6 +37,7 @@ static struct peer_op *peer_op_new(struct replica *replica, size_t size)
         return mem_resize(NULL, 1, sizeof(struct peer_op) + OP_BLOCK_SIZE);
     replica->free_op = reused->next;
     mem_prefetch(replica->free_op, sizeof(struct peer_op) + size);
+    assert(replica->free_op_count > 0);
     replica->free_op_count--;
     return CONTAINER_OF(reused, struct peer_op, op);
 }

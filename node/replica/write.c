@@ -14,6 +14,7 @@ int replica_write(struct replica *replica, const struct store_record *record)
     int r = delivered ? store_erase(replica->store, &record->key, &write)
                       : store_put(replica->store, record, &write);
 
+    assert(record->key.space == STORE_HINT || record->target_count == 0);
     if (r == 0 && write)
         replica->appended = write;
     return r;
@@ -83,6 +84,7 @@ static bool keeps_what_it_took(const struct replica *replica, const struct store
     const struct cluster *cluster = replica->cluster;
     const unsigned self = (unsigned)cluster->self_member;
 
+    assert(cluster->self_member >= 0);
     return key->space == STORE_OWN && (layout_owns(cluster->layout, key->partition, self) ||
                                        layout_owns(cluster->epoch->from, key->partition, self));
 }

@@ -20,6 +20,7 @@ static void discharge(struct requests *requests, struct request *request, size_t
     struct client *client = map_get(&requests->clients->connections, request->client);
     uint64_t taken = request->held - request->charged + answer_size;
 
+    assert(request->held >= request->charged);
     if (client) {
         client_measure(client, request->blind, taken, done);
         client_discharge(requests->clients, client, request->charged + request->expected);

@@ -32,6 +32,7 @@ static bool follows_retry(const struct request *request)
 {
     const struct ids seen = {request->context.marked, request->context.marked_count};
 
+    assert(!request->options.retry);
     return request->options.context.data && (ids_attempts(seen, &request->name) & ATTEMPT_RETRY);
 }
 

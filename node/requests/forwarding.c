@@ -48,6 +48,7 @@ static int first_fallback(const struct requests *requests, const struct request 
 static void translate_times(const struct request *request, const struct remote_clock *clock,
                             struct rpc_options *onward)
 {
+    assert(request->sent_ms <= request->deadline_ms);
     if (!clock->known) {
         onward->set &=
             ~(uint32_t)(RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS | RPC_OPTION_AFTER_US);
@@ -68,6 +69,7 @@ static void fix_overwrite(const struct requests *requests, const struct request 
         return;
     onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
     onward->set |= RPC_OPTION_CONTEXT;
+    assert(request->get_started);
     token_seal(&requests->env->keys, request->bucket, request->key, &request->context, token);
     onward->context = buffer_bytes(token);
 }

@@ -166,6 +166,7 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                               .object = message->object,
                               .digest = message->digest};
 
+    assert(target < request->get.count);
     if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT) {
         event =
             (struct get_event){.kind = GET_FAILED, .target = target, .outcome = message->outcome};

@@ -64,6 +64,7 @@ static void own_copy_is_there(struct requests *requests, struct request *request
                               .durable = request->waits_synced,
                               .outcome = MESSAGE_DISK_FAILED};
 
+    assert(request->waits_written != request->waits_synced);
     request_stop_waiting(requests, request);
     advance(requests, request, writing_step(requests, request, &event));
 }

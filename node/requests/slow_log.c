@@ -145,6 +145,7 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
     uint64_t took_us = requests->env->now_us - request->begun_us;
     uint64_t slow_us = requests->env->config.slow_request_ms * UINT64_C(1000);
 
+    assert(!request->answered);
     if (request->client) {
         requests->env->counters.requests[request->method][code]++;
         histogram_add(&requests->env->counters.request_us[metrics_data_method(request->method)],

@@ -87,6 +87,7 @@ static int store_object(struct requests *requests, struct request *request,
     struct store_record record = {.key = request->write_op.key};
     int r;
 
+    assert(request->siblings <= object->version_count);
     if (found) {
         record = *found;
         record.key = request->write_op.key;
@@ -221,6 +222,7 @@ enum request_next writing_start(struct requests *requests, struct request *reque
     bool blind_delete = !request_mints(request) && !options->context.data;
     bool reads = (options->retry && request_mints(request)) || options->overwrite || blind_delete;
 
+    assert(request->method != RPC_GET);
     if (requests->replica->disk_failed)
         return decline(request, MESSAGE_DISK_FAILED);
     if (request->method == RPC_PUT && store_floor(requests->replica->store) >= STORE_FLOOR_CLIENT)

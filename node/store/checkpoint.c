@@ -63,6 +63,7 @@ static bool checkpoint_fits(const struct store *store)
 
 bool store_checkpoint_due(const struct store *store)
 {
+    assert(store->checkpoint.base <= store->writer.appended);
     if (store->failed || store->failed_once || store->options.checkpoint_bytes == UINT64_MAX)
         return false;
     if (store->checkpoint.outdated)
@@ -318,6 +319,7 @@ void store_checkpoint_turn(struct store *store, struct effects *effects)
     struct store_checkpoint *checkpoint = &store->checkpoint;
     uint64_t before = checkpoint->write;
 
+    assert(!store->writer.open);
     if (checkpoint->state == CHECKPOINT_IDLE) {
         if (store->compaction.state != COMPACTION_IDLE || !store_checkpoint_due(store))
             return;
@@ -335,6 +337,7 @@ void store_checkpoint_discard(struct store *store, struct effects *effects)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
 
+    assert(store->stalled_write != 0);
     if (checkpoint->state == CHECKPOINT_IDLE)
         return;
     unlink_checkpoint(checkpoint->file, 0, effects);

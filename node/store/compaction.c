@@ -50,6 +50,7 @@ static void spend(struct store_compaction *compaction, uint64_t bytes)
 static void append_copy(struct store *store, struct log_record *record, uint64_t *ret_segment,
                         uint64_t *ret_offset)
 {
+    assert(store->checkpoint.state == CHECKPOINT_IDLE); /* a checkpoint's entries must not move */
     store->compaction.write = store_writer_append(&store->writer, record, ret_segment, ret_offset);
 }
 
@@ -138,6 +139,7 @@ static void copy_bucket(struct store *store, uint32_t first)
 
 static void forget_items(struct store_compaction *compaction)
 {
+    assert(compaction->item_count <= compaction->item_capacity);
     buffer_fini(&compaction->held);
     mem_free(compaction->items);
     compaction->items = NULL;
@@ -361,6 +363,7 @@ static void scan_victims(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
+    assert(compaction->victim < compaction->victims.count);
     for (;;) {
         struct scan_item item = take_records(store);
 
@@ -500,6 +503,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     struct store_compaction *compaction = &store->compaction;
     bool synced = compaction->write <= store->writer.synced;
 
+    assert(!store->recovery && !store->failed);
     compaction->budget =
         MIN(MAX(PACE * compaction->put_bytes, (uint64_t)SCAN_TURN_SIZE), (uint64_t)BUDGET_MAX);
     compaction->put_bytes = 0;
@@ -517,6 +521,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
 /* A read error does not prove damage: the segment is tried again later. */
 static void let_rest(struct store *store)
 {
+    assert(store->compaction.state == COMPACTION_WAIT);
     current_victim(store)->rests_until_ms = store->now_ms + REST_MS;
     abandon(&store->compaction);
 }

@@ -112,6 +112,7 @@ static void uncount_targets(struct store_hints *hints, const struct hint *slot)
 
 static void rehash(struct store_hints *hints)
 {
+    assert(hints->head_bits < 32);
     hints->head_bits = hints->head_bits ? hints->head_bits + 1 : HEAD_BITS_MIN;
     mem_free(hints->heads);
     hints->heads = mem_alloc(sizeof(*hints->heads) << hints->head_bits);
@@ -218,6 +219,7 @@ void store_hints_remove_sequence(struct store_hints *hints, uint64_t position, u
 
 uint64_t store_hints_memory(const struct store_hints *hints)
 {
+    assert(hints->count > 0 || hints->name_bytes == 0);
     return hints->capacity * sizeof(struct hint) + (sizeof(*hints->heads) << hints->head_bits) +
            hints->name_bytes + (uint64_t)hints->count * NAME_OVERHEAD;
 }
@@ -226,6 +228,7 @@ uint64_t store_hints_for(const struct store_hints *hints, uint64_t target)
 {
     const struct hint_target *found = find_target(hints, target);
 
+    assert(hints->count > 0 || hints->target_count == 0);
     if (target == 0)
         return hints->count;
     return found ? found->count : 0;

@@ -343,6 +343,7 @@ static void begin_shrinking(struct store_index *index)
 
 void store_index_shrink(struct store_index *index, uint64_t now_ms)
 {
+    assert(index->count <= index->slots);
     if (index->table.at && index->moved < INDEX_SHARDS) {
         for (uint64_t slots = 0; slots < SHRINK_SLOTS && index->moved < INDEX_SHARDS;
              move_next(index))

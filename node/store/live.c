@@ -94,6 +94,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
 
 void store_state_drop(struct store *store, struct entry *entry)
 {
+    assert(store->recovery || !(entry->flags & ENTRY_ERASED));
     count(store, entry, false);
     if (entry->flags & ENTRY_HINT)
         store_hints_remove_sequence(&store->hints, entry->position, entry->sequence);

@@ -54,6 +54,7 @@ void store_acquit(struct store *store, const struct tree_item *item)
 /* So old a hint was delivered: all members have been up since. */
 static void erase_suspect_hints(struct store *store)
 {
+    assert(!store->options.read_only);
     for (uint32_t i = store->hints.count; i-- > 0;) {
         const struct hint *hint = &store->hints.slots[i];
         const struct store_key key = {.space = STORE_HINT,
@@ -109,6 +110,7 @@ void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t p
     struct index_cursor cursor = {0};
     bool any = false;
 
+    assert(!store->recovery);
     if (!store->mending || (!store->forgiven && store->unreadable > 0))
         return;
     for (unsigned i = 0; i < store->segments.count; i++) {

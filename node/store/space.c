@@ -25,6 +25,7 @@ void store_set_allocated(struct store *store, uint64_t bytes)
 
 uint64_t store_space_share(const struct store *store)
 {
+    assert(store->options.loops > 0);
     if (store->total_bytes == 0)
         return UINT64_MAX;
     return store->free_bytes / store->options.loops + store->allocated_bytes;

@@ -137,6 +137,7 @@ static int read_memory(struct store *store, const struct store_key *key, const s
 
 static void emit_read(struct pending *pending, struct effects *effects)
 {
+    assert(pending->size > 0);
     pending->waits = false;
     effects_add(effects,
                 &(struct effect){.kind = EFFECT_DISK_READ,
@@ -416,6 +417,7 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
     struct map_entry entry;
     unsigned cursor = 0;
 
+    assert(store->unreadable <= store->index.count);
     store->now_ms = MAX(store->now_ms, now_ms);
     if (store->recovery)
         store_recovery_tick(store, effects);
@@ -549,6 +551,7 @@ uint64_t store_memory(const struct store *store)
 
 void store_status(const struct store *store, struct store_status *ret_status)
 {
+    assert(store->own <= store->index.count);
     *ret_status = (struct store_status){
         .keys = store->own,
         .dead_keys = store->census.waiting[PURGE_ERASE],

@@ -185,6 +185,7 @@ uint64_t store_writer_append(struct store_writer *writer, struct log_record *rec
 
 static void emit(const struct write *write, struct effects *effects)
 {
+    assert(write->number != 0);
     effects_add(effects,
                 &(struct effect){.kind = EFFECT_DISK_WRITE,
                                  .write = write->number,
@@ -299,6 +300,7 @@ static void move_records(struct store_writer *writer, const struct write *old, s
 /* What lies before `oldest` is all that counts of its segment and the later ones. */
 static void give_up_tails(struct store_writer *writer, const struct write *oldest)
 {
+    assert(writer->count > 0 && !writer->open);
     for (unsigned i = 0; i < writer->segments->count; i++) {
         struct segment *segment = &writer->segments->at[i];
 
@@ -353,6 +355,7 @@ void store_writer_seal(struct store_writer *writer)
         close_write(writer);
     writer->segment = 0;
     (void)open_write(writer, 0);
+    assert(writer->segment == writer->next_segment - 1);
 }
 
 static const struct write *find_write(const struct store_writer *writer, uint64_t segment,
