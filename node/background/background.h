@@ -12,7 +12,7 @@
 struct handoff_item;
 
 struct survey {
-    struct survey_share own;
+    struct loop_survey own;
     struct buffer behind; /* a bit for each partition without a good copy here */
     struct map told;      /* link: what the peer said in its last pong */
     uint64_t taken_ms;

@@ -102,7 +102,7 @@ static uint64_t keys_of(const struct background *background, unsigned partition)
 static void survey_partition(struct background *background, unsigned partition)
 {
     const unsigned owners = background->cluster->layout->owner_count;
-    struct survey_share *own = &background->survey.own;
+    struct loop_survey *own = &background->survey.own;
     enum copy best = COPY_AWAY, mine = COPY_AWAY;
     unsigned good = 0, waits_for = 0;
     bool counts = false; /* the first owner with the best copy counts the keys */
@@ -152,7 +152,7 @@ static void take_survey(struct background *background)
         status.behind_since_ms = status.behind = status.recovering = 0;
     survey->taken_ms = background->env->now_ms;
     survey->outdated = false;
-    survey->own = (struct survey_share){
+    survey->own = (struct loop_survey){
         .report.of =
             {[SURVEY_PARTITIONS] = status.partitions,
              [SURVEY_BEHIND] = status.behind,
@@ -180,7 +180,7 @@ static void take_survey(struct background *background)
 
 /* --- all loops --- */
 
-static const struct survey_share *share_of(const struct background *background, unsigned loop)
+static const struct loop_survey *loop_survey_of(const struct background *background, unsigned loop)
 {
     assert(loop < background->env->config.loops);
     return loop == background->env->config.loop ? &background->survey.own
@@ -193,7 +193,7 @@ static uint64_t last_demand_ms(const struct background *background)
     uint64_t last_ms = background->survey.demanded_ms;
 
     for (unsigned loop = 0; loop < background->env->config.loops; loop++)
-        last_ms = MAX(last_ms, share_of(background, loop)->demanded_ms);
+        last_ms = MAX(last_ms, loop_survey_of(background, loop)->demanded_ms);
     return last_ms;
 }
 
@@ -245,13 +245,13 @@ static uint64_t age_of(const struct background *background, uint64_t at_ms)
 }
 
 static struct survey_report report_of(const struct background *background,
-                                      const struct survey_share *share)
+                                      const struct loop_survey *part)
 {
-    struct survey_report report = share->report;
+    struct survey_report report = part->report;
 
-    report.of[SURVEY_BEHIND_MS] = age_of(background, share->behind_since_ms);
-    report.of[SURVEY_OLDEST_MS] = age_of(background, share->compared_ms);
-    if (share->demanded_ms < last_demand_ms(background))
+    report.of[SURVEY_BEHIND_MS] = age_of(background, part->behind_since_ms);
+    report.of[SURVEY_OLDEST_MS] = age_of(background, part->compared_ms);
+    if (part->demanded_ms < last_demand_ms(background))
         show_not_begun(&report);
     if (report.of[SURVEY_CHANGED] != last_change(background))
         report.of[SURVEY_CHANGED] = UINT64_MAX; /* then the whole node's report fits no epoch */
@@ -268,9 +268,9 @@ static bool report_of_node(const struct background *background, struct survey_re
 {
     *ret_report = (struct survey_report){0};
     for (unsigned loop = 0; loop < background->env->config.loops; loop++) {
-        const struct survey_report part = report_of(background, share_of(background, loop));
+        const struct survey_report part = report_of(background, loop_survey_of(background, loop));
 
-        if (!share_of(background, loop)->valid)
+        if (!loop_survey_of(background, loop)->valid)
             return false;
         survey_report_add(ret_report, &part);
     }

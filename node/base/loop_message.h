@@ -34,7 +34,7 @@ enum note_kind {
     NOTE_ANSWER, /* id = client, method, bytes = the answer to its NOTE_COMMAND */
     /* the control to all loops */
     NOTE_BEGIN,  /* incarnation, kept_incarnation, store_id for a store without state; 0: its own */
-    NOTE_MEMBER, /* CHANGED: just now; id, address, state, incarnation, bytes = payload */
+    NOTE_MEMBER, /* id, address, state, incarnation, bytes = payload */
     NOTE_FORGET, /* id: a node outside the layout that has been gone for a while */
     NOTE_STATE,  /* SERVING, TWIN, OUT; bytes = what formation waits for or objects to */
     NOTE_DRAIN,  /* begin nothing new, and say DRAINED when nothing is under way */
@@ -49,8 +49,8 @@ enum note_kind {
     NOTE_IGNORE,
     NOTE_PROGRESS, /* bytes = struct epoch_progress (ring/progress.h), as far as it is used */
     /* loops to each other */
-    NOTE_FRAME, /* bytes = a message, as on a link */
-    NOTE_SHARE, /* bytes = struct loop_status */
+    NOTE_FRAME,       /* bytes = a message, as on a link */
+    NOTE_LOOP_STATUS, /* bytes = struct loop_status */
 };
 
 enum note_flag {
@@ -61,7 +61,6 @@ enum note_flag {
     NOTE_DRAINED = 1 << 4,
     NOTE_ENDED = 1 << 5,
     NOTE_CLEAN = 1 << 6,
-    NOTE_CHANGED = 1 << 7,
     NOTE_SERVING = 1 << 8,
     NOTE_TWIN = 1 << 9,
     NOTE_OUT = 1 << 10,    /* removed, or its data is outdated: it serves no more in this run */

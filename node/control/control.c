@@ -243,8 +243,7 @@ static void take_loop_note(struct control *control, const struct event *event)
     case NOTE_COMMAND:
         control_command(control, (unsigned)event->from, &note, bytes);
         break;
-    case NOTE_SHARE:
-        break;
+    case NOTE_LOOP_STATUS:
     case NOTE_BEGIN:
     case NOTE_MEMBER:
     case NOTE_FORGET:

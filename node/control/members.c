@@ -64,7 +64,6 @@ static struct member_meta *meta_of(struct control *control, uint64_t id)
 static void tell_member(struct control *control, const struct gossip_member *member)
 {
     const struct note note = {.kind = NOTE_MEMBER,
-                              .flags = member->changed_ms == control->now_ms ? NOTE_CHANGED : 0,
                               .id = member->id,
                               .address = member->address,
                               .state = member->state,

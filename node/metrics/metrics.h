@@ -40,7 +40,7 @@ struct loop_status {
     uint64_t purge_since_ms, purge_blocker;          /* as in struct purge_status */
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
-    struct survey_share survey;
+    struct loop_survey survey;
 };
 
 void loop_status_add(struct loop_status *sum, const struct loop_status *part);

@@ -38,7 +38,7 @@ struct survey_copies {
 };
 
 /* The last survey of one loop. */
-struct survey_share {
+struct loop_survey {
     struct survey_report report;           /* without the ages, so that it rarely changes */
     uint64_t behind_since_ms, compared_ms; /* as in struct repair_status */
     struct survey_copies copies;

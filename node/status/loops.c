@@ -131,7 +131,7 @@ void loops_tick(struct node *node)
     *told = status;
     for (unsigned i = 0; i < node->env.config.loops; i++) {
         if (i != node->env.config.loop) {
-            note_tell(node->env.effects, MACHINE_LOOP + i, &(struct note){.kind = NOTE_SHARE},
+            note_tell(node->env.effects, MACHINE_LOOP + i, &(struct note){.kind = NOTE_LOOP_STATUS},
                       bytes_of(&status, sizeof(status)), (struct after){0});
         }
     }

@@ -35,7 +35,7 @@ struct fixture {
     struct buffer answers[ANSWERS];
     uint32_t requests;
     enum note_kind kept_from_one; /* notes of this kind do not reach loop 1 */
-    unsigned forwards[MACHINES][MACHINES], hops, shares; /* notes between loops */
+    unsigned forwards[MACHINES][MACHINES], hops, statuses; /* notes between loops */
     uint64_t begun_incarnation;
     unsigned link_sends, link_closes;
     enum message_outcome forwarded; /* the last that went out on a link */
@@ -63,7 +63,7 @@ static void take_note(struct fixture *f, unsigned from, unsigned to, struct byte
         f->forwards[from][to] += message.kind == MESSAGE_FORWARD;
         f->hops += message.kind == MESSAGE_FORWARD && message.flags & MESSAGE_HOP;
     }
-    f->shares += note.kind == NOTE_SHARE;
+    f->statuses += note.kind == NOTE_LOOP_STATUS;
     if (note.kind == NOTE_BEGIN)
         f->begun_incarnation = note.incarnation;
     if (to == MACHINE_LOOP + 1 && note.kind == f->kept_from_one)
@@ -414,12 +414,12 @@ static void test_every_loop_tells_the_sum_of_all(void **state)
         assert_int_equal(number(f, request, "counters", "gets"), LOOPS);
         assert_int_equal(number(f, request, "requests", NULL), 0);
     }
-    told = f->shares;
+    told = f->statuses;
     run(f, 1000); /* nothing new, nothing told */
-    assert_int_equal(f->shares, told);
+    assert_int_equal(f->statuses, told);
     f->nodes[2]->replica.machine_crashed = true;
     run(f, 100);
-    assert_int_equal(f->shares, told + LOOPS - 1);
+    assert_int_equal(f->statuses, told + LOOPS - 1);
 }
 
 static void test_no_link_before_the_incarnation_is_known(void **state)
