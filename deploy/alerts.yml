@@ -109,9 +109,7 @@ groups:
         annotations:
           summary: "another process has the identity of {{ $labels.instance }}: end one of them"
       - alert: ShoalPurgeWaits
-        expr: >-
-          (shoal_peer_blocks_purge == 1) * ignoring (peer) group_left ()
-          (shoal_purge_waiting_keys and shoal_purge_waiting_seconds > 900)
+        expr: (shoal_peer_blocks_purge == 1) * ignoring (peer) group_left () (shoal_purge_waiting_keys and shoal_purge_waiting_seconds > 900)
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} dead keys on {{ $labels.instance }} have waited over 15 minutes for {{ $labels.peer }}: bring it back or replace it"
