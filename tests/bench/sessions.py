@@ -41,7 +41,8 @@ def row_cost(cluster, arguments):
     seconds, after = time.monotonic() - begun, cpu_s(pids)
     time.sleep(seconds)
     idle = cpu_s(pids) - after
-    yield figure('CPU per purged key, with compaction', (after - before - idle) / arguments.keys * 1e6, 'us', 5, 3)
+    yield figure('CPU per purged key, with compaction',
+                 (after - before - idle) / arguments.keys * 1e6, 'us', 5, 3)
 
 
 def sample(node):
@@ -56,11 +57,14 @@ def watch(nodes):
     with nodes[1].connect() as client:
         for second in itertools.count():
             expiry, keys = time.monotonic() + TTL_S, [f'{second}-{number}' for number in range(100)]
-            puts = client.pipeline([('put', 'sessions', key, bytes(1000), {'ttl_ms': TTL_S * 1000}) for key in keys])
-            written = written[-200:] + [(key, expiry) for key, put in zip(keys, puts) if isinstance(put, dict)]
+            puts = client.pipeline([('put', 'sessions', key, bytes(1000), {'ttl_ms': TTL_S * 1000})
+                                    for key in keys])
+            del written[:-200]
+            written += [(key, expiry) for key, put in zip(keys, puts) if isinstance(put, dict)]
             time.sleep(1)
-            for (key, expiry), get in zip(written, client.pipeline([('get', 'sessions', key) for key, _ in written])):
-                assert isinstance(get, Refused) or get['values'] or time.monotonic() > expiry, f'{key} is gone early'
+            gets = client.pipeline([('get', 'sessions', key) for key, _ in written])
+            for (key, expiry), get in zip(written, gets):
+                assert isinstance(get, Refused) or get['values'] or time.monotonic() > expiry, key
             yield sample(nodes[0])
 
 
@@ -68,7 +72,8 @@ def row_steady(cluster, arguments):
     nodes = start(cluster, arguments.delay)
     flags = (f'--node={nodes[0].address} --bucket sessions --mode insert --keys 1000000000 --seconds 3600 '
              f'--rate {arguments.rate} --value-size 1000 --ttl-ms {TTL_S * 1000}')
-    with subprocess.Popen([os.environ['SHOAL'], 'bench', *flags.split()], stdout=subprocess.DEVNULL) as writer:
+    with subprocess.Popen([os.environ['SHOAL'], 'bench', *flags.split()],
+                          stdout=subprocess.DEVNULL) as writer:
         try:
             begun, samples = time.monotonic(), watch(nodes)
             wait_until('sessions are purged', lambda: next(samples) and purged(nodes), PATIENCE_S)

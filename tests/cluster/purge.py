@@ -27,10 +27,12 @@ def test_purging_waits_for_a_member_that_is_away_and_says_so(cluster):
     a.call('delete', BUCKET, 'deleted')
     a.call('delete', BUCKET, 'last', {'lww': True})
     a.call('put', BUCKET, 'expired', b'v', {'ttl_ms': 1})
-    wait_until('keys wait', lambda: metrics(a)['shoal_purge_waiting_seconds'] >= 2 and a.status()['keys'] == 1)
+    wait_until('keys wait',
+               lambda: metrics(a)['shoal_purge_waiting_seconds'] >= 2 and a.status()['keys'] == 1)
     assert metrics(a)['shoal_purge_waiting_keys'] == 3
     assert [metrics(a)[f'shoal_peer_blocks_purge{{peer="{name}"}}'] for name in 'bc'] == [0, 1]
-    line, = (line for line in shoal('status', '--node', a.address).stdout.splitlines() if 'to be purged' in line)
+    shown = shoal('status', '--node', a.address).stdout
+    line, = (line for line in shown.splitlines() if 'to be purged' in line)
     assert '3 deleted or expired keys' in line and line.endswith('waits for c'), line
     c.start()
     wait_whole(nodes)
@@ -47,7 +49,8 @@ def test_old_contexts_and_retries_outlive_a_purge(cluster):
         context = node.call('put', BUCKET, 'live', b'old', {'context': context, 'w': 'all'})['context']
     nodes[0].call('delete', BUCKET, 'deleted', {'context': deleted, 'w': 'all'})
     wait_purged(nodes, 1)
-    refused('unknown', 'too long ago', nodes[1].call, 'put', BUCKET, 'deleted', b'v', {**named, 'retry': True})
+    refused('unknown', 'too long ago', nodes[1].call, 'put', BUCKET, 'deleted', b'v',
+            {**named, 'retry': True})
     assert nodes[1].call('get', BUCKET, 'deleted', {'context': deleted})['values'] == []
     assert len(nodes[1].call('get', BUCKET, 'live', {'context': context})['context']) < len(context)
     assert nodes[0].call('put', BUCKET, 'live', b'new', {'context': context})['siblings'] == 1
@@ -78,7 +81,8 @@ def test_expiry_alone_ends_a_full_disk(cluster):
         node.kill()
         node.settings.update(FAST)
         wait_until('it serves', node.start().serves)
-        wait_until('space returns', lambda: node.status()['log_bytes'] < 2 << 20 and not node.status()['disk_full'])
+        wait_until('space returns',
+                   lambda: node.status()['log_bytes'] < 2 << 20 and not node.status()['disk_full'])
         node.stop()
 
 

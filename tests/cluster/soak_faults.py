@@ -184,14 +184,14 @@ def check_replicas(node, keys):
         assert not isinstance(answer, Refused), f'{key.name}: {answer}'
         key.check(answer)
         verdicts = {each['node']: each['verdict'] for each in answer['explain'] if each['role'] == 'owner'}
-        assert list(verdicts.values()) in (['answered'] * 3, ['absent'] * 3), f'{key.name} differs: {verdicts}'
+        assert list(verdicts.values()) in (['answered'] * 3, ['absent'] * 3), (key.name, verdicts)
         live += bool(answer['values'])
     return live
 
 
 def check_purged(nodes, live):
     """Only the live keys are left, each on its three owners."""
-    wait_until('deleted keys are purged', lambda: not any(node.status()['purge']['waiting'] for node in nodes))
+    wait_until('dead keys are purged', lambda: not any(node.status()['purge']['waiting'] for node in nodes))
     wait_until(f'{live} keys are left', lambda: sum(node.status()['keys'] for node in nodes) == 3 * live)
 
 
