@@ -139,10 +139,10 @@ static void check_switched_off(struct planner *planner, const struct layout_memb
     if (member->id == planner->input->self) {
         refuse(planner, "%s cannot give itself up: stop it, and ask another member", member->name);
     } else if (running(planner, member->id)) {
-        (void)snprintf(
-            planner->plan->risk, PLAN_TEXT_SIZE,
-            "%s is running, and writes that only it has would be lost; a plain remove keeps them",
-            member->name);
+        (void)snprintf(planner->plan->risk, PLAN_TEXT_SIZE,
+                       "%s is running, and writes that only it has would be lost; a plain remove "
+                       "keeps them. If it has just crashed, try again in a few seconds",
+                       member->name);
     }
 }
 

@@ -78,15 +78,16 @@ static enum copy copy_at(const struct background *background, unsigned member, u
     const struct survey_peer *told = told_by(background, peer);
     bool behind;
 
-    if ((int)member == background->cluster->self_member)
+    if ((int)member == background->cluster->self_member) {
         behind =
             refuses_copies(background) || repair_behind(background->replica->repair, partition);
-    else if (!peer_usable(peer))
+    } else if (!peer_usable(peer)) {
         return COPY_AWAY;
-    else if (compares(peer))
+    } else if (compares(peer)) {
         behind = !told || has_bit(&told->behind, partition);
-    else
+    } else {
         behind = is_catching_up(background, peer);
+    }
     return behind ? COPY_BEHIND : COPY_GOOD;
 }
 

@@ -67,8 +67,9 @@ def row_shrink(cluster, arguments):
         with load.running(), plain_load(nodes[:2], keys, pace_s=0.002) as checked:
             members = grow_and_shrink(cluster, nodes)
     check_members(members, keys, other_keys=count)
+    errors = dict(load.errors) or 'nothing lost or revived'
     yield Figure('3 to 6 to 4 nodes under load, one killed: failed requests', load.errors.total(), '', 0,
-                 note=f'of {load.requests + 2 * sum(checked):,}; {dict(load.errors) or "nothing lost or revived"}')
+                 note=f'of {load.requests + 2 * sum(checked):,}; {errors}')
 
 
 def row_fourth(cluster, arguments):
@@ -93,7 +94,8 @@ def row_writes(cluster, arguments):
     make each about as large as in a store of a million keys."""
     count = arguments.busy_keys
     nodes = first, *_, new = with_fourth(cluster, count, partitions=16)
-    with contextlib.closing(Load(first, f'--keys {count * arguments.hot // 100} --gets 0 --depth 64')) as load, load.running():
+    load = Load(first, f'--keys {count * arguments.hot // 100} --gets 0 --depth 64')
+    with contextlib.closing(load), load.running():
         wait_until('the load has begun', lambda: load.requests > count // 2)
         moved = total(nodes, TREE_BYTES) + total(nodes, RECORD_BYTES)
         begun, before = time.monotonic(), load.requests
@@ -127,15 +129,15 @@ def row_latency(cluster, arguments):
                 command(first, 'cancel')  # refused if the copying ended before the window did
             command(first, 'status --wait')
     assert not load.errors, load.errors
-    yield Figure('p99 of requests while data moves, over p99 without', statistics.median(ratios), '', 1.25, 1.1,
-                 f'{min(ratios):.2f} to {max(ratios):.2f} of {statistics.median(calm):,.0f} us')
+    yield Figure('p99 of requests while data moves, over p99 without', statistics.median(ratios), '',
+                 1.25, 1.1, f'{min(ratios):.2f} to {max(ratios):.2f} of {statistics.median(calm):,.0f} us')
 
 
 def row_agree(_cluster, arguments):
     done = subprocess.run([os.environ['BENCH_AGREE'], str(arguments.nodes)], capture_output=True, text=True)
     rows = re.findall(r'(\d+ %) of datagrams lost: (\d+) ms', done.stdout)
     assert rows, done
-    yield Figure(f'{arguments.nodes} simulated nodes agree on a change', max(int(ms) for _, ms in rows) / 1000,
+    yield Figure(f'{arguments.nodes} simulated nodes agree', max(int(ms) for _, ms in rows) / 1000,
                  ' s', 5, 1, 'by datagrams lost: ' + ', '.join(f'{lost} {ms} ms' for lost, ms in rows))
 
 
@@ -148,8 +150,8 @@ def show(row, figure):
     met = figure.required is None or figure.value <= figure.required
     value, required, target = ('' if number is None else f'{number:.3g}{figure.unit}'
                                for number in (figure.value, figure.required, figure.target))
-    print(f'| `{row}` | {figure.what} | {value}{"" if met else " MISSED"} | {required} | {target} | {figure.note} |',
-          flush=True)
+    value += '' if met else ' MISSED'
+    print(f'| `{row}` | {figure.what} | {value} | {required} | {target} | {figure.note} |', flush=True)
     return met
 
 
@@ -157,7 +159,7 @@ def main():
     parser = argparse.ArgumentParser(prog='tests/bench/run grow', description=__doc__)
     parser.add_argument('rows', nargs='*', metavar='ROW', help=f'of {", ".join(ROWS)} (all)')
     parser.add_argument('--keys', type=int, default=5000000, help='fourth (%(default)s)')
-    parser.add_argument('--busy-keys', type=int, default=20000, help='writes; shrink has a quarter (%(default)s)')
+    parser.add_argument('--busy-keys', type=int, default=20000, help='writes, shrink (%(default)s)')
     parser.add_argument('--hot', type=int, default=1, help='writes: percent of keys replaced (%(default)s)')
     parser.add_argument('--pairs', type=int, default=10, help='latency: pairs of windows (%(default)s)')
     parser.add_argument('--window', type=int, default=2, help='latency: seconds of a window (%(default)s)')

@@ -94,7 +94,8 @@ def check_members(nodes, keys, other_keys=0):
         for verdict in owners.values():
             assert verdict == 'answered' or (verdict == 'absent' and not values), (key.name, owners)
         live += bool(values)
-    wait_until('only owners have copies', lambda: sum(node.status()['keys'] for node in nodes) == copies * live)
+    wait_until('only owners have copies',
+               lambda: sum(node.status()['keys'] for node in nodes) == copies * live)
 
 
 def grow_and_shrink(cluster, nodes):

@@ -19,10 +19,11 @@ static void print_cost(const json_t *plan)
 
     printf("%lld partitions get a new owner: %lld copies to fetch (the minimum is %lld)\n",
            number(plan, "partitions"), number(plan, "copies"), number(plan, "copies_min"));
-    if (json_is_integer(json_object_get(plan, "bytes")))
+    if (json_is_integer(json_object_get(plan, "bytes"))) {
         printf("about %.1f %s, and %s on an idle cluster; longer under load\n",
                mib < 1024 ? mib : mib / 1024, mib < 1024 ? "MiB" : "GiB",
                tool_duration(number(plan, "seconds") * 1000, time));
+    }
 }
 
 void change_print_plan(const json_t *plan)
@@ -96,18 +97,20 @@ json_t *change_obstacles(const json_t *status)
         const char *reason = json_get_string(each, "reason");
         const bool routine = strcmp(reason, "announce") == 0 || strcmp(reason, "agree") == 0;
 
-        if (condition_of(reason) && (!routine || number(each, "for_ms") >= ROUTINE_MS))
+        if (condition_of(reason) && (!routine || number(each, "for_ms") >= ROUTINE_MS)) {
             (void)json_object_set_new(
                 obstacles, json_get_string(each, "name"),
                 json_sprintf("%s: %s", condition_of(reason), json_get_string(each, "advice")));
+        }
     }
     if (number(epoch, "age_ms") >= ROUTINE_MS)
         json_array_foreach(json_object_get(status, "members"), i, each)
             add_member_obstacle(obstacles, each);
-    if (json_get_bool(epoch, "needs_force"))
+    if (json_get_bool(epoch, "needs_force")) {
         (void)json_object_set_new(
             obstacles, "a removal",
             json_string("is unsafe together with another: repeat one of them with --force"));
+    }
     return obstacles;
 }
 

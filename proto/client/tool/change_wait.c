@@ -163,12 +163,13 @@ static void print_result(const struct wait *wait)
         printf("not complete after %.1f s; the nodes go on, and shoal status shows it\n", seconds);
     else if (wait->goal == CHANGE_COMPLETE)
         printf("the change is complete after %.1f s\n", seconds);
-    else if (wait->goal == CHANGE_HELD)
+    else if (wait->goal == CHANGE_HELD) {
         printf("epoch %lld is held for %s; shoal hold 0 ends the hold\n",
                (long long)json_get_number(epoch, "number"),
                tool_duration(json_get_number(epoch, "held_ms"), time));
-    else
+    } else {
         puts("the epoch is not held");
+    }
 }
 
 enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum change_goal goal,
