@@ -118,6 +118,26 @@ def test_an_export_outlasts_the_loss_of_its_quorum(cluster):
     assert sorted(json.loads(line)['key'] for line in lines if '"bucket"' in line) == keys
 
 
+def test_listings_are_whole_while_members_join_and_leave(cluster):
+    nodes = cluster.start('abc', partitions=32)
+    keys = fill(nodes[0], 200)
+    tool(nodes[0], 'drop', 'b', '--prefix', 'k1')
+    keys = [key for key in keys if not key.startswith('k1')]
+    first = nodes[0].call('list', 'b', {'limit': 10})
+
+    def members_are(names):
+        assert sorted(tool(nodes[1], 'list', 'b').stdout.split()) == keys
+        members = nodes[1].call('layout')['members']
+        return {each['name'] for each in members} == set(names) and not nodes[1].status()['epoch']['changing']
+
+    new = cluster.add('d', join='true', seed=nodes[0].settings['seed'], partitions=32).start()
+    wait_until('d has joined', lambda: members_are('abcd'))
+    nodes[1].call('remove', ['a'])
+    wait_until('a has left', lambda: members_are('bcd'))
+    rest = pages([new, nodes[2]], 'b', cursor=first['cursor'], limit=10)
+    assert sorted(entry['key'].decode() for page in [first['entries'], *rest] for entry in page) == keys
+
+
 def test_pages_are_bounded_and_cursors_are_checked(cluster):
     node, = cluster.start('a', partitions=16)
     keys = fill(node, 2500)
@@ -191,6 +211,17 @@ def test_an_import_repeats_a_put_under_its_request_id(cluster):
     assert node.call('get', 'b', 'k')['values'] == [b'v']
 
 
+def test_an_import_finishes_its_requests_before_it_waits_for_a_pipe(cluster):
+    node, = cluster.start('a', partitions=16)
+    text = export_of(('first', {'value': 'v'}), ('second', {'value': 'v' * 200000})).encode()
+    with subprocess.Popen([SHOAL, '--node', node.address, 'import', '-', '--json'], env=environment(),
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as done:
+        done.stdin.write(text[:100000])
+        done.stdin.flush()
+        wait_until('the first key is stored', lambda: node.call('get', 'b', 'first')['values'])
+        assert json.loads(done.communicate(text[100000:], SLOW_S)[0])['stored'] == 2
+
+
 def test_a_mangled_file_stores_nothing_and_a_resaved_one_all(cluster):
     node, = cluster.start('a', partitions=16)
     fill(node, 2)
@@ -211,7 +242,8 @@ def test_a_mangled_file_stores_nothing_and_a_resaved_one_all(cluster):
         path.write_bytes(content.encode() if isinstance(content, str) else content)
         said = tool(node, 'import', path, code=2).stderr
         assert words in said and contents([node]) == [], (words, said)
-    respelled = '\n\n'.join(json.dumps(json.loads(line), sort_keys=True) for line in text.splitlines())
+    respelled = '\n\n'.join(json.dumps(json.loads(line, parse_int=float), sort_keys=True)
+                            for line in text.splitlines())
     for content in (text.replace('\n', '\r\n').encode('utf-16'), respelled.encode(),
                     text.encode('utf-8-sig') * 2):
         path.write_bytes(content)

@@ -162,18 +162,18 @@ static bool take_field(struct export_reader *reader, json_t *map, const struct f
 static bool read_value(struct export_reader *reader, json_t *map, uint8_t **at,
                        struct shoal_value *ret_value)
 {
-    json_int_t expires_ms = 0;
+    double expires_ms = 0; /* some programs write 1.0 for 1 */
     json_error_t error;
     int lww = 0;
 
     if (!take_field(reader, map, &value_field, at, &ret_value->bytes))
         return false;
     if (json_object_size(map) > 0 &&
-        json_unpack_ex(map, &error, 0, "{s?I, s?b !}", "expires_ms", &expires_ms, "lww", &lww))
+        json_unpack_ex(map, &error, 0, "{s?F, s?b !}", "expires_ms", &expires_ms, "lww", &lww))
         return refuse(reader, "a value may have the number 'expires_ms' and the boolean 'lww': %s",
                       error.text);
-    if (expires_ms < 0)
-        return refuse(reader, "'expires_ms' is negative");
+    if (expires_ms < 0 || expires_ms > 0x1p53)
+        return refuse(reader, "'expires_ms' is no Unix time in milliseconds");
     ret_value->expires_ms = (uint64_t)expires_ms;
     ret_value->lww = lww;
     return true;
@@ -237,8 +237,11 @@ static void read_header(struct export_reader *reader, const json_t *version)
     else if (!version && reader->begun)
         refuse(reader, "text follows the end line of the export");
     else if (!version)
-        refuse(reader, "the header of 'shoal export' is missing; other files are for 'shoal load'");
-    else if (json_integer_value(version) != FORMAT_VERSION)
+        refuse(reader, "an export begins with the header line {\"shoal_export\":1}; other files "
+                       "are for 'shoal load'");
+    else if (!json_is_number(version))
+        refuse(reader, "'shoal_export' is not a number");
+    else if (json_number_value(version) != FORMAT_VERSION)
         refuse(reader, "this tool reads only format %d; use the version that wrote the file",
                FORMAT_VERSION);
     reader->begun = reader->inside = true;
@@ -250,15 +253,15 @@ static void read_end(struct export_reader *reader, json_t *line)
     char text[CHECK_TEXT_SIZE];
     const char *told = NULL;
     json_error_t error;
-    json_int_t keys = 0;
+    double keys = 0;
     int end;
 
-    if (json_unpack_ex(line, &error, 0, "{s:b, s?I, s?s !}", "end", &end, "keys", &keys, "check",
+    if (json_unpack_ex(line, &error, 0, "{s:b, s?F, s?s !}", "end", &end, "keys", &keys, "check",
                        &told))
         refuse(reader, "the end line is damaged: %s", error.text);
-    else if (told && (uint64_t)keys != reader->totals.keys)
+    else if (told && keys != (double)reader->totals.keys)
         refuse(reader,
-               "%lld keys were exported, but the file has %" PRIu64
+               "%.0f keys were exported, but the file has %" PRIu64
                "; if you edited it, remove 'check' in this line",
                keys, reader->totals.keys);
     else if (told && strcmp(told, check_text(reader->totals.check, text)) != 0)
@@ -278,10 +281,10 @@ static struct export_key *read_line(struct export_reader *reader, struct bytes t
         refuse(reader, "an object is spread over several lines; 'jq -c .' puts each on one line");
     else if (version || !reader->inside)
         read_header(reader, version);
-    else if (!line && lines_peek(&reader->lines, 1).size == 0)
-        refuse(reader, "the file is truncated in the middle of this line");
     else if (!line)
-        refuse(reader, "the line is damaged at column %d: %s", error.column, error.text);
+        refuse(reader, "the line is damaged%s at column %d: %s",
+               lines_peek(&reader->lines, 1).size == 0 ? " or truncated" : "", error.column,
+               error.text);
     else if (json_object_get(line, "end"))
         read_end(reader, line);
     else

@@ -273,6 +273,12 @@ static void begin_key(struct import *import, struct export_key *key)
     submit(import, job);
 }
 
+static void finish_jobs(struct import *import)
+{
+    while (!import->failed && import->job_count > 0)
+        await_replies(import);
+}
+
 /* Reads the file once; without `stores` it only checks it. False: the cause was printed. */
 static bool read_file(struct import *import, FILE *file, uint64_t size, bool stores)
 {
@@ -289,10 +295,11 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
             begin_key(import, key);
         else
             mem_free(key);
+        if (size == 0 && !lines_ready(&reader.lines))
+            finish_jobs(import); /* they would time out while a pipe is silent */
         progress_show(&progress, MIN(reader.lines.consumed, size), ++count, shoal_now_us());
     }
-    while (!import->failed && import->job_count > 0)
-        await_replies(import);
+    finish_jobs(import);
     if (reader.error[0])
         (void)fprintf(stderr, "%sshoal: %s: %s\n", progress.shown_us ? "\n" : "",
                       arguments->positional[0], reader.error);

@@ -175,6 +175,12 @@ bool lines_next(struct lines *lines, struct bytes *ret_line)
     return true;
 }
 
+bool lines_ready(const struct lines *lines)
+{
+    return lines->at < lines->text.size &&
+           memchr(lines->text.data + lines->at, lines->line_end, lines->text.size - lines->at);
+}
+
 uint64_t lines_file_size(FILE *file)
 {
     long size = -1;
