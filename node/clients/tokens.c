@@ -191,9 +191,9 @@ static enum auth_role role_for(enum rpc_method method)
     case RPC_LAYOUT:
     case RPC_TOP:
         return AUTH_READ;
+    case RPC_DROP:
     case RPC_PUT:
     case RPC_DELETE:
-    case RPC_DROP:
         return AUTH_WRITE;
     case RPC_ADD:
     case RPC_REMOVE:

@@ -8,10 +8,11 @@
 /* One page covers keys of many writers, so the key and its bucket decide, not an option. */
 static bool last_write_wins(const struct page_entry *entry, const struct node_config *config)
 {
-    for (unsigned i = 0; i < config->bucket_count; i++)
+    for (unsigned i = 0; i < config->bucket_count; i++) {
         if (config->buckets[i].options.lww &&
             bytes_equal(bytes_of_string(config->buckets[i].name), entry->record.bucket))
             return true;
+    }
     for (unsigned i = 0; i < entry->object.version_count; i++)
         if (!(entry->object.versions[i].flags & VERSION_LWW))
             return false;

@@ -47,10 +47,11 @@ static bool is_well_formed(struct bytes slice, uint64_t first)
     struct reader reader = slice_records(slice);
     struct slice_record record;
 
-    for (unsigned count = 1; slice_next(&reader, &record); count++)
+    for (unsigned count = 1; slice_next(&reader, &record); count++) {
         if (count > SLICE_RECORDS_MAX || record.position < first ||
             !object_decode(&object, record.object))
             return false;
+    }
     return !reader.failed && slice_last(slice) >= first;
 }
 

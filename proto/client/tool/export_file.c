@@ -232,18 +232,19 @@ static struct export_key *read_key(struct export_reader *reader, json_t *line, s
 /* Several exports may follow each other in one file. */
 static void read_header(struct export_reader *reader, const json_t *version)
 {
-    if (reader->inside)
+    if (reader->inside) {
         refuse(reader, "another export begins here, so the one before it is truncated");
-    else if (!version && reader->begun)
+    } else if (!version && reader->begun) {
         refuse(reader, "text follows the end line of the export");
-    else if (!version)
+    } else if (!version) {
         refuse(reader, "an export begins with the header line {\"shoal_export\":1}; other files "
                        "are for 'shoal load'");
-    else if (!json_is_number(version))
+    } else if (!json_is_number(version)) {
         refuse(reader, "'shoal_export' is not a number");
-    else if (json_number_value(version) != FORMAT_VERSION)
+    } else if (json_number_value(version) != FORMAT_VERSION) {
         refuse(reader, "this tool reads only format %d; use the version that wrote the file",
                FORMAT_VERSION);
+    }
     reader->begun = reader->inside = true;
     reader->totals = (struct export_totals){0};
 }
@@ -257,16 +258,17 @@ static void read_end(struct export_reader *reader, json_t *line)
     int end;
 
     if (json_unpack_ex(line, &error, 0, "{s:b, s?F, s?s !}", "end", &end, "keys", &keys, "check",
-                       &told))
+                       &told)) {
         refuse(reader, "the end line is damaged: %s", error.text);
-    else if (told && keys != (double)reader->totals.keys)
+    } else if (told && keys != (double)reader->totals.keys) {
         refuse(reader,
                "%.0f keys were exported, but the file has %" PRIu64
                "; if you edited it, remove 'check' in this line",
                keys, reader->totals.keys);
-    else if (told && strcmp(told, check_text(reader->totals.check, text)) != 0)
+    } else if (told && strcmp(told, check_text(reader->totals.check, text)) != 0) {
         refuse(reader, "the checksum of all keys does not match, so lines were replaced; if you "
                        "edited the file, remove 'check' in this line");
+    }
     reader->inside = false;
 }
 
@@ -277,18 +279,19 @@ static struct export_key *read_line(struct export_reader *reader, struct bytes t
         json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error);
     const json_t *version = json_object_get(line, "shoal_export");
 
-    if (text.size == 1 && text.data[0] == '{' && lines_peek(&reader->lines, 1).size > 0)
+    if (text.size == 1 && text.data[0] == '{' && lines_peek(&reader->lines, 1).size > 0) {
         refuse(reader, "an object is spread over several lines; 'jq -c .' puts each on one line");
-    else if (version || !reader->inside)
+    } else if (version || !reader->inside) {
         read_header(reader, version);
-    else if (!line)
+    } else if (!line) {
         refuse(reader, "the line is damaged%s at column %d: %s",
                lines_peek(&reader->lines, 1).size == 0 ? " or truncated" : "", error.column,
                error.text);
-    else if (json_object_get(line, "end"))
+    } else if (json_object_get(line, "end")) {
         read_end(reader, line);
-    else
+    } else {
         return read_key(reader, line, text.size);
+    }
     return NULL;
 }
 

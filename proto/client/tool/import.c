@@ -326,16 +326,18 @@ static void report(const struct import *import, bool complete)
         json_print(json);
         return;
     }
-    if (import->conflicts > 0)
+    if (import->conflicts > 0) {
         (void)fprintf(stderr,
                       "shoal: keys that had other values, and have siblings now: %" PRIu64
                       "; --overwrite leaves only the file's values\n",
                       import->conflicts);
-    if (import->fates[FATE_KEPT] > 0)
+    }
+    if (import->fates[FATE_KEPT] > 0) {
         (void)fprintf(stderr,
                       "shoal: lww keys that keep the value they had: %" PRIu64
                       "; --overwrite replaces it\n",
                       import->fates[FATE_KEPT]);
+    }
     printf("%" PRIu64 " stored, %" PRIu64 " already there, %" PRIu64 " expired, %" PRIu64
            " refused%s\n",
            import->fates[FATE_STORED], import->fates[FATE_PRESENT] + import->fates[FATE_KEPT],
