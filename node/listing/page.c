@@ -318,11 +318,7 @@ static int admit(const struct listing *listing, struct page *page,
                           "`cursor` is not one that this cluster gave out for this bucket and "
                           "prefix");
     }
-<<<<<<< HEAD
     if (options->r > (int32_t)listing->cluster->layout->owner_count) {
-=======
-    if (options->r > (int32_t)listing->cluster->layout->owner_count)
->>>>>>> 37f6863 (node/listing: satisfy the linter, and mend two mutants)
         return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
                           listing->cluster->layout->owner_count);
     }

@@ -101,15 +101,9 @@ static void scan_record(void *owner, struct replica_op *op, int outcome,
     bool whole = outcome == STORE_E_ABSENT;
 
     if (found) {
-<<<<<<< HEAD
         whole = add_to_slice(owner, scan,
                              (struct slice_record){position, false, found->key.bucket,
                                                    found->key.key, found->object});
-=======
-        whole = take_record(owner, scan,
-                            (struct slice_record){position, false, found->key.bucket,
-                                                  found->key.key, found->object});
->>>>>>> 37f6863 (node/listing: satisfy the linter, and mend two mutants)
     }
     if (!whole && position == scan->query.first)
         scan->unreadable = true;
