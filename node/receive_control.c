@@ -4,8 +4,6 @@
 #include "node/machine.h"
 #include "node/status/status.h"
 
-#include <stdio.h>
-
 static void take_epoch(struct node *node, struct bytes encoded)
 {
     struct epoch *epoch;

@@ -171,10 +171,11 @@ static bool all_owners_answer(const struct background *background, const struct 
 
     assert(!key->nameless);
     cluster_place(background->cluster, background->cluster->epoch, key->bucket, key->key, &place);
-    for (unsigned i = 0; i < place.writers; i++)
+    for (unsigned i = 0; i < place.writers; i++) {
         if ((int)i != place.self && !place_member(&place, i)->removed &&
             !anti_entropy_reaches(background, place.list.member[i], key->partition))
             return false;
+    }
     return true;
 }
 

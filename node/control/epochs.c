@@ -5,7 +5,6 @@
 #include "node/control/machine.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 enum {
     EPOCH_MS = 60000,
@@ -73,9 +72,10 @@ static void log_epoch(struct control *control)
                 " stage=%s",
                 layout->version, layout->digest, layout->member_count, epoch->number,
                 epoch_stage_names[epoch->stage]);
-    if (epoch->stage == EPOCH_STABLE && layout->zones_shared && several_zones(layout))
+    if (epoch->stage == EPOCH_STABLE && layout->zones_shared && several_zones(layout)) {
         effects_log(control->effects, LOG_WARNING,
                     "zones-shared hint=\"too few zones: some partitions have two owners in one\"");
+    }
 }
 
 void control_take_agreed(struct control *control)

@@ -218,9 +218,10 @@ void control_form(struct control *control)
     input.members = members;
     input.member_count = list_members(control, members);
     formation_init(&formation, &input);
-    if (formation.state == FORMATION_WAITING)
+    if (formation.state == FORMATION_WAITING) {
         (void)strncat(formation.why, why_alone(control),
                       sizeof(formation.why) - strlen(formation.why) - 1);
+    }
     note_forming(control, formation.why, formation.state == FORMATION_CONFLICT);
     if (formation.layout)
         adopt(control, formation.layout);
@@ -353,9 +354,10 @@ static void gossip_tells(void *context, const struct gossip_member *member)
         log_differs(control, &decoded, meta);
         *meta_of(control, member->id) = decoded;
     }
-    if (news && control_name_of(control, member->id) && member->id != control->config.node_id)
+    if (news && control_name_of(control, member->id) && member->id != control->config.node_id) {
         effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=%s",
                     control_name_of(control, member->id), member->id, states[member->state]);
+    }
     tell_member(control, member);
     follow_for_epochs(control, member);
     control->form_due = true;
@@ -391,9 +393,10 @@ static void gossip_forgets(void *context, uint64_t id)
     const char *name = control_name_of(control, id);
 
     assert(id != control->config.node_id);
-    if (name)
+    if (name) {
         effects_log(control->effects, LOG_INFO, "member name=%s id=%016" PRIx64 " state=forgotten",
                     name, id);
+    }
     mem_free(map_remove(&control->metas, id));
     announcements_forget(&control->announcements, id);
     control_tell_all(control, &(struct note){.kind = NOTE_FORGET, .id = id}, bytes_of(NULL, 0));

@@ -5,14 +5,12 @@
 #include "node/io/clock.h"
 #include "node/io/config/auth_file.h"
 #include "node/io/config/memory_limit.h"
-#include "node/io/config/value.h"
 #include "node/io/disk/reshard.h"
 #include "node/io/disk/segments.h"
 #include "node/io/disk/store_parts.h"
 #include "node/io/disk/store_places.h"
 #include "node/io/disk/store_reader.h"
 #include "node/io/log.h"
-#include "node/io/net/net.h"
 #include "node/store/state_file.h"
 #include "proto/commit.h"
 #include "proto/memory.h"
@@ -23,7 +21,6 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -185,8 +182,8 @@ static int sync_store(const struct setup_store *store, const struct node_config 
         (void)snprintf(part, sizeof(part), "loop%u/", node->loop);
     return setup_refuse(
         ret_error,
-        "%s/store/%s%s cannot be opened and synced: %s: let this node's user read and "
-        "write it; if it is lost, move the store away, and the node starts as catching up",
+        "%s/store/%s%s cannot be opened and synced: %s: let this node's user read and write it; if "
+        "it is lost, move the store away, and the node starts as catching up",
         store->data.path, part, name, strerror(-r));
 }
 
@@ -199,11 +196,10 @@ static int remake_state(struct setup_store *store, struct node_config *node, cha
 
     if (!store_reader_knows(store->data.store, store->segments, node->segment_count,
                             file.store_id)) {
-        return setup_refuse(
-            ret_error,
-            "a file \"state\" in %s/store is empty, and the file \"cluster\" does not know "
-            "the log beside it; " NODE_STORE_LOST,
-            store->data.path);
+        return setup_refuse(ret_error,
+                            "a file \"state\" in %s/store is empty, and the file \"cluster\" does "
+                            "not know the log beside it; " NODE_STORE_LOST,
+                            store->data.path);
     }
     /* As if the machine had not crashed: then damage is never excused. */
     (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", node->boot_id);
@@ -233,9 +229,10 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
         read_file(&store->data, NODE_FILE_STATE, &store->state, &node->state_file) != 0)
         return setup_refuse(ret_error, "a file in %s cannot be read: see above", setup->data.path);
     r = segments_list(store->data.store, &store->segments, &node->segment_count);
-    if (r < 0)
+    if (r < 0) {
         return setup_refuse(ret_error, "%s/store cannot be listed: %s", setup->data.path,
                             strerror(-r));
+    }
     r = sync_store(store, node, ret_error);
     if (r == 0 && node->state_file.data && node->state_file.size == 0)
         r = remake_state(store, node, ret_error);
@@ -441,9 +438,10 @@ static void log_start_line(const struct setup *setup)
               SHOAL_VERSION, setup->node.name, setup->node.node_id, setup->node.zone,
               setup->node.cluster_name, node_address, client_address, setup->node.loops,
               setup->config->data_dir, keys, (int)getpid());
-    if (setup->config->insecure)
+    if (setup->config->insecure) {
         log_write(LOG_WARNING, "insecure reason=\"no cluster key: whoever reaches the node port "
                                "can change everything\"");
+    }
 }
 
 /* Nodes send clients on to each other's client ports. An address that was set for that is meant. */
@@ -453,9 +451,10 @@ static void warn_local_clients(const struct setup *setup)
 
     if (!address_is_loopback(&setup->client_address))
         return;
-    if (config->client_open && !*config->client_auth_file)
+    if (config->client_open && !*config->client_auth_file) {
         log_write(LOG_WARNING, "settings-ignored reason=\"client_open has no effect: listen_client "
                                "can be reached from this machine only\"");
+    }
     if (!*config->advertise_client && !address_is_loopback(&setup->node.node_address)) {
         log_write(
             LOG_WARNING,

@@ -354,16 +354,18 @@ static void state_text(const struct metrics *metrics, struct buffer *text)
     exposition_sample(text, "shoal_build_info", build, metrics->commit ? 2 : 1, 1,
                       EXPOSITION_NUMBER);
     exposition_family(text, "shoal_node_state", EXPOSITION_GAUGE, "1 for the state it is in.");
-    for (unsigned i = 0; i < ARRAY_SIZE(states); i++)
+    for (unsigned i = 0; i < ARRAY_SIZE(states); i++) {
         exposition_sample(text, "shoal_node_state", LABEL("state", states[i]), 1, i == phase,
                           EXPOSITION_NUMBER);
+    }
     exposition_family(
         text, "shoal_members", EXPOSITION_GAUGE,
         "Nodes, this one too, by what gossip says of them; unseen: of the layout, but "
         "not heard of since this one started.");
-    for (unsigned i = 0; i < METRICS_MEMBER_STATES; i++)
+    for (unsigned i = 0; i < METRICS_MEMBER_STATES; i++) {
         exposition_sample(text, "shoal_members", LABEL("state", members[i]), 1, metrics->members[i],
                           EXPOSITION_NUMBER);
+    }
     exposition_family(text, "shoal_members_differing", EXPOSITION_GAUGE,
                       "Running members in which this setting differs from this node's.");
     for (unsigned i = 0; i < MEMBER_SETTINGS; i++) {
@@ -439,9 +441,10 @@ static void dropped_text(const struct metrics *metrics, struct buffer *text)
         {"wrong_cluster", EXPOSITION_COUNTER, NULL, metrics->gossip.wrong_cluster}};
 
     exposition_family(text, name, EXPOSITION_COUNTER, "Gossip datagrams opened and not used.");
-    for (size_t i = 0; i < ARRAY_SIZE(reasons); i++)
+    for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
         exposition_sample(text, name, LABEL("reason", reasons[i].name), 1, reasons[i].value,
                           EXPOSITION_NUMBER);
+    }
 }
 
 static uint64_t peer_value(const struct metrics_peer *peer, unsigned which)
@@ -481,9 +484,10 @@ static void peers_text(const struct metrics *metrics, struct buffer *text)
 
     for (unsigned i = 0; i < ARRAY_SIZE(families); i++) {
         exposition_family(text, families[i].name, EXPOSITION_GAUGE, families[i].help);
-        for (unsigned k = 0; k < metrics->peer_count; k++)
+        for (unsigned k = 0; k < metrics->peer_count; k++) {
             exposition_sample(text, families[i].name, LABEL("peer", metrics->peers[k].name), 1,
                               peer_value(&metrics->peers[k], i), families[i].unit);
+        }
     }
 }
 

@@ -27,10 +27,11 @@ int replica_erase(struct replica *replica, const struct tree_item *items, unsign
     const struct layout *layout = replica->cluster->layout;
 
     assert(replica->cluster->self_member >= 0);
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; i < count; i++) {
         if (!layout_owns(layout, layout_partition(layout, items[i].position),
                          (unsigned)replica->cluster->self_member))
             store_note_held(replica->store, items[i].position);
+    }
     if (r == 0 && write)
         replica->appended = write;
     return r;

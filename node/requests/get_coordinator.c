@@ -74,9 +74,10 @@ void get_coordinator_init(struct get_coordinator *get, const struct get_options 
     get->options = *options;
     get->count = list->count;
     get->owner_count = list->owner_count;
-    for (unsigned i = 0; i < list->count; i++)
+    for (unsigned i = 0; i < list->count; i++) {
         get->targets[i] =
             (struct get_target){.owner = i < list->owner_count, .down = down[i], .cost = costs[i]};
+    }
 }
 
 /* Whether a full object is expected from a replica that is neither down nor slow. */
@@ -417,9 +418,10 @@ static void apply_get_event(struct get_coordinator *get, const struct get_event 
         break;
     case GET_HEDGE:
         more = next_owner(get);
-        if (!get->answered && more >= 0 && tally_of(get).asked_owners < get->options.n)
+        if (!get->answered && more >= 0 && tally_of(get).asked_owners < get->options.n) {
             add_ask(get, (unsigned)more, get->has_merged && !get->options.want_full, event->now_us,
                     effects); /* the slow replica may be the one with the object */
+        }
         break;
     case GET_HALF:
         for (unsigned i = 0; i < get->owner_count; i++)

@@ -56,9 +56,10 @@ void put_coordinator_init(struct put_coordinator *put, const struct put_options 
                                       options->pw, options->dw};
     put->owner_count = 32U - __builtin_clz(put->quorum.owners | options->other.owners);
     put->self = self;
-    for (unsigned i = 0; i < list->count; i++)
+    for (unsigned i = 0; i < list->count; i++) {
         put->targets[i] =
             (struct put_target){.owner = i < put->owner_count, .down = down[i] && i != self};
+    }
 }
 
 static void send_copy(struct put_coordinator *put, unsigned target, int stands_for, uint64_t now_us,
@@ -96,11 +97,12 @@ static void stand_in(struct put_coordinator *put, unsigned owner, uint64_t now_u
 static void on_start(struct put_coordinator *put, uint64_t now_us, struct put_effects *effects)
 {
     assert(effects->ask_count == 0);
-    if (put->self < put->owner_count)
+    if (put->self < put->owner_count) {
         send_copy(put, put->self, -1, now_us, effects);
-    else
+    } else {
         send_copy(put, put->self, 0, now_us,
                   effects); /* keeps it for every owner; stands for one */
+    }
     for (unsigned i = 0; i < put->owner_count; i++) {
         if (put->targets[i].state != PUT_UNASKED)
             continue;

@@ -44,9 +44,10 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
         shown->routed_around = !peer_usable(peer);
         shown->blocks_purge = member->id == metrics->load.purge_blocker;
         shown->hints = node->replica.store ? store_hints_count(node->replica.store, member->id) : 0;
-        if (shown->hints > 0 && node->background.partners[i].hints_since_ms > 0)
+        if (shown->hints > 0 && node->background.partners[i].hints_since_ms > 0) {
             shown->hints_age_us =
                 (node->env.now_ms - node->background.partners[i].hints_since_ms) * 1000;
+        }
         if (peer) {
             int64_t offset_ms = peer_wall(peer).offset_ms;
 
