@@ -9,6 +9,27 @@ struct copies {
     unsigned for_pw; /* of the owners */
 };
 
+/* While a partition moves, few nodes may be left as fallbacks. So an owner outside the other set
+ * stands in for a failed owner in it. Like a hint, its copy stays until all owners have it. */
+static void add_outsiders(const struct put_coordinator *put, uint32_t uncovered, bool hoped,
+                          struct copies *copies)
+{
+    unsigned failed = 0, all = 0, durable = 0;
+
+    for (unsigned i = 0; i < put->owner_count; i++) {
+        const struct put_target *target = &put->targets[i];
+        const bool acked = target->state == PUT_ACKED;
+
+        failed += uncovered >> i & 1 && (target->down || target->outcome != MESSAGE_DONE);
+        if (put->options.other.owners >> i & 1 || !(acked || (hoped && target->state == PUT_ASKED)))
+            continue;
+        all++;
+        durable += !acked || target->durable;
+    }
+    copies->all += MIN(failed, all);
+    copies->durable += MIN(failed, durable);
+}
+
 /* An owner is covered by its own copy or by a hint for it. Both together count once, because the
  * hint is removed on delivery. A coordinating fallback keeps a hint for all owners, and covers any
  * one of them. With `hoped`, outstanding acks count too. */
@@ -41,6 +62,8 @@ static struct copies count_copies(const struct put_coordinator *put, uint32_t ow
     copies.for_pw = put->self < put->owner_count ? copies.owners : MIN(copies.owners, 1U);
     copies.all = MIN((unsigned)__builtin_popcount(covered), owner_count);
     copies.durable = MIN((unsigned)__builtin_popcount(durably), owner_count);
+    if (owners == put->options.other.owners && put->options.sloppy && !(covered & any_owner))
+        add_outsiders(put, owners & ~covered, hoped, &copies);
     return copies;
 }
 

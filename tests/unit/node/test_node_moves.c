@@ -147,6 +147,24 @@ static void test_a_write_must_hold_in_the_old_and_the_new_owners(void **state)
     assert_true(all_in(f, EPOCH_COPYING)); /* the new owners have not compared */
 }
 
+static void test_an_old_owner_stands_in_for_a_new_one_that_is_down(void **state)
+{
+    struct fixture *f = formed(state);
+
+    f->rig.no_exchange = true;
+    drain_old(f);
+    RUN_UNTIL(f, all_in(f, EPOCH_COPYING))
+    node_rig_kill(&f->rig, NEW);
+    f->options.set = RPC_OPTION_W;
+    f->options.w = f->options.pw = 3;
+    assert_string_equal(put(f, A), "");
+    f->options.set = RPC_OPTION_W | RPC_OPTION_PW;
+    assert_string_equal(put(f, A), "unavailable");
+    f->options.set = RPC_OPTION_W | RPC_OPTION_SLOPPY;
+    f->options.sloppy = false;
+    assert_string_equal(put(f, A), "unavailable");
+}
+
 static void test_copying_counts_only_after_older_requests_have_ended(void **state)
 {
     struct fixture *f = formed(state);
@@ -279,6 +297,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_each_record_moves_once),
         TEST(test_a_write_must_hold_in_the_old_and_the_new_owners),
+        TEST(test_an_old_owner_stands_in_for_a_new_one_that_is_down),
         TEST(test_copying_counts_only_after_older_requests_have_ended),
         TEST(test_a_former_owner_keeps_a_record_until_all_owners_have_it),
         TEST(test_a_hint_for_a_former_owner_goes_to_all_owners),
