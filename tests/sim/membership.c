@@ -82,6 +82,17 @@ static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
     }
 }
 
+static void check_left_empty(struct sim_cluster *cluster, const struct machine *machine)
+{
+    for (unsigned loop = 0;
+         driver_serving(machine) && !machine->store_harmed && loop < machine->loops; loop++) {
+        const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
+
+        if (handover_keys(&node->background) + node_hint_count(node) > 0)
+            checker_broken(&cluster->checker, 1, -1, "node %u leaves with records", machine->index);
+    }
+}
+
 static void print_owners(const struct sim_cluster *cluster, const struct epoch *epoch)
 {
     printf("%11.6f epoch %llu, %s, members %02x, owners", (double)cluster->heap.now_us / 1e6,
@@ -109,6 +120,9 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
         membership->listed |= (unsigned)epoch_has_member(epoch, cluster->driver.machines[i].id)
                               << i;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        if ((cluster->driver.members & ~membership->listed) >> i & 1)
+            check_left_empty(cluster, &cluster->driver.machines[i]);
     membership->ever_listed |= membership->listed;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         cluster->checker.owners[key] = (uint8_t)owners_of(cluster, epoch_read_layout(epoch), key);

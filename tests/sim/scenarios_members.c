@@ -47,6 +47,8 @@ const struct scenario scenarios_members[] = {
 
     {"members_from_one", .nodes = 1,
      .script = "A put 1; load 20; BC join; members ABC; end_load; C get 3;"},
+    {"members_slow_loop", .nodes = 4, .loops = 1,
+     .script = "load 2; A weight C 0; B copying; B lag; wait 80; B resume; end_load;"},
     {"members_two_at_once", .nodes = 5,
      .script = "A put; F start; wait 1000; AB split CDE; A add F; C drain D; wait 1000; heal; "
                "members ABCEF;"},
@@ -85,8 +87,15 @@ const struct scenario scenarios_members[] = {
      .script = "A put; A drain C; B switching; B lag; wait 100; AD cut BC; A try_put; B get; B "
                "resume; heal;"},
     {"members_writer_lags", .nodes = 4, .loops = 1,
+     .script = "A drain C; C copying; C lag; wait 1500; AC cut BD; C put; C resume; wait 1500;"
+               "BD try_get; heal;"},
+    /* The target changes before the copy is complete. */
+    {"members_copy_again", .nodes = 5,
      .script =
-         "C lag; A drain C; wait 1500; AC cut BD; C put; C resume; wait 1500; BD try_get; heal;"},
+         "AC cut BDE; A put; A drain BC; wait 500; A weight B 1; wait 2000; BDE try_get; heal;"},
+    {"members_wiped_before", .nodes = 4,
+     .script = "BD kill; A put; C cut ABD; A wipe; BD start; wait 500; B weight D 2; wait 2000;"
+               "AB try_get; heal;"},
     {"members_copy_from_all", .nodes = 4,
      .script = "AC cut BD; A put; A drain C; wait 2000; BD try_get; heal; members ABD;"},
     {"members_all_owners_change", .nodes = 3,
@@ -113,8 +122,8 @@ const struct scenario scenarios_members[] = {
                "members ABDE; ABDE sync_ms 2;"},
     /* Only a fallback has the write, for the former owner. */
     {"members_home", .nodes = 4,
-     .script = "A cut BC; D cut BC; B cut C; wait 6000; A sloppy_put; A burn; B lose A; wait 500; "
-               "heal; members BCD;"},
+     .script = "ABC kill; wait 200; D sloppy_put 1; D cut ABE; AB start; E start C; A replace CE;"
+               "wait 1000; heal; members ABDE;"},
 
     /* --- the rules for replacing --- */
 
@@ -131,9 +140,13 @@ const struct scenario scenarios_members[] = {
      .script = "D start A; B replace AD; members BCD; wait 3000; D get 1;"},
     /* The machine that was given up lives on. B has agreed, and has not heard the result. */
     {"members_zombie", .nodes = 3, .loops = 1,
-     .script = "A put 3; D start; wait 1000; B lag; C split AD; A replace CD; wait 1500; AD cut B; "
-               "A try_put; C try_get;"
-               "B resume; heal; C removed; A cannot_add C;"},
+     .script = "A put 3; D start; wait 1000; B lag; C split AD; A replace CD; wait 1500; AD cut B;"
+               "A try_put; C try_get; B resume; heal; C removed; A cannot_add C;"},
+    {"members_zombie_lags", .nodes = 3, .loops = 1,
+     .script = "A put 3; D start; wait 1000; C lag; C cut AD; A replace CD; wait 500; AD cut B;"
+               "A put; C try_get; C resume; heal;"},
+    {"members_zombie_waits", .nodes = 4,
+     .script = "D kill; A lose C; C kill; C start; wait 3000; D start; members ABD;"},
     {"members_return_after_purge", .nodes = 4,
      .script =
          "A put 3; C kill; A lose C; A delete; wait 1000; purged; C start; C removed; A get 3;"},

@@ -145,12 +145,16 @@ static bool request(const struct step *step)
     struct workload_order order = order_of(step->node, step->variant & METHOD);
     struct rpc_options *options = &order.request.options;
     const bool reads = order.request.method == RPC_GET;
+    struct heap *heap = &step->cluster->heap;
     const struct op *op;
 
     options->r = options->w = step->command.number ? (int32_t)step->command.number : 2;
     options->sloppy = step->variant & SLOPPY;
     options->set |= RPC_OPTION_SLOPPY | (reads ? RPC_OPTION_R : RPC_OPTION_W);
     order.token = (!reads || step->variant & CONTEXT) && token->size > 0 ? token : NULL;
+    /* The checker orders requests by their times. */
+    if (!cluster_run(step->cluster, MAX(heap_next_us(heap), heap->now_us + 1)))
+        return false;
     op = cluster_call(step->cluster, &order);
     return op && (step->variant & MAY_FAIL || op->state == OP_DONE);
 }
