@@ -470,7 +470,7 @@ static int room_for(struct store *store, const struct store_record *record)
         return STORE_E_FULL;
     if (!record->essential && store_floor(store) == STORE_FLOOR_RESERVE)
         return STORE_E_FULL;
-    if (record->key.space == STORE_OWN)
+    if (record->key.space == STORE_OWN || record->retargeted)
         return 0;
     hint = store_hints_find(&store->hints, &record->key);
     if (hint)

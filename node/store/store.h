@@ -54,6 +54,7 @@ struct store_record {
     uint64_t targets[STORE_TARGETS_MAX];
     struct bytes object; /* encoded */
     bool essential;      /* put: it frees space later (a tombstone), so it may use the reserve */
+    bool retargeted;     /* a hint of which only the targets change: it may pass kept_bytes_max */
 };
 
 /* The end of a read that was STORE_E_PENDING. */
