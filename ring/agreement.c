@@ -227,6 +227,16 @@ static void advance(struct agreement *agreement, const struct changes *changes)
         enter(agreement, next);
 }
 
+/* All members that this node knows may be gone, above all if its data directory is old. A new
+ * member announces an epoch only when half of the older ones are in it, so the rest can have
+ * another epoch of that number only by force. */
+static bool believes_new_member(const struct agreement *agreement, uint64_t number)
+{
+    const struct loss loss = loss_of(agreement->epoch, &agreement->wanted);
+
+    return number > agreement->epoch->number + 1 || 2 * loss.staying > loss.members;
+}
+
 /* Whether this node would take the peer's epoch, or its word that this node was removed. */
 static bool may_follow(const struct agreement *agreement, const struct heard *peer)
 {
@@ -237,9 +247,8 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
         return false;
     if (!epoch || !agreement->certain)
         return named;
-    /* An old data directory may know none of the present members. */
-    if (named && peer->said.number > epoch->number + 1 && layout_find(epoch->from, peer->id) < 0)
-        return true;
+    if (named && peer->said.number > epoch->number && layout_find(epoch->from, peer->id) < 0)
+        return believes_new_member(agreement, peer->said.number);
     return (peer->said.number > epoch->number || (peer->said.number == epoch->number && !named)) &&
            peer->said.digest != epoch->digest && agreement_stays(agreement, peer->id);
 }
