@@ -84,8 +84,9 @@ static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
 
 static void check_left_empty(struct sim_cluster *cluster, const struct machine *machine)
 {
-    for (unsigned loop = 0;
-         driver_serving(machine) && !machine->store_harmed && loop < machine->loops; loop++) {
+    if (!driver_serving(machine) || machine->started_us >= cluster->membership.entered_us)
+return; /* a power loss may bring back records that it has handed over */
+for (unsigned loop = 0; loop < machine->loops; loop++) {
         const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
 
         if (handover_keys(&node->background) + node_hint_count(node) > 0)
@@ -115,7 +116,7 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
         membership->changes += epoch->changes.at[i].kind == CHANGE_REPLACE;
     epoch_free(membership->epoch);
     membership->epoch = epoch_ref(epoch);
-    membership->entered_us = cluster->heap.now_us;
+    
     membership->listed = 0;
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
         membership->listed |= (unsigned)epoch_has_member(epoch, cluster->driver.machines[i].id)
@@ -123,7 +124,8 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
         if ((cluster->driver.members & ~membership->listed) >> i & 1)
             check_left_empty(cluster, &cluster->driver.machines[i]);
-    membership->ever_listed |= membership->listed;
+    membership->entered_us = cluster->heap.now_us;
+membership->ever_listed |= membership->listed;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         cluster->checker.owners[key] = (uint8_t)owners_of(cluster, epoch_read_layout(epoch), key);
         cluster->first_owner[key] = nth_owner(cluster, epoch_read_layout(epoch), key, 0);

@@ -85,6 +85,10 @@ static void send_to_any(struct sim_cluster *cluster, const struct command *comma
 {
     const unsigned node = driver_pick(&cluster->prng, cluster->driver.members);
 
+    /* Force would let a restored node go on as a cluster of its own. */
+    if (command->lost && cluster->driver.machines[node].store_harmed &&
+        cluster->membership.seen[node].number < cluster->membership.epoch->changed)
+        return;
     if (driver_running(&cluster->driver, node) &&
         !driver_frozen(&cluster->driver, &cluster->driver.machines[node]))
         operator_send(cluster, node, command);

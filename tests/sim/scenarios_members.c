@@ -102,6 +102,9 @@ const struct scenario scenarios_members[] = {
      .script = "A put; DEF start; A add DEF; A drain ABC; members DEF; D get;"},
     {"members_all_unknown", .nodes = 3,
      .script = "A put; A back_up; DE start; A add DE; A drain BC; members ADE; A restore;"},
+    {"members_one_epoch_old", .nodes = 3,
+     .script = "B back_up; D start C; A replace CD; members ABD; A burn; B restore; E start;"
+               "D replace AE; members BDE;"},
     {"members_purged_context", .nodes = 3,
      .script = "A put; A delete; purged; D start; D cut B; A add D; wait 500; A get_with_context;"
                "heal;"},
@@ -122,8 +125,9 @@ const struct scenario scenarios_members[] = {
                "members ABDE; ABDE sync_ms 2;"},
     /* Only a fallback has the write, for the former owner. */
     {"members_home", .nodes = 4,
-     .script = "ABC kill; wait 200; D sloppy_put 1; D cut ABE; AB start; E start C; A replace CE;"
-               "wait 1000; heal; members ABDE;"},
+     .script =
+         "ABC kill; wait 200; D sloppy_put 1; D kill; no_room_for_hints; D cut ABE; ABD start;"
+         "E start C; A replace CE; wait 1000; heal; members ABDE;"},
 
     /* --- the rules for replacing --- */
 

@@ -40,7 +40,7 @@ static bool await(const struct step *step, bool (*holds)(const struct step *step
 
 /* --- machines and network -------------------------------------------------------------------- */
 
-enum { START, JOIN, KILL, CRASH, BURN, WIPE, BACK_UP, RESTORE, LAG, RESUME, STALL };
+enum { START, JOIN, KILL, CRASH, BURN, WIPE, BACK_UP, RESTORE, LAG, RESUME, STALL, NO_HINTS };
 
 static void start(const struct step *step)
 {
@@ -75,6 +75,8 @@ static bool treat(const struct step *step)
         driver_restore(step->driver, step->node, true);
     else if (how == LAG || how == RESUME)
         subject(step)->knobs.loops_lag = how == LAG;
+    else if (how == NO_HINTS)
+        step->driver->config.kept_bytes_max = 1;
     else if (how == STALL)
         subject(step)->knobs.sync_us_max = step->command.number * 1000;
     if (how == START || how == JOIN || how == WIPE || how == RESTORE)
@@ -150,7 +152,8 @@ static bool request(const struct step *step)
 
     options->r = options->w = step->command.number ? (int32_t)step->command.number : 2;
     options->sloppy = step->variant & SLOPPY;
-    options->set |= RPC_OPTION_SLOPPY | (reads ? RPC_OPTION_R : RPC_OPTION_W);
+    options->pw = 0;
+    options->set |= RPC_OPTION_SLOPPY | (reads ? RPC_OPTION_R : RPC_OPTION_W | RPC_OPTION_PW);
     order.token = (!reads || step->variant & CONTEXT) && token->size > 0 ? token : NULL;
     /* The checker orders requests by their times. */
     if (!cluster_run(step->cluster, MAX(heap_next_us(heap), heap->now_us + 1)))
@@ -286,7 +289,8 @@ static const struct verb {
     {"lag", treat, LAG}, /* its loops stay in their epoch */
     {"resume", treat, RESUME},
     {"sync_ms", treat, STALL},
-    {"cut", set_paths, NO_STREAMS}, /* no data passes, but gossip and epochs do */
+    {"no_room_for_hints", treat, NO_HINTS}, /* from the next start on */
+    {"cut", set_paths, NO_STREAMS},         /* no data passes, but gossip and epochs do */
     {"split", set_paths, NOTHING},
     {"heal", set_paths, OPEN},
     {"add", ask, RPC_ADD}, /* the subject takes the command */
