@@ -49,6 +49,8 @@ const struct scenario scenarios_members[] = {
      .script = "A put 1; load 20; BC join; members ABC; end_load; C get 3;"},
     {"members_slow_loop", .nodes = 4, .loops = 1,
      .script = "load 2; A weight C 0; B copying; B lag; wait 80; B resume; end_load;"},
+    {"members_one_away", .nodes = 5,
+     .script = "E kill; A weight B 2; wait 200; A weight B 3; wait 200; A put; E start;"},
     {"members_two_at_once", .nodes = 5,
      .script = "A put; F start; wait 1000; AB split CDE; A add F; C drain D; wait 1000; heal; "
                "members ABCEF;"},
@@ -125,9 +127,11 @@ const struct scenario scenarios_members[] = {
                "members ABDE; ABDE sync_ms 2;"},
     /* Only a fallback has the write, for the former owner. */
     {"members_home", .nodes = 4,
-     .script =
-         "ABC kill; wait 200; D sloppy_put 1; D kill; no_room_for_hints; D cut ABE; ABD start;"
-         "E start C; A replace CE; wait 1000; heal; members ABDE;"},
+     .script = "ABC kill; wait 200; D sloppy_put 1; D cut ABE; AB start;"
+               "E start C; A replace CE; wait 1000; heal; members ABDE;"},
+
+    {"members_home_without_room", .nodes = 4,
+     .script = "C burn; wait 200; A sloppy_put 3; D kill; no_room_for_hints; D start; A lose C;"},
 
     /* --- the rules for replacing --- */
 
@@ -142,15 +146,16 @@ const struct scenario scenarios_members[] = {
                "members ADE;"},
     {"members_only_copy_replaced", .nodes = 3, .copies = 1,
      .script = "D start A; B replace AD; members BCD; wait 3000; D get 1;"},
-    /* The machine that was given up lives on. B has agreed, and has not heard the result. */
+    /* The machine that was given up lives on. B's loop has not heard of the wish, or of the result.
+     */
     {"members_zombie", .nodes = 3, .loops = 1,
-     .script = "A put 3; D start; wait 1000; B lag; C split AD; A replace CD; wait 1500; AD cut B;"
-               "A try_put; C try_get; B resume; heal; C removed; A cannot_add C;"},
+     .script = "A put 3; D start; wait 1000; BC lag; C split AD; A replace CD; wait 1500; AD cut B;"
+               "A try_put; C try_get; BC resume; heal; C removed; A cannot_add C;"},
     {"members_zombie_lags", .nodes = 3, .loops = 1,
-     .script = "A put 3; D start; wait 1000; C lag; C cut AD; A replace CD; wait 500; AD cut B;"
-               "A put; C try_get; C resume; heal;"},
+     .script = "A put 3; D start; wait 1000; AC lag; C cut AD; B replace CD; wait 100; B lag;"
+               "A resume; wait 500; AD cut B; A put; C try_get; BC resume; heal;"},
     {"members_zombie_waits", .nodes = 4,
-     .script = "D kill; A lose C; C kill; C start; wait 3000; D start; members ABD;"},
+     .script = "D kill; A lose C; wait 12000; D start; members ABD;"},
     {"members_return_after_purge", .nodes = 4,
      .script =
          "A put 3; C kill; A lose C; A delete; wait 1000; purged; C start; C removed; A get 3;"},
