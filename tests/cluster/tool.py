@@ -180,7 +180,7 @@ def script(cluster, *words, path=SCRIPT, prepare=None, **variables):
 def test_the_script_destroys_its_own_clusters_only(cluster):
     (cluster.directory / 'precious').write_text('')
     for words, code, message in (('destroy', 1, 'left alone'), ('destroy now', 2, 'too many'),
-                                 ('kill 1 2', 2, 'too many'), ('kill 7', 1, '1 to 6')):
+                                 ('kill 1 2', 2, 'too many'), ('kill 7', 1, 'no cluster yet')):
         done = script(cluster, *words.split())
         assert done.returncode == code and message in done.stderr, done
     assert (cluster.directory / 'precious').exists()
