@@ -126,6 +126,9 @@ void replica_remember_news(struct replica *replica, const struct store_key *key,
 {
     const struct recent_put *news = (const struct recent_put *)replica->news.data;
 
+    /* If this node becomes an owner, the id of a hint would make its value look replaced. */
+    if (key->space == STORE_HINT)
+        return;
     for (size_t i = 0; i < replica->news.size / sizeof(*news); i++)
         if (since_unix_ms == 0 || request_id_unix_ms(&news[i].id) >= since_unix_ms)
             recent_add(replica->recent, key->position, &news[i], replica->env->now_ms);
