@@ -66,6 +66,7 @@ enum message_flag {
     MESSAGE_BEHIND = 1 << 9, /* EXCHANGED: the sender may lack writes; reads should ask it last */
     MESSAGE_OLDER = 1 << 10, /* HELLO: the receiver runs on an older copy of its data directory */
     MESSAGE_ITEM_HASH = 1 << 11, /* READ: as digest the item hash will do; READ_REPLY: it is that */
+    MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
 };
 
 /* APPLIED, READ_REPLY, FORWARDED: why not. */

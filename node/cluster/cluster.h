@@ -57,6 +57,9 @@ struct place {
 void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                    struct bytes key, struct place *ret_place);
 
+/* Appends the members that own nothing, as far as there is room. They may still have records. */
+void place_add_former_owners(const struct cluster *cluster, struct place *place);
+
 static inline bool place_is_own(const struct place *place)
 {
     return place->self >= 0 && place->self < (int)place->writers;

@@ -67,3 +67,19 @@ bool place_has_owner(const struct place *place, uint64_t id)
             return !place_member(place, i)->removed;
     return false;
 }
+
+void place_add_former_owners(const struct cluster *cluster, struct place *place)
+{
+    const struct layout *layout = place->epoch->from;
+
+    assert(place->list.count >= place->writers);
+    for (unsigned i = 0; place->epoch->changed > 1 && i < layout->member_count; i++) {
+        const struct layout_member *member = &layout->members[i];
+        const unsigned at = member->weight == 0 && !member->removed
+                                ? list_add(&place->list, (uint16_t)i)
+                                : PREFLIST_MAX;
+
+        if (at < PREFLIST_MAX && member->id == cluster->env->config.node_id)
+            place->self = (int)at;
+    }
+}

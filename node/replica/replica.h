@@ -121,6 +121,10 @@ static inline struct store_key replica_key(const struct place *place, struct byt
                               .key = key};
 }
 
+/* Chooses the record that a read gets: a former owner without a hint shows the one that it has not
+ * handed over yet. True: this node also has a record of the other kind. */
+bool replica_aim_read(const struct replica *replica, struct store_key *key);
+
 void replica_begin(struct replica *replica, struct replica_op *op);
 /* The only way in which a record changes. A hint without targets is removed. */
 MUST_CHECK int replica_write(struct replica *replica, const struct store_record *record);

@@ -14,7 +14,7 @@ enum {
 struct peer_op {
     struct replica_op op;
     struct epoch *epoch; /* R-end */
-    bool late;
+    bool late, partial;
     uint64_t link, id;
     uint32_t flags;
     size_t size; /* of this, with the block */
@@ -146,6 +146,7 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
     object_clear(object);
     reply.outcome = outcome == REPLICA_UNREAD ? MESSAGE_DONE : replica_outcome(replica, outcome);
     reply.flags |= read->op.key.space == STORE_OWN ? MESSAGE_OWNER : 0;
+    reply.flags |= read->partial ? MESSAGE_PARTIAL : 0;
     reply.flags |= replica_votes(replica, &op->key) ? MESSAGE_CAUGHT_UP : 0;
     if (record && (digest || ask_request) && !object_decode(object, record->object))
         reply.outcome = MESSAGE_UNREADABLE;
@@ -241,6 +242,22 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
     return op;
 }
 
+bool replica_aim_read(const struct replica *replica, struct store_key *key)
+{
+    struct store_key other;
+
+    if (key->space == STORE_OWN && store_hints_count(replica->store, 0) == 0)
+        return false;
+    other = *key;
+    other.space = key->space == STORE_OWN ? STORE_HINT : STORE_OWN;
+    if (store_size(replica->store, &other) == 0)
+        return false;
+    if (key->space == STORE_OWN || store_size(replica->store, key) > 0)
+        return true;
+    *key = other;
+    return false;
+}
+
 void replica_serve(struct replica *replica, uint64_t link, const struct message *message)
 {
     struct message reply = {.kind = message->kind == MESSAGE_APPLY ? MESSAGE_APPLIED
@@ -279,6 +296,7 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
         return;
     }
     op = keep_message(replica, link, message, &key);
+    op->partial = message->kind == MESSAGE_READ && replica_aim_read(replica, &op->op.key);
     op->late = epoch != replica->cluster->epoch;
     replica->late_ops += op->late;
     replica->peer_requests += link && !(message->flags & (MESSAGE_HANDOFF | MESSAGE_REPAIR));

@@ -368,6 +368,7 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
 
     if (!is_pending(target))
         return;
+    get->partial |= event->partial;
     /* R-vote: a sole owner's object counts, as no node knows more. Its "absent" may be a loss. */
     target->caught_up =
         event->caught_up || (target->owner && get->owner_count == 1 && !event->absent);
@@ -472,7 +473,7 @@ void get_coordinator_step(struct get_coordinator *get, const struct get_event *e
         bool all_in = !get->options.ask_all || tally.pending_owners == 0;
 
         lack = lacking(get, &tally);
-        if (lack == GET_E_STALE && event->kind != GET_DEADLINE) {
+        if (lack == GET_E_STALE && event->kind != GET_DEADLINE && !get->partial) {
             search_on(get, event->now_us, ret_effects);
             tally = tally_of(get);
             lack = lacking(get, &tally);

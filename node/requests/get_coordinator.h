@@ -76,6 +76,7 @@ struct get_coordinator {
     bool has_merged; /* someone's object is in `merged`, which is within its limits */
     bool too_large;  /* it would not be: then there is nothing to answer or repair with */
     bool applied;    /* some replica whose object is in `merged` knows the request id asked for */
+    bool partial;    /* some replica has more than it showed */
     bool forgotten;  /* one of these may have known it, and does not any more */
     bool digests;    /* a digest came: from then on `digest` is that of merged */
     struct hash128 digest;
@@ -100,7 +101,7 @@ struct get_event {
         GET_DEADLINE,
     } kind;
     unsigned target;
-    bool absent, is_digest, is_item_hash, caught_up, applied, forgotten;
+    bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, partial;
     struct bytes object; /* REPLY: encoded, borrowed */
     struct hash128 digest;
     unsigned outcome;

@@ -18,6 +18,7 @@ static void read_here(struct requests *requests, struct request *request, unsign
     assert(!read->op.key.key.data || request->get.search == SEARCH_OWNERS_AGAIN);
     read->target = target;
     read->op.key = replica_key(&request->place, request->bucket, request->key);
+    read->partial = replica_aim_read(requests->replica, &read->op.key);
     request->busy++;
     replica_begin(requests->replica, &read->op);
 }
@@ -69,6 +70,30 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
     return REQUEST_ENDS;
 }
 
+static bool is_leaver(const struct request *request, unsigned target)
+{
+    return request->has_context && request->method == RPC_GET && target >= request->place.writers &&
+           request->place.epoch->goals[request->place.list.member[target]].leaving &&
+           place_member(&request->place, target)->weight == 0;
+}
+
+/* A drained member may leave a moment before this loop hears of it. Once it has left, it has no
+ * record. True: decide at half of the timeout. */
+static bool waits_for_leaver(const struct requests *requests, struct request *request,
+                             struct get_event *event)
+{
+    assert(event->kind == GET_FAILED);
+    if (!is_leaver(request, event->target))
+        return false;
+    if (!epoch_has_member(requests->cluster->epoch,
+                          place_member(&request->place, event->target)->id)) {
+        *event = (struct get_event){.kind = GET_REPLY, .target = event->target, .absent = true};
+        return false;
+    }
+    request->silent_leavers |= UINT32_C(1) << event->target;
+    return !request->half_told;
+}
+
 /* One step of the machine. Adds the targets that cannot be asked to `failed`, by bit. */
 static enum request_next get_step(struct requests *requests, struct request *request,
                                   struct get_event *event, uint32_t *failed)
@@ -76,6 +101,8 @@ static enum request_next get_step(struct requests *requests, struct request *req
     struct get_effects effects;
 
     if (event->kind == GET_HEDGE && requests->hedge_credit < HEDGE_COST)
+        return REQUEST_WAITS;
+    if (event->kind == GET_FAILED && waits_for_leaver(requests, request, event))
         return REQUEST_WAITS;
     event->now_us = requests->env->now_us;
     request_charge(requests, request, event->object.size); /* it is kept */
@@ -112,7 +139,7 @@ static enum request_next get_step(struct requests *requests, struct request *req
 enum request_next reading_step(struct requests *requests, struct request *request,
                                struct get_event *event)
 {
-    uint32_t failed = 0;
+    uint32_t failed = event->kind == GET_HALF ? request->silent_leavers : 0;
     enum request_next next;
 
     assert(request->get_started && !request->done);
@@ -137,6 +164,7 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
     struct get_event event = {.kind = GET_REPLY,
                               .target = request->read.target,
                               .absent = outcome == STORE_E_ABSENT,
+                              .partial = request->read.partial,
                               .caught_up = replica_votes(requests->replica, key)};
 
     if (requests->replica->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
@@ -163,6 +191,7 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                               .caught_up = message->flags & MESSAGE_CAUGHT_UP,
                               .applied = message->flags & MESSAGE_REQUEST_ID,
                               .forgotten = message->flags & MESSAGE_FORGOTTEN,
+                              .partial = message->flags & MESSAGE_PARTIAL,
                               .object = message->object,
                               .digest = message->digest};
 
@@ -195,6 +224,8 @@ enum request_next reading_start(struct requests *requests, struct request *reque
     requests->hedge_credit =
         MIN(requests->hedge_credit + HEDGE_CREDIT_PER_READ, (uint64_t)HEDGE_CREDIT_MAX);
     if (request->method == RPC_GET) {
+        if (request->has_context)
+            place_add_former_owners(requests->cluster, &request->place);
         options.context = request->has_context ? &request->context : NULL;
         options.ask_all =
             prng_chance(&requests->env->prng, requests->env->config.read_repair_per_million);
@@ -218,7 +249,7 @@ enum request_next reading_start(struct requests *requests, struct request *reque
                            : requests->replica->repair &&
                                  repair_behind(requests->replica->repair, request->place.partition);
 
-        down[i] = request_target_down(requests, request, i);
+        down[i] = request_target_down(requests, request, i) && !is_leaver(request, i);
         costs[i] = (uint32_t)MIN(cost, (uint64_t)BEHIND_COST - 1) + (behind ? BEHIND_COST : 0);
     }
     get_coordinator_init(&request->get, &options, &request->place.list, down, costs);

@@ -33,6 +33,7 @@ enum request_next {
 struct local_read {
     struct replica_op op;
     unsigned target;
+    bool partial;
 };
 
 struct request {
@@ -65,10 +66,11 @@ struct request {
     bool has_context;
     bool get_started, put_started;
     struct call *forward_call;
-    struct peer *hop;       /* the sibling that has the key: it does the whole request */
-    uint32_t forward_tried; /* bits of those that were asked to coordinate */
-    bool forward_lost;      /* one of them did not answer: it may be done */
-    uint32_t refusal;       /* enum message_outcome: why the last one would not */
+    struct peer *hop;        /* the sibling that has the key: it does the whole request */
+    uint32_t silent_leavers; /* bits of drained members that a get could not ask */
+    uint32_t forward_tried;  /* bits of those that were asked to coordinate */
+    bool forward_lost;       /* one of them did not answer: it may be done */
+    uint32_t refusal;        /* enum message_outcome: why the last one would not */
 
     /* the local read and write */
     struct local_read read; /* at most one: this node is asked once */
