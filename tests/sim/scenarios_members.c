@@ -133,6 +133,21 @@ const struct scenario scenarios_members[] = {
     {"members_home_without_room", .nodes = 4,
      .script = "C burn; wait 200; A sloppy_put 3; D kill; no_room_for_hints; D start; A lose C;"},
 
+    /* The owners' disks are full, so the fallback still has its hint when it becomes an owner. */
+    {"members_own_hint", .nodes = 4,
+     .script = "A put 3; ABC kill; wait 200; D sloppy_put 1; ABC free_kib 64; D cut B; ABC start;"
+               "A weight C 0; wait 1000; A try_get_with_context; heal; D switching; wait 1000;"
+               "ABC kill; ABC free_kib 1000000; ABC start;"},
+    /* A get must not take its context for purged while a former owner has the write. */
+    {"members_context_not_handed_over", .nodes = 4, .loops = 1,
+     .script =
+         "A drain C; C switching; C lag; C cut ABD; C try_put 1; C get 1; C resume; wait 8000;"
+         "A try_get_with_context; ABD kill; ABD free_kib 64; heal; ABD start; wait 4000;"
+         "A get_with_context; ABD kill; ABD free_kib 1000000; ABD start;"},
+    {"members_context_while_leaving", .nodes = 4,
+     .script = "A put; A delete; purged; A drain C; C switching; A stable; C removed; ABD "
+               "get_with_context;"},
+
     /* --- the rules for replacing --- */
 
     {"members_replacement_waits", .nodes = 3,

@@ -40,7 +40,7 @@ static bool await(const struct step *step, bool (*holds)(const struct step *step
 
 /* --- machines and network -------------------------------------------------------------------- */
 
-enum { START, JOIN, KILL, CRASH, BURN, WIPE, BACK_UP, RESTORE, LAG, RESUME, STALL, NO_HINTS };
+enum { START, JOIN, KILL, CRASH, BURN, WIPE, BACK_UP, RESTORE, LAG, RESUME, STALL, NO_HINTS, FREE };
 
 static void start(const struct step *step)
 {
@@ -77,6 +77,8 @@ static bool treat(const struct step *step)
         subject(step)->knobs.loops_lag = how == LAG;
     else if (how == NO_HINTS)
         step->driver->config.kept_bytes_max = 1;
+    else if (how == FREE)
+        subject(step)->knobs.free_bytes = (uint64_t)step->command.number << 10;
     else if (how == STALL)
         subject(step)->knobs.sync_us_max = step->command.number * 1000;
     if (how == START || how == JOIN || how == WIPE || how == RESTORE)
@@ -290,6 +292,7 @@ static const struct verb {
     {"resume", treat, RESUME},
     {"sync_ms", treat, STALL},
     {"no_room_for_hints", treat, NO_HINTS}, /* from the next start on */
+    {"free_kib", treat, FREE},              /* likewise */
     {"cut", set_paths, NO_STREAMS},         /* no data passes, but gossip and epochs do */
     {"split", set_paths, NOTHING},
     {"heal", set_paths, OPEN},
@@ -308,6 +311,7 @@ static const struct verb {
     {"delete", request, RPC_DELETE},
     {"get", request, RPC_GET},
     {"get_with_context", request, RPC_GET | CONTEXT},
+    {"try_get_with_context", request, RPC_GET | CONTEXT | MAY_FAIL},
     {"try_get", request, RPC_GET | MAY_FAIL},
     {"load", set_load, 0}, /* of all clients, with pauses of up to so many ms */
     {"try_load", set_load, MAY_FAIL},
