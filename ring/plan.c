@@ -181,9 +181,7 @@ static void plan_remove(struct planner *planner, const char *name)
         return;
     if (!planner->command->lost && running(planner, row->member.id)) {
         if (!row->goal.leaving) {
-            want(planner, (struct change){.kind = CHANGE_DRAIN,
-                                          .id = row->member.id,
-                                          .forced = weight_now(planner, row) == 0});
+            want(planner, (struct change){.kind = CHANGE_DRAIN, .id = row->member.id});
         }
         return;
     }
@@ -224,10 +222,8 @@ static void plan_replace(struct planner *planner, const char *old_name, const ch
 static void want_weight(struct planner *planner, const struct table_row *row, uint32_t weight)
 {
     if (row && (row->goal.weight != weight || row->goal.leaving)) {
-        want(planner, (struct change){.kind = CHANGE_WEIGHT,
-                                      .id = row->member.id,
-                                      .weight = weight,
-                                      .forced = weight_now(planner, row) == 0});
+        want(planner,
+             (struct change){.kind = CHANGE_WEIGHT, .id = row->member.id, .weight = weight});
     }
 }
 

@@ -91,7 +91,7 @@ static void set_weight(struct table *table, struct table_row *row, const struct 
     uint32_t weight = change->kind == CHANGE_DRAIN ? 0 : change->weight;
 
     if (weight == 0 && row->goal.weight > 0 && !change->forced &&
-        table_owner_count(table) <= table->n_max)
+        table_owner_count(table) <= table->copies)
         return;
     row->goal.weight = weight;
     row->goal.leaving = change->kind == CHANGE_DRAIN;
@@ -148,7 +148,7 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
     assert(epoch->from->member_count == epoch->to->member_count);
     table->number = epoch->number + 1;
     table->held_until_ms = epoch->held_until_ms;
-    table->n_max = epoch->from->parameters.n_max;
+    table->copies = epoch_read_layout(epoch)->owner_count;
     table->count = epoch->from->member_count;
     for (unsigned i = 0; i < table->count; i++) {
         struct table_row *row = &table->rows[i];

@@ -17,7 +17,7 @@ struct table_row {
 struct table {
     uint64_t number; /* of the next epoch */
     uint64_t held_until_ms;
-    unsigned n_max;
+    unsigned copies; /* of each key, among the owners that reads ask */
     unsigned count;
     struct table_row rows[LAYOUT_MEMBERS_MAX]; /* in no order */
 };

@@ -54,6 +54,11 @@ const struct scenario scenarios_members[] = {
     {"members_two_at_once", .nodes = 5,
      .script = "A put; F start; wait 1000; AB split CDE; A add F; C drain D; wait 1000; heal; "
                "members ABCEF;"},
+    /* Each command alone leaves three owners. */
+    {"members_cancel_and_drain", .nodes = 3,
+     .script =
+         "D start; wait 500; D cut A; A add D; ABCD copying; AB split CD; A cancel; C drain B;"
+         "heal; wait 8000; A put 3;"},
     {"members_queued", .nodes = 5, .loops = 1,
      .script =
          "A put; A drain C; E switching; E lag; A switching; A cannot_cancel; A drain B; A put;"
