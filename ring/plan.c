@@ -449,10 +449,22 @@ static void make(struct planner *planner)
     sum_loads(plan);
 }
 
+/* A member that has asked to leave must still agree. If it dies first, the operator must be able to
+ * name it. */
+static struct table *table_before_leaving(const struct plan_input *input)
+{
+    CLEANUP(changes_fini) struct changes others = {0};
+
+    for (unsigned i = 0; i < input->wanted->count; i++)
+        if (input->wanted->at[i].kind != CHANGE_LEAVE)
+            changes_add(&others, &input->wanted->at[i]);
+    return table_new(input->epoch, &others);
+}
+
 void plan_init(struct plan *plan, const struct plan_input *input,
                const struct plan_command *command)
 {
-    CLEANUP(mem_freep) struct table *table = table_new(input->epoch, input->wanted);
+    CLEANUP(mem_freep) struct table *table = table_before_leaving(input);
     struct planner planner = {plan, input, command, table,
                               input->epoch->stage == EPOCH_SWITCHING ? TABLE_TO : TABLE_FROM};
 

@@ -59,6 +59,9 @@ const struct scenario scenarios_members[] = {
      .script =
          "D start; wait 500; D cut A; A add D; ABCD copying; AB split CD; A cancel; C drain B;"
          "heal; wait 8000; A put 3;"},
+    {"members_lost_while_leaving", .nodes = 4,
+     .script = "A drain C; C switching; C wants; D kill; A wants; C burn; D start; A lose C;"
+               "members ABD;"},
     {"members_queued", .nodes = 5, .loops = 1,
      .script =
          "A put; A drain C; E switching; E lag; A switching; A cannot_cancel; A drain B; A put;"

@@ -204,6 +204,16 @@ static bool await_stage(const struct step *step)
     return await(step, is_in_stage);
 }
 
+static bool wants_change(const struct step *step)
+{
+    return subject(step)->parts[MACHINE_CONTROL].control->wanted.count > 0;
+}
+
+static bool await_wish(const struct step *step)
+{
+    return await(step, wants_change);
+}
+
 static bool is_removed(const struct step *step)
 {
     return strstr(subject(step)->parts[MACHINE_LOOP].node->cluster.forming, "was removed");
@@ -320,6 +330,7 @@ static const struct verb {
     {"stable", await_stage, EPOCH_STABLE},
     {"copying", await_stage, EPOCH_COPYING},
     {"switching", await_stage, EPOCH_SWITCHING},
+    {"wants", await_wish, 0},
     {"removed", await_removal, 0},
     {"purged", await_purge, 0},
     {"members", await_members, 0}, /* all changes end, with these members */
