@@ -92,11 +92,11 @@ static void test_copying_begins_when_all_have_links_to_the_new_node_or_give_up(v
     assert_int_equal(number_at(rig, A), 1);
     rig->machines[B].unlinked = ~(UINT64_C(1) << control_rig_id(rig, D) % 64);
     control_rig_run(rig, SOON_MS);
-    assert_settled(rig, ABC | AT(D));
+    assert_true(is_settled(rig, ABC | AT(D)));
     ask(rig, RPC_ADD, "n4", 0);
     assert_int_equal(number_at(rig, A), 4);
     control_rig_run(rig, DEAD_MS);
-    assert_settled(rig, ABC | AT(D) | AT(E));
+    assert_true(is_settled(rig, ABC | AT(D) | AT(E)));
 }
 
 static void test_nodes_that_ask_to_join_together_move_data_once(void **state)
