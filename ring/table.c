@@ -141,6 +141,16 @@ static void keep_an_owner(struct table *table)
     }
 }
 
+/* New members learn the epoch from the older ones, so the last of these leaves an epoch later. */
+static unsigned count_elders(const struct table *table)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < table->count; i++)
+        count += !table->rows[i].member.removed && table->rows[i].member.rev < table->number;
+    return count;
+}
+
 struct table *table_new(const struct epoch *epoch, const struct changes *changes)
 {
     struct table *table = mem_alloc(sizeof(*table));
@@ -165,7 +175,7 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
         struct table_row *row = member_row(table, changes->at[i].id);
 
         if (changes->at[i].kind == CHANGE_LEAVE && row && row->goal.leaving &&
-            row->member.weight == 0 && row->to_weight == 0)
+            row->member.weight == 0 && row->to_weight == 0 && count_elders(table) > 1)
             give_up(row);
     }
     return table;
