@@ -71,6 +71,7 @@ bool driver_rotate(struct driver *driver, unsigned index)
     char why[NODE_ERROR_SIZE];
 
     if (!machine->running || driver_frozen(driver, machine) ||
+        !node_layout(machine->parts[MACHINE_LOOP].node) ||
         !control_allows_keys(machine->parts[MACHINE_CONTROL].control, ids, count, why))
         return false;
     machine->key_step++;

@@ -213,8 +213,26 @@ static void lose_member(struct sim_cluster *cluster)
         loss->machines[loss->count++] = start_new(cluster, false);
 }
 
+/* With a single copy left, the disk faults of this run would destroy data for good. */
+static bool has_two_copies(const struct sim_cluster *cluster)
+{
+    const struct epoch *epoch = cluster->membership.epoch;
+
+    return MIN(epoch->from->owner_count, epoch->to->owner_count) == 2;
+}
+
 static bool may_lose(const struct sim_cluster *cluster)
 {
+    const struct epoch *epoch = cluster->membership.epoch;
+    bool wanted = operator_waits(cluster);
+    unsigned owners = 0;
+
+    for (unsigned i = 0; i < epoch->to->member_count; i++)
+        owners += epoch->goals[i].weight > 0;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        wanted |= driver_is_member(&cluster->driver, i) && cluster->membership.seen[i].wanted;
+    if (cluster->n_max > 1 && (owners < 3 || (wanted && has_two_copies(cluster))))
+        return false;
     return cluster->faults.enabled & FAULT_GIVE_UP &&
            cluster->membership.listed == cluster->driver.members &&
            __builtin_popcount(cluster->driver.members) > 2;
@@ -278,7 +296,8 @@ void operator_event(struct sim_cluster *cluster)
     if (prng_chance(prng, 500000))
         retire_removed(cluster);
     waits = follow_up(cluster);
-    if (cluster->admin.left > 0 && (!waits || prng_chance(prng, 100000))) {
+    if (cluster->admin.left > 0 &&
+        (!waits || (!has_two_copies(cluster) && prng_chance(prng, 100000)))) {
         cluster->admin.left--;
         if (may_lose(cluster) && prng_chance(prng, 300000))
             lose_member(cluster);
