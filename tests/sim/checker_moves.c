@@ -35,11 +35,11 @@ void checker_layout_has(struct checker *checker, unsigned copies)
         for (unsigned i = 0; i < checker->ledger.op_count; i++) {
             struct op *op = &checker->ledger.ops[i];
 
-            op->needed -= op->state == OP_OPEN && op->needed > 1;
-            if (op->state == OP_OPEN) {
-                op->needed_owners = MIN(op->needed_owners, copies);
-                op->needed_durable = MIN(op->needed_durable, copies);
-            }
+            if (op->state != OP_OPEN)
+                continue;
+            op->needed -= op->needed > 1;
+            op->needed_owners = MIN(op->needed_owners, copies);
+            op->needed_durable = MIN(op->needed_durable, copies);
         }
     }
 }
@@ -71,10 +71,11 @@ void checker_dropped(struct checker *checker, unsigned key, const struct object 
                      unsigned owners)
 {
     checker->drops_checked++;
-    for (unsigned i = 0; i < LEDGER_NODES; i++)
+    for (unsigned i = 0; i < LEDGER_NODES; i++) {
         if (owners >> i & 1 && !has_synced(checker, key, i, object))
             checker_broken(checker, 1, (int)key,
                            "a former owner drops a record that node %u has not synced", i);
+    }
 }
 
 void checker_copied(struct checker *checker, unsigned key, unsigned machine, uint64_t since_us)
@@ -86,9 +87,10 @@ void checker_copied(struct checker *checker, unsigned key, unsigned machine, uin
         const struct op *op = &checker->ledger.ops[i];
 
         if (op->key == key && op->kind != OP_GET && op->state == OP_DONE && op->end_us < since_us &&
-            ledger_still_due(op) && !checker_covers_write(checker, &known, op))
+            ledger_still_due(op) && !checker_covers_write(checker, &known, op)) {
             checker_broken(checker, 8, (int)key,
                            "reads switch to node %u, which lacks the write of client %u at %.6f",
                            machine, op->client, (double)op->begin_us / 1e6);
+        }
     }
 }

@@ -62,10 +62,11 @@ static bool beyond_repair(const struct sim_cluster *cluster, unsigned node, unsi
     if (!(cluster->faults.enabled & FAULT_DAMAGE) || node != cluster->faults.victim ||
         !driver_is_member(&cluster->driver, node))
         return false;
-    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         if (driver_is_member(&cluster->driver, i) &&
             key_hash(cluster, i, key) != (i == node ? damaged : 0))
             return false;
+    }
     return true;
 }
 

@@ -130,10 +130,11 @@ static void start(struct faults *faults, unsigned index)
 
 bool faults_rotating(const struct faults *faults)
 {
-    for (unsigned i = 0; i < faults->driver->nodes; i++)
+    for (unsigned i = 0; i < faults->driver->nodes; i++) {
         if (driver_is_member(faults->driver, i) &&
             faults->driver->machines[i].key_step < faults->key_step)
             return true;
+    }
     return false;
 }
 

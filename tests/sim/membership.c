@@ -85,8 +85,8 @@ static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
 static void check_left_empty(struct sim_cluster *cluster, const struct machine *machine)
 {
     if (!driver_serving(machine) || machine->started_us >= cluster->membership.entered_us)
-return; /* a power loss may bring back records that it has handed over */
-for (unsigned loop = 0; loop < machine->loops; loop++) {
+        return; /* a power loss may bring back records that it has handed over */
+    for (unsigned loop = 0; loop < machine->loops; loop++) {
         const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
 
         if (handover_keys(&node->background) + node_hint_count(node) > 0)
@@ -116,7 +116,7 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
         membership->changes += epoch->changes.at[i].kind == CHANGE_REPLACE;
     epoch_free(membership->epoch);
     membership->epoch = epoch_ref(epoch);
-    
+
     membership->listed = 0;
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
         membership->listed |= (unsigned)epoch_has_member(epoch, cluster->driver.machines[i].id)
@@ -125,7 +125,7 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
         if ((cluster->driver.members & ~membership->listed) >> i & 1)
             check_left_empty(cluster, &cluster->driver.machines[i]);
     membership->entered_us = cluster->heap.now_us;
-membership->ever_listed |= membership->listed;
+    membership->ever_listed |= membership->listed;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         cluster->checker.owners[key] = (uint8_t)owners_of(cluster, epoch_read_layout(epoch), key);
         cluster->first_owner[key] = nth_owner(cluster, epoch_read_layout(epoch), key, 0);
@@ -192,10 +192,11 @@ void membership_on_step(void *context, const struct machine *machine)
     membership->seen[node].number = epoch->number;
     membership->seen[node].digest = epoch->digest;
     membership->seen[node].wanted = control->wanted.digest;
-    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         if (changes_remove(&control->wanted, cluster->driver.machines[i].id) ||
             changes_remove(&epoch->changes, cluster->driver.machines[i].id))
             membership_give_up(cluster, i);
+    }
     if (epoch->changed == epoch->number)
         learn_owners(cluster, epoch);
     if (!(membership->given_up >> node & 1)) { /* such a node may be alone in its epoch */

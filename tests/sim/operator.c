@@ -147,10 +147,11 @@ static void retire(struct sim_cluster *cluster, unsigned node)
 /* A node believes that it was removed only if a member that it knows says so. */
 static bool can_be_told(const struct driver *driver, const struct control *control)
 {
-    for (unsigned i = 0; control->epoch && i < driver->nodes; i++)
+    for (unsigned i = 0; control->epoch && i < driver->nodes; i++) {
         if (driver_is_member(driver, i) &&
             agreement_stays(&control->agreement, driver->machines[i].id))
             return true;
+    }
     return false;
 }
 
@@ -213,12 +214,12 @@ static void lose_member(struct sim_cluster *cluster)
         loss->machines[loss->count++] = start_new(cluster, false);
 }
 
-/* With a single copy left, the disk faults of this run would destroy data for good. */
-static bool has_two_copies(const struct sim_cluster *cluster)
+/* A loss that meets a drain could then leave no owner, or a single copy amid disk faults. */
+static bool has_few_copies(const struct sim_cluster *cluster)
 {
     const struct epoch *epoch = cluster->membership.epoch;
 
-    return MIN(epoch->from->owner_count, epoch->to->owner_count) == 2;
+    return MIN(epoch->from->owner_count, epoch->to->owner_count) <= 2;
 }
 
 static bool may_lose(const struct sim_cluster *cluster)
@@ -231,7 +232,7 @@ static bool may_lose(const struct sim_cluster *cluster)
         owners += epoch->goals[i].weight > 0;
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
         wanted |= driver_is_member(&cluster->driver, i) && cluster->membership.seen[i].wanted;
-    if (cluster->n_max > 1 && (owners < 3 || (wanted && has_two_copies(cluster))))
+    if (owners <= MIN(cluster->n_max, 2U) || (wanted && has_few_copies(cluster)))
         return false;
     return cluster->faults.enabled & FAULT_GIVE_UP &&
            cluster->membership.listed == cluster->driver.members &&
@@ -297,7 +298,7 @@ void operator_event(struct sim_cluster *cluster)
         retire_removed(cluster);
     waits = follow_up(cluster);
     if (cluster->admin.left > 0 &&
-        (!waits || (!has_two_copies(cluster) && prng_chance(prng, 100000)))) {
+        (!waits || (!has_few_copies(cluster) && prng_chance(prng, 100000)))) {
         cluster->admin.left--;
         if (may_lose(cluster) && prng_chance(prng, 300000))
             lose_member(cluster);

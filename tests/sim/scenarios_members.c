@@ -119,7 +119,8 @@ const struct scenario scenarios_members[] = {
      .script = "B back_up; D start C; A replace CD; members ABD; A burn; B restore; E start;"
                "D replace AE; members BDE;"},
     {"members_purged_context", .nodes = 3,
-     .script = "A put; A delete; purged; D start; D cut B; A add D; wait 500; A get_with_context;"
+     .script = "A put; A delete; purged; D start; wait 500; D cut B; A add D; wait 500; A "
+               "get_with_context;"
                "heal;"},
     {"members_new_target", .nodes = 5,
      .script = "A weight E 0; members ABCDE; A put; D cut B; A drain C; D copying; D burn; A put;"

@@ -375,6 +375,8 @@ bool script_run(struct sim_cluster *cluster, const char *script)
     const unsigned owners = cluster->checker.owners[KEY];
     unsigned cast[DRIVER_NODES], owner = 0, other = (unsigned)__builtin_popcount(owners);
 
+    /* Steps wait for controls. Their loops must follow before the next request arrives. */
+    cluster->driver.config.mail_us_max = MIN(cluster->driver.config.mail_us_max, 50U);
     for (unsigned i = 0; i < DRIVER_NODES; i++)
         cast[owners >> i & 1 ? owner++ : other++] = i;
     for (const char *text = script; *text && !cluster->checker.failed;
