@@ -51,21 +51,26 @@ void store_acquit(struct store *store, const struct tree_item *item)
         set_suspect(store, entry, false);
 }
 
+static int erase_hint(struct store *store, const struct hint *hint)
+{
+    const struct store_key key = {.space = STORE_HINT,
+                                  .partition = hint->partition,
+                                  .position = hint->position,
+                                  .bucket = bytes_of(hint->name, hint->bucket_size),
+                                  .key = bytes_of(hint->name + hint->bucket_size, hint->key_size)};
+    uint64_t write;
+
+    return store_erase(store, &key, &write);
+}
+
 /* So old a hint was delivered: all members have been up since. */
 static void erase_suspect_hints(struct store *store)
 {
     assert(!store->options.read_only);
     for (uint32_t i = store->hints.count; i-- > 0;) {
         const struct hint *hint = &store->hints.slots[i];
-        const struct store_key key = {.space = STORE_HINT,
-                                      .partition = hint->partition,
-                                      .position = hint->position,
-                                      .bucket = bytes_of(hint->name, hint->bucket_size),
-                                      .key =
-                                          bytes_of(hint->name + hint->bucket_size, hint->key_size)};
-        uint64_t write;
 
-        if (hint->sequence < store->options.purged_below && store_erase(store, &key, &write) != 0)
+        if (hint->sequence < store->options.purged_below && erase_hint(store, hint) != 0)
             return;
     }
     store->suspect_hints = false;
@@ -102,6 +107,25 @@ void store_mend_mark_lost(struct store *store)
         store_state_unreadable(store, entry);
 }
 
+/* R-erase: without a removal, the next start would find an older record of the key. The owners may
+ * have purged the key by then. */
+static void erase_lost(struct store *store, struct entry *entry)
+{
+    const struct tree_item item = store_tree_item(entry);
+    uint64_t write;
+    int r;
+
+    if (entry->flags & ENTRY_HINT) {
+        const struct hint *hint =
+            store_hints_find_sequence(&store->hints, entry->position, entry->sequence);
+
+        r = erase_hint(store, hint);
+    } else {
+        r = store_erase_items(store, &item, 1, &write);
+    }
+    assert(r == 0);
+}
+
 /* An unreadable entry costs only its key's vote, so it waits for a peer's copy until the next
  * forgiveness. */
 void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
@@ -110,7 +134,9 @@ void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t p
     struct index_cursor cursor = {0};
     bool any = false;
 
-    assert(!store->recovery);
+    assert(!store->recovery && !store->options.read_only);
+    if (store->failed || store_stalled(store))
+        return; /* no removal could be written */
     if (!store->mending || (!store->forgiven && store->unreadable > 0))
         return;
     for (unsigned i = 0; i < store->segments.count; i++) {
@@ -124,13 +150,8 @@ void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t p
     store->lost_keys = true;
     store->forgiven = false;
     for (struct entry *entry; (entry = next_stuck(store, &cursor));) {
-        const struct tree_item item = store_tree_item(entry);
-        uint64_t write;
-
         lost(context, entry->position);
-        /* R-erase: the peers may lack the key because they have purged it. */
-        if ((entry->flags & ENTRY_HINT) || store_erase_items(store, &item, 1, &write) != 0)
-            store_state_drop(store, entry);
+        erase_lost(store, entry);
         store_index_step_back(&cursor);
     }
 }

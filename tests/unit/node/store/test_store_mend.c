@@ -330,6 +330,39 @@ static void test_refusals_writes_and_compaction_are_no_damage_to_the_scrub(void 
     assert_whole();
 }
 
+/* R-erase: the lost record may be a tombstone, which the owners then purge. */
+static void test_a_lost_record_brings_no_older_one_back(void **state)
+{
+    (void)state;
+    for (unsigned run = 0; run < 2; run++) {
+        const enum store_space space = run ? STORE_HINT : STORE_OWN;
+        char name[16];
+        struct store_key key;
+        struct entry lost;
+
+        init(false);
+        key = rig_key(&rig, space, 0, name);
+        assert_int_equal(rig_put(&rig, space, 0, 10), 0);
+        for (unsigned other = 1; other < KEYS; other++) /* they keep its segment alive */
+            assert_int_equal(rig_put(&rig, STORE_OWN, other, SIZE), 0);
+        assert_int_equal(rig_put(&rig, space, 0, SIZE), 0);
+        rig_settle(&rig, 30);
+        lost = *store_state_find(rig.store, &key);
+        rig.lies = true;
+        rig_flip(&rig, lost.segment, 8 * (lost.offset + UINT64_C(20)));
+        rig_scrub(&rig, SEGMENT);
+        let_work();
+        forgive();
+        assert_int_equal(lost_count, 1);
+        forgive();
+        rig_end(&rig, RIG_KILL);
+        rig_open(&rig);
+        assert_false(rig_status(&rig).lost_keys);
+        assert_null(store_state_find(rig.store, &key));
+        rig_fini(&rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -339,6 +372,7 @@ int main(void)
         cmocka_unit_test(test_records_of_a_missing_file_differ_before_any_read),
         cmocka_unit_test(test_a_key_that_no_peer_has_is_reported_before_its_segment_goes),
         cmocka_unit_test(test_a_damaged_removal_brings_nothing_back),
+        cmocka_unit_test(test_a_lost_record_brings_no_older_one_back),
         cmocka_unit_test(test_the_scrub_finds_damage_that_nobody_reads),
         cmocka_unit_test(test_damage_in_the_open_segment_costs_one_key_at_most),
         cmocka_unit_test(test_the_scrub_corrects_a_hash),
