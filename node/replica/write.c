@@ -134,19 +134,13 @@ void replica_remember_news(struct replica *replica, const struct store_key *key,
             recent_add(replica->recent, key->position, &news[i], replica->env->now_ms);
 }
 
-/* Adds `target` to the owners that a hint is for. True: it is new. */
-static bool add_target(struct store_record *record, uint64_t target)
+static bool has_target(const struct store_record *record, uint64_t target)
 {
-    if (target == 0)
-        return false;
     assert(record->key.space == STORE_HINT);
     for (unsigned i = 0; i < record->target_count; i++)
         if (record->targets[i] == target)
-            return false;
-    if (record->target_count == STORE_TARGETS_MAX)
-        return false;
-    record->targets[record->target_count++] = target;
-    return true;
+            return true;
+    return false;
 }
 
 /* What the record holds, and what the peer sent for it: replica->local, replica->incoming. */
@@ -212,7 +206,13 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     if (order == OBJECT_CONCURRENT)
         object_join(local, incoming);
     merged = order == OBJECT_OLDER ? incoming : local;
-    changed |= add_target(&record, merge->target);
+    if (merge->target != 0 && !has_target(&record, merge->target)) {
+        /* While a partition moves, it can have more owners than a hint can name. */
+        if (record.target_count == STORE_TARGETS_MAX)
+            return REPLICA_E_OVERLOADED;
+        record.targets[record.target_count++] = merge->target;
+        changed = true;
+    }
     if (!changed)
         return 0;
     if (replica_no_room(replica, &record.key, merged))

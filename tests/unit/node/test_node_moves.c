@@ -291,6 +291,26 @@ static void test_a_leaving_node_completes_its_requests_and_refuses_new_ones(void
     RUN_UNTIL(f, node_of(f, OLD)->cluster.is_out)
 }
 
+static void test_a_hint_without_room_for_its_owner_is_refused(void **state)
+{
+    struct fixture *f = formed(state);
+    struct replica *replica = &node_of(f, NEW)->replica;
+    CLEANUP(buffer_fini) struct buffer empty = {0};
+    struct store_record hint = {.target_count = STORE_TARGETS_MAX};
+    struct place place;
+
+    cluster_place(replica->cluster, epoch_of(f, NEW), text("b"), text(key), &place);
+    hint.key = replica_key(&place, text("b"), text(key));
+    object_encode(&(struct object){0}, &empty);
+    hint.object = buffer_bytes(&empty);
+    for (unsigned i = 0; i < STORE_TARGETS_MAX; i++)
+        hint.targets[i] = node_rig_id(OLD + i); /* as if the others were former owners */
+    assert_int_equal(replica_write(replica, &hint), 0);
+    starve(f, 1 << OLD);
+    assert_int_equal(apply(f, A, NEW, 0, node_rig_id(B)), MESSAGE_OVERLOADED);
+    assert_int_equal(apply(f, A, NEW, 0, node_rig_id(OLD)), MESSAGE_DONE);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -301,6 +321,7 @@ int main(void)
         TEST(test_copying_counts_only_after_older_requests_have_ended),
         TEST(test_a_former_owner_keeps_a_record_until_all_owners_have_it),
         TEST(test_a_hint_for_a_former_owner_goes_to_all_owners),
+        TEST(test_a_hint_without_room_for_its_owner_is_refused),
         TEST(test_a_request_of_an_old_epoch_is_refused),
         TEST(test_a_request_waits_for_its_epoch_only_if_owners_change),
         TEST(test_a_node_that_is_being_removed_counts_for_nothing),
