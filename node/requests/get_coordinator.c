@@ -378,7 +378,7 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
         target->outcome = MESSAGE_UNREADABLE;
     } else if (event->absent) {
         target->state = GET_ABSENT;
-        get->forgotten |= event->applied; /* the key was purged since */
+        get->forgotten |= event->applied || event->forgotten; /* the key may be purged */
     } else if (event->is_digest) {
         target->digest = event->digest;
         target->state = GET_DIGEST;

@@ -460,6 +460,29 @@ static void test_an_owner_vouches_for_no_put_that_its_answer_lacks(void **state)
     assert_true(f->rig.last[MESSAGE_READ_REPLY].flags & MESSAGE_REQUEST_ID);
 }
 
+static void test_a_restarted_coordinator_does_not_repeat_a_purged_put(void **state)
+{
+    struct fixture *f = *state;
+
+    form_without_exchange(f, 3, 3);
+    put_and_delete(f, "k");
+    for (unsigned i = 0; i < 3; i++) {
+        struct replica *replica = &f->rig.machines[i].node->replica;
+        const struct tree_source source = store_tree_source(replica->store);
+        struct tree_item tombstone;
+
+        assert_int_equal(source.items(source.context, (struct tree_range){0}, &tombstone, 1), 1);
+        assert_int_equal(replica_erase(replica, &tombstone, 1), 0);
+        forget_recent_puts(f, i);
+    }
+    node_rig_run(&f->rig, 500);
+    node_rig_kill(&f->rig, 1);
+    node_rig_start(&f->rig, 1);
+    node_rig_run(&f->rig, 5000);
+    assert_string_equal(code(f, put_named(f, 1, "k", true)), "unknown");
+    assert_int_equal(values_at(f, 1, "k"), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -471,6 +494,7 @@ int main(void)
         TEST(test_no_request_id_makes_a_node_forget_the_puts_of_another_key),
         TEST(test_a_put_is_not_done_again_when_nobody_can_say_whether_it_was),
         TEST(test_a_put_is_not_done_again_when_the_others_cannot_say_whether_it_was),
+        TEST(test_a_restarted_coordinator_does_not_repeat_a_purged_put),
         TEST(test_a_delete_that_a_lost_owner_did_is_not_said_to_have_failed),
         TEST(test_a_retry_undoes_no_delete_that_came_while_it_read),
         TEST(test_an_owner_lets_in_no_retry_of_what_was_deleted_there),
