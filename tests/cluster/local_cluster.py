@@ -27,11 +27,14 @@ def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
 
     try:
         assert 'room for 16' in script('up 17', code=1)
+        assert 'CLUSTER_DIR' in script('up --help')
         script('up 1', CLUSTER_PORT=str(port))
         with Client(port + 1) as client:
             client.call('put', 'b', 'k', b'v')
         assert 'the change is complete' in script('add')
         assert 'add a node first' in script('remove 1', code=2) and (home / 'node1/data').exists()
+        assert "not '--plan'" in script('remove 2 --plan', code=1)
+        assert 'node2 runs already' in script('start node2')
         assert 'one of: 1 2' in script('remove 3', code=1)
         assert f'SHOAL_NODES=127.0.0.1:{port + 2}\n' in script('remove 1 --force')
         assert 'node1 started' in script('add')
