@@ -37,23 +37,25 @@ const struct command_text help_commands[] = {
     [COMMAND_NONE] = {"", "", 0, 0, "", ""},
     [COMMAND_GET] = {"get", "BUCKET KEY", 2, 2, "prints the value of a key",
                      "Exit code 0: one value; 1: not found; 2: error; 3: more than one value.\n"
-                     "Siblings, values that do not know of each other, are printed with numbers;\n"
+                     "Siblings, the values of concurrent writes, are printed with numbers;\n"
                      "the context for resolving them is printed on standard error.\n"},
     [COMMAND_PUT] =
         {"put", "BUCKET KEY [VALUE | -]", 2, 3, "stores a value",
          "The value is an argument, '-' for standard input, or --file.\n"
-         "Replaces whatever is there (option overwrite); with --context only what was\n"
-         "read with it; with --sibling nothing: the value is added beside the others.\n"},
-    [COMMAND_DEL] = {"del", "BUCKET KEY", 2, 2, "deletes what is there (also: delete)",
-                     "With --context only what was read with it.\n"},
-    [COMMAND_STATUS] =
-        {"status", "", 0, 0, "shows one node and the members it knows",
-         "Asks the first node that answers; name one with --node. The state of a\n"
-         "member is what the cluster says of it. 'routed around': this node gets no\n"
-         "answer from it at present, and asks others in its place. 'answers in': what it\n"
-         "takes lately to answer this node. 'behind': partitions in which the member may\n"
-         "lack writes; it fetches them by itself. 'stray': a node that is no member.\n"
-         "--wait follows a change of members to its end.\n"},
+         "It replaces all values of the key. With --context it replaces only the values\n"
+         "that were read with that context. With --sibling it replaces none.\n"},
+    [COMMAND_DEL] =
+        {"del", "BUCKET KEY", 2, 2, "deletes a key (also: delete)",
+         "With --context it deletes only the values that were read with that context.\n"},
+    [COMMAND_STATUS] = {"status", "", 0, 0, "shows one node and the members it knows",
+                        "Asks the first node that answers; name one with --node. For each member:\n"
+                        "  state          the cluster's view of the member\n"
+                        "  answers in     its recent response time, as this node measures it\n"
+                        "  routed around  it does not answer this node, which asks others instead\n"
+                        "  keys           the ids of its secret cluster keys; see shoal key\n"
+                        "  behind         partitions in which it may lack writes; it fetches them\n"
+                        "  stray          the node runs, but is not a member\n"
+                        "--wait follows a change of members to its end.\n"},
     [COMMAND_LOCATE] = {"locate", "BUCKET KEY", 2, 2, "shows which nodes own a key", ""},
     [COMMAND_HEALTH] = {"health", "", 0, 0, "asks each node named whether it serves",
                         "Exit code 0: all of them do, and have reached another member since they\n"
@@ -87,7 +89,7 @@ const struct command_text help_commands[] = {
     [COMMAND_EXPORT] =
         {"export", "[BUCKET]", 0, 1, "prints all keys and values, for import",
          "Redirect the output to a file. It has one line of JSON for each key, with all\n"
-         "siblings and their expiry. It is no snapshot: keys are read one after another.\n"},
+         "siblings and their expiry. It is not a snapshot: keys are read one by one.\n"},
     [COMMAND_IMPORT] =
         {"import", "FILE", 1, 1, "stores the keys of an export",
          "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
@@ -96,20 +98,21 @@ const struct command_text help_commands[] = {
          "write. Standard input ('-') and pipes are checked while they are stored.\n"},
     [COMMAND_BENCH] =
         {"bench", "", 0, 0, "measures gets and puts",
-         "Each of NODES x CONNECTIONS x DEPTH places has one request under way all the\n"
-         "time (closed loop), on random keys. Ends after --seconds or --requests.\n"
+         "Keeps NODES x CONNECTIONS x DEPTH requests under way (closed loop), on random\n"
+         "keys. Ends after --seconds or --requests. The keys stay: see shoal drop.\n"
          "With --rate, requests are due at fixed times (open loop). A latency counts from\n"
-         "that time, also if the request had to wait for a place.\n"
-         "Modes: mixed, gets and puts that overwrite; get; insert, keys one after\n"
-         "the other that are new; update, each put with the context of the key's\n"
-         "previous one (which a get fetches if it is not known).\n"},
+         "that time, also if the request had to wait. The modes are:\n"
+         "  mixed    gets, and puts that overwrite\n"
+         "  get      only gets\n"
+         "  insert   puts of new keys, in order\n"
+         "  update   puts with the context of the key's previous put, or else of a get\n"},
     [COMMAND_KEY] =
         {"key", "add|use|remove FILE [SUCCESSOR | ID]", 2, 3,
          "replaces the cluster's key while all nodes run",
          "FILE is the nodes' cluster_key_file, one for all or one for each. In this order:\n"
          "  add FILE              puts a new key into FILE, unless it has a second one;\n"
          "  add FILE SUCCESSOR    puts the keys of another key file into it\n"
-         "  use FILE ID           seals with this key from now on\n"
+         "  use FILE ID           encrypts with this key from now on\n"
          "  remove FILE ID        removes a key\n"
          "Each then has all nodes read their files again, at --node or else where they\n"
          "say that clients find them, and may be repeated. A key is used only when every\n"
@@ -154,8 +157,7 @@ const unsigned help_command_count = ARRAY_SIZE(help_commands);
 const struct flag help_flags[] = {
     {"node", FLAG_NODE, C_ALL, 0, 0, 0, 0, "HOST:PORT",
      "a node to begin with; may be repeated (SHOAL_NODES; 127.0.0.1:7401)"},
-    {"json", FLAG_ON, C_ALL, ARGUMENT(json), 0, 0, 0, NULL,
-     "one JSON object on standard output; bytes in base64"},
+    {"json", FLAG_ON, C_ALL, ARGUMENT(json), 0, 0, 0, NULL, "print JSON; bytes in base64"},
     {"verbose", FLAG_ON, C_ALL, ARGUMENT(verbose), 0, 0, 0, NULL, "also say who answered, and how"},
     {"no-route", FLAG_ON, C_ALL, ARGUMENT(no_route), 0, 0, 0, NULL,
      "ask the named nodes themselves, not the owners of the key"},
@@ -179,7 +181,7 @@ const struct flag help_flags[] = {
     {"dw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(dw), SHOAL_OPTION_DW, 0, COPIES_MAX,
      "QUORUM", "how many of the acks must say: synced to disk"},
     {"timeout-ms", FLAG_NUMBER32, C_ALL, OPTION(timeout_ms), SHOAL_OPTION_TIMEOUT_MS, 1,
-     SHOAL_TIMEOUT_MS_MAX, "MS", "time for the request (5000; of health 1000)"},
+     SHOAL_TIMEOUT_MS_MAX, "MS", "time for the request (5000; for health 1000)"},
     {"no-sloppy", FLAG_OFF, C_KEY, OPTION(sloppy), SHOAL_OPTION_SLOPPY, 0, 0, NULL,
      "owners only: no node stands in for one that is down"},
     {"lww", FLAG_ON, C_KEY, OPTION(lww), SHOAL_OPTION_LWW, 0, 0, NULL,
@@ -187,11 +189,11 @@ const struct flag help_flags[] = {
     {"context", FLAG_CONTEXT, C_ONE, 0, SHOAL_OPTION_CONTEXT, 0, 0, "BASE64",
      "put, del: replace what was read with it; get: nothing older"},
     {"notfound-ok", FLAG_ON, C_GET | C_BENCH, OPTION(notfound_ok), SHOAL_OPTION_NOTFOUND_OK, 0, 0,
-     NULL, "take 'not found' from nodes that are no owners"},
+     NULL, "take 'not found' from nodes that are not owners"},
     {"head", FLAG_ON, C_GET, OPTION(head), SHOAL_OPTION_HEAD, 0, 0, NULL,
      "sizes instead of values"},
     {"explain", FLAG_ON, C_ONE, OPTION(explain), SHOAL_OPTION_EXPLAIN, 0, 0, NULL,
-     "list who was asked and what became of it"},
+     "list the nodes that were asked, and their answers"},
     {"return-body", FLAG_ON, C_PUT | C_DEL, OPTION(return_body), SHOAL_OPTION_RETURN_BODY, 0, 0,
      NULL, "print the values that are there afterwards"},
     {"overwrite", FLAG_ON, C_PUT | C_LOAD | C_BENCH | C_IMPORT, OPTION(overwrite),
@@ -200,7 +202,7 @@ const struct flag help_flags[] = {
     {"sibling", FLAG_ON, C_PUT | C_LOAD | C_BENCH, ARGUMENT(sibling), 0, 0, 0, NULL,
      "replace nothing: add the value beside the others"},
     {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0,
-     UINT64_C(3155760000000), "MS", "hide the value after this time"},
+     UINT64_C(3155760000000), "MS", "the value expires after this time"},
     {"after-us", FLAG_NUMBER, C_PUT | C_DEL | C_LOAD, ARGUMENT(after_us), 0, 0, UINT64_C(1) << 53,
      "US", "lww: win over the write that had this timestamp_us"},
     {"request-id", FLAG_REQUEST_ID, C_PUT | C_DEL, 0, SHOAL_OPTION_REQUEST_ID, 0, 0, "BASE64",
@@ -225,7 +227,7 @@ const struct flag help_flags[] = {
     {"connections", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(connections), 0, 1,
      SHOAL_CONNECTIONS_MAX, "NUMBER", "connections to each node (1)"},
     {"depth", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(depth), 0, 1, 512, "NUMBER",
-     "requests under way for each of them (16)"},
+     "requests under way on each connection (16)"},
     {"seconds", FLAG_NUMBER, C_BENCH | C_HEALTH | C_WAITS, ARGUMENT(seconds), 0, 1, 86400, "NUMBER",
      "bench: how long (10); others: wait or watch at most so long"},
     {"wait", FLAG_ON, C_WAITS, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress until it is done"},
@@ -237,11 +239,11 @@ const struct flag help_flags[] = {
     {"lost", FLAG_ON, C_REMOVE, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
      "the nodes are switched off and will not return"},
     {"requests", FLAG_NUMBER, C_BENCH, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",
-     "how many"},
+     "stop after this many requests"},
     {"rate", FLAG_NUMBER, C_BENCH, ARGUMENT(rate), 0, 1, 10000000, "NUMBER",
      "requests per second (as many as are answered)"},
     {"keys", FLAG_NUMBER, C_BENCH, ARGUMENT(keys), 0, 1, UINT64_C(1000000000), "NUMBER",
-     "of how many keys (100000)"},
+     "number of different keys (100000)"},
     {"value-size", FLAG_NUMBER, C_BENCH, ARGUMENT(value_size), 0, 0, 1 << 20, "BYTES",
      "size of values (100)"},
     {"gets", FLAG_NUMBER, C_BENCH, ARGUMENT(get_percent), 0, 0, 100, "PERCENT",
@@ -299,5 +301,5 @@ void arguments_help(enum command command)
     }
     puts("\nQUORUM is a number, or one, quorum or all.\n"
          "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get).\n"
-         "SHOAL_NODES names nodes as host:port,host:port where --node does not.");
+         "Without --node, the tool uses SHOAL_NODES: HOST:PORT,HOST:PORT,...");
 }
