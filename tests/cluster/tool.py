@@ -121,6 +121,17 @@ def test_bench_keeps_a_rate_and_counts_latency_from_the_due_time(cluster):
     assert behind['all']['max_us'] > behind['seconds'] * 1e6 / 4, behind
 
 
+def test_usual_mistakes_are_answered_with_the_right_command(cluster):
+    tool, path = Tool(cluster.start('a')), cluster.directory / 'all.jsonl'
+    assert '--ttl-ms' in tool(ERROR, 'put', 'b', 'k', 'v', '--ttl=5').stderr
+    assert '--ttl-ms' not in tool(ERROR, 'get', 'b', 'k', '--ttl=5').stderr
+    exported = tool(DONE, 'export', 'all.jsonl')
+    assert 'shoal export >FILE' in exported.stderr, exported
+    path.write_text(exported.stdout)
+    assert 'shoal import' in tool(ERROR, 'load', 'b', str(path)).stderr
+    assert tool(DONE, 'list', 'b').stdout == ''
+
+
 def test_errors_are_told_and_end_with_two(cluster):
     nodes = cluster.start('abc')
     tool = Tool(nodes)

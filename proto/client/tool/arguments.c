@@ -69,10 +69,10 @@ static bool add_node(struct arguments *arguments, const char *node)
         return false;
     }
     if (!endpoint_address_valid(node)) {
-        complain("a node is named HOST:PORT or [IPv6]:PORT, not '%s'; each takes a --node of its "
-                 "own, or "
-                 "a comma in SHOAL_NODES",
-                 node);
+        complain("a node is named HOST:PORT or [IPv6]:PORT, not '%s'%s", node,
+                 strpbrk(node, ", ;")
+                     ? "; for several nodes, repeat --node or use a comma in SHOAL_NODES"
+                     : "");
         return false;
     }
     arguments->nodes[arguments->node_count++] = node;
@@ -152,6 +152,20 @@ static const struct flag *find_flag(const char *name, size_t size)
     return NULL;
 }
 
+/* Suggests a flag of the command that begins like the unknown one, as --ttl-ms for --ttl. */
+static void complain_of_flag(enum command command, const char *word, const char *name, size_t size)
+{
+    for (unsigned i = 0; size >= 3 && i < help_flag_count; i++) {
+        const struct flag *flag = &help_flags[i];
+
+        if ((flag->commands & 1U << command) && strncmp(flag->name, name, size) == 0) {
+            complain("there is no flag '%s', but there is --%s", word, flag->name);
+            return;
+        }
+    }
+    complain("there is no flag '%s'; put -- before arguments that begin with a dash", word);
+}
+
 static const char *flag_name(const char *word)
 {
     if (strcmp(word, "-h") == 0)
@@ -172,8 +186,7 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
     const char *value = name[size] == '=' ? name + size + 1 : NULL;
 
     if (!flag) {
-        complain("there is no flag '%s'; put -- before arguments that begin with a dash",
-                 argv[*at]);
+        complain_of_flag(arguments->command, argv[*at], name, size);
         return false;
     }
     if (takes_value(flag) && !value) {

@@ -147,5 +147,11 @@ enum exit_code tool_export(struct tool *tool)
     if (walk_pages(&walk) != TOOL_OK)
         return TOOL_ERROR;
     export_write_end(stdout, &walk.exported);
+    if (walk.count == 0 && tool->arguments.positional_count > 0) {
+        (void)fprintf(
+            stderr,
+            "shoal: found no keys in the bucket '%s'; 'shoal export >FILE' exports all buckets\n",
+            tool->arguments.positional[0]);
+    }
     return TOOL_OK;
 }

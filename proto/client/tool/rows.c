@@ -171,7 +171,9 @@ static void split_json(struct rows *rows, struct bytes line)
     if (!object && json_error_code(&error) == json_error_numeric_overflow)
         object = json_loadb(text, line.size, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, &error);
     row->empty = false;
-    if (json_is_object(object)) {
+    if (!rows->dialect.key_name && json_object_get(object, "shoal_export")) {
+        fail(rows, "this file is an export; use 'shoal import'");
+    } else if (json_is_object(object)) {
         if (!rows->dialect.key_name)
             rows->dialect.key_name = rows->member = mem_string(default_member(object));
         take_member(row, object, rows->dialect.key_name);
