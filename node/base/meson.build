@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 base_lib = static_library('base',
   'effect.c',
+  'lookalike.c',
   'loop_message.c',
   'map.c',
   'small_file.c',

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/command_rpc.h"
 
+#include "node/base/lookalike.h"
 #include "proto/rpc_options.h"
 
 enum {
@@ -70,6 +71,27 @@ static bool read_targets(struct reader *reader, enum packed_type type, struct pl
     return true;
 }
 
+/* As for the setting `zone`. A stray character would make a new zone, and so let two copies share
+ * a rack. */
+static int check_zones(const struct plan_command *command, struct rpc_refusal *ret_refusal)
+{
+    for (unsigned i = 0; command->verb == PLAN_ZONE && i < command->count; i++) {
+        const char *zone = command->targets[i].zone;
+        const struct lookalike odd = lookalike_find(zone);
+
+        if (odd.at) {
+            return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the zone '%s' contains %s (U+%04X)",
+                              zone, odd.name, odd.code);
+        }
+        if (strpbrk(zone, NAME_SEPARATORS)) {
+            return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                              "the zone '%s' must not contain spaces, commas or any of \" = ; #",
+                              zone);
+        }
+    }
+    return 0;
+}
+
 int command_decode(const struct rpc_request *request, struct plan_command *ret_command,
                    struct rpc_refusal *ret_refusal)
 {
@@ -85,7 +107,7 @@ int command_decode(const struct rpc_request *request, struct plan_command *ret_c
     if (type == PACKED_NIL ||
         (type == PACKED_UINT ? read_number(&reader, HOLD_MS_MAX, &ret_command->hold_ms)
                              : read_targets(&reader, type, ret_command)))
-        return 0;
+        return check_zones(ret_command, ret_refusal);
     return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "%s takes %s%s",
                       rpc_method_text(request->method), methods[request->method].parameter,
                       type == PACKED_UINT ? ""

@@ -11,9 +11,9 @@ io_lib = static_library('io', admin_page, 'admin/timeline.c', 'admin/admin.c', '
   'net/datagram.c', 'disk/disk.c', 'disk/read.c', 'disk/space.c', 'event_queue.c', 'deferred.c', 'admin/http.c', 'admin/io_metrics.c', 'net/links.c', 'net/listener.c', 'log.c',
   'log_limit.c', 'loop.c', 'mailbox.c', 'config/memory_limit.c', 'net/net.c', 'reload.c', 'net/resolver.c', 'net/sealing.c', 'disk/segments.c', 'disk/segment_pool.c', 'disk/store_places.c', 'disk/store_switch.c', 'net/stream.c', 'disk/mapped_segment.c', 'worker.c',
   'net/batch.c', 'net/transfer.c',
-  include_directories: root, dependencies: [metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
+  include_directories: root, dependencies: [base_dep, metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 io_dep = declare_dependency(link_with: io_lib, include_directories: root,
-  dependencies: [metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
+  dependencies: [base_dep, metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 
 # Whole stores, while no node uses them.
 store_tools_lib = static_library('store_tools', 'disk/reshard.c', 'disk/store_parts.c', 'disk/store_reader.c', include_directories: root,

@@ -146,7 +146,7 @@ static const char *section_bucket(const char *section,
         return "only [bucket NAME] is allowed; other settings come before the first section";
     if (!text_is_readable(ret_name))
         return "the name is not printable UTF-8: save the file as UTF-8";
-    return config_lookalike(ret_name).at ? "this name only looks like a plain one" : NULL;
+    return lookalike_find(ret_name).at ? "this name only looks like a plain one" : NULL;
 }
 
 static const struct bucket_setting *find_setting(const char *key)

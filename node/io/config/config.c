@@ -117,7 +117,7 @@ int config_invalid(char *errors, const char *format, ...)
     va_start(arguments, format);
     size = vsnprintf(errors + from, CONFIG_ERROR_SIZE - from, format, arguments);
     va_end(arguments);
-    odd = config_lookalike(errors + from); /* the reader would not see it in the message either */
+    odd = lookalike_find(errors + from); /* the reader would not see it in the message either */
     if (odd.at && from + (size_t)size < CONFIG_ERROR_SIZE) {
         size += snprintf(errors + from + size, CONFIG_ERROR_SIZE - from - (size_t)size,
                          " (it holds U+%04X, %s)", odd.code, odd.name);
@@ -180,9 +180,8 @@ static bool is_plain(const char *text, const struct setting *setting)
             return false;
     }
     if (setting->max == PATH_SIZE_MAX)
-        return !config_lookalike_at_edge(text);
-    /* Names go into log lines, lists and file sections. */
-    return text_is_readable(text) && !strpbrk(text, " \"=,;#");
+        return !lookalike_at_edge(text);
+    return text_is_readable(text) && !strpbrk(text, NAME_SEPARATORS);
 }
 
 static bool is_host_port(const char *text)
@@ -190,7 +189,7 @@ static bool is_host_port(const char *text)
     char host[NET_HOST_SIZE];
     uint16_t port;
 
-    return net_split(text, host, &port) && !strpbrk(host, "\"',") && !config_lookalike(host).at;
+    return net_split(text, host, &port) && !strpbrk(host, "\"',") && !lookalike_find(host).at;
 }
 
 static bool level_of(const char *text, uint64_t *ret_level)
@@ -527,7 +526,7 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
 
 static void check_name(const char *origin, const char *key, const char *name, char *errors)
 {
-    if (config_lookalike(name).at) {
+    if (lookalike_find(name).at) {
         config_invalid(errors, "%s: %s = %s: this name only looks like a plain one", origin, key,
                        name);
     }

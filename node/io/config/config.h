@@ -110,7 +110,7 @@ bool config_is_default(const struct config *config, const char *key);
 /* Whether the settings go together; call it last. Warns of those that others make void. */
 MUST_CHECK int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]);
 
-/* Whether the names of nodes, zone and cluster are free of lookalikes (text.h). */
+/* Whether the names of nodes, zone and cluster are free of lookalikes (lookalike.h). */
 MUST_CHECK int config_check_names(const struct config *config,
                                   char ret_error[static CONFIG_ERROR_SIZE]);
 

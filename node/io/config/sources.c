@@ -82,7 +82,7 @@ static char *next_line(char *line, int size, void *stream)
     else
         fault = line_fault(reader->text, length);
     if (fault) {
-        const struct lookalike odd = config_lookalike(reader->text);
+        const struct lookalike odd = lookalike_find(reader->text);
 
         config_invalid(reader->errors, "%s:%u: %s%s%s", reader->path, reader->line, fault,
                        odd.at ? "; the line holds " : "", odd.at ? odd.name : "");

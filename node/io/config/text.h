@@ -3,6 +3,7 @@
  * Settings as people type and paste them: quotes, and characters that look like others. Pure. */
 #pragma once
 
+#include "node/base/lookalike.h"
 #include "proto/bytes.h"
 
 /* Removes, in place, the blanks around a value, one pair of " or ', and a comment after the closing
@@ -11,12 +12,3 @@ MUST_CHECK const char *config_unquote(char *text);
 
 /* The quote that the value needs on both sides to be read back as it is; "": none. */
 const char *config_quote_for(const char *value);
-
-/* A character that word processors and web pages put where a quote, a space or nothing is meant. */
-struct lookalike {
-    const char *at; /* NULL: there is none */
-    unsigned size, code;
-    const char *name; /* "a no-break space" */
-};
-struct lookalike config_lookalike(const char *text); /* the first */
-bool config_lookalike_at_edge(const char *text);     /* first or last in the text */

@@ -277,6 +277,8 @@ static void test_malformed_parameters_are_bad_requests(void **state)
                  {RPC_WEIGHT, "n1 1001"},
                  {RPC_WEIGHT, "n1 heavy"},
                  {RPC_ZONE, "n1 \xff"},
+                 {RPC_ZONE, "n1 rack1,"},
+                 {RPC_ZONE, "n1 rack1\xc2\xa0"},
                  {RPC_HOLD, "604800001"},
                  {RPC_ZONE, "n1 z123456789012345678901234567890123456789012345678901234567890123"}};
     struct control_rig *rig = form(state, 3);
