@@ -206,6 +206,10 @@ static void plan_replace(struct planner *planner, const char *old_name, const ch
         repeat_removal(planner, gone);
         return;
     }
+    if (namesake && !row_named(planner, old_name) &&
+        count_strangers(planner, old_name, false, &node) > 0)
+        refuse(planner, "%s is a new node and %s is a member: name the member first", old_name,
+               new_name);
     row = member_named(planner, old_name);
     if (namesake && namesake != row)
         refuse(planner, "%s is a member already: use `shoal remove --lost %s`", new_name, old_name);

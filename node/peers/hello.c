@@ -97,9 +97,8 @@ static bool check_name_unique(const struct peers *peers, const struct message *h
             continue;
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "two nodes are called '%s': the layout has one with the identity "
-                       "%016" PRIx64
-                       "; give the other another name or, if it is the same that lost "
-                       "its data_dir, its file `identity` back; or run `shoal replace`",
+                       "%016" PRIx64 "; if that one is lost, run `shoal replace` or put its file "
+                                     "`identity` back; else rename the new one",
                        member->name, member->id);
         return false;
     }
@@ -158,9 +157,9 @@ static bool check_twin(const struct peers *peers, const struct link *link,
     const struct peer *peer = peer_of(peers, hello->node_id);
 
     if (peers->cluster->is_out) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE, "%s",
-                       peers->cluster->has_twin ? "another process has this node's identity"
-                                                : "this node was removed, or its data is outdated");
+        (void)snprintf(ret_why, LINK_REFUSAL_SIZE, "%s %s", peers->env->config.name,
+                       peers->cluster->has_twin ? "shares its identity with another process"
+                                                : "was removed, or its data is outdated");
         return false;
     }
     if (link->lane || !peer_usable(peer) || peer->interactive.incarnation == hello->incarnation)

@@ -61,6 +61,7 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
         lost.start()
         wait_until('it is told', lambda: 'was removed' in shoal('health', '--node', lost.address).stdout)
         refused('not_ready', 'empty data_dir', lost.call, 'put', 'b', 'k', 'v')
+        wait_until('members say which node is out', lambda: 'd was removed' in command(first, 'status'))
         wait_until('it raises no alarm', lambda: 'ALARM' not in command(lost, 'status'))
     check_members([first, second, heir], keys)
 
@@ -113,6 +114,7 @@ def test_weights_zones_holds_and_mistakes(cluster):
     many = ' '.join(f'n{number}=1' for number in range(120))
     for words, cause in [('weight a', 'NAME=WEIGHT'), ('weight a=1.5', 'whole number'),
                          ('weight a=1001', '1000'), ('zone a=', 'NAME=ZONE'), ('hold 8d', 'seven days'),
+                         ('zone a=east,', 'commas'), ('zone a=\u201ceast\u201d', 'U+201C'),
                          ('add x', "no new node called 'x'"), ('replace a', 'OLD NEW'),
                          ('remove a', 'no member would be left'), ('cancel', 'no change'),
                          (f'weight {many} --plan --force', "'n0'"), (f'weight {many} x=1', 'too many')]:

@@ -84,8 +84,8 @@ static const char *result_of(const struct arguments *arguments, const json_t *pl
     if (arguments->plan)
         return "this is only the plan: nothing was changed";
     if (json_get_number(plan, "changes") == 0)
-        return "this was asked for already";
-    return "the change has begun; shoal status --watch shows it";
+        return "nothing to change: this is done or under way already";
+    return "the change was accepted; shoal status --wait follows it";
 }
 
 static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,

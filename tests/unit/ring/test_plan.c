@@ -154,6 +154,7 @@ static void test_a_replacement_takes_the_place_in_both_layouts(void **state)
     assert_says(ask(&f, PLAN_REPLACE, "bf", 0), "b is running");
     f.dead = 1 << B;
     assert_says(ask(&f, PLAN_REPLACE, "bc", 0), "member already");
+    assert_says(ask(&f, PLAN_REPLACE, "fb", 0), "name the member first");
     assert_accepted(ask(&f, PLAN_REPLACE, "bf", 0));
     assert_accepted(ask(&f, PLAN_REPLACE, "bf", 0));
     assert_int_equal(next(&f), EPOCH_COPYING);
