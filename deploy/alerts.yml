@@ -80,8 +80,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not compared a partition for an hour: shoal repair --wait says why"
+      # A removed node reaches no member; ShoalNotReady reports it once.
       - alert: ShoalPeerRoutedAround
-        expr: shoal_peer_routed_around == 1
+        expr: shoal_peer_routed_around == 1 unless ignoring (peer) shoal_node_ready == 0
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -112,7 +113,13 @@ groups:
         expr: (shoal_peer_blocks_purge == 1) * ignoring (peer) group_left () (shoal_purge_waiting_keys and shoal_purge_waiting_seconds > 900)
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} dead keys on {{ $labels.instance }} have waited over 15 minutes for {{ $labels.peer }}: bring it back or replace it"
+          summary: "{{ $value }} deleted or expired keys on {{ $labels.instance }} have waited over 15 minutes for {{ $labels.peer }}: `shoal status` says why"
+      - alert: ShoalPurgeStalled
+        expr: shoal_purge_waiting_seconds > 21600 and shoal_epoch_stage == 0 unless ignoring (peer) shoal_peer_blocks_purge == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has purged nothing for six hours: look for a forgotten hold in `shoal status`"
       - alert: ShoalNodeWithoutTokens
         expr: shoal_members_differing{setting="client_auth_file"} > 0
         for: 1m
