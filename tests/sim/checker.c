@@ -115,7 +115,7 @@ static void lose_writes(struct checker *checker, uint8_t bit, bool wiped, uint64
                                       ledger_may_be_gone(&checker->ledger, op->value));
 
         if (wiped)
-            op->wiped |= bit & checker_ever_owners(checker, op->key);
+            op->wiped |= (uint8_t)(bit & checker_ever_owners(checker, op->key));
         if (unseen && (wiped || recent))
             op->lost |= bit;
         if (silent_since_us > 0 && (op->lost | value->lost) & bit)

@@ -9,9 +9,9 @@ void checker_sent(struct checker *checker, struct op *op, unsigned receivers)
 {
     const unsigned outsiders = receivers & checker->outsiders ? checker->outsiders : 0;
 
-    op->outsiders |= outsiders;
-    op->lost |= outsiders | checker->doomed;
-    op->wiped |= (outsiders | checker->doomed) & checker_ever_owners(checker, op->key);
+    op->outsiders |= (uint8_t)outsiders;
+    op->lost |= (uint8_t)(outsiders | checker->doomed);
+    op->wiped |= (uint8_t)((outsiders | checker->doomed) & checker_ever_owners(checker, op->key));
 }
 
 void checker_set_outsiders(struct checker *checker, unsigned outsiders, unsigned doomed)

@@ -67,7 +67,7 @@ static void learn_owners(struct sim_cluster *cluster, const struct epoch *epoch)
     checker_layout_has(&cluster->checker, MIN(epoch->from->owner_count, epoch->to->owner_count));
     for (unsigned key = 0; key < LEDGER_KEYS; key++)
         cluster->checker.other_owners[key] |=
-            owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key);
+            (uint8_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
 }
 
 static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
@@ -223,7 +223,8 @@ void membership_on_erasing(void *context, const struct driver_part *part,
             !object_decode(&cluster->checker.decoded, record.record.object))
             continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);
-        owners = owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key);
+        owners =
+            (uint8_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
         if (owners >> node & 1)
             continue; /* a purge */
         if (cluster->options.log)
