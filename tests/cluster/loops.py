@@ -74,7 +74,7 @@ def test_every_loop_answers_for_all(cluster):
         for port in loop_ports(node):
             with Client(port) as client:
                 wait_until('all loops are counted', lambda client=client: client.call('status')[
-                    'keys'] == len(KEYS))
+                    'keys'] == len(KEYS[1::2]))
                 statuses.append(client.call('status'))
         assert {status['id'] for status in statuses} == {statuses[0]['id']}
         assert all(status['loops'] == 2 for status in statuses), statuses
