@@ -94,7 +94,7 @@ static void remove_delivered(void *owner, struct replica_op *op, int outcome,
     struct background *background = owner;
     struct handoff_item *item = CONTAINER_OF(op, struct handoff_item, op);
     const struct hash128 now = found ? digest_of(background, found->object) : (struct hash128){0};
-    bool same = outcome == 0 && now.low == item->sent.low && now.high == item->sent.high;
+    bool same = outcome == 0 && found && now.low == item->sent.low && now.high == item->sent.high;
     struct store_record record;
     int r = 0;
 
