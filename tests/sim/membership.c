@@ -41,7 +41,7 @@ void membership_publish(struct sim_cluster *cluster)
 {
     const struct membership *membership = &cluster->membership;
     const struct epoch *epoch = membership->epoch;
-    unsigned present = 0, outdated = 0, staying = 0;
+    unsigned present = 0, outdated = 0, owning = 0, staying = 0;
 
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         const struct machine *machine = &cluster->driver.machines[i];
@@ -51,13 +51,15 @@ void membership_publish(struct sim_cluster *cluster)
         present |= (unsigned)!machine->retired << i;
         outdated |= (unsigned)(machine->store_harmed && number > 0 && number + 1 < epoch->number)
                     << i;
-        staying |= (unsigned)(index >= 0 && epoch->from->members[index].weight > 0 &&
-                              !epoch->goals[index].leaving)
-                   << i;
+        if (index < 0 || epoch->from->members[index].weight == 0)
+            continue;
+        owning |= 1U << i;
+        staying |= (unsigned)!epoch->goals[index].leaving << i;
     }
     cluster->driver.members = membership->listed & ~membership->given_up;
-    cluster->workload.targets =
-        cluster->workload.faultless && staying ? staying : present & membership->ever_listed;
+    cluster->workload.targets = present & membership->ever_listed;
+    if (cluster->workload.faultless)
+        cluster->workload.targets = staying ? staying : owning;
     checker_set_outsiders(&cluster->checker, (membership->given_up | outdated) & present,
                           membership->given_up & membership->listed & present);
 }
