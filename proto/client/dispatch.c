@@ -314,8 +314,11 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
     if (pending_sends_write(pending))
         pending->maybe_applied |= error == RPC_UNKNOWN || pending->reply.may_apply == 1;
     if (error == RPC_NOT_READY && has_deadline(pending))
-        timing_ask(turn, link); /* perhaps its clock has jumped past the deadline */
-    turn->client->layout_wanted |= error == RPC_NOT_READY; /* the node may have been removed */
+        timing_ask(turn, link);   /* perhaps its clock has jumped past the deadline */
+    if (error == RPC_NOT_READY) { /* all nodes that the client knows may have been removed */
+        turn->client->layout_wanted = true;
+        turn->client->layout_us = MIN(turn->client->layout_us, turn->now_us + CLIENT_PAUSE_US);
+    }
     shun(&turn->client->endpoints.at[index], error, turn->now_us);
     if (!may_repeat(turn, pending))
         return false;

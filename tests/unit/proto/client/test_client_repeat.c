@@ -220,6 +220,7 @@ static void test_asks_another_owner_when_one_is_not_ready(void **state)
     f.client.endpoints.at[owner_of(&f, "k", 1)].shunned_us[true] = UINT64_MAX; /* even then */
     answer_error(&f, f.heard.link, f.heard.request.id, RPC_NOT_READY);
     wait_us(&f, CLIENT_PAUSE_US);
+    assert_int_equal(hear(&f)->method, RPC_LAYOUT); /* that node may have been removed */
     assert_int_equal(hear(&f)->method, RPC_PUT);
     assert_int_equal(f.heard.link, links[owner_of(&f, "k", 1)]);
     answer(&f, f.heard.link, f.heard.request.id);
