@@ -3,6 +3,7 @@
  * A store that opens from a checkpoint shows what reading its whole log would show, and a
  * checkpoint that cannot be believed is none. Ends at every moment of a round: test_store_crash. */
 #include "node/store/checkpoint.h"
+#include "node/store/live.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>
@@ -477,10 +478,28 @@ static void test_no_checkpoint_begins_without_room_for_it(void **state)
     rig_fini(&rig);
 }
 
+static void test_a_checkpoint_that_does_not_fit_the_log_costs_no_key(void **state)
+{
+    struct index_cursor cursor = {0};
+    struct rig rig;
+
+    (void)state;
+    init(&rig);
+    reopen(&rig);
+    assert_int_equal(rig_put(&rig, STORE_OWN, 8, 900), 0);
+    rig_settle(&rig, 30);
+    store_index_next(&rig.store->index, &cursor)->segment = 9999;
+    rig_stop(&rig);
+    rig_end(&rig, RIG_KILL);
+    assert_false(opens_whole(&rig, 0));
+    rig_fini(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_clean_start_reads_no_log),
+        cmocka_unit_test(test_a_checkpoint_that_does_not_fit_the_log_costs_no_key),
         cmocka_unit_test(test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint),
         cmocka_unit_test(test_what_is_lost_or_unreadable_stays_so),
         cmocka_unit_test(test_every_flipped_bit_of_a_checkpoint_costs_no_key),
