@@ -374,6 +374,21 @@ bool agreement_need(const struct agreement *agreement, unsigned turn,
     return false;
 }
 
+bool agreement_notice_removal(struct agreement *agreement)
+{
+    if (agreement->certain || agreement->removed_in || leading(agreement))
+        return false;
+    for (unsigned i = 0; i < agreement->heard_count; i++) {
+        const struct heard *peer = &agreement->heard[i];
+
+        if (peer->said.cluster == agreement->epoch->cluster &&
+            peer->said.number > agreement->epoch->number && !(peer->said.flags & ANNOUNCES_YOU) &&
+            agreement_stays(agreement, peer->id))
+            agreement->removed_in = peer->said.number;
+    }
+    return agreement->removed_in != 0;
+}
+
 void agreement_resume(struct agreement *agreement, struct epoch *epoch)
 {
     assert(!agreement->certain);

@@ -82,3 +82,7 @@ bool agreement_heard_all(const struct agreement *agreement);  /* that stay */
 bool agreement_some_ready(const struct agreement *agreement); /* of the others that stay */
 /* Lists the other members that `wanted` removes as u64. Returns the list's digest; 0: empty. */
 uint64_t agreement_ignored(const struct agreement *agreement, struct buffer *ids);
+
+/* For a former member that is not certain of its epoch. True: a member has just told it that it was
+ * removed meanwhile. */
+bool agreement_notice_removal(struct agreement *agreement);

@@ -15,7 +15,7 @@ static void stop_serving(struct control *control)
     bool drained = agreement->removed_in && control->epoch->goals[self].leaving &&
                    control->layout->members[self].weight == 0;
 
-    assert(!control->is_out);
+    assert(!control->is_out || agreement->removed_in);
     control->is_out = true;
     if (control->phase == SERVING)
         control->phase = JOINING;
@@ -67,7 +67,7 @@ void control_stay_out(struct control *control)
     const struct agreement *agreement = &control->agreement;
 
     assert(control->epoch);
-    if (!control->is_out)
+    if (agreement_notice_removal(&control->agreement) || !control->is_out)
         stop_serving(control);
     if (agreement->removed_in || !agreement->certain || control->phase >= STOPPING)
         return;

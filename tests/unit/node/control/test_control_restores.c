@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Controls whose data directory is old or lost find the present epoch. */
+#include "node/control/machine.h"
 #include "node/store/state_file.h"
 #include "tests/unit/node/control/epochs_fixture.h"
 
@@ -203,11 +204,30 @@ static void test_members_agree_despite_crashes_splits_and_restores(void **state)
     assert_true(number_at(rig, A) > 2 * ROUNDS);
 }
 
+static void test_an_outdated_node_keeps_its_keys_and_learns_of_its_removal(void **state)
+{
+    struct control_rig *rig = form(state, 5);
+    char why[NODE_ERROR_SIZE];
+
+    control_rig_copy(rig, C, SHELF + C);
+    pass_epochs(rig, 4);
+    control_rig_kill(rig, E); /* with a change wanted, C must hear from all */
+    ask(rig, RPC_ZONE, "n1 z", RPC_OPTION_FORCE);
+    restore(rig, C);
+    control_rig_run(rig, DEAD_MS);
+    assert_false(control_allows_keys(rig->machines[C].control, (const uint32_t[]){1}, 1, why));
+    assert_non_null(strstr(why, "old copy"));
+    ask(rig, RPC_REMOVE, "n2 n4", RPC_OPTION_LOST | RPC_OPTION_FORCE);
+    control_rig_run(rig, DEAD_MS);
+    assert_non_null(strstr(rig->machines[C].control->forming, "was removed"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_store_is_outdated_after_three_epochs),
         TEST(test_the_only_copy_is_never_set_aside),
+        TEST(test_an_outdated_node_keeps_its_keys_and_learns_of_its_removal),
         TEST(test_an_old_directory_restarts_in_the_present_epoch),
         TEST(test_a_backup_of_mixed_ages_keeps_a_copy_of_every_partition),
         TEST(test_a_lost_directory_needs_one_member_or_all_during_a_change),
