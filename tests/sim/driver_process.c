@@ -144,10 +144,11 @@ static void set_outdated_stores_aside(struct driver *driver, struct machine *mac
         if (!control_store_is_outdated(cluster,
                                        disk_small(&machine->parts[i].disk, NODE_FILE_STATE)))
             continue;
-        if (!machine->store_harmed)
+        if (!machine->store_harmed) {
             driver->hooks.broken(driver->hooks.context,
                                  "node %u sets a store aside that was never restored",
                                  machine->index);
+        }
         driver_wipe(driver, machine->index);
     }
 }
