@@ -184,8 +184,13 @@ static bool all_owners_answer(const struct background *background, const struct 
  */
 static int replace_damaged(struct background *background, struct replica_merge *merge)
 {
+    const struct cluster *cluster = background->cluster;
+    /* A new owner has no vote to keep, and its copy is not complete without this record. */
+    const bool is_asked =
+        layout_owns(cluster->layout, merge->key->partition, (unsigned)cluster->self_member);
+
     assert(merge->key->space == STORE_OWN);
-    if (!all_owners_answer(background, merge->key))
+    if (is_asked && !all_owners_answer(background, merge->key))
         return 0;
     if (store_floor(background->replica->store) == STORE_FLOOR_RESERVE)
         return STORE_E_FULL;
