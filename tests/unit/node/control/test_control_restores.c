@@ -217,7 +217,9 @@ static void test_an_outdated_node_keeps_its_keys_and_learns_of_its_removal(void 
     control_rig_run(rig, DEAD_MS);
     assert_false(control_allows_keys(rig->machines[C].control, (const uint32_t[]){1}, 1, why));
     assert_non_null(strstr(why, "old copy"));
+    rig->machines[C].deaf_to = UINT64_MAX; /* it misses the wish, and sees only the result */
     ask(rig, RPC_REMOVE, "n2 n4", RPC_OPTION_LOST | RPC_OPTION_FORCE);
+    rig->machines[C].deaf_to = 0;
     control_rig_run(rig, DEAD_MS);
     assert_non_null(strstr(rig->machines[C].control->forming, "was removed"));
 }
