@@ -78,9 +78,21 @@ static void log_epoch(struct control *control)
     }
 }
 
+/* Gossip may still show a member's request to join after that member was removed again. */
+static void forget_join_requests(struct control *control)
+{
+    for (unsigned i = 0; control->layout && i < control->layout->member_count; i++) {
+        struct member_meta *meta = map_get(&control->metas, control->layout->members[i].id);
+
+        if (meta)
+            meta->flags &= ~(uint32_t)MEMBER_JOIN;
+    }
+}
+
 void control_take_agreed(struct control *control)
 {
     assert(control->agreement.certain);
+    forget_join_requests(control);
     epoch_free(control->epoch);
     control->epoch = epoch_ref(control->agreement.epoch);
     control->layout = control->epoch->from;
