@@ -98,7 +98,7 @@ static bool check_name_unique(const struct peers *peers, const struct message *h
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "two nodes are called '%s': the layout has one with the identity "
                        "%016" PRIx64 "; if that one is lost, run `shoal replace` or put its file "
-                                     "`identity` back; else rename the new one",
+                       "`identity` back; else rename the new one",
                        member->name, member->id);
         return false;
     }
