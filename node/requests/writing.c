@@ -216,6 +216,26 @@ static enum request_next lock_own_copy(struct requests *requests, struct request
 
 /* --- steps ----------------------------------------------------------------------------------- */
 
+/* A replacement is an owner from its first moment. The members have refused it for its name until
+ * then, so its own links to them may still be missing. */
+static bool is_new_and_unlinked(const struct requests *requests, const struct request *request)
+{
+    const struct place *place = &request->place;
+
+    if (!requests->replica->catching_up || place->epoch->number == 1 ||
+        place_member(place, (unsigned)place->self)->rev != place->epoch->changed)
+        return false;
+    for (unsigned i = 0; i < place->writers; i++) {
+        const struct peer *peer = request_peer(requests, request, i);
+
+        if ((int)i == place->self || place_member(place, i)->removed)
+            continue;
+        if (!peer || (!peer->gone && !peer->ignored && !peer->interactive.greeted))
+            return true;
+    }
+    return false;
+}
+
 enum request_next writing_start(struct requests *requests, struct request *request)
 {
     struct rpc_options *options = &request->options;
@@ -225,6 +245,8 @@ enum request_next writing_start(struct requests *requests, struct request *reque
     assert(request->method != RPC_GET);
     if (requests->replica->disk_failed)
         return decline(request, MESSAGE_DISK_FAILED);
+    if (request->forwarded_here && is_new_and_unlinked(requests, request))
+        return decline(request, MESSAGE_NOT_READY);
     if (request->method == RPC_PUT && store_floor(requests->replica->store) >= STORE_FLOOR_CLIENT)
         return decline(request, MESSAGE_DISK_FULL);
     if (!options_open_context(requests, request))
