@@ -10,7 +10,7 @@ const DIALS_MAX = 3; // while no node is ready; as many more every 500 ms, as so
 const BACKOFF_MS = [100, 200, 400, 800, 1600];
 const SHUN_MS = 5000;
 const REFRESH_MS = 30_000;
-const REFRESH_SOON_MS = 1000;
+const REFRESH_SOON_MS = 250;
 const REQUESTS_MAX = 512; // under way; a node stops reading from a connection at 1,024
 
 /** @typedef {'read' | 'write'} Use */

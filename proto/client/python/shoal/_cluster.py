@@ -16,7 +16,7 @@ _CONNECT_S = 3
 _DIALS_MAX = 3  # while no node is ready; as many more every half second, as some may be silent
 _BACKOFF_S = (0.1, 0.2, 0.4, 0.8, 1.6)
 _SHUN_S = 5
-_REFRESH_S, _REFRESH_SOON_S = 30, 1
+_REFRESH_S, _REFRESH_SOON_S = 30, 0.25
 _REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,024
 
 
