@@ -75,11 +75,12 @@ static bool is_partner(const struct agreement *agreement, const struct heard *pe
 /* Counts of the other members. */
 struct tally {
     unsigned members, announced;
+    unsigned elders, elders_here; /* members before this epoch; of these, in it */
     unsigned staying, heard;      /* all below count only members that stay */
     unsigned agreed, ready;       /* to this node's changes */
     unsigned quiet;               /* in this epoch, and wanting nothing */
-    unsigned elders, elders_here; /* members before this epoch; of these, in it */
     bool told_all, rival;         /* rival: one is in another epoch that is not earlier */
+    bool elder_missing;
 };
 
 static void tally_member(const struct agreement *agreement, const struct layout_member *member,
@@ -92,16 +93,17 @@ static void tally_member(const struct agreement *agreement, const struct layout_
 
     tally->members++;
     tally->announced += here && said->flags & ANNOUNCES_EPOCH;
+    tally->elders += elder;
+    tally->elders_here += elder && here;
     if (changes_remove(&agreement->wanted, member->id))
         return;
     tally->staying++;
     tally->heard += said != NULL;
-    tally->elders += elder;
     if (!here) {
+        tally->elder_missing |= elder;
         tally->rival |= said && said->cluster == epoch->cluster && said->number >= epoch->number;
         return;
     }
-    tally->elders_here += elder;
     tally->quiet += said->wanted == 0;
     tally->told_all |= (said->flags & ANNOUNCES_ALL) != 0;
     tally->agreed += said->flags & ANNOUNCES_CHANGES && said->wanted == agreement->wanted.digest;
@@ -227,14 +229,32 @@ static void advance(struct agreement *agreement, const struct changes *changes)
         enter(agreement, next);
 }
 
+static bool asks_to_leave(const struct agreement *agreement, uint64_t id)
+{
+    for (unsigned i = 0; i < agreement->wanted.count; i++)
+        if (agreement->wanted.at[i].kind == CHANGE_LEAVE && agreement->wanted.at[i].id == id)
+            return agreement_stays(agreement, id);
+    return false;
+}
+
 /* All members that this node knows may be gone, above all if its data directory is old. A new
- * member announces an epoch only when half of the older ones are in it, so the rest can have
- * another epoch of that number only by force. */
+ * member announces an epoch when half of the elders are in it. If this node gives up fewer than
+ * half, one of those stays. A member that leaves is no elder there. */
 static bool believes_new_member(const struct agreement *agreement, uint64_t number)
 {
     const struct loss loss = loss_of(agreement->epoch, &agreement->wanted);
+    const struct layout *layout = agreement->epoch->from;
+    unsigned leaving = 0;
 
-    return number > agreement->epoch->number + 1 || 2 * loss.staying > loss.members;
+    for (unsigned i = 0; i < layout->member_count; i++)
+        leaving += asks_to_leave(agreement, layout->members[i].id);
+    return number > agreement->epoch->number + 1 || 2 * loss.staying > loss.members + leaving;
+}
+
+static bool is_elder(const struct epoch *epoch, uint64_t id)
+{
+    return epoch_has_member(epoch, id) &&
+           epoch->from->members[layout_find(epoch->from, id)].rev < epoch->number;
 }
 
 /* Whether this node would take the peer's epoch, or its word that this node was removed. */
@@ -245,44 +265,77 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
 
     if (agreement->removed_in || (epoch && peer->said.cluster != epoch->cluster))
         return false;
-    if (!epoch || !agreement->certain)
+    if (!epoch || (!agreement->certain && !named))
         return named;
-    if (named && peer->said.number > epoch->number && layout_find(epoch->from, peer->id) < 0)
-        return believes_new_member(agreement, peer->said.number);
-    return (peer->said.number > epoch->number || (peer->said.number == epoch->number && !named)) &&
-           peer->said.digest != epoch->digest && agreement_stays(agreement, peer->id);
+    if (peer->said.number < epoch->number || peer->said.digest == epoch->digest ||
+        changes_remove(&agreement->wanted, peer->id))
+        return false;
+    /* An elder in another epoch of this number has given up all elders that are in this one. New
+     * members may be in both epochs, and change over to the elder's. */
+    if (peer->said.number == epoch->number) {
+        return is_elder(epoch, peer->id) &&
+               (!named || !agreement->certain || !is_elder(epoch, agreement->self));
+    }
+    if (!agreement->certain || epoch_has_member(epoch, peer->id))
+        return true;
+    return named && layout_find(epoch->from, peer->id) < 0 &&
+           believes_new_member(agreement, peer->said.number);
 }
 
-/* The latest epoch to follow. A removed member may be alone in another one of the same number; then
- * the majority decides (Boyer and Moore). NULL: there is none. */
+/* The members that have let this node leave may yet be given up. Then the others need it to agree
+ * again. */
+static bool is_still_needed(const struct agreement *agreement, const struct announcement *ahead)
+{
+    if (ahead->flags & ANNOUNCES_YOU || ahead->number != agreement->epoch->number + 1 ||
+        !asks_to_leave(agreement, agreement->self))
+        return false;
+    for (unsigned i = 0; i < agreement->epoch->from->member_count; i++) {
+        const uint64_t id = agreement->epoch->from->members[i].id;
+        const struct announcement *said = agreement_heard(agreement, id);
+
+        if ((!said || said->number < ahead->number) && agreement_stays(agreement, id) &&
+            !asks_to_leave(agreement, id))
+            return true;
+    }
+    return false;
+}
+
+/* The latest epoch to follow. NULL: there is none. */
 static const struct announcement *leading(const struct agreement *agreement)
 {
     const struct announcement *best = NULL;
-    unsigned lead = 0;
 
     for (unsigned i = 0; i < agreement->heard_count; i++) {
         const struct announcement *said = &agreement->heard[i].said;
 
-        if (!may_follow(agreement, &agreement->heard[i]) || (best && said->number < best->number))
-            continue;
-        if (!best || said->number > best->number || lead == 0) {
+        if ((!best || said->number > best->number) && may_follow(agreement, &agreement->heard[i]))
             best = said;
-            lead = 0;
-        }
-        lead = said->digest == best->digest ? lead + 1 : lead - 1;
     }
-    return best && agreement->epoch && best->digest == agreement->epoch->digest ? NULL : best;
+    return best && is_still_needed(agreement, best) ? NULL : best;
+}
+
+/* Any later epoch is a better candidate: the nodes in the latest one may be dead. */
+static bool offers_epoch(const struct agreement *agreement, const struct heard *peer,
+                         const struct announcement *ahead)
+{
+    return ahead &&
+           (agreement->certain ? peer->said.digest == ahead->digest : may_follow(agreement, peer));
 }
 
 void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch)
 {
     const struct announcement *ahead = leading(agreement);
+    bool offered = false;
 
-    if (!ahead || ahead->digest != epoch->digest || !epoch_has_member(epoch, agreement->self))
+    for (unsigned i = 0; i < agreement->heard_count && !offered; i++) {
+        offered = agreement->heard[i].said.digest == epoch->digest &&
+                  offers_epoch(agreement, &agreement->heard[i], ahead);
+    }
+    if (!offered || !epoch_has_member(epoch, agreement->self))
         return;
     if (!agreement->certain ||
         epoch->digest != epoch_next_digest(agreement->epoch, epoch->changes.digest)) {
-        /* No epoch ends without this node. If it has missed one, its data directory is old. */
+        /* No epoch ends without this node. So its data directory is old, or it changes over. */
         agreement->certain = false;
         changes_fini(&agreement->wanted);
     }
@@ -307,7 +360,8 @@ static bool is_confirmed(const struct agreement *agreement, const struct tally *
 
     /* A new member: the remaining elders are too few to agree on another epoch of this number. */
     if (self->rev == epoch->number && epoch->number > 1)
-        return tally->elders_here > 0 && 2 * tally->elders_here >= tally->elders;
+        return tally->elders_here > 0 &&
+               (2 * tally->elders_here >= tally->elders || !tally->elder_missing);
     if (tally->rival)
         return false;
     /* An earlier run may have been one epoch further. If a member wants no change, then that epoch
@@ -365,9 +419,9 @@ bool agreement_need(const struct agreement *agreement, unsigned turn,
             *ret_need = (struct agreement_need){.peer = peer->id, .digest = wanted};
             return true;
         }
-        if (ahead && peer->said.digest == ahead->digest) {
+        if (offers_epoch(agreement, peer, ahead)) {
             *ret_need = (struct agreement_need){
-                .peer = peer->id, .digest = ahead->digest, .is_epoch = true};
+                .peer = peer->id, .digest = peer->said.digest, .is_epoch = true};
             return true;
         }
     }

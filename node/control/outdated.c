@@ -26,6 +26,10 @@ static void stop_serving(struct control *control)
             ") and may be stopped; to use it again, start it with an empty data_dir and add it",
             agreement->removed_in);
         control_persist(control);
+    } else if (agreement->epoch->number == control->epoch->number) {
+        (void)snprintf(control->forming, sizeof(control->forming),
+                       "the members that added this node were given up: it restarts when enough "
+                       "of the others have answered");
     } else {
         (void)snprintf(control->forming, sizeof(control->forming),
                        "the data_dir is an old copy (epoch %" PRIu64 "; the cluster is in %" PRIu64

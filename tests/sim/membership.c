@@ -36,6 +36,20 @@ static unsigned owners_of(const struct sim_cluster *cluster, const struct layout
     return owners;
 }
 
+static bool is_new_in(const struct epoch *epoch, uint64_t id)
+{
+    return epoch->number > 1 &&
+           epoch->from->members[layout_find(epoch->from, id)].rev == epoch->number;
+}
+
+/* A new member that began in the epoch of members that were then given up. It must change over. */
+static bool is_misled(const struct membership *membership, unsigned node)
+{
+    return membership->seen[node].is_new &&
+           membership->seen[node].number == membership->epoch->number &&
+           membership->seen[node].digest != membership->epoch->digest;
+}
+
 /* Clients go on asking a machine that was given up. They leave a drained one in time. */
 void membership_publish(struct sim_cluster *cluster)
 {
@@ -51,6 +65,7 @@ void membership_publish(struct sim_cluster *cluster)
         present |= (unsigned)!machine->retired << i;
         outdated |= (unsigned)(machine->store_harmed && number > 0 && number + 1 < epoch->number)
                     << i;
+        outdated |= (unsigned)is_misled(membership, i) << i;
         if (index < 0 || epoch->from->members[index].weight == 0)
             continue;
         owning |= 1U << i;
@@ -162,7 +177,7 @@ void membership_give_up(struct sim_cluster *cluster, unsigned machine)
     membership_publish(cluster);
 }
 
-/* Only neighbouring epochs are in use, and one number names one epoch. */
+/* Only neighbouring epochs are in use, and one number names one epoch among the elders. */
 static void check_entry(struct sim_cluster *cluster, unsigned node, const struct epoch *epoch)
 {
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
@@ -170,7 +185,8 @@ static void check_entry(struct sim_cluster *cluster, unsigned node, const struct
 
         if (!driver_is_member(&cluster->driver, i) || number == 0)
             continue;
-        if (number == epoch->number && cluster->membership.seen[i].digest != epoch->digest)
+        if (number == epoch->number && cluster->membership.seen[i].digest != epoch->digest &&
+            !cluster->membership.seen[i].is_new && !cluster->membership.seen[node].is_new)
             checker_broken(&cluster->checker, 16, -1, "nodes %u and %u have different epochs %llu",
                            node, i, (unsigned long long)number);
         if (number + 1 < epoch->number && !cluster->driver.machines[i].store_harmed)
@@ -193,6 +209,7 @@ void membership_on_step(void *context, const struct machine *machine)
         return;
     membership->seen[node].number = epoch->number;
     membership->seen[node].digest = epoch->digest;
+    membership->seen[node].is_new = is_new_in(epoch, machine->id);
     membership->seen[node].wanted = control->wanted.digest;
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         if (changes_remove(&control->wanted, cluster->driver.machines[i].id) ||
@@ -204,7 +221,7 @@ void membership_on_step(void *context, const struct machine *machine)
     if (!(membership->given_up >> node & 1)) { /* such a node may be alone in its epoch */
         check_entry(cluster, node, epoch);
         if (epoch->number >= membership->epoch->number &&
-            epoch->digest != membership->epoch->digest)
+            epoch->digest != membership->epoch->digest && !is_misled(membership, node))
             adopt(cluster, epoch);
     }
     membership_publish(cluster);

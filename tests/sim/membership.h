@@ -14,6 +14,7 @@ struct membership {
     uint64_t entered_us; /* when the first one did */
     struct {
         uint64_t number, digest, wanted;
+        bool is_new;      /* that epoch has added it */
     } seen[DRIVER_NODES]; /* of each control; all 0: not known */
     unsigned listed;      /* the machines that `epoch` has as members, by bit */
     unsigned ever_listed;

@@ -181,6 +181,11 @@ const struct scenario scenarios_members[] = {
     {"members_zombie_lags", .nodes = 3, .loops = 1,
      .script = "A put 3; D start; wait 1000; AC lag; C cut AD; B replace CD; wait 100; B lag;"
                "A resume; wait 500; AD cut B; A put; C try_get; BC resume; heal;"},
+    /* Only C and the replacement learn that A has agreed. Then A gives C up. */
+    {"members_adder_given_up", .nodes = 3,
+     .script = "A put 3; D start B; wait 1000; C lag; A replace BD; C wants; wait 100; A split CD;"
+               "C resume; D stable; wait 3000; C put; A lose C; A copying; D try_put; heal;"
+               "members AD; A get;"},
     {"members_zombie_waits", .nodes = 4,
      .script = "D kill; A lose C; wait 12000; D start; members ABD;"},
     {"members_return_after_purge", .nodes = 4,

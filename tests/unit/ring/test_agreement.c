@@ -1,52 +1,77 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The promise: two members are never in different epochs of one number, unless exactly one of them
- * is removed in the epoch of the other. */
+ * The promise: one number names one epoch among the members that no operator has given up. Only a
+ * new member may begin in another one, and it then changes over. The last two tests explore random
+ * schedules; an argument gives their number. */
 #include "proto/prng.h"
 #include "ring/agreement.h"
 #include "tests/unit/ring/epoch_fixture.h"
 
-enum { NODES = 6, EPOCHS_MAX = 64 };
+#include <stdlib.h>
+
+enum { NODES = 7, EPOCHS_MAX = 128 };
+
+static unsigned schedules = 400;
 
 struct world {
     unsigned count;
     struct agreement nodes[NODES];
     unsigned dead, side;                       /* bits; nodes hear only those on their side */
     struct announcement delayed[NODES][NODES]; /* from, to */
-    struct epoch *entered[EPOCHS_MAX][NODES];
+    uint64_t entered[EPOCHS_MAX][NODES];       /* digests */
+    unsigned given_up, slow;                   /* bits; the loops of a slow node confirm nothing */
+    unsigned seed, started;
+    bool forces;
     struct prng prng;
 };
 
 static void check_promise(struct world *w, unsigned node)
 {
-    struct epoch *epoch = w->nodes[node].epoch;
+    const struct epoch *epoch = w->nodes[node].epoch;
+    uint64_t *entered;
 
-    if (!w->nodes[node].certain || w->entered[epoch->number][node])
+    if (!w->nodes[node].certain || w->given_up >> node & 1)
         return;
-    w->entered[epoch->number][node] = epoch_ref(epoch);
-    for (unsigned i = 0; i < w->count; i++) {
-        const struct epoch *other = w->entered[epoch->number][i];
-
-        /* Members that are both given up may differ in any way. */
-        if (other && other->digest != epoch->digest && epoch_has_member(epoch, i + 1))
-            assert_false(epoch_has_member(other, node + 1));
-    }
+    if (epoch->from->members[layout_find(epoch->from, node + 1)].rev == epoch->number &&
+        !w->nodes[node].all_announced)
+        return;
+    entered = w->entered[epoch->number];
+    for (unsigned i = 0; i < w->count; i++)
+        if (entered[i] && entered[i] != epoch->digest && !(w->given_up >> i & 1))
+            fail_msg("schedule %u: nodes %u and %u have different epochs %u", w->seed, node, i,
+                     (unsigned)epoch->number);
+    entered[node] = epoch->digest;
 }
 
-/* The rest of the node does its part at once. Stable epochs end only by changes. */
-static void step(struct world *w, unsigned node)
+static void add_wish(struct agreement *agreement, struct change change)
 {
-    struct agreement *agreement = &w->nodes[node];
+    CLEANUP(changes_fini) struct changes changes = {0};
+
+    changes_add(&changes, &change);
+    agreement_want(agreement, &changes);
+}
+
+/* What the rest of a node does. */
+static void confirm(struct agreement *agreement)
+{
+    const struct epoch *epoch = agreement->epoch;
     CLEANUP(buffer_fini) struct buffer ids = {0};
 
+    agreement->ended = epoch->number;
+    agreement->ignored = agreement_ignored(agreement, &ids);
+    if (epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch) || agreement_some_ready(agreement))
+        agreement->ready = epoch->number;
+    else if (agreement->all_announced &&
+             epoch->goals[layout_find(epoch->from, agreement->self)].leaving)
+        add_wish(agreement, (struct change){.rev = 1, .kind = CHANGE_LEAVE, .id = agreement->self});
+}
+
+static void step(struct world *w, unsigned node)
+{
     check_promise(w, node);
-    if (agreement->certain) {
-        agreement->ended = agreement->epoch->number;
-        agreement->ignored = agreement_ignored(agreement, &ids);
-        if (agreement->epoch->stage != EPOCH_STABLE || epoch_has_queued(agreement->epoch))
-            agreement->ready = agreement->ended;
-    }
-    agreement_step(agreement);
+    if (w->nodes[node].certain && !(w->slow >> node & 1))
+        confirm(&w->nodes[node]);
+    agreement_step(&w->nodes[node]);
     check_promise(w, node);
 }
 
@@ -66,9 +91,11 @@ static void deliver(struct world *w, unsigned from, unsigned to)
 
     agreement_hear(receiver, from + 1, &w->delayed[from][to]);
     for (unsigned turn = 0; turn < NODES && agreement_need(receiver, turn, &need); turn++) {
-        if (need.peer == from + 1 && need.is_epoch)
+        if (need.peer != from + 1 || !w->nodes[from].certain)
+            continue;
+        if (need.is_epoch)
             agreement_got_epoch(receiver, w->nodes[from].epoch);
-        else if (need.peer == from + 1)
+        else
             agreement_got_changes(receiver, &w->nodes[from].wanted);
     }
     step(w, to);
@@ -100,10 +127,8 @@ static void talk(struct world *w, unsigned rounds)
 
 static void want(struct world *w, unsigned node, struct change change)
 {
-    CLEANUP(changes_fini) struct changes changes = {0};
-
-    changes_add(&changes, &change);
-    agreement_want(&w->nodes[node], &changes);
+    w->given_up |= (unsigned)change_removes(&change) << (change.id - 1);
+    add_wish(&w->nodes[node], change);
     step(w, node);
 }
 
@@ -123,7 +148,7 @@ static void world_init(struct world *w, unsigned members, unsigned count)
 {
     CLEANUP(epoch_freep) struct epoch *first = first_epoch(members, LAYOUT_PARTITIONS_MIN, 0);
 
-    *w = (struct world){.count = count};
+    *w = (struct world){.count = count, .started = members};
     for (unsigned i = 0; i < count; i++) {
         w->nodes[i].self = i + 1;
         if (i < members)
@@ -134,25 +159,22 @@ static void world_init(struct world *w, unsigned members, unsigned count)
 
 static void world_fini(struct world *w)
 {
-    for (unsigned i = 0; i < NODES; i++) {
+    for (unsigned i = 0; i < NODES; i++)
         agreement_fini(&w->nodes[i]);
-        for (unsigned number = 0; number < EPOCHS_MAX; number++)
-            epoch_free(w->entered[number][i]);
-    }
 }
 
-static void assert_settled(const struct world *w, unsigned node)
+static bool is_settled(const struct world *w, unsigned node)
 {
     const struct epoch *epoch = w->nodes[node].epoch;
 
-    assert_int_equal(epoch->stage, EPOCH_STABLE);
     for (unsigned i = 0; i < epoch->from->member_count; i++) {
         const struct agreement *member = &w->nodes[epoch->from->members[i].id - 1];
 
-        assert_true(member->all_announced);
-        assert_int_equal(member->epoch->digest, epoch->digest);
-        assert_int_equal(member->wanted.count, 0);
+        if (!member->all_announced || member->removed_in ||
+            member->epoch->digest != epoch->digest || member->wanted.count > 0)
+            return false;
     }
+    return epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch);
 }
 
 /* C enters an epoch that adds D. Before A and B hear of it, they decide to remove C. */
@@ -179,7 +201,7 @@ static void test_a_member_that_is_wanted_removed_leads_nobody_into_its_epoch(voi
     tell(&w, C, D);
     assert_false(w.nodes[D].certain);
     talk(&w, 10);
-    assert_settled(&w, D);
+    assert_true(is_settled(&w, D));
     assert_int_equal(w.nodes[C].removed_in, 2);
 }
 
@@ -195,7 +217,7 @@ static void test_changes_that_an_epoch_lacks_come_with_the_next(void **state)
     assert_int_equal(w.nodes[A].wanted.count, 1);
     w.dead = 1 << C;
     talk(&w, 10);
-    assert_settled(&w, A);
+    assert_true(is_settled(&w, A));
 }
 
 static void test_an_agreement_counts_only_for_its_own_epoch(void **state)
@@ -222,7 +244,7 @@ static void test_of_two_members_that_remove_each_other_one_stays(void **state)
     want(&w, B, change_of(CHANGE_REMOVE, A, A));
     tell(&w, B, A);
     talk(&w, 10);
-    assert_settled(&w, A);
+    assert_true(is_settled(&w, A));
     assert_int_not_equal(w.nodes[B].removed_in, 0);
 }
 
@@ -241,7 +263,7 @@ static void test_a_minority_goes_on_only_by_force(void **state)
     removal.forced = true;
     want(&w, A, removal);
     talk(&w, 5);
-    assert_settled(&w, A);
+    assert_true(is_settled(&w, A));
 }
 
 static void test_a_restarted_member_agrees_once_all_have_answered(void **state)
@@ -257,51 +279,242 @@ static void test_a_restarted_member_agrees_once_all_have_answered(void **state)
     assert_true(agreement_announcement(&w.nodes[A]).flags & ANNOUNCES_CHANGES);
 }
 
-static void shake(struct world *w)
+/* All `members` agree to A's changes, but only those in `ahead` learn that. `ahead` has B. */
+static void agree_unheard(struct world *w, unsigned members, unsigned ahead)
 {
-    for (uint64_t steps = prng_below(&w->prng, 150); steps > 0; steps--) {
-        unsigned from = (unsigned)prng_below(&w->prng, w->count),
-                 to = (unsigned)prng_below(&w->prng, w->count);
-        uint64_t draw = prng_below(&w->prng, 100);
+    const uint64_t number = w->nodes[A].epoch->number;
 
-        if (draw == 0)
-            crash(w, to);
-        else if (draw < 4)
-            w->side = draw == 1 ? (unsigned)prng_next(&w->prng) : 0;
-        else if (connected(w, from, to) && draw < 70)
-            tell(w, from, to);
-        else if (connected(w, from, to))
-            (draw < 85 ? post : deliver)(w, from, to);
+    for (unsigned i = B; i < members; i++)
+        tell(w, A, i);
+    for (unsigned i = C; i < members; i++)
+        tell(w, i, B);
+    w->side = ahead;
+    talk(w, 3);
+    assert_int_equal(w->nodes[A].epoch->number, number);
+    assert_int_equal(w->nodes[B].epoch->number, number + 1);
+}
+
+static void force_out(struct world *w, unsigned node, unsigned others)
+{
+    for (unsigned i = 0; i < w->count; i++) {
+        if (others >> i & 1)
+            want(w, node, (struct change){.kind = CHANGE_REMOVE, .id = i + 1, .forced = true});
     }
 }
 
-/* Operators at A and B ask for anything. C is given up at some moment, dead or alive. */
-static void test_random_changes_crashes_and_splits_end_in_one_epoch(void **state)
+/* Afterwards only A knows that E asks to leave. */
+static void drain_e(struct world *w)
+{
+    world_init(w, 5, 6);
+    want(w, A, change_of(CHANGE_DRAIN, E, E));
+    for (unsigned i = 0; w->nodes[E].epoch->number < 4 || w->nodes[E].wanted.count == 0; i++) {
+        assert_in_range(i, 0, 1000);
+        if (i / 5 % 5 != i % 5)
+            tell(w, i / 5 % 5, i % 5);
+    }
+    tell(w, E, A);
+}
+
+static void test_a_leaving_member_stays_until_all_have_let_it_go(void **state)
+{
+    CLEANUP(world_fini) struct world w;
+
+    (void)state;
+    drain_e(&w);
+    agree_unheard(&w, 5, 1 << B | 1 << E);
+    w.dead = w.side = 1 << B;
+    want(&w, A, change_of(CHANGE_REMOVE, B, B));
+    talk(&w, 10);
+    assert_true(is_settled(&w, A));
+    assert_int_not_equal(w.nodes[E].removed_in, 0);
+}
+
+/* B and C have added F. D enters the epoch that gives them up, and A hears from F first. */
+static void let_f_tempt_a(struct world *w)
+{
+    force_out(w, A, 1 << B | 1 << C);
+    tell(w, A, E);
+    tell(w, A, D);
+    tell(w, E, D);
+    assert_false(epoch_has_member(w->nodes[D].epoch, B + 1));
+    tell(w, F, A);
+    w->dead = w->side = 1 << B | 1 << C;
+    talk(w, 10);
+    assert_true(is_settled(w, A));
+}
+
+static void test_a_leaving_member_does_not_vouch_for_a_new_one(void **state)
+{
+    CLEANUP(world_fini) struct world w;
+
+    (void)state;
+    drain_e(&w);
+    want(&w, A, change_of(CHANGE_ADD, F, F));
+    agree_unheard(&w, 5, 1 << B | 1 << C | 1 << F);
+    assert_true(w.nodes[F].certain);
+    let_f_tempt_a(&w);
+}
+
+static void test_giving_up_an_elder_does_not_make_a_minority_half(void **state)
+{
+    CLEANUP(world_fini) struct world w;
+
+    (void)state;
+    world_init(&w, 5, 6);
+    want(&w, A, change_of(CHANGE_ADD, F, F));
+    agree_unheard(&w, 5, 1 << B | 1 << C | 1 << F);
+    force_out(&w, B, 1 << E);
+    talk(&w, 3);
+    let_f_tempt_a(&w);
+}
+
+/* D is in both epochs 2, and E only in A's. */
+static void test_new_members_side_with_the_elder_that_stays(void **state)
+{
+    CLEANUP(world_fini) struct world w;
+
+    (void)state;
+    world_init(&w, 3, 5);
+    want(&w, A, change_of(CHANGE_ADD, D, D));
+    agree_unheard(&w, 3, 1 << B | 1 << C | 1 << D);
+    want(&w, A, change_of(CHANGE_ADD, E, E));
+    force_out(&w, A, 1 << B | 1 << C);
+    talk(&w, 2);
+    tell(&w, D, E);
+    w.dead = w.side = 1 << B | 1 << C;
+    talk(&w, 10);
+    assert_true(is_settled(&w, A));
+    assert_int_equal(w.nodes[A].epoch->from->member_count, 3);
+}
+
+static void test_halves_that_force_each_other_out_stay_apart(void **state)
+{
+    CLEANUP(world_fini) struct world w;
+
+    (void)state;
+    world_init(&w, 4, 4);
+    w.side = 1 << A | 1 << B;
+    force_out(&w, A, ~w.side);
+    force_out(&w, C, w.side);
+    talk(&w, 5);
+    w.side = 0;
+    want(&w, A, change_of(CHANGE_WEIGHT, A, 2));
+    talk(&w, 5);
+    assert_true(is_settled(&w, A) && is_settled(&w, C));
+    assert_false(epoch_has_member(w.nodes[A].epoch, C + 1));
+    assert_false(epoch_has_member(w.nodes[C].epoch, A + 1));
+}
+
+/* --- random schedules ------------------------------------------------------------------------ */
+
+static unsigned draw(struct world *w, unsigned count)
+{
+    return (unsigned)prng_below(&w->prng, count);
+}
+
+static bool takes_commands(const struct world *w, unsigned node)
+{
+    return w->nodes[node].certain && !w->nodes[node].removed_in && !(w->dead >> node & 1);
+}
+
+/* With force, operators who give up every founder may get two clusters. So A stays then. */
+static void command(struct world *w, unsigned node, enum change_kind kind, unsigned target)
+{
+    const bool starts = kind == CHANGE_ADD || kind == CHANGE_REPLACE;
+    struct change change =
+        change_of(kind, kind == CHANGE_ADD ? w->started : target, starts ? w->started : 1 + node);
+
+    if (!takes_commands(w, node) || (starts && w->started == w->count) ||
+        (w->forces && change.id == A + 1) || (change_removes(&change) && target == node) ||
+        !agreement_stays(&w->nodes[node], target + 1))
+        return;
+    w->started += starts;
+    change.rev = changes_next_rev(&w->nodes[node].wanted);
+    change.forced = w->forces;
+    want(w, node, change);
+}
+
+static void give_up_other_side(struct world *w, unsigned node)
+{
+    for (unsigned i = 0; i < w->started; i++)
+        if (!connected(w, node, i) && draw(w, 4) > 0)
+            command(w, node, CHANGE_REMOVE, i);
+}
+
+static void disturb(struct world *w, unsigned node)
+{
+    static const enum change_kind kinds[] = {CHANGE_ADD,   CHANGE_ADD,    CHANGE_REPLACE,
+                                             CHANGE_DRAIN, CHANGE_WEIGHT, CHANGE_REMOVE};
+    const unsigned what = draw(w, 12);
+
+    if (what == 0)
+        crash(w, node);
+    else if (what == 1)
+        w->dead |= w->given_up & 1U << node;
+    else if (what == 2)
+        w->slow = w->slow ? 0 : 1U << node;
+    else if (what == 3)
+        w->nodes[node].ready = w->nodes[node].ended; /* keys wait to be purged */
+    else if (what < 6)
+        w->side = w->slow = 0;
+    else if (what < 9)
+        give_up_other_side(w, node);
+    else
+        command(w, node, kinds[draw(w, ARRAY_SIZE(kinds))], draw(w, w->started));
+}
+
+/* An announcement is lost when the next is posted, and repeated until then. The network often
+ * splits at the worst moment: when a node has just entered an epoch. */
+static void run_schedule(struct world *w, unsigned seed, bool forces)
+{
+    world_init(w, 2 + seed % 4, MIN(5 + seed % 4, (unsigned)NODES));
+    w->prng.state = w->seed = seed;
+    w->forces = forces;
+    for (unsigned steps = 30 * w->count * w->count; steps > 0; steps--) {
+        const unsigned from = draw(w, w->started), to = draw(w, w->started);
+        const uint64_t before = agreement_announcement(&w->nodes[to]).number;
+
+        if (draw(w, w->started * w->started) == 0)
+            disturb(w, to);
+        else if (connected(w, from, to))
+            (draw(w, 4) > 0 ? tell : draw(w, 2) ? post : deliver)(w, from, to);
+        if (before < agreement_announcement(&w->nodes[to]).number && !w->side && draw(w, 3) == 0)
+            w->side = draw(w, 1U << NODES);
+    }
+    w->side = w->slow = 0;
+}
+
+static void test_any_commands_without_force_keep_one_cluster(void **state)
 {
     (void)state;
-    for (unsigned seed = 0; seed < 300; seed++) {
-        const struct change changes[] = {
-            change_of(CHANGE_ADD, E, E), change_of(CHANGE_WEIGHT, A, seed % 4),
-            change_of(seed & 8 ? CHANGE_REMOVE : CHANGE_REPLACE, C, E + (seed >> 4 & 1)),
-            change_of(CHANGE_ZONE, B, seed % 3), change_of(CHANGE_DRAIN, D, D)};
+    for (unsigned seed = 0; seed < schedules; seed++) {
         CLEANUP(world_fini) struct world w;
 
-        world_init(&w, 3 + (seed >> 5 & 1), NODES);
-        w.prng.state = seed;
-        for (unsigned i = 0; i < ARRAY_SIZE(changes); i++) {
-            want(&w, (unsigned)prng_below(&w.prng, 2), changes[(seed + i) % ARRAY_SIZE(changes)]);
-            shake(&w);
-            w.dead |= (prng_below(&w.prng, 8) == 0) << C;
-        }
-        w.side = 0;
-        talk(&w, 12);
-        assert_settled(&w, A);
-        assert_false(epoch_has_member(w.nodes[A].epoch, C + 1));
-        assert_true(epoch_has_member(w.nodes[A].epoch, E + 1));
+        run_schedule(&w, seed, false);
+        talk(&w, 3);
     }
 }
 
-int main(void)
+static void test_forced_commands_that_spare_one_member_end_in_its_epoch(void **state)
+{
+    (void)state;
+    for (unsigned seed = 0; seed < schedules; seed++) {
+        CLEANUP(world_fini) struct world w;
+        unsigned rounds = 0;
+
+        run_schedule(&w, seed, true);
+        do {
+            if (++rounds > 40)
+                fail_msg("schedule %u does not end", seed);
+            for (unsigned i = 0; i < w.started; i++)
+                if (w.given_up >> i & 1)
+                    command(&w, A, CHANGE_REMOVE, i);
+            talk(&w, 1);
+        } while (!is_settled(&w, A));
+    }
+}
+
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_member_that_is_wanted_removed_leads_nobody_into_its_epoch),
@@ -310,9 +523,17 @@ int main(void)
         TEST(test_of_two_members_that_remove_each_other_one_stays),
         TEST(test_a_minority_goes_on_only_by_force),
         TEST(test_a_restarted_member_agrees_once_all_have_answered),
-        TEST(test_random_changes_crashes_and_splits_end_in_one_epoch),
+        TEST(test_any_commands_without_force_keep_one_cluster),
+        TEST(test_forced_commands_that_spare_one_member_end_in_its_epoch),
+        TEST(test_a_leaving_member_stays_until_all_have_let_it_go),
+        TEST(test_a_leaving_member_does_not_vouch_for_a_new_one),
+        TEST(test_giving_up_an_elder_does_not_make_a_minority_half),
+        TEST(test_new_members_side_with_the_elder_that_stays),
+        TEST(test_halves_that_force_each_other_out_stay_apart),
     };
 
+    if (argc > 1)
+        schedules = (unsigned)strtoul(argv[1], NULL, 10);
     if (hash_start() < 0)
         return 1;
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -135,6 +135,15 @@ static void test_a_drained_node_leaves_after_its_hand_over_and_returns_only_empt
     assert_true(is_settled(rig, ABC | AT(D)));
 }
 
+static void test_members_that_leave_together_do_not_wait_for_each_other(void **state)
+{
+    struct control_rig *rig = form(state, 5);
+
+    ask(rig, RPC_REMOVE, "n3 n4", 0);
+    assert_true(is_settled(rig, ABC));
+    assert_true(rig->machines[D].stays_out && rig->machines[E].stays_out);
+}
+
 static void test_a_lost_node_is_ignored_first_and_refused_when_it_returns(void **state)
 {
     struct control_rig *rig = form(state, 4);
@@ -186,6 +195,21 @@ static void test_cancel_sends_new_nodes_away_whether_they_run_or_not(void **stat
     ask(rig, RPC_CANCEL, "", 0);
     assert_true(is_settled(rig, ABC));
     assert_refused(rig, RPC_CANCEL, "", "no change");
+}
+
+/* D hears nothing once the members know it, so its record keeps asking to join. */
+static void test_a_removed_node_is_not_added_again_by_its_old_request(void **state)
+{
+    struct control_rig *rig = form(state, 3);
+
+    rig->machines[D].joins = true;
+    start(rig, D);
+    rig->machines[D].deaf_to = UINT64_MAX;
+    control_rig_run(rig, 700);
+    assert_int_equal(rig->machines[A].epoch->stage, EPOCH_COPYING);
+    ask(rig, RPC_REMOVE, "n3", RPC_OPTION_LOST | RPC_OPTION_FORCE);
+    control_rig_run(rig, DEAD_MS);
+    assert_true(is_settled(rig, ABC));
 }
 
 static void test_a_hold_outlasts_restarts_until_it_is_ended_or_expires(void **state)
@@ -305,6 +329,8 @@ int main(void)
         TEST(test_a_large_epoch_reaches_a_new_node_over_a_bad_network),
         TEST(test_no_epoch_ends_until_the_last_member_is_upgraded),
         TEST(test_malformed_parameters_are_bad_requests),
+        TEST(test_members_that_leave_together_do_not_wait_for_each_other),
+        TEST(test_a_removed_node_is_not_added_again_by_its_old_request),
     };
 
     if (hash_start() < 0)
