@@ -67,7 +67,12 @@ enum message_flag {
     MESSAGE_OLDER = 1 << 10, /* HELLO: the receiver runs on an older copy of its data directory */
     MESSAGE_ITEM_HASH = 1 << 11, /* READ: as digest the item hash will do; READ_REPLY: it is that */
     MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
+    MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
 };
+
+/* Bits of a READ_REPLY's flags. An age of n: the object existed by the end of the epoch n - 1
+ * before the request's. 0: not told. */
+enum { MESSAGE_AGE_SHIFT = 13, MESSAGE_AGE_MAX = 7 };
 
 /* APPLIED, READ_REPLY, FORWARDED: why not. */
 enum message_outcome {

@@ -467,7 +467,7 @@ void context_clear(struct context *context)
     if (MAX(context->marked_capacity, context->clock.capacity) > KEPT_MAX)
         context_fini(context);
     context->marked_count = context->clock.count = 0;
-    context->stamp = 0;
+    context->stamp = context->epoch = 0;
 }
 
 void context_mark(struct context *context, const struct request_id *id, enum attempt attempt)

@@ -24,6 +24,7 @@ enum {
     /* 4 KiB. Beyond it is only who had more retried puts replaced than this while the first attempt
      * of one of them was still on its way. */
     OBJECT_DEAD_IDS_MAX = REQUEST_IDS_MAX,
+    CONTEXT_EPOCH_MIN = 3, /* nothing is purged until later, so such an epoch is not encoded */
 };
 
 enum version_flag {
@@ -59,6 +60,7 @@ struct object {
 struct context {
     struct clock clock;
     uint64_t stamp; /* the highest timestamp that it covers; 0: none */
+    uint64_t epoch; /* by its end, some node had stored all that the context covers */
     unsigned marked_count, marked_capacity;
     struct request_id *marked; /* sorted */
 };

@@ -6,7 +6,7 @@
  *   version   u16 index of its actor in the clock | u64 counter | request id | u8 flags | u8 type
  *             | u8 fields | stamp u64, if fields & 1 | expires_ms u64, if fields & 2
  *             | u32 size | value
- *   context   clock | u16 count, marked ids | stamp u64
+ *   context   clock | u16 count, marked ids, and the epoch as one of them | stamp u64
  *
  * A field that is 0 is absent. Naming actors by index keeps the dots short, and makes a version
  * whose actor the clock lacks impossible to write down. */
@@ -268,16 +268,60 @@ struct hash128 object_digest(const struct object *object,
     return hash128(tree_key, buffer_bytes(&buffer));
 }
 
+static bool is_dated(const struct context *context)
+{
+    return context->epoch > CONTEXT_EPOCH_MIN && context->clock.count > 0;
+}
+
+/* In a full list, the epoch displaces the oldest id. */
+static unsigned encoded_id_count(const struct context *context)
+{
+    return context->marked_count +
+           (is_dated(context) && context->marked_count < OBJECT_DEAD_IDS_MAX);
+}
+
+static void append_dated_ids(struct buffer *buffer, const struct context *context)
+{
+    const struct request_id date = request_id_of_epoch(context->epoch);
+    const unsigned count = encoded_id_count(context);
+    unsigned i = context->marked_count + 1 - count;
+
+    assert(i <= 1);
+    buffer_append_u16(buffer, (uint16_t)count);
+    for (; i < context->marked_count && request_id_compare(&context->marked[i], &date) < 0; i++)
+        buffer_append(buffer, &context->marked[i], sizeof(date));
+    buffer_append(buffer, &date, sizeof(date));
+    for (; i < context->marked_count; i++)
+        buffer_append(buffer, &context->marked[i], sizeof(date));
+}
+
+static void take_epoch(struct context *context)
+{
+    context->epoch = CONTEXT_EPOCH_MIN;
+    for (unsigned i = 0; i < context->marked_count; i++) {
+        struct request_id *id = &context->marked[i];
+
+        if (request_id_epoch(id) > CONTEXT_EPOCH_MIN) {
+            context->epoch = request_id_epoch(id);
+            memmove(id, id + 1, (--context->marked_count - i) * sizeof(*id));
+            return;
+        }
+    }
+}
+
 size_t context_encoded_size(const struct context *context)
 {
     return 2 + (size_t)context->clock.count * DOT_SIZE + 2 +
-           (size_t)context->marked_count * REQUEST_ID_SIZE + (context->stamp ? 8U : 0U);
+           (size_t)encoded_id_count(context) * REQUEST_ID_SIZE + (context->stamp ? 8U : 0U);
 }
 
 void context_encode(const struct context *context, struct buffer *buffer)
 {
     clock_encode(&context->clock, buffer);
-    append_ids(buffer, context->marked, context->marked_count);
+    if (is_dated(context))
+        append_dated_ids(buffer, context);
+    else
+        append_ids(buffer, context->marked, context->marked_count);
     if (context->stamp)
         buffer_append_u64(buffer, context->stamp);
 }
@@ -291,8 +335,10 @@ bool context_decode(struct context *context, struct reader *reader)
 
         context->stamp = stamped ? reader_u64(reader) : 0;
         if (!reader->failed && reader->rest.size == 0 && stamped == (context->stamp > 0) &&
-            (context->clock.count > 0 || (context->marked_count == 0 && !stamped)))
+            (context->clock.count > 0 || (context->marked_count == 0 && !stamped))) {
+            take_epoch(context);
             return true;
+        }
     }
     context_fini(context);
     return false;

@@ -59,6 +59,19 @@ struct request_id request_id_trace(const struct request_id *id, uint64_t serial)
     return trace;
 }
 
+struct request_id request_id_of_epoch(uint64_t epoch)
+{
+    struct request_id id = {{0, TRACE_MARKER}};
+
+    bytes_store64(id.bytes + 8, epoch);
+    return id;
+}
+
+uint64_t request_id_epoch(const struct request_id *id)
+{
+    return bytes_load64(id->bytes) == TRACE_MARKER << 8 ? bytes_load64(id->bytes + 8) : 0;
+}
+
 static bool is_trace(const struct request_id *id)
 {
     return id->bytes[0] == 0 && id->bytes[1] == TRACE_MARKER;

@@ -93,7 +93,7 @@ static void add_partners(struct purge *purge, uint32_t *added, unsigned partitio
 {
     const struct purge_config *config = &purge->config;
     const struct layout *layout = purge->layout;
-    const bool all = purge->step == PURGE_HELD;
+    const bool all = purge->step == PURGE_HELD || purge->step == PURGE_HINTS;
 
     assert(partition < layout->parameters.partitions);
     for (unsigned i = 0; i < (all ? layout->member_count : layout->owner_count); i++) {
@@ -123,6 +123,10 @@ static void begin_step(struct purge *purge, enum purge_step step)
     for (unsigned p = 0; step == PURGE_HELD && p < layout->parameters.partitions; p++)
         if (tree_place(layout, self, p) == 0)
             add_partners(purge, added, p);
+    /* Also the partitions that this loop may own later. */
+    for (unsigned p = self.loop; step == PURGE_HINTS && p < layout->parameters.partitions;
+         p += self.loops)
+        add_partners(purge, added, p);
     for (unsigned i = 0, former = UINT32_MAX; i < purge->count; i++) {
         const unsigned partition = layout_partition(layout, purge->items[i].position);
 
@@ -155,7 +159,7 @@ bool purge_ask(struct purge *purge, struct purge_question *ret_question)
     buffer_append_u8(question, (uint8_t)purge->step);
     buffer_append_u8(question, (uint8_t)purge->kind);
     buffer_append_u8(question, (uint8_t)partner.loops);
-    buffer_append_u64(question, purge->k);
+    buffer_append_u64(question, purge->step == PURGE_HINTS ? purge->hints_epoch : purge->k);
     buffer_append_u64(question, purge->earliest_ms);
     for (unsigned i = 0; i < purge->count; i++) {
         if (!partner_owns(purge, partner, i))
@@ -248,7 +252,10 @@ static struct purge_findings end_step(struct purge *purge)
 
     assert(purge->answered == partner_count(purge));
     purge->step = PURGE_IDLE;
-    if (purge->failed) {
+    if (step == PURGE_HINTS) {
+        findings.hintless = purge->failed ? 0 : purge->hints_epoch;
+        purge->hints_next_ms = purge->now_ms + period_ms(purge);
+    } else if (purge->failed) {
         purge->next_ms = purge->now_ms + period_ms(purge);
     } else if (step == PURGE_HELD) {
         purge->held_known = true;
@@ -269,6 +276,10 @@ static void read_answer(struct purge *purge, struct tree_owner partner, struct b
     assert(!purge->failed);
     if (reader_u8(&reader) != purge->step)
         reader.failed = true;
+    if (purge->step == PURGE_HINTS) {
+        purge->failed = reader.failed;
+        return;
+    }
     if (purge->step == PURGE_CONFIRM) {
         if (partner.member != purge_self(purge).member)
             take_verdicts(purge, partner, &reader);
@@ -387,9 +398,14 @@ static void confirm_suspects(struct purge *purge)
 /* --- Time --- */
 
 /* All members have announced the epoch before the present one, or it would not have ended. */
+static uint64_t newest_announced(const struct purge *purge)
+{
+    return purge->epoch->number - !purge->announced;
+}
+
 static uint64_t newest_k(const struct purge *purge)
 {
-    const uint64_t announced = purge->epoch->number - !purge->announced;
+    const uint64_t announced = newest_announced(purge);
 
     return announced - MIN(announced, (uint64_t)PURGE_LAG);
 }
@@ -450,6 +466,20 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
         begin_purge_batch(purge, PURGE_ERASE);
     else if (has_round(purge, PURGE_STRIP))
         begin_purge_batch(purge, PURGE_STRIP);
+}
+
+void purge_check_hints(struct purge *purge)
+{
+    const uint64_t epoch = newest_announced(purge);
+
+    if (purge->step != PURGE_IDLE || purge->now_ms < purge->hints_next_ms ||
+        epoch < PURGE_FIRST_EPOCH || epoch <= purge->config.horizon(purge->config.context) ||
+        !purge_stable_since(purge, epoch) || has_suspects(purge))
+        return;
+    purge->hints_epoch = epoch;
+    purge->kind = PURGE_ERASE;
+    purge->count = 0;
+    begin_step(purge, PURGE_HINTS);
 }
 
 uint64_t purge_wake_ms(const struct purge *purge)

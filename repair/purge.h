@@ -10,7 +10,10 @@
  *     same?    all owners    which of these records have you had since before k, or not at all?
  *     commit   all owners    purge these
  *
- * A loop with suspect records asks their owners a fourth question: do you have these?
+ * Any loop may ask two more questions:
+ *
+ *     confirm  all owners    do you have these suspect records?
+ *     hints?   all members   do you hold hints now? If none does, the loop's horizon can advance
  *
  * The leader asks itself like the others. PROTOCOL.md, "Purge", has the bytes. */
 #pragma once
@@ -33,6 +36,7 @@ struct purge_config {
     const void *context;
     bool (*votes)(const void *context, unsigned partition);
     bool (*locked)(const void *context, uint64_t position); /* a write of the key is under way */
+    uint64_t (*horizon)(const void *context); /* all records from before this epoch have arrived */
     unsigned (*loops_of)(const void *context, uint64_t id); /* of another member; 0: not known */
 };
 
@@ -53,10 +57,11 @@ struct purge_answer {
     struct tree_item items[PURGE_BATCH_MAX];
 };
 
-/* What the other owners have said about suspect records. */
+/* What the others have said about suspect records, or about hints. */
 struct purge_findings {
     const struct tree_item *items; /* first those to keep, then those to drop */
     unsigned kept, dropped;
+    uint64_t hintless; /* every record from before this epoch is at an owner; 0: not known */
 };
 
 struct purge_status {
@@ -75,6 +80,8 @@ void purge_free(struct purge *purge);
 
 /* The time, often. `announced`: all members have announced the present epoch. */
 void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool announced);
+/* Asks about hints if the horizon lags, at most once a period. */
+void purge_check_hints(struct purge *purge);
 uint64_t purge_wake_ms(const struct purge *purge); /* for the next batch; UINT64_MAX: none */
 
 /* The next question to send; its bytes live until the next call. Each needs one purge_take. */

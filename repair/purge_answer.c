@@ -3,11 +3,16 @@
  * The answering side of purging. It keeps nothing from one question to the next. */
 #include "repair/purge_private.h"
 
+bool purge_stable_since(const struct purge *purge, uint64_t k)
+{
+    return purge->epoch->stage == EPOCH_STABLE && purge->epoch->changed <= k;
+}
+
 uint64_t purge_mark_of(const struct purge *purge, uint64_t k)
 {
     const struct epoch *epoch = purge->epoch;
 
-    if (epoch->stage != EPOCH_STABLE || epoch->changed > k)
+    if (!purge_stable_since(purge, k))
         return 0;
     if (k <= purge->first_epoch || k > epoch->number || epoch->number - k >= PURGE_EPOCHS)
         return 0;
@@ -37,14 +42,13 @@ struct tree_owner purge_self(const struct purge *purge)
     return (struct tree_owner){(unsigned)member, purge->config.loop, purge->config.loops};
 }
 
-static void answer_held(const struct purge *purge, uint64_t mark, struct buffer *answer)
+static void append_held(const struct purge *purge, uint64_t mark, struct buffer *answer)
 {
     const struct purge_source *source = &purge->config.source;
     const struct layout *layout = purge->layout;
     const struct tree_owner self = purge_self(purge);
 
     assert(mark != 0);
-    buffer_append_u64(answer, purge_wall_ms(purge));
     source->held(source->context, mark, answer);
     /* Partitions that have moved away, and are not dropped yet. */
     for (unsigned p = self.loop; p < layout->parameters.partitions; p += self.loops) {
@@ -57,6 +61,16 @@ static void answer_held(const struct purge *purge, uint64_t mark, struct buffer 
              shard++)
             buffer_append_u16(answer, (uint16_t)shard);
     }
+}
+
+/* Whether this loop has records that a comparison of the owners would not find. */
+static bool hides_records(const struct purge *purge)
+{
+    const struct purge_source *source = &purge->config.source;
+    CLEANUP(buffer_fini) struct buffer shards = {0};
+
+    append_held(purge, UINT64_MAX, &shards);
+    return shards.size > 0 || source->waiting(source->context, PURGE_SUSPECT) > 0;
 }
 
 static bool votes(const struct purge *purge, struct tree_owner self, uint64_t position)
@@ -117,12 +131,13 @@ void purge_answer(const struct purge *purge, struct bytes question, struct purge
     const unsigned step = reader_u8(&reader);
     const unsigned kind = reader_u8(&reader);
     const unsigned loops = reader_u8(&reader);
-    const uint64_t mark = purge_mark_of(purge, reader_u64(&reader));
+    const uint64_t k = reader_u64(&reader);
+    const uint64_t mark = purge_mark_of(purge, k);
 
     assert(answer->bytes.size == 0);
     answer->wall_ms = reader_u64(&reader);
     answer->mark = answer->count = 0;
-    if (reader.failed || step < PURGE_HELD || step > PURGE_CONFIRM ||
+    if (reader.failed || step < PURGE_HELD || step > PURGE_HINTS ||
         (step != PURGE_CONFIRM && kind > PURGE_STRIP) ||
         reader.rest.size / PURGE_ITEM_SIZE > PURGE_BATCH_MAX)
         return;
@@ -133,13 +148,20 @@ void purge_answer(const struct purge *purge, struct bytes question, struct purge
         answer_confirm(purge, &reader, &answer->bytes);
         return;
     }
+    if (step == PURGE_HINTS) {
+        if (k <= purge->epoch->number && purge_stable_since(purge, k) && !hides_records(purge))
+            buffer_append_u8(&answer->bytes, PURGE_HINTS);
+        return;
+    }
     if (mark == 0)
         return;
     answer->mark = mark;
     answer->kind = (enum purge_kind)kind;
     buffer_append_u8(&answer->bytes, (uint8_t)step);
-    if (step == PURGE_HELD)
-        answer_held(purge, mark, &answer->bytes);
-    else
+    if (step == PURGE_HELD) {
+        buffer_append_u64(&answer->bytes, purge_wall_ms(purge));
+        append_held(purge, mark, &answer->bytes);
+    } else {
         answer_items(purge, (enum purge_step)step, mark, &reader, answer);
+    }
 }

@@ -6,14 +6,15 @@
 #include "repair/purge.h"
 
 enum {
-    PURGE_LAG = 2,      /* epochs from k to the one that all have announced */
-    PURGE_EPOCHS = 8,   /* whose marks are kept */
-    PURGE_PERIODS = 12, /* in the delay */
+    PURGE_LAG = 2,                     /* epochs from k to the one that all have announced */
+    PURGE_FIRST_EPOCH = 2 + PURGE_LAG, /* in which a key can be purged */
+    PURGE_EPOCHS = 8,                  /* whose marks are kept */
+    PURGE_PERIODS = 12,                /* in the delay */
     PURGE_ITEM_SIZE = 16,
 };
 
 /* Numbers are on the wire. */
-enum purge_step { PURGE_IDLE, PURGE_HELD, PURGE_COMPARE, PURGE_COMMIT, PURGE_CONFIRM };
+enum purge_step { PURGE_IDLE, PURGE_HELD, PURGE_COMPARE, PURGE_COMMIT, PURGE_CONFIRM, PURGE_HINTS };
 enum purge_verdict { PURGE_NO, PURGE_YES, PURGE_NO_VOTE, PURGE_SILENT };
 
 /* A search through all partitions that this loop leads. */
@@ -45,6 +46,8 @@ struct purge {
     uint64_t earliest_ms; /* of the members' wall clocks */
     uint8_t held[PURGE_SHARDS / 8];
 
+    uint64_t hints_epoch, hints_next_ms; /* of the question about hints */
+
     enum purge_step step;
     bool failed;
     struct buffer partners; /* struct tree_owner: those of this step */
@@ -56,6 +59,7 @@ struct purge {
     struct buffer question;
 };
 
+bool purge_stable_since(const struct purge *purge, uint64_t k);
 /* The mark at which this run entered epoch k. 0: there is none, or owners have changed since. */
 uint64_t purge_mark_of(const struct purge *purge, uint64_t k);
 /* The newest moment that lies the whole delay back; all zeroes if there is none. */

@@ -39,6 +39,9 @@ struct repair {
     unsigned sixteenth;
     uint64_t now_ms, begun_ms, asked_ms, resume_ms; /* of the turn under way */
     uint64_t wake_ms, started_ms, demanded_ms, behind_since_ms;
+    enum repair_audit audit;
+    uint64_t audit_ms; /* when it began */
+    unsigned audited;  /* the partitions below this one are done */
     struct buffer question;
 };
 
@@ -202,8 +205,8 @@ static void begin_turn(struct repair *repair)
     repair->exchange.view.other = partner->owner;
     coverage_begin(&repair->coverage);
     if (partner->differing) {
-        bool exact =
-            partner->exact || repair->coverage.recovering > 0 || repair->coverage.uncopied > 0;
+        bool exact = partner->exact || repair->coverage.recovering > 0 ||
+                     repair->coverage.uncopied > 0 || repair->audit == AUDIT_RUNNING;
 
         repair->stage = STAGE_PAUSED;
         repair->sixteenth = (unsigned)__builtin_ctz(partner->differing);
@@ -328,12 +331,28 @@ static void take_event(struct repair *repair, const struct repair_event *event,
         if (coverage_settle(&repair->coverage))
             hurry_all(repair);
         break;
+    case REPAIR_AUDIT:
+        repair->audit = AUDIT_RUNNING;
+        repair->audit_ms = repair->now_ms;
+        repair->audited = 0;
+        break;
     case REPAIR_DEMAND:
         repair->demanded_ms = repair->now_ms;
         for (unsigned i = 0; i < repair->partner_count; i++)
             repair->partners[i].demanded = repair->partners[i].exact = true;
         hurry_all(repair);
         break;
+    }
+}
+
+static void follow_audit(struct repair *repair, enum repair_event_kind kind)
+{
+    if (kind == REPAIR_UP || kind == REPAIR_LOST || kind == REPAIR_LOST_ALL)
+        repair->audit = AUDIT_NONE;
+    while (repair->audit == AUDIT_RUNNING &&
+           coverage_oldest_ms(&repair->coverage, repair->audited) > repair->audit_ms) {
+        if (++repair->audited == repair->owners.parameters.partitions)
+            repair->audit = AUDIT_DONE;
     }
 }
 
@@ -358,6 +377,7 @@ void repair_step(struct repair *repair, const struct repair_event *event,
     take_event(repair, event, ret_effects);
     if (event->kind <= REPAIR_MERGED)
         ask_next(repair);
+    follow_audit(repair, event->kind);
     ret_effects->question = buffer_bytes(&repair->question);
     ret_effects->partner = repair->exchange.view.other;
     repair->wake_ms = next_wake_ms(repair);
@@ -390,6 +410,11 @@ int repair_answer(const struct repair *repair, struct bytes question,
 bool repair_votes(const struct repair *repair, unsigned partition)
 {
     return !repair->coverage.partitions[partition].recovering;
+}
+
+enum repair_audit repair_audit(const struct repair *repair)
+{
+    return repair->audit;
 }
 
 bool repair_all_vote(const struct repair *repair)

@@ -39,7 +39,13 @@ enum repair_event_kind {
     REPAIR_AWAY,    /* this node may have missed writes */
     REPAIR_DEMAND,  /* an operator wants everything compared now */
     REPAIR_SETTLED, /* every member has announced the epoch */
+    REPAIR_AUDIT,   /* begins an audit */
 };
+
+/* An audit is done when every partition was compared with all its other owners, by whole sums. It
+ * is cancelled if an owner may have lost data meanwhile: a record could have moved from that owner
+ * to one that was already compared. */
+enum repair_audit { AUDIT_NONE, AUDIT_RUNNING, AUDIT_DONE };
 
 struct repair_event {
     enum repair_event_kind kind;
@@ -81,6 +87,7 @@ MUST_CHECK int repair_answer(const struct repair *repair, struct bytes question,
 
 bool repair_votes(const struct repair *repair, unsigned partition);
 bool repair_all_vote(const struct repair *repair);
+enum repair_audit repair_audit(const struct repair *repair);
 /* Whether reads may switch to the new owners as far as this loop is concerned. */
 bool repair_copied(const struct repair *repair);
 /* Whether reads should ask this loop last: for this partition, for some partition. */

@@ -46,6 +46,11 @@ static bool locked(const void *context, uint64_t position)
     return replica_locked(background->replica, &(struct store_key){.position = position});
 }
 
+static uint64_t horizon(const void *context)
+{
+    return ((const struct background *)context)->replica->horizon.epoch;
+}
+
 static unsigned loops_of(const void *context, uint64_t id)
 {
     const struct peer *peer = peer_of(((const struct background *)context)->peers, id);
@@ -60,6 +65,8 @@ static void take_purge_answer(struct background *background, unsigned number, st
     const struct purge_findings findings = purge_take(background->purge, number, answer);
 
     assert(findings.kept + findings.dropped <= PURGE_BATCH_MAX);
+    if (findings.hintless)
+        horizon_advance(background->replica, findings.hintless);
     for (unsigned i = 0; i < findings.kept; i++)
         store_acquit(background->replica->store, &findings.items[i]);
     if (findings.dropped == 0 ||
@@ -207,6 +214,7 @@ static void start_purging(struct background *background)
                                         .context = background,
                                         .votes = partition_votes,
                                         .locked = locked,
+                                        .horizon = horizon,
                                         .loops_of = loops_of};
 
     assert(!background->purge);
@@ -223,6 +231,8 @@ void purging_wake(struct background *background)
 {
     assert(is_working(background));
     background->purged_ms = background->env->now_ms;
+    if (background->replica->horizon.next == 0)
+        purge_check_hints(background->purge);
     purge_tick(background->purge, background->env->now_ms, background->env->wall_ms,
                background->cluster->all_announced);
     send_questions(background);

@@ -29,6 +29,7 @@ void replica_save_state(struct replica *replica, bool clean)
     if (replica->store)
         store_status(replica->store, &status);
     file.purged_below = replica->purged_below;
+    file.horizon = replica->horizon.epoch;
     file.log_end = status.log_end;
     if (replica->has_served && replica->cluster->layout) {
         layout_encode(replica->cluster->epoch->from, &layout);
@@ -143,6 +144,7 @@ static bool load_state(struct replica *replica, char *ret_error)
     replica->lost_history = file.lost_history;
     replica->recovered = file.recovered;
     replica->purged_below = file.purged_below;
+    replica->horizon.epoch = file.horizon;
     replica->log_end = file.log_end;
     replica->has_state = true;
     replica->has_served = file.layout.size > 0;

@@ -31,6 +31,9 @@ void serve_free_ops(struct replica_op *op);
 void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes object,
                         struct message *reply);
 
+/* horizon.c */
+void horizon_tick(struct replica *replica);
+
 /* history.c */
 void history_begin(struct replica *replica, const struct note *note);
 void history_note_lost(struct replica *replica);

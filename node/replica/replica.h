@@ -45,6 +45,15 @@ struct damaged_key {
     uint64_t hint_for;   /* the record is a hint for this owner; 0: an own record */
 };
 
+struct horizon {
+    uint64_t epoch; /* all records from before it have reached this loop; 0: not known */
+    uint64_t next;  /* the same once the audit is done; 0: none is under way */
+    bool syncs;     /* the audit is done, and waits until `write` is synced */
+    uint64_t write;
+    uint64_t date_min;   /* of records, in this run */
+    uint64_t entered[4]; /* marks of the log, by the epoch's number */
+};
+
 struct replica {
     struct env *env;
     const struct cluster *cluster;
@@ -93,6 +102,8 @@ struct replica {
     bool told_older;     /* by a peer, in this run */
     bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */
     uint64_t recovery_write;
+
+    struct horizon horizon;
 
     /* history.c: what store/state says */
     bool has_state;              /* the store is not new */
@@ -191,6 +202,14 @@ void replica_add_news(struct replica *replica, const struct version *version);
 /* Call it only after the write was accepted: a retry must not take a refused write for done. */
 void replica_remember_news(struct replica *replica, const struct store_key *key,
                            uint64_t since_unix_ms);
+
+/* --- the horizon --- */
+
+/* An epoch by whose end the record existed. NULL: any record that exists now. */
+uint64_t replica_date(const struct replica *replica, const struct store_record *record);
+/* No member has a hint from before this epoch: begins the audit that makes it the horizon. */
+void horizon_advance(struct replica *replica, uint64_t epoch);
+void horizon_enter_epoch(struct replica *replica);
 
 /* --- votes (R-vote) --- */
 

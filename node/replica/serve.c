@@ -20,6 +20,8 @@ struct peer_op {
     size_t size; /* of this, with the block */
     uint64_t begun_us;
     uint64_t target, predecessor;
+    uint64_t asked_in; /* the epoch in which the request began */
+    uint64_t horizon;  /* before the read began, if the peer asks for it */
     struct bytes object;
     struct request_id request_id;
     bool took_before; /* that request, before the read began: else the record read may lack it */
@@ -126,6 +128,15 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
     peer_op_free(replica, apply);
 }
 
+static uint32_t age_flags(const struct replica *replica, const struct peer_op *read,
+                          const struct store_record *record)
+{
+    const uint64_t date = replica_date(replica, record);
+    const uint64_t age = date > read->asked_in ? 0 : read->asked_in + 1 - date;
+
+    return (uint32_t)MIN(age, (uint64_t)MESSAGE_AGE_MAX) << MESSAGE_AGE_SHIFT;
+}
+
 static void serve_read(void *owner, struct replica_op *op, int outcome,
                        const struct store_record *record)
 {
@@ -165,7 +176,9 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
                                      op->key.bucket, op->key.key);
     } else if (record && reply.outcome == MESSAGE_DONE) {
         reply.object = record->object;
+        reply.flags |= age_flags(replica, read, record);
     }
+    reply.epoch = read->horizon;
     note_operation(replica, read, METRICS_READ, reply.outcome);
     peers_send(replica->peers, read->link, &reply, replica_after(replica, false))->size = op->large;
     peer_op_free(replica, read);
@@ -234,6 +247,8 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
             replica->env->now_ms + (message->timeout_ms ? message->timeout_ms : TIMEOUT_MS_MAX);
         op->took_before = (message->flags & MESSAGE_REQUEST_ID) &&
                           replica_took(replica, key, &message->request_id);
+        op->asked_in = cluster_stamp_number(message->epoch);
+        op->horizon = message->flags & MESSAGE_HORIZON ? replica->horizon.epoch : 0;
         op->op.link = message->flags & MESSAGE_DIGEST ? 0 : link;
     }
     op->op.key.bucket = bytes_place(&at, message->bucket);

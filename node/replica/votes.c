@@ -151,6 +151,7 @@ void votes_tick(struct replica *replica)
 {
     assert(replica->repair);
     store_drop_lost(replica->store, lose_key, replica);
+    horizon_tick(replica);
     if (!replica->catching_up || !repair_all_vote(replica->repair) ||
         store_purge_source(replica->store).waiting(replica->store, PURGE_SUSPECT) > 0)
         return;

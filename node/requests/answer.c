@@ -197,6 +197,9 @@ static void request_pack_context(struct requests *requests, const struct request
         return;
     }
     context_of(context, object);
+    context->epoch = replica_date(requests->replica, NULL);
+    if (request->method == RPC_GET)
+        context->epoch = MIN(context->epoch, request->get.date);
     pack_bin_head(buffer, token_size(context));
     token_seal(&requests->env->keys, request->bucket, request->key, context, buffer);
     context_clear(context);

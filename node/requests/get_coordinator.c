@@ -168,6 +168,16 @@ unsigned get_coordinator_owners(const struct get_coordinator *get)
     return tally_of(get).owners;
 }
 
+/* If an owner has received all that the context covers, it has purged what it lacks of that. */
+static bool meets_context(const struct get_coordinator *get)
+{
+    assert(get->options.context);
+    for (unsigned i = 0; i < get->owner_count; i++)
+        if (is_answer(&get->targets[i]) && get->targets[i].had_context)
+            return true;
+    return get->search == SEARCH_EXHAUSTED || context_covered(get->options.context, &get->merged);
+}
+
 /* What still keeps the quorum from being met; 0 when it is. */
 static enum get_outcome lacking(const struct get_coordinator *get, const struct tally *tally)
 {
@@ -175,8 +185,7 @@ static enum get_outcome lacking(const struct get_coordinator *get, const struct 
 
     if (tally->owners + tally->fallbacks < options->r || tally->owners < options->pr)
         return GET_E_UNAVAILABLE;
-    if (options->context && get->search != SEARCH_EXHAUSTED &&
-        !context_covered(options->context, &get->merged))
+    if (options->context && !meets_context(get))
         return GET_E_STALE;
     if (tally->owners < options->r && !options->notfound_ok && !get_coordinator_shows(get))
         return GET_E_INCOMPLETE;
@@ -372,6 +381,8 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
     /* R-vote: a sole owner's object counts, as no node knows more. Its "absent" may be a loss. */
     target->caught_up =
         event->caught_up || (target->owner && get->owner_count == 1 && !event->absent);
+    target->had_context =
+        get->options.context && event->caught_up && event->horizon > get->options.context->epoch;
     target->answered_us = event->now_us;
     if (event->is_digest && !target->digest_asked) {
         target->state = GET_REFUSED; /* asked again it would only say so again */
@@ -389,6 +400,7 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
         }
     } else {
         merge(get, target, event->object);
+        get->date = MAX(get->date, event->date);
         get->applied |= event->applied && target->state == GET_MERGED;
         get->forgotten |= event->forgotten && target->state == GET_MERGED;
     }

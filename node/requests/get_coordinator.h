@@ -35,6 +35,7 @@ struct get_target {
     bool down;         /* owners: believed down when the read began or since */
     bool slow;         /* owners: silent for half of the time */
     bool caught_up;    /* its reply says so */
+    bool had_context;  /* it has received all that the context covers */
     bool digest_asked; /* a digest would do */
     bool is_item_hash; /* `digest.low` is the tree_hash of its object */
     uint8_t state;     /* enum get_state */
@@ -80,6 +81,7 @@ struct get_coordinator {
     bool forgotten;  /* one of these may have known it, and does not any more */
     bool digests;    /* a digest came: from then on `digest` is that of merged */
     struct hash128 digest;
+    uint64_t date; /* the epoch by whose end all of `replies` existed */
     unsigned reply_count;
     struct {
         unsigned owners, fallbacks, unknown;
@@ -104,6 +106,8 @@ struct get_event {
     bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, partial;
     struct bytes object; /* REPLY: encoded, borrowed */
     struct hash128 digest;
+    uint64_t date;    /* of the object, as above */
+    uint64_t horizon; /* the replica has received all records from before this epoch */
     unsigned outcome;
     uint64_t now_us;
 };

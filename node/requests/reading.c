@@ -17,6 +17,7 @@ static void read_here(struct requests *requests, struct request *request, unsign
 
     assert(!read->op.key.key.data || request->get.search == SEARCH_OWNERS_AGAIN);
     read->target = target;
+    read->horizon = requests->replica->horizon.epoch;
     read->op.key = replica_key(&request->place, request->bucket, request->key);
     read->partial = replica_aim_read(requests->replica, &read->op.key);
     request->busy++;
@@ -35,6 +36,8 @@ static bool read_there(struct requests *requests, struct request *request, unsig
     assert((int)target != request->place.self);
     if (digest && request->r < request->place.list.owner_count) /* `r: all` checks every copy */
         message.flags |= MESSAGE_ITEM_HASH;
+    if (request->get.options.context)
+        message.flags |= MESSAGE_HORIZON;
     if (request->options.retry) {
         message.flags |= MESSAGE_REQUEST_ID;
         message.request_id = request->name;
@@ -165,6 +168,7 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
                               .target = request->read.target,
                               .absent = outcome == STORE_E_ABSENT,
                               .partial = request->read.partial,
+                              .horizon = request->read.horizon,
                               .caught_up = replica_votes(requests->replica, key)};
 
     if (requests->replica->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
@@ -174,6 +178,7 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
                                                                              : MESSAGE_UNREADABLE};
     } else if (outcome == 0) {
         event.object = record->object;
+        event.date = replica_date(requests->replica, record);
     }
     if (request->options.retry)
         event.applied = replica_took(requests->replica, key, &request->name);
@@ -183,6 +188,7 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
 enum request_next reading_reply(struct requests *requests, struct request *request, unsigned target,
                                 const struct message *message)
 {
+    const uint64_t age = message->flags >> MESSAGE_AGE_SHIFT & MESSAGE_AGE_MAX;
     struct get_event event = {.kind = GET_REPLY,
                               .target = target,
                               .absent = message->outcome == MESSAGE_ABSENT,
@@ -192,6 +198,8 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                               .applied = message->flags & MESSAGE_REQUEST_ID,
                               .forgotten = message->flags & MESSAGE_FORGOTTEN,
                               .partial = message->flags & MESSAGE_PARTIAL,
+                              .date = age ? request->place.epoch->number + 1 - age : UINT64_MAX,
+                              .horizon = message->epoch,
                               .object = message->object,
                               .digest = message->digest};
 

@@ -32,6 +32,7 @@ enum request_next {
 /* A read on this node's own store for one target of the get machine. */
 struct local_read {
     struct replica_op op;
+    uint64_t horizon; /* before the read began */
     unsigned target;
     bool partial;
 };

@@ -293,6 +293,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     }
     if (blind_delete || request->options.overwrite) {
         context_of(&request->context, &get->merged);
+        request->context.epoch = replica_date(requests->replica, NULL);
         request->has_context = true;
     }
     return request->reads_for_owner ? REQUEST_FORWARDS : lock_own_copy(requests, request);

@@ -41,6 +41,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append_u32(buffer, (uint32_t)file->epoch.size);
     buffer_append(buffer, file->epoch.data, file->epoch.size);
     buffer_append_u64(buffer, file->purged_below);
+    buffer_append_u64(buffer, file->horizon);
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -72,6 +73,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         file.epoch = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)
         file.purged_below = reader_u64(&reader);
+    if (reader.rest.size > 0)
+        file.horizon = reader_u64(&reader);
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

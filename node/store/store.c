@@ -110,6 +110,7 @@ static int decode_record(const struct store *store, const struct store_key *key,
     if (record.kind == LOG_UNREADABLE)
         return STORE_E_UNREADABLE;
     *ret_record = record.record;
+    ret_record->sequence = record.sequence;
     return 0;
 }
 

@@ -53,6 +53,7 @@ struct store_record {
     unsigned target_count; /* STORE_HINT: for whom, node ids */
     uint64_t targets[STORE_TARGETS_MAX];
     struct bytes object; /* encoded */
+    uint64_t sequence;   /* of a record that was read; a put ignores it */
     bool essential;      /* put: it frees space later (a tombstone), so it may use the reserve */
     bool retargeted;     /* a hint of which only the targets change: it may pass kept_bytes_max */
 };

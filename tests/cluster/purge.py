@@ -56,6 +56,16 @@ def test_old_contexts_and_retries_outlive_a_purge(cluster):
     assert nodes[0].call('put', BUCKET, 'live', b'new', {'context': context})['siblings'] == 1
 
 
+def test_an_old_context_works_while_a_node_is_down(cluster):
+    nodes = a, b, c = cluster.start('abc', **FAST)
+    old = {'context': a.call('put', BUCKET, 'key', b'v', {'ttl_ms': 1, 'w': 'all'})['context'], 'r': 1}
+    wait_purged(nodes, 1)
+    wait_until('the owners have compared', lambda: a.call(
+        'get', BUCKET, 'key', old)['answers']['owners'] == 1)
+    c.kill()
+    assert [node.call('get', BUCKET, 'key', old)['values'] for node in (a, b)] == [[], []]
+
+
 def test_an_expired_sibling_goes_and_the_other_stays(cluster):
     node, = cluster.start('a', **FAST)
     node.call('put', BUCKET, 'key', b'stays')

@@ -161,6 +161,7 @@ static bool merge_state(struct resharding *resharding, unsigned loop)
     sum->clean = sum->clean && file.clean;
     sum->recovered &= file.recovered;
     sum->lost_history |= file.lost_history || file.store_id != sum->store_id;
+    sum->horizon = MIN(sum->horizon, file.horizon);
     sum->incarnation = MAX(sum->incarnation, file.incarnation);
     return true;
 }

@@ -161,6 +161,79 @@ static bool old_context(struct sim_cluster *cluster)
     return is_purged(cluster) && shows(cluster, read, value) && put(cluster, owner_at(cluster, 0));
 }
 
+/* The client polls, so its context is from the last moment before the purge. */
+static bool poll_until_purged(struct sim_cluster *cluster, struct buffer *ret_token)
+{
+    const struct buffer *latest = &cluster->workload.clients[0].tokens[KEY];
+    const struct workload_order poll = order_of(stranger(cluster), RPC_GET);
+    const uint64_t until_us = cluster->heap.now_us + AMPLE_US;
+    const struct node *node = cluster->driver.machines[poll.node].parts[MACHINE_LOOP].node;
+    uint64_t date = 0;
+
+    while (cluster->checker.purges_checked == 0 && cluster->heap.now_us < until_us) {
+        const struct op *op;
+
+        buffer_clear(ret_token);
+        buffer_append(ret_token, latest->data, latest->size);
+        op = succeed(cluster, &poll, "a get");
+        if (!op)
+            return false;
+        if (cluster->checker.purges_checked == 0)
+            date = op->covers.epoch;
+    }
+    return expect(cluster, date + 2 < node->cluster.epoch->number,
+                  "the context is as old as the record") &&
+           is_purged(cluster) && rest(cluster, AMPLE_US);
+}
+
+/* An owner goes down, and the other two restart. */
+static bool old_context_in_outage(struct sim_cluster *cluster)
+{
+    CLEANUP(buffer_fini) struct buffer token = {0};
+    struct workload_order read = order_of(stranger(cluster), RPC_GET);
+    unsigned value = 0;
+
+    for (unsigned i = 0; i < 3; i++)
+        value = put(cluster, owner_at(cluster, i));
+    if (!rest(cluster, 4 * SECOND_US) || !poll_until_purged(cluster, &token))
+        return false;
+    for (unsigned i = 0; i < 3; i++)
+        driver_kill(&cluster->driver, owner_at(cluster, i));
+    for (unsigned i = 0; i < 2; i++)
+        driver_start(&cluster->driver, owner_at(cluster, i));
+    read.token = &token;
+    if (!rest(cluster, 5 * SECOND_US) || !shows(cluster, read, value))
+        return false;
+    driver_start(&cluster->driver, owner_at(cluster, 2));
+    return true;
+}
+
+static bool is_stale(struct sim_cluster *cluster, unsigned node)
+{
+    struct workload_order read = order_of(node, RPC_GET);
+    const struct op *op;
+
+    read.token = &cluster->workload.clients[0].tokens[KEY];
+    op = cluster_call(cluster, &read);
+    return op && expect(cluster, strcmp(op->code, "stale") == 0, "the get is stale");
+}
+
+/* To the other owners, a write that they have not received looks like one that they have purged. */
+static bool new_context_in_outage(struct sim_cluster *cluster)
+{
+    struct workload_order write = order_of(0, RPC_PUT), read = order_of(0, RPC_GET);
+
+    if (!put_everywhere(cluster) || !delete_key(cluster, 0) || !is_purged(cluster) ||
+        !rest(cluster, AMPLE_US))
+        return false;
+    cut_off(cluster, 0);
+    write.request.options.w = write.request.options.pw = read.request.options.r = 1;
+    write.request.options.set |= RPC_OPTION_W | RPC_OPTION_PW;
+    read.request.options.set |= RPC_OPTION_R;
+    return succeed(cluster, &write, "a put") && is_stale(cluster, 1) &&
+           succeed(cluster, &read, "a get") && is_stale(cluster, 2) && heal(cluster);
+}
+
 const struct scenario scenarios_purge[] = {
     {.name = "purge_split", .run = split, .nodes = 3},
     {.name = "purge_late_hint", .run = late_hint, .nodes = 4},
@@ -171,5 +244,7 @@ const struct scenario scenarios_purge[] = {
     {.name = "purge_cut_log", .run = cut_log, .nodes = 3, .loops = 1},
     {.name = "purge_wrong_clock", .run = wrong_clock, .nodes = 3},
     {.name = "purge_old_context", .run = old_context, .nodes = 4},
+    {.name = "purge_old_context_in_outage", .run = old_context_in_outage, .nodes = 4},
+    {.name = "purge_new_context_in_outage", .run = new_context_in_outage, .nodes = 3},
     {0},
 };

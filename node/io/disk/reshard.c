@@ -238,6 +238,7 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
     sum->clean = sum->clean && file.clean;
     sum->recovered = sum->recovered && file.recovered;
     sum->lost_history = sum->lost_history || file.lost_history || file.store_id != sum->store_id;
+    sum->horizon = MIN(sum->horizon, file.horizon);
     sum->incarnation = MAX(sum->incarnation, file.incarnation);
     return 0;
 }

@@ -100,6 +100,27 @@ static void test_marked_ids_travel_in_the_token(void **state)
     assert_int_equal(back.marked[0].bytes[0], 9);
 }
 
+static void test_the_epoch_travels_beside_any_number_of_ids(void **state)
+{
+    struct fixture *fixture = *state;
+    CLEANUP(context_fini) struct context back = {0};
+
+    for (unsigned count = 0; count <= OBJECT_DEAD_IDS_MAX; count++) {
+        const struct request_id id = {{count % 2, 0, (uint8_t)count}}; /* before or behind it */
+
+        fixture->context.epoch = count;
+        buffer_clear(&fixture->token);
+        token_seal(&fixture->keys, fixture->bucket, fixture->key, &fixture->context,
+                   &fixture->token);
+        assert_int_equal(token_open(&fixture->keys, fixture->bucket, fixture->key,
+                                    buffer_bytes(&fixture->token), &back),
+                         0);
+        assert_int_equal(back.epoch, MAX(count, (unsigned)CONTEXT_EPOCH_MIN));
+        assert_int_equal(back.marked_count, MIN(count, OBJECT_DEAD_IDS_MAX - 1U));
+        context_mark(&fixture->context, &id, ATTEMPT_RETRY);
+    }
+}
+
 static void test_the_token_of_another_key_or_bucket_is_refused(void **state)
 {
     struct fixture *fixture = *state;
@@ -202,6 +223,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_token_gives_its_context_back, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_token_of_three_actors_is_small, setup, teardown),
         cmocka_unit_test_setup_teardown(test_marked_ids_travel_in_the_token, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_the_epoch_travels_beside_any_number_of_ids, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_the_token_of_another_key_or_bucket_is_refused, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_token_under_an_unknown_key_is_expired, setup,

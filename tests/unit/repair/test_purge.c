@@ -16,13 +16,13 @@ static struct member {
     uint64_t id, sequence;
     uint64_t hash, written; /* of its record at position 0; hash 0: it has none */
     uint64_t hinted;        /* when it last had a hint */
-    uint64_t ahead_ms;
+    uint64_t ahead_ms, horizon;
     enum purge_kind kind;
     bool no_vote, locked, silent;
 } members[MEMBERS];
 static struct epoch *epoch;
 static struct budget budget;
-static uint64_t now_ms, due_ms;
+static uint64_t now_ms, due_ms, hintless;
 static unsigned purged; /* members, by bit */
 static unsigned questions, kept, dropped, write_at;
 
@@ -81,6 +81,11 @@ static bool locked(const void *context, uint64_t position)
     return position == 0 && ((const struct member *)context)->locked;
 }
 
+static uint64_t horizon(const void *context)
+{
+    return ((const struct member *)context)->horizon;
+}
+
 static unsigned loops_of(const void *context, uint64_t id)
 {
     (void)context;
@@ -99,6 +104,7 @@ static void restart(struct member *member, unsigned loops)
         .context = member,
         .votes = votes,
         .locked = locked,
+        .horizon = horizon,
         .loops_of = loops_of};
 
     purge_free(member->purge);
@@ -151,6 +157,7 @@ static void deliver(struct purge *from, const struct purge_question *question)
         members[to].hash = 0;
     }
     findings = purge_take(from, question->number, buffer_bytes(&answer.bytes));
+    hintless += findings.hintless;
     kept += findings.kept;
     dropped += findings.dropped;
     buffer_fini(&answer.bytes);
@@ -336,6 +343,37 @@ static void test_a_suspect_is_dropped_only_if_the_others_know_better(void **stat
     }
 }
 
+/* Returns the epoch from before which no hint is left. */
+static uint64_t check_hints(bool announced)
+{
+    hintless = 0;
+    (void)run(DELAY_MS, announced);
+    purge_check_hints(members[SECOND].purge);
+    (void)run(50, announced);
+    return hintless;
+}
+
+static void test_the_horizon_waits_for_records_outside_the_owners(void **state)
+{
+    (void)state;
+    assert_int_equal(epochs(5), ALL);
+    members[FALLBACK].hinted = UINT64_MAX;
+    assert_int_equal(check_hints(true), 0);
+    members[FALLBACK].hinted = members[FALLBACK].sequence; /* delivered */
+    members[FALLBACK].hash = HASH;
+    assert_int_equal(check_hints(true), 0);
+    members[FALLBACK].hash = 0;
+    members[FALLBACK].silent = true;
+    assert_int_equal(check_hints(true), 0);
+    members[FALLBACK].silent = false;
+    assert_int_equal(check_hints(false), 5);
+    assert_int_equal(check_hints(true), 6);
+    members[SECOND].horizon = 6;
+    questions = 0;
+    (void)check_hints(true);
+    assert_int_equal(questions, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, stop)
 
 int main(void)
@@ -353,6 +391,7 @@ int main(void)
         TEST(test_nothing_counts_only_with_a_vote),
         TEST(test_all_owners_must_have_what_is_stripped),
         TEST(test_a_write_under_way_holds_its_key),
+        TEST(test_the_horizon_waits_for_records_outside_the_owners),
         TEST(test_a_write_before_the_commit_stays),
         TEST(test_all_clocks_must_agree_for_a_while),
         TEST(test_a_suspect_is_dropped_only_if_the_others_know_better),

@@ -384,6 +384,23 @@ static void test_a_demand_is_met_when_all_owners_were_compared_since(void **stat
     assert_int_equal(status_of(f).demanded, 0);
 }
 
+static void test_an_audit_needs_new_comparisons_with_the_same_owners(void **state)
+{
+    struct fixture *f = *state;
+
+    meet(f, 0, 1);
+    meet(f, 0, 2);
+    set(&f->owners[2], KEYS - 1, 2);
+    note(f, 0, REPAIR_AUDIT, 0);
+    assert_int_equal(repair_audit(f->owners[0].repair), AUDIT_RUNNING);
+    run(f, 0, REPAIR_INTERVAL_MS);
+    assert_int_equal(repair_audit(f->owners[0].repair), AUDIT_DONE);
+    assert_same(f, 0, 2);
+    note(f, 0, REPAIR_AUDIT, 0);
+    meet(f, 0, 1); /* it may have restarted with an empty store */
+    assert_int_equal(repair_audit(f->owners[0].repair), AUDIT_NONE);
+}
+
 static void test_a_busy_owner_fetches_in_small_batches_with_pauses(void **state)
 {
     struct fixture *f = *state;
@@ -427,6 +444,7 @@ int main(void)
         TEST(test_a_full_owner_does_not_fetch_the_same_again_and_again),
         TEST(test_an_owner_that_was_away_votes_and_catches_up_before_others_pull),
         TEST(test_a_demand_is_met_when_all_owners_were_compared_since),
+        TEST(test_an_audit_needs_new_comparisons_with_the_same_owners),
         TEST(test_a_busy_owner_fetches_in_small_batches_with_pauses),
         TEST(test_garbled_messages_do_no_lasting_harm),
     };

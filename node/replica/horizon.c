@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An owner that lacks a write has either purged it or not received it yet. Its horizon tells the
+ * two apart: it has received every record that any node had before that epoch. A context carries
+ * the epoch by which its records existed (DESIGN.md, "Old contexts"). */
+#include "node/replica/private.h"
+
+/* A node that starts on a restored directory can be so many epochs behind, and keep its writes. */
+enum { RESTORED_LAG_MAX = 2 };
+
+static_assert(1 + RESTORED_LAG_MAX == CONTEXT_EPOCH_MIN, "versions without epochs get no date");
+
+void horizon_enter_epoch(struct replica *replica)
+{
+    struct horizon *horizon = &replica->horizon;
+    const uint64_t number = replica->cluster->epoch->number;
+
+    if (!replica->cluster->previous)
+        horizon->date_min = number + RESTORED_LAG_MAX;
+    if (replica->open) {
+        horizon->entered[number % ARRAY_SIZE(horizon->entered)] =
+            store_purge_source(replica->store).mark(replica->store);
+    }
+}
+
+uint64_t replica_date(const struct replica *replica, const struct store_record *record)
+{
+    const struct horizon *horizon = &replica->horizon;
+    const uint64_t number = replica->cluster->epoch->number;
+    uint64_t date = MAX(number, horizon->date_min);
+
+    assert(date >= CONTEXT_EPOCH_MIN);
+    while (record && date > horizon->date_min && date + ARRAY_SIZE(horizon->entered) > number &&
+           record->sequence < horizon->entered[date % ARRAY_SIZE(horizon->entered)])
+        date--;
+    return date;
+}
+
+void horizon_advance(struct replica *replica, uint64_t epoch)
+{
+    assert(replica->horizon.next == 0 && epoch > replica->horizon.epoch);
+    replica->horizon.next = epoch;
+    replica->horizon.syncs = false;
+    votes_note(replica, (struct repair_event){.kind = REPAIR_AUDIT});
+}
+
+/* R-sync: what the audit has fetched must survive a power loss before the horizon moves. */
+void horizon_tick(struct replica *replica)
+{
+    struct horizon *horizon = &replica->horizon;
+    const enum repair_audit audit = repair_audit(replica->repair);
+
+    if (audit == AUDIT_NONE)
+        horizon->next = 0;
+    if (horizon->next == 0 || audit == AUDIT_RUNNING)
+        return;
+    if (!horizon->syncs)
+        horizon->write = replica->appended;
+    horizon->syncs = true;
+    if (replica->synced < horizon->write)
+        return;
+    assert(horizon->next > horizon->epoch);
+    horizon->epoch = horizon->next;
+    horizon->next = 0;
+    replica_save_state(replica, false);
+}
