@@ -12,7 +12,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
     const bool changed = !node->cluster.epoch || epoch->changed == epoch->number;
 
     cluster_enter(&node->cluster, epoch);
-    horizon_enter_epoch(&node->replica);
+    replica_enter_epoch(&node->replica);
     node->epochs.ended = node->epochs.copied = (struct sync_wait){0};
     if (changed) {
         requests_set_leaving(&node->requests, false);

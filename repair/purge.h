@@ -36,6 +36,7 @@ struct purge_config {
     const void *context;
     bool (*votes)(const void *context, unsigned partition);
     bool (*locked)(const void *context, uint64_t position); /* a write of the key is under way */
+    void (*agreed)(const void *context, uint64_t position); /* the key may be purged from now on */
     uint64_t (*horizon)(const void *context); /* all records from before this epoch have arrived */
     unsigned (*loops_of)(const void *context, uint64_t id); /* of another member; 0: not known */
 };

@@ -101,6 +101,8 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
             match = config->source.match(config->source.context, &item, mark);
         if (match == PURGE_SAME || (match == PURGE_ABSENT && answer->kind == PURGE_ERASE))
             verdict = PURGE_YES;
+        if (step == PURGE_COMPARE && verdict == PURGE_YES)
+            config->agreed(config->context, item.position);
         if (step == PURGE_COMPARE)
             buffer_append_u8(&answer->bytes, (uint8_t)verdict);
         else if (match == PURGE_SAME)

@@ -46,6 +46,11 @@ static bool locked(const void *context, uint64_t position)
     return replica_locked(background->replica, &(struct store_key){.position = position});
 }
 
+static void agreed(const void *context, uint64_t position)
+{
+    replica_note_purge(((const struct background *)context)->replica, position);
+}
+
 static uint64_t horizon(const void *context)
 {
     return ((const struct background *)context)->replica->horizon.epoch;
@@ -214,6 +219,7 @@ static void start_purging(struct background *background)
                                         .context = background,
                                         .votes = partition_votes,
                                         .locked = locked,
+                                        .agreed = agreed,
                                         .horizon = horizon,
                                         .loops_of = loops_of};
 

@@ -30,6 +30,7 @@ void replica_save_state(struct replica *replica, bool clean)
         store_status(replica->store, &status);
     file.purged_below = replica->purged_below;
     file.horizon = replica->horizon.epoch;
+    file.entered_wall_ms = replica->purge_times.entered_wall_ms;
     file.log_end = status.log_end;
     if (replica->has_served && replica->cluster->layout) {
         layout_encode(replica->cluster->epoch->from, &layout);
@@ -145,6 +146,7 @@ static bool load_state(struct replica *replica, char *ret_error)
     replica->recovered = file.recovered;
     replica->purged_below = file.purged_below;
     replica->horizon.epoch = file.horizon;
+    replica->purge_times.entered_wall_ms = file.entered_wall_ms;
     replica->log_end = file.log_end;
     replica->has_state = true;
     replica->has_served = file.layout.size > 0;

@@ -32,7 +32,11 @@ void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes 
                         struct message *reply);
 
 /* horizon.c */
+void horizon_enter_epoch(struct replica *replica);
 void horizon_tick(struct replica *replica);
+
+/* late_retries.c */
+void late_retries_enter_epoch(struct replica *replica);
 
 /* history.c */
 void history_begin(struct replica *replica, const struct note *note);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
+#include "proto/memory.h"
 
 void replica_init(struct replica *replica, struct env *env, const struct cluster *cluster,
                   struct peers *peers)
@@ -10,6 +11,12 @@ void replica_init(struct replica *replica, struct env *env, const struct cluster
                                 .peers = peers,
                                 .run = env->config.run,
                                 .recent = recent_new(env->keys.tree_key)};
+}
+
+void replica_enter_epoch(struct replica *replica)
+{
+    horizon_enter_epoch(replica);
+    late_retries_enter_epoch(replica);
 }
 
 uint64_t replica_memory(const struct replica *replica)
@@ -83,6 +90,7 @@ void replica_fini(struct replica *replica)
     repair_free(replica->repair);
     store_free(replica->store);
     recent_free(replica->recent);
+    mem_free(replica->purge_times.slots_s);
     buffer_fini(&replica->news);
     buffer_fini(&replica->damaged.names);
     object_fini(&replica->local);

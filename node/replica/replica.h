@@ -54,6 +54,13 @@ struct horizon {
     uint64_t entered[4]; /* marks of the log, by the epoch's number */
 };
 
+/* When this loop last agreed to purge a key. */
+struct purge_times {
+    uint32_t *slots_s;        /* monotonic seconds, by the last bits of the position; 0: never */
+    uint64_t since_wall_ms;   /* the slots do not tell about puts from before this Unix time */
+    uint64_t entered_wall_ms; /* when the present epoch began here; kept in store/state */
+};
+
 struct replica {
     struct env *env;
     const struct cluster *cluster;
@@ -104,6 +111,7 @@ struct replica {
     uint64_t recovery_write;
 
     struct horizon horizon;
+    struct purge_times purge_times; /* late_retries.c */
 
     /* history.c: what store/state says */
     bool has_state;              /* the store is not new */
@@ -203,13 +211,19 @@ void replica_add_news(struct replica *replica, const struct version *version);
 void replica_remember_news(struct replica *replica, const struct store_key *key,
                            uint64_t since_unix_ms);
 
+/* Whether the first attempt is old enough to have been deleted and purged. */
+bool replica_retry_is_late(const struct replica *replica, const struct request_id *id);
+/* Whether this owner knows that the key was not purged since the first attempt of a late retry. */
+bool replica_clears_retry(const struct replica *replica, const struct store_key *key,
+                          const struct request_id *id);
+void replica_note_purge(struct replica *replica, uint64_t position);
+
 /* --- the horizon --- */
 
 /* An epoch by whose end the record existed. NULL: any record that exists now. */
 uint64_t replica_date(const struct replica *replica, const struct store_record *record);
 /* No member has a hint from before this epoch: begins the audit that makes it the horizon. */
 void horizon_advance(struct replica *replica, uint64_t epoch);
-void horizon_enter_epoch(struct replica *replica);
 
 /* --- votes (R-vote) --- */
 
@@ -231,6 +245,7 @@ void replica_init(struct replica *replica, struct env *env, const struct cluster
 /* Reads store/FORMAT and store/state. False: they do not fit this node. */
 MUST_CHECK bool replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE]);
 void replica_open(struct replica *replica, const struct note *note);
+void replica_enter_epoch(struct replica *replica);
 void replica_start_serving(struct replica *replica);
 void replica_save_state(struct replica *replica, bool clean);
 void replica_turn_begin(struct replica *replica);

@@ -167,6 +167,8 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
     if (ask_request && recent_forgot(replica->recent, &read->request_id, replica->env->now_ms,
                                      replica->env->wall_ms))
         reply.flags |= MESSAGE_FORGOTTEN;
+    if (ask_request && replica_clears_retry(replica, &op->key, &read->request_id))
+        reply.flags |= MESSAGE_UNPURGED;
     if (outcome == REPLICA_UNREAD) {
         reply.flags |= MESSAGE_DIGEST | MESSAGE_ITEM_HASH;
         reply.digest.low = op->item_hash;

@@ -404,6 +404,7 @@ static void on_reply(struct get_coordinator *get, const struct get_event *event)
         get->applied |= event->applied && target->state == GET_MERGED;
         get->forgotten |= event->forgotten && target->state == GET_MERGED;
     }
+    get->unpurged |= event->unpurged && is_answer(target);
 }
 
 static void apply_get_event(struct get_coordinator *get, const struct get_event *event,

@@ -79,6 +79,7 @@ struct get_coordinator {
     bool applied;    /* some replica whose object is in `merged` knows the request id asked for */
     bool partial;    /* some replica has more than it showed */
     bool forgotten;  /* one of these may have known it, and does not any more */
+    bool unpurged;   /* an owner knows of no purge since that id was drawn */
     bool digests;    /* a digest came: from then on `digest` is that of merged */
     struct hash128 digest;
     uint64_t date; /* the epoch by whose end all of `replies` existed */
@@ -103,7 +104,7 @@ struct get_event {
         GET_DEADLINE,
     } kind;
     unsigned target;
-    bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, partial;
+    bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, unpurged, partial;
     struct bytes object; /* REPLY: encoded, borrowed */
     struct hash128 digest;
     uint64_t date;    /* of the object, as above */

@@ -180,8 +180,10 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
         event.object = record->object;
         event.date = replica_date(requests->replica, record);
     }
-    if (request->options.retry)
+    if (request->options.retry) {
         event.applied = replica_took(requests->replica, key, &request->name);
+        event.unpurged = replica_clears_retry(requests->replica, key, &request->name);
+    }
     return reading_step(requests, request, &event);
 }
 
@@ -197,6 +199,7 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                               .caught_up = message->flags & MESSAGE_CAUGHT_UP,
                               .applied = message->flags & MESSAGE_REQUEST_ID,
                               .forgotten = message->flags & MESSAGE_FORGOTTEN,
+                              .unpurged = message->flags & MESSAGE_UNPURGED,
                               .partial = message->flags & MESSAGE_PARTIAL,
                               .date = age ? request->place.epoch->number + 1 - age : UINT64_MAX,
                               .horizon = message->epoch,

@@ -255,17 +255,6 @@ enum request_next writing_start(struct requests *requests, struct request *reque
     return reads && !request->get_started ? REQUEST_READS : lock_own_copy(requests, request);
 }
 
-/* The first attempt of such a retry may have been deleted and purged, and no running owner need
- * have seen it. The first purge can happen in epoch 3. */
-static bool may_be_purged(const struct requests *requests, const struct request *request)
-{
-    const struct env *env = requests->env;
-
-    return requests->cluster->epoch->number >= 3 &&
-           request_id_unix_ms(&request->options.request_id) + env->config.purge_delay_ms <
-               env->wall_ms;
-}
-
 enum request_next writing_after_read(struct requests *requests, struct request *request)
 {
     const struct get_coordinator *get = &request->get;
@@ -282,7 +271,8 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     }
     request->was_applied = get->applied || request_was_applied(request, &get->merged);
     if (request_mints(request) && request->options.retry) {
-        forgotten = get->forgotten || may_be_purged(requests, request) ||
+        forgotten = get->forgotten ||
+                    (replica_retry_is_late(requests->replica, &request->name) && !get->unpurged) ||
                     recent_forgot(requests->replica->recent, &request->options.request_id,
                                   requests->env->now_ms, requests->env->wall_ms);
         if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */

@@ -42,6 +42,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append(buffer, file->epoch.data, file->epoch.size);
     buffer_append_u64(buffer, file->purged_below);
     buffer_append_u64(buffer, file->horizon);
+    buffer_append_u64(buffer, file->entered_wall_ms);
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -75,6 +76,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         file.purged_below = reader_u64(&reader);
     if (reader.rest.size > 0)
         file.horizon = reader_u64(&reader);
+    if (reader.rest.size > 0)
+        file.entered_wall_ms = reader_u64(&reader);
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

@@ -13,6 +13,24 @@ BUCKET = 'sessions'
 FAST = {'epoch_ms': 100, 'purge_delay': '200 ms'}
 
 
+def new_id():
+    return int(time.time() * 1000).to_bytes(6, 'big') + os.urandom(10)
+
+
+def retry(node, key, request_id):
+    late_s = int.from_bytes(request_id[:6], 'big') / 1000 + 0.3
+    wait_until('purge_delay is over', lambda: time.time() > late_s)
+    return node.call('put', BUCKET, key, b'v', {'request_id': request_id, 'retry': True})
+
+
+def restart(some, nodes):
+    for node in some:
+        node.stop()
+    for node in some:
+        node.start()
+    wait_whole(nodes)
+
+
 def wait_purged(nodes, count):
     wait_until(f'{count} keys are purged', lambda: all(
         purge['purged'] >= count and purge['waiting'] == purge['waiting_strip'] == 0
@@ -42,7 +60,7 @@ def test_purging_waits_for_a_member_that_is_away_and_says_so(cluster):
 
 def test_old_contexts_and_retries_outlive_a_purge(cluster):
     nodes = cluster.start('abc', **FAST)
-    named = {'request_id': int(time.time() * 1000).to_bytes(6, 'big') + os.urandom(10), 'w': 'all'}
+    named = {'request_id': new_id(), 'w': 'all'}
     deleted = nodes[0].call('put', BUCKET, 'deleted', b'v', named)['context']
     context = None
     for node in nodes:
@@ -54,6 +72,24 @@ def test_old_contexts_and_retries_outlive_a_purge(cluster):
     assert nodes[1].call('get', BUCKET, 'deleted', {'context': deleted})['values'] == []
     assert len(nodes[1].call('get', BUCKET, 'live', {'context': context})['context']) < len(context)
     assert nodes[0].call('put', BUCKET, 'live', b'new', {'context': context})['siblings'] == 1
+
+
+def test_a_late_retry_fails_only_if_its_key_may_be_purged(cluster):
+    nodes = a, _, _ = cluster.start('abc', **FAST)
+    a.call('put', BUCKET, 'first', b'v', {'ttl_ms': 1, 'w': 'all'})
+    wait_purged(nodes, 1)
+    early = new_id()
+    a.call('put', BUCKET, 'purged', b'v', {'ttl_ms': 1, 'w': 'all'})
+    wait_purged(nodes, 2)
+    refused('unknown', 'too long ago', retry, a, 'purged', early)
+    assert retry(a, 'other', early)['siblings'] == 1
+    assert retry(a, 'counted', (7).to_bytes(16, 'big'))['siblings'] == 1
+    restart(nodes[:1], nodes)
+    assert retry(a, 'cleared by peers', early)['siblings'] == 1
+    recent = new_id()
+    restart(nodes, nodes)
+    refused('unknown', 'too long ago', retry, a, 'purged', early)
+    assert retry(a, 'sent before the outage', recent)['siblings'] == 1
 
 
 def test_an_old_context_works_while_a_node_is_down(cluster):

@@ -311,7 +311,7 @@ static void test_a_hint_without_room_for_its_owner_is_refused(void **state)
     assert_int_equal(apply(f, A, NEW, 0, node_rig_id(OLD)), MESSAGE_DONE);
 }
 
-static void test_a_retry_that_is_older_than_purge_delay_is_not_applied(void **state)
+static void test_a_late_retry_from_before_a_move_is_not_applied(void **state)
 {
     struct fixture *f = formed(state);
 
@@ -330,7 +330,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_each_record_moves_once),
-        TEST(test_a_retry_that_is_older_than_purge_delay_is_not_applied),
+        TEST(test_a_late_retry_from_before_a_move_is_not_applied),
         TEST(test_a_write_must_hold_in_the_old_and_the_new_owners),
         TEST(test_an_old_owner_stands_in_for_a_new_one_that_is_down),
         TEST(test_copying_counts_only_after_older_requests_have_ended),

@@ -23,7 +23,7 @@ static struct member {
 static struct epoch *epoch;
 static struct budget budget;
 static uint64_t now_ms, due_ms, hintless;
-static unsigned purged; /* members, by bit */
+static unsigned purged, agreeing; /* members, by bit */
 static unsigned questions, kept, dropped, write_at;
 
 static uint64_t mark(void *context)
@@ -81,6 +81,12 @@ static bool locked(const void *context, uint64_t position)
     return position == 0 && ((const struct member *)context)->locked;
 }
 
+static void agreed(const void *context, uint64_t position)
+{
+    assert_int_equal(position, 0);
+    agreeing |= 1U << ((const struct member *)context - members);
+}
+
 static uint64_t horizon(const void *context)
 {
     return ((const struct member *)context)->horizon;
@@ -104,6 +110,7 @@ static void restart(struct member *member, unsigned loops)
         .context = member,
         .votes = votes,
         .locked = locked,
+        .agreed = agreed,
         .horizon = horizon,
         .loops_of = loops_of};
 
@@ -122,7 +129,7 @@ static int start(void **state)
         table[i] = (struct layout_member){.id = i + 1, .weight = 1, .name = {(char)('a' + i)}};
     assert_int_equal(layout_new(&parameters, 1, NULL, 0, table, MEMBERS, &layout), 0);
     epoch = epoch_first(layout);
-    due_ms = purged = questions = kept = dropped = write_at = 0;
+    due_ms = purged = agreeing = questions = kept = dropped = write_at = 0;
     for (unsigned i = 0; i < MEMBERS; i++) {
         members[i] = (struct member){.id = layout->members[layout->order[i]].id,
                                      .hash = i == FALLBACK ? 0 : HASH};
@@ -286,6 +293,7 @@ static void test_nothing_counts_only_with_a_vote(void **state)
     assert_int_equal(purge_status(members[LEADER].purge).blocker, members[THIRD].id);
     members[THIRD].no_vote = false;
     assert_int_equal(epochs(1), 1 << LEADER | 1 << SECOND);
+    assert_int_equal(agreeing, ALL);
 }
 
 static void test_all_owners_must_have_what_is_stripped(void **state)

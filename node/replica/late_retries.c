@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A purge removes the evidence that a put was applied and then deleted. A late retry of that put
+ * would bring the value back. Every owner must agree to a purge, so one owner that has agreed to
+ * none since the first attempt can clear the retry (DESIGN.md, "Late retries"). */
+#include "node/replica/private.h"
+#include "proto/memory.h"
+
+enum { SLOTS = 1 << 16 };
+
+/* An id that seems older does not begin with a time. */
+#define AGE_MS_MAX (UINT64_C(365) * 24 * 3600 * 1000)
+
+void late_retries_enter_epoch(struct replica *replica)
+{
+    struct purge_times *times = &replica->purge_times;
+    const struct cluster *cluster = replica->cluster;
+
+    assert(cluster->epoch);
+    if (cluster->previous || times->entered_wall_ms == 0)
+        times->entered_wall_ms = replica->env->wall_ms;
+    /* An earlier run, or a former owner, has purged only records from before this epoch. */
+    if (!cluster->previous || cluster->epoch->changed == cluster->epoch->number)
+        times->since_wall_ms = times->entered_wall_ms;
+}
+
+void replica_note_purge(struct replica *replica, uint64_t position)
+{
+    struct purge_times *times = &replica->purge_times;
+
+    if (!times->slots_s)
+        times->slots_s = mem_alloc(SLOTS * sizeof(*times->slots_s));
+    times->slots_s[position % SLOTS] = (uint32_t)(replica->env->now_ms / 1000 + 1);
+}
+
+bool replica_retry_is_late(const struct replica *replica, const struct request_id *id)
+{
+    const struct env *env = replica->env;
+    const uint64_t sent_ms = request_id_unix_ms(id);
+
+    return replica->cluster->epoch->number >= CONTEXT_EPOCH_MIN &&
+           sent_ms + env->config.purge_delay_ms < env->wall_ms &&
+           sent_ms + AGE_MS_MAX > env->wall_ms;
+}
+
+bool replica_clears_retry(const struct replica *replica, const struct store_key *key,
+                          const struct request_id *id)
+{
+    const struct purge_times *times = &replica->purge_times;
+    const struct cluster *cluster = replica->cluster;
+    const uint64_t sent_ms = request_id_unix_ms(id);
+    const uint64_t purged_s = times->slots_s ? times->slots_s[key->position % SLOTS] : 0;
+
+    assert(cluster->self_member >= 0);
+    if (!layout_owns(cluster->layout, key->partition, (unsigned)cluster->self_member) ||
+        !replica_votes(replica, key))
+        return false;
+    /* If only this node finds the retry recent, its clock may be behind. */
+    if (!replica_retry_is_late(replica, id) || sent_ms <= times->since_wall_ms)
+        return false;
+    return purged_s == 0 ||
+           purged_s * 1000 + (replica->env->wall_ms - sent_ms) <= replica->env->now_ms;
+}
