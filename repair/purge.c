@@ -146,6 +146,13 @@ static bool partner_owns(const struct purge *purge, struct tree_owner partner, u
     return tree_place(layout, partner, layout_partition(layout, purge->items[item].position)) >= 0;
 }
 
+static uint64_t question_epoch(const struct purge *purge)
+{
+    if (purge->step == PURGE_CONFIRM) /* suspects are from before the last k of the former run */
+        return MAX(purge->first_epoch, (uint64_t)PURGE_FIRST_EPOCH) - PURGE_LAG;
+    return purge->step == PURGE_HINTS ? purge->hints_epoch : purge->k;
+}
+
 bool purge_ask(struct purge *purge, struct purge_question *ret_question)
 {
     struct buffer *question = &purge->question;
@@ -157,9 +164,10 @@ bool purge_ask(struct purge *purge, struct purge_question *ret_question)
     partner = partner_at(purge, purge->asked);
     buffer_clear(question);
     buffer_append_u8(question, (uint8_t)purge->step);
-    buffer_append_u8(question, (uint8_t)purge->kind);
+    buffer_append_u8(question,
+                     purge->step == PURGE_CONFIRM ? PURGE_ALL_VERDICTS : (uint8_t)purge->kind);
     buffer_append_u8(question, (uint8_t)partner.loops);
-    buffer_append_u64(question, purge->step == PURGE_HINTS ? purge->hints_epoch : purge->k);
+    buffer_append_u64(question, question_epoch(purge));
     buffer_append_u64(question, purge->earliest_ms);
     for (unsigned i = 0; i < purge->count; i++) {
         if (!partner_owns(purge, partner, i))
@@ -205,7 +213,7 @@ static void take_verdicts(struct purge *purge, struct tree_owner partner, struct
             continue;
         verdict = reader_u8(reader);
         purge->verdicts[i] |=
-            (uint8_t)(1U << (reader->failed || verdict > PURGE_NO_VOTE ? PURGE_SILENT : verdict));
+            (uint8_t)(1U << (reader->failed || verdict > PURGE_SILENT ? PURGE_SILENT : verdict));
         if (verdict == PURGE_NO_VOTE)
             blame(purge, partner);
     }
@@ -234,10 +242,15 @@ static bool is_unanimous(unsigned verdicts)
     return verdicts == 1U << PURGE_YES;
 }
 
-/* Another owner has the same record, or none knows better. */
+/* Another owner has the same record, or none knows better. Two suspects may be the only copies of
+ * an acknowledged write, so a plain no does not outweigh them. */
 static bool is_confirmed(unsigned verdicts)
 {
-    return (verdicts & 1U << PURGE_YES) || !(verdicts & (1U << PURGE_NO | 1U << PURGE_SILENT));
+    if (verdicts & 1U << PURGE_YES)
+        return true;
+    if (verdicts & (1U << PURGE_OBSOLETE | 1U << PURGE_SILENT))
+        return false;
+    return (verdicts & 1U << PURGE_ALSO_SUSPECT) || !(verdicts & 1U << PURGE_NO);
 }
 
 static bool all_answered(unsigned verdicts)

@@ -110,21 +110,20 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
     }
 }
 
-static void answer_confirm(const struct purge *purge, struct reader *reader, struct buffer *answer)
+/* The asker has had the record since before epoch k. */
+static enum purge_verdict judge_suspect(const struct purge *purge, struct tree_item item,
+                                        uint64_t k, bool all_verdicts)
 {
-    const struct purge_source *source = &purge->config.source;
+    const struct purge_config *config = &purge->config;
+    const enum purge_match match = config->source.match(config->source.context, &item, UINT64_MAX);
 
-    while (reader->rest.size >= PURGE_ITEM_SIZE) {
-        struct tree_item item = {.position = reader_u64(reader)};
-
-        item.hash = reader_u64(reader);
-        if (source->match(source->context, &item, UINT64_MAX) == PURGE_SAME) {
-            buffer_append_u8(answer, PURGE_YES);
-        } else {
-            buffer_append_u8(
-                answer, votes(purge, purge_self(purge), item.position) ? PURGE_NO : PURGE_NO_VOTE);
-        }
-    }
+    if (match == PURGE_SAME)
+        return PURGE_YES;
+    if (match == PURGE_SAME_SUSPECT)
+        return all_verdicts ? PURGE_ALSO_SUSPECT : PURGE_YES;
+    if (!votes(purge, purge_self(purge), item.position))
+        return PURGE_NO_VOTE;
+    return all_verdicts && config->horizon(config->context) >= k ? PURGE_OBSOLETE : PURGE_NO;
 }
 
 void purge_answer(const struct purge *purge, struct bytes question, struct purge_answer *answer)
@@ -147,7 +146,13 @@ void purge_answer(const struct purge *purge, struct bytes question, struct purge
         return;
     if (step == PURGE_CONFIRM) {
         buffer_append_u8(&answer->bytes, PURGE_CONFIRM);
-        answer_confirm(purge, &reader, &answer->bytes);
+        while (reader.rest.size >= PURGE_ITEM_SIZE) {
+            struct tree_item item = {.position = reader_u64(&reader)};
+
+            item.hash = reader_u64(&reader);
+            buffer_append_u8(&answer->bytes,
+                             (uint8_t)judge_suspect(purge, item, k, kind == PURGE_ALL_VERDICTS));
+        }
         return;
     }
     if (step == PURGE_HINTS) {

@@ -15,7 +15,15 @@ enum {
 
 /* Numbers are on the wire. */
 enum purge_step { PURGE_IDLE, PURGE_HELD, PURGE_COMPARE, PURGE_COMMIT, PURGE_CONFIRM, PURGE_HINTS };
-enum purge_verdict { PURGE_NO, PURGE_YES, PURGE_NO_VOTE, PURGE_SILENT };
+enum purge_verdict {
+    PURGE_NO,
+    PURGE_YES,
+    PURGE_NO_VOTE,
+    PURGE_ALSO_SUSPECT, /* confirm: it has the same record, and doubts it, too */
+    PURGE_OBSOLETE,     /* confirm: it has received all records of that age, and lacks this one */
+    PURGE_SILENT,       /* never sent */
+};
+enum { PURGE_ALL_VERDICTS = PURGE_KINDS }; /* the kind of a confirm; older versions know three */
 
 /* A search through all partitions that this loop leads. */
 struct purge_round {

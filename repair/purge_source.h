@@ -25,7 +25,7 @@ struct purge_cut {
     uint64_t wall_ms;  /* ... as they are at this Unix time */
 };
 
-enum purge_match { PURGE_DIFFERENT, PURGE_SAME, PURGE_ABSENT };
+enum purge_match { PURGE_DIFFERENT, PURGE_SAME, PURGE_ABSENT, PURGE_SAME_SUSPECT };
 
 struct purge_search {
     enum purge_kind kind;

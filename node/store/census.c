@@ -267,7 +267,7 @@ static enum purge_match match(void *context, struct tree_item *item, uint64_t se
     for (const struct entry *entry; (entry = store_tree_next(store, &cursor, item->position));) {
         if (store_tree_item(entry).hash == item->hash && entry->sequence < sequence) {
             *item = store_tree_item(entry);
-            return PURGE_SAME;
+            return entry->flags & ENTRY_SUSPECT ? PURGE_SAME_SUSPECT : PURGE_SAME;
         }
         found = PURGE_DIFFERENT;
     }

@@ -110,26 +110,42 @@ static bool old_directory(struct sim_cluster *cluster)
     return restore(cluster, true);
 }
 
-/* The log loses the tombstone and its removal. Another key must outlast the suspicion. */
-static bool cut_log(struct sim_cluster *cluster)
+/* Logs lose the tombstone and its removal. Another key must outlast the suspicion. */
+static bool cut_logs(struct sim_cluster *cluster, unsigned count)
 {
     const struct workload_order other = on_key(KEY + 1, order_of(0, RPC_PUT));
-    struct driver_part *part = &cluster->driver.machines[1].parts[MACHINE_LOOP];
-    uint64_t segment, end;
+    struct machine *machines = cluster->driver.machines;
+    uint64_t segments[3], ends[3];
 
     if (!succeed(cluster, &other, "a put") || !put_everywhere(cluster))
         return false;
-    store_writer_end(&part->node->replica.store->writer, &segment, &end);
-    if (!delete_key(cluster, 0) || !is_purged(cluster))
+    for (unsigned m = 1; m <= count; m++)
+        store_writer_end(&machines[m].parts[MACHINE_LOOP].node->replica.store->writer, &segments[m],
+                         &ends[m]);
+    if (!delete_key(cluster, 0) || !is_purged(cluster) || (count > 1 && !rest(cluster, AMPLE_US)))
         return false;
-    driver_kill(&cluster->driver, 1);
-    disk_sync(&part->disk, disk_mark(&part->disk));
-    for (unsigned i = 0; i < part->disk.file_count; i++)
-        if (part->disk.files[i].id == segment)
-            part->disk.files[i].seen.size = part->disk.files[i].safe.size = end;
-    part->machine->store_harmed = true;
-    driver_start(&cluster->driver, 1);
+    for (unsigned m = 1; m <= count; m++) {
+        struct disk *disk = &machines[m].parts[MACHINE_LOOP].disk;
+
+        driver_kill(&cluster->driver, m);
+        disk_sync(disk, disk_mark(disk));
+        for (unsigned i = 0; i < disk->file_count; i++)
+            if (disk->files[i].id == segments[m])
+                disk->files[i].seen.size = disk->files[i].safe.size = ends[m];
+        machines[m].store_harmed = true;
+        driver_start(&cluster->driver, m);
+    }
     return true;
+}
+
+static bool cut_log(struct sim_cluster *cluster)
+{
+    return cut_logs(cluster, 1);
+}
+
+static bool two_cut_logs(struct sim_cluster *cluster)
+{
+    return cut_logs(cluster, 2);
 }
 
 /* The leader's clock is an hour ahead. */
@@ -242,6 +258,7 @@ const struct scenario scenarios_purge[] = {
     {.name = "purge_old_store", .run = old_store, .nodes = 3},
     {.name = "purge_old_directory", .run = old_directory, .nodes = 3},
     {.name = "purge_cut_log", .run = cut_log, .nodes = 3, .loops = 1},
+    {.name = "purge_two_cut_logs", .run = two_cut_logs, .nodes = 3, .loops = 1},
     {.name = "purge_wrong_clock", .run = wrong_clock, .nodes = 3},
     {.name = "purge_old_context", .run = old_context, .nodes = 4},
     {.name = "purge_old_context_in_outage", .run = old_context_in_outage, .nodes = 4},

@@ -57,6 +57,8 @@ static enum purge_match match(void *context, struct tree_item *item, uint64_t se
 
     if (member->hash == 0)
         return PURGE_ABSENT;
+    if (member->kind == PURGE_SUSPECT && member->hash == item->hash)
+        return PURGE_SAME_SUSPECT;
     return member->hash == item->hash && member->written < sequence ? PURGE_SAME : PURGE_DIFFERENT;
 }
 
@@ -351,6 +353,21 @@ static void test_a_suspect_is_dropped_only_if_the_others_know_better(void **stat
     }
 }
 
+static void test_two_suspects_yield_only_to_an_owner_that_had_their_record(void **state)
+{
+    (void)state;
+    members[SECOND].kind = members[THIRD].kind = PURGE_SUSPECT;
+    members[LEADER].hash = 0;
+    for (unsigned i = 0; i < 4; i++) {
+        members[LEADER].horizon = i & 1 ? 4 : 0;
+        members[LEADER].silent = i & 2;
+        kept = dropped = 0;
+        (void)run(DELAY_MS, false);
+        assert_int_equal(kept > 0, i == 0);
+        assert_int_equal(dropped > 0, i == 1);
+    }
+}
+
 /* Returns the epoch from before which no hint is left. */
 static uint64_t check_hints(bool announced)
 {
@@ -400,6 +417,7 @@ int main(void)
         TEST(test_all_owners_must_have_what_is_stripped),
         TEST(test_a_write_under_way_holds_its_key),
         TEST(test_the_horizon_waits_for_records_outside_the_owners),
+        TEST(test_two_suspects_yield_only_to_an_owner_that_had_their_record),
         TEST(test_a_write_before_the_commit_stays),
         TEST(test_all_clocks_must_agree_for_a_while),
         TEST(test_a_suspect_is_dropped_only_if_the_others_know_better),
