@@ -290,7 +290,7 @@ static void read_answer(struct purge *purge, struct tree_owner partner, struct b
     if (reader_u8(&reader) != purge->step)
         reader.failed = true;
     if (purge->step == PURGE_HINTS) {
-        purge->failed = reader.failed;
+        purge->failed |= reader.failed; /* no purge waits for this, so no member is blamed */
         return;
     }
     if (purge->step == PURGE_CONFIRM) {

@@ -177,6 +177,15 @@ static bool old_context(struct sim_cluster *cluster)
     return is_purged(cluster) && shows(cluster, read, value) && put(cluster, owner_at(cluster, 0));
 }
 
+static bool busy_key(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < 6; i++)
+        if (!put(cluster, i % 3) || !rest(cluster, 4 * SECOND_US))
+            return false;
+    return expect(cluster, cluster->checker.purges_checked == 0, "a busy key is not stripped") &&
+           is_purged(cluster);
+}
+
 /* The client polls, so its context is from the last moment before the purge. */
 static bool poll_until_purged(struct sim_cluster *cluster, struct buffer *ret_token)
 {
@@ -263,5 +272,6 @@ const struct scenario scenarios_purge[] = {
     {.name = "purge_old_context", .run = old_context, .nodes = 4},
     {.name = "purge_old_context_in_outage", .run = old_context_in_outage, .nodes = 4},
     {.name = "purge_new_context_in_outage", .run = new_context_in_outage, .nodes = 3},
+    {.name = "purge_busy_key", .run = busy_key, .nodes = 3},
     {0},
 };
