@@ -62,12 +62,51 @@ static void ask_member(const struct control *control, const struct gossip_member
         add_objector(&objectors[USES], meta->name);
 }
 
+/* A node that waits to join cannot know all members. So it takes only the keys that a serving
+ * member has taken, which has checked them against all. */
+static bool must_wait_for_members(const struct control *control, const uint32_t *ids,
+                                  unsigned count)
+{
+    bool joins = control->config.has_seeds && control->config.expect_count == 0;
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    assert(!control->layout);
+    while (map_next(&control->metas, &cursor, &entry)) {
+        const struct member_meta *meta = entry.value;
+        bool covered = meta->flags & MEMBER_SERVING && meta->key_ids[0] == ids[0];
+
+        for (unsigned i = 0; i < meta->key_count; i++)
+            covered &= has_key_id(ids, count, meta->key_ids[i]);
+        if (covered)
+            return false;
+        joins |= meta->layout_digest != 0;
+    }
+    return joins;
+}
+
+static void find_objectors(const struct control *control, const uint32_t *ids, unsigned count,
+                           struct objectors *objectors)
+{
+    struct gossip_member member;
+
+    for (unsigned i = 0; control->gossip && i < gossip_count(control->gossip); i++) {
+        gossip_at(control->gossip, i, &member);
+        ask_member(control, &member, ids, count, objectors);
+    }
+    for (unsigned i = 0; control->layout && i < control->layout->member_count; i++) {
+        const struct layout_member *unseen = control_unseen(control, i);
+
+        if (unseen)
+            add_objector(&objectors[UNSEEN], unseen->name);
+    }
+}
+
 bool control_allows_keys(const struct control *control, const uint32_t *ids, unsigned count,
                          char ret_why[static NODE_ERROR_SIZE])
 {
     struct objectors objectors[REASONS] = {0};
     bool safe = control->key_count > 0 && ids[0] == control->key_ids[0];
-    struct gossip_member member;
 
     assert(count > 0);
     for (unsigned i = 0; i < control->key_count && safe; i++)
@@ -80,16 +119,13 @@ bool control_allows_keys(const struct control *control, const uint32_t *ids, uns
                        "not know the members yet");
         return false;
     }
-    for (unsigned i = 0; control->gossip && i < gossip_count(control->gossip); i++) {
-        gossip_at(control->gossip, i, &member);
-        ask_member(control, &member, ids, count, objectors);
+    if (!control->layout && must_wait_for_members(control, ids, count)) {
+        (void)snprintf(ret_why, NODE_ERROR_SIZE,
+                       "the keys stay, as this node has not joined and knows no member with these "
+                       "keys; change the members' keys first, or restart this node");
+        return false;
     }
-    for (unsigned i = 0; control->layout && i < control->layout->member_count; i++) {
-        const struct layout_member *unseen = control_unseen(control, i);
-
-        if (unseen)
-            add_objector(&objectors[UNSEEN], unseen->name);
-    }
+    find_objectors(control, ids, count, objectors);
     if (objectors[LACKS].count > 0) {
         (void)snprintf(ret_why, NODE_ERROR_SIZE,
                        "the key %08" PRIx32 " cannot be the first, as %u members lack it: %s%s; "

@@ -186,6 +186,19 @@ static void test_a_dead_stray_is_forgotten_and_a_dead_member_is_not(void **state
     assert_true(status_names(f, 0, "delta"));
 }
 
+static void test_a_node_that_has_not_joined_follows_the_members(void **state)
+{
+    struct fixture *f = *state;
+
+    form_with_stray(f);
+    give(f, 3, "12");
+    assert_allowed(f, 3, "123", NULL);
+    assert_allowed(f, 3, "21", "has not joined");
+    give(f, 0, "21");
+    assert_allowed(f, 3, "21", NULL);
+    assert_allowed(f, 3, "2", "has not joined");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -196,6 +209,7 @@ int main(void)
         TEST(test_who_was_not_heard_of_since_the_start_is_asked_too),
         TEST(test_a_stray_node_has_no_say),
         TEST(test_a_dead_stray_is_forgotten_and_a_dead_member_is_not),
+        TEST(test_a_node_that_has_not_joined_follows_the_members),
     };
 #undef TEST
 
