@@ -303,7 +303,7 @@ static void translate(struct planner *planner)
                  (struct change){.kind = CHANGE_HOLD,
                                  .value = command->hold_ms ? wall_ms + command->hold_ms : 0});
         }
-    } else if (held) {
+    } else if (held && command->verb != PLAN_REPLACE && !command->lost) {
         refuse(planner, "the epoch is held for a backup: end the hold with `shoal hold 0`");
     } else if (command->verb == PLAN_CANCEL) {
         plan_cancel(planner);
@@ -313,6 +313,14 @@ static void translate(struct planner *planner)
     } else {
         for (unsigned i = 0; i < command->count; i++)
             plan_target(planner, &command->targets[i]);
+    }
+    /* `shoal hold 0` would wait for the lost member. */
+    if (held && command->verb != PLAN_HOLD) {
+        want(planner, (struct change){.kind = CHANGE_HOLD});
+        if (!planner->plan->risk[0]) {
+            (void)snprintf(planner->plan->risk, PLAN_TEXT_SIZE,
+                           "this ends the hold, so a backup that is under way must be repeated");
+        }
     }
 }
 

@@ -230,6 +230,19 @@ static void test_a_hold_outlasts_restarts_until_it_is_ended_or_expires(void **st
     assert_int_equal(rig->machines[C].epoch->held_until_ms, 0);
 }
 
+static void test_a_loss_ends_a_hold_if_forced(void **state)
+{
+    struct control_rig *rig = form(state, 4);
+
+    ask(rig, RPC_HOLD, "900000", 0);
+    lose(rig, D);
+    start(rig, E);
+    assert_refused(rig, RPC_REPLACE, "n3 n4", "--force");
+    ask(rig, RPC_REPLACE, "n3 n4", RPC_OPTION_FORCE);
+    assert_true(is_settled(rig, ABC | AT(E)));
+    assert_int_equal(rig->machines[E].epoch->held_until_ms, 0);
+}
+
 static void test_a_change_survives_a_restart_of_all_nodes_at_any_moment(void **state)
 {
     struct control_rig *rig = *state;
@@ -331,6 +344,7 @@ int main(void)
         TEST(test_malformed_parameters_are_bad_requests),
         TEST(test_members_that_leave_together_do_not_wait_for_each_other),
         TEST(test_a_removed_node_is_not_added_again_by_its_old_request),
+        TEST(test_a_loss_ends_a_hold_if_forced),
     };
 
     if (hash_start() < 0)
