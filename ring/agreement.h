@@ -12,11 +12,12 @@
 #include "ring/epoch.h"
 
 enum announcement_flag {
-    ANNOUNCES_EPOCH = 1 << 0,   /* R-end: all that it began in earlier epochs has ended */
-    ANNOUNCES_CHANGES = 1 << 1, /* it agrees to `wanted`, and ignores the members removed there */
-    ANNOUNCES_READY = 1 << 2,   /* the epoch may end without changes */
-    ANNOUNCES_ALL = 1 << 3,     /* it knows that every member has announced the epoch */
-    ANNOUNCES_YOU = 1 << 4,     /* the receiver is a member in the epoch */
+    ANNOUNCES_EPOCH = 1 << 0,     /* R-end: all that it began in earlier epochs has ended */
+    ANNOUNCES_CHANGES = 1 << 1,   /* it agrees to `wanted`, and ignores the members removed there */
+    ANNOUNCES_READY = 1 << 2,     /* the epoch may end without changes */
+    ANNOUNCES_ALL = 1 << 3,       /* it knows that every member has announced the epoch */
+    ANNOUNCES_YOU = 1 << 4,       /* the receiver is a member in the epoch */
+    ANNOUNCES_OLD_STORE = 1 << 5, /* it has just kept a store from an old backup */
 };
 
 struct announcement {
@@ -73,7 +74,7 @@ bool agreement_need(const struct agreement *agreement, unsigned turn,
 void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch);
 void agreement_got_changes(struct agreement *agreement, const struct changes *changes);
 
-/* Without ANNOUNCES_YOU, which the caller adds for each member. */
+/* Without ANNOUNCES_YOU, which the caller adds for each member, and ANNOUNCES_OLD_STORE. */
 struct announcement agreement_announcement(const struct agreement *agreement);
 
 bool agreement_stays(const struct agreement *agreement,

@@ -270,6 +270,8 @@ void control_run_epochs(struct control *control)
     control_commit(control);
     if (control->formed && !control->is_out)
         own = agreement_announcement(agreement);
+    if (control->store_accepted_in && own.number <= control->store_accepted_in + 1)
+        own.flags |= ANNOUNCES_OLD_STORE;
     if (own.flags & ANNOUNCES_ALL && !control->told_all_announced) {
         control->told_all_announced = true;
         control_tell_all(control, &(struct note){.kind = NOTE_ALL_ANNOUNCED, .epoch = own.number},

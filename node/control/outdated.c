@@ -58,7 +58,8 @@ static bool others_have_all(const struct agreement *agreement)
                 layout->members[layout->owners[(size_t)p * layout->owner_count + k]].id;
             const struct announcement *said = agreement_heard(agreement, owner);
 
-            covered = said && said->number + 1 >= agreement->epoch->number;
+            covered = said && said->number + 1 >= agreement->epoch->number &&
+                      !(said->flags & ANNOUNCES_OLD_STORE);
         }
         if (!covered)
             return false;

@@ -91,16 +91,26 @@ static void test_a_backup_of_mixed_ages_keeps_a_copy_of_every_partition(void **s
         restore(rig, i);
     control_rig_run(rig, DEAD_MS);
     assert_true(is_settled(rig, ABC | AT(D) | AT(E)));
-    for (unsigned p = 0; p < old->from->parameters.partitions; p++) {
-        unsigned kept = 0;
+    for (unsigned i = B; i <= E; i++) /* each has partitions that A lacks */
+        assert_false(sets_aside(rig, i, old));
+}
 
-        for (unsigned i = A; i <= E; i++) {
-            kept += layout_owns(old->from, p,
-                                (unsigned)layout_find(old->from, control_rig_id(rig, i))) &&
-                    (i == A || !sets_aside(rig, i, old));
-        }
-        assert_true(kept > 0);
-    }
+/* B and C have kept their old stores. D's backup may have writes that theirs lack. */
+static void test_a_kept_old_store_does_not_count_as_up_to_date(void **state)
+{
+    struct control_rig *rig = form(state, 4);
+    CLEANUP(epoch_freep) struct epoch *old = epoch_ref(rig->machines[D].epoch);
+
+    for (unsigned i = B; i <= D; i++)
+        control_rig_copy(rig, i, SHELF + i);
+    pass_epochs(rig, 4);
+    for (unsigned i = B; i <= D; i++)
+        restore(rig, i);
+    control_rig_run(rig, DEAD_MS);
+    restore(rig, D);
+    control_rig_run(rig, DEAD_MS);
+    assert_true(is_settled(rig, ABC | AT(D)));
+    assert_false(sets_aside(rig, D, old));
 }
 
 static void test_a_lost_directory_needs_one_member_or_all_during_a_change(void **state)
@@ -235,6 +245,7 @@ int main(void)
         TEST(test_a_lost_directory_needs_one_member_or_all_during_a_change),
         TEST(test_late_datagrams_of_an_earlier_run_are_not_believed),
         TEST(test_members_agree_despite_crashes_splits_and_restores),
+        TEST(test_a_kept_old_store_does_not_count_as_up_to_date),
     };
 
     if (hash_start() < 0)
