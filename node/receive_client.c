@@ -90,8 +90,11 @@ static void ask_control(struct node *node, struct client *client, const struct r
     loops_sum(node, &sum);
     note_tell(
         node->env.effects, MACHINE_CONTROL,
-        &(struct note){
-            .kind = NOTE_COMMAND, .id = client->id, .keys = sum.keys, .live_bytes = sum.live_bytes},
+        &(struct note){.kind = NOTE_COMMAND,
+                       .id = client->id,
+                       .keys = sum.keys,
+                       .live_bytes = sum.live_bytes,
+                       .repair_rate = budget_rate(&node->env.budget) * node->env.config.loops},
         bytes, (struct after){0});
 }
 

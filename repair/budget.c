@@ -41,6 +41,14 @@ static uint64_t rate(const struct budget *budget)
     return MAX((uint64_t)BUDGET_RATE_MIN, budget->load / OPERATIONS_PER_RECORD);
 }
 
+/* Under heavy load each batch waits behind requests, so the share of the load is rarely reached. */
+uint64_t budget_rate(const struct budget *budget)
+{
+    if (budget->load >= LIGHT_LOAD)
+        return BUDGET_RATE_MIN;
+    return idle(budget) ? 0 : rate(budget);
+}
+
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes)
 {
     uint64_t now_us = now_ms * 1000, work = MAX((uint64_t)records, bytes / BUDGET_RECORD_SIZE);

@@ -30,6 +30,7 @@ void budget_tick(struct budget *budget, uint64_t now_ms, uint64_t operations);
 /* The size of one batch now; never 0. */
 unsigned budget_records(const struct budget *budget);
 uint64_t budget_bytes(const struct budget *budget);
+uint64_t budget_rate(const struct budget *budget); /* records a second to expect; 0: no limit */
 
 /* Books a batch. Returns the milliseconds to pause before the next one; 0 when idle. */
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes);

@@ -29,7 +29,7 @@ enum note_kind {
      * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE; linked. */
     NOTE_EPOCH_FACTS,
     NOTE_LATER_EPOCH, /* id, epoch: this peer sent a request of a later epoch than the loop's */
-    NOTE_COMMAND,     /* id = client, bytes = its request to change members; keys, live_bytes */
+    NOTE_COMMAND,     /* id = client, bytes = its request; keys, live_bytes, repair_rate */
     /* the control to one loop */
     NOTE_ANSWER, /* id = client, method, bytes = the answer to its NOTE_COMMAND */
     /* the control to all loops */
@@ -77,6 +77,7 @@ struct note {
     uint64_t epoch, serial;
     uint64_t linked;           /* bit id % 64: the loop has its links to the strays with such ids */
     uint64_t keys, live_bytes; /* of the whole node */
+    uint64_t repair_rate;      /* likewise; records per second at the present load, 0: no limit */
     unsigned method;           /* enum rpc_method */
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */

@@ -3,6 +3,7 @@
 
 #include "node/base/lookalike.h"
 #include "proto/rpc_options.h"
+#include "repair/budget.h"
 
 enum {
     HOLD_MS_MAX = 7 * 24 * 3600 * 1000,
@@ -132,7 +133,7 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
 static void pack_estimates(const struct plan *plan, const struct command_sample *sample,
                            struct buffer *buffer)
 {
-    uint64_t most = 0, keys, bytes;
+    uint64_t most = 0, keys, bytes, seconds;
 
     if (sample->partitions == 0) {
         pack_str(buffer, "bytes");
@@ -145,8 +146,11 @@ static void pack_estimates(const struct plan *plan, const struct command_sample 
         most = MAX(most, (uint64_t)plan->loads[i].fetches);
     keys = sample->keys * most / sample->partitions;
     bytes = sample->bytes * most / sample->partitions;
+    seconds = MAX(keys / KEYS_PER_SECOND, bytes / BYTES_PER_SECOND);
+    if (sample->rate > 0)
+        seconds = MAX(seconds, MAX(keys, bytes / BUDGET_RECORD_SIZE) / sample->rate);
     pack_entry_uint(buffer, "bytes", sample->bytes * plan->copies / sample->partitions);
-    pack_entry_uint(buffer, "seconds", 1 + MAX(keys / KEYS_PER_SECOND, bytes / BYTES_PER_SECOND));
+    pack_entry_uint(buffer, "seconds", 1 + seconds);
 }
 
 void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,

@@ -15,6 +15,7 @@ MUST_CHECK int command_decode(const struct rpc_request *request, struct plan_com
 struct command_sample {
     unsigned partitions;
     uint64_t keys, bytes;
+    uint64_t rate; /* of repair at the present load, in records per second; 0: no limit */
 };
 
 void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,

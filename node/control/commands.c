@@ -91,7 +91,8 @@ static int run_command(struct control *control, const struct note *note,
 {
     CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
     CLEANUP(plan_fini) struct plan plan = {0};
-    struct command_sample sample = {.keys = note->keys, .bytes = note->live_bytes};
+    struct command_sample sample = {
+        .keys = note->keys, .bytes = note->live_bytes, .rate = note->repair_rate};
 
     if (command_decode(request, command, ret_refusal) != 0)
         return RPC_E_REFUSED;

@@ -97,17 +97,18 @@ def row_writes(cluster, arguments):
     load = Load(first, f'--keys {count * arguments.hot // 100} --gets 0 --depth 64')
     with contextlib.closing(load), load.running():
         wait_until('the load has begun', lambda: load.requests > count // 2)
-        moved = total(nodes, TREE_BYTES) + total(nodes, RECORD_BYTES)
+        tree, records = total(nodes, TREE_BYTES), total(nodes, RECORD_BYTES)
         begun, before = time.monotonic(), load.requests
-        command(first, 'add d --wait', seconds=PATIENCE_S)
+        plan = command(first, 'add d --wait --json', seconds=PATIENCE_S)
         seconds, requests = time.monotonic() - begun, load.requests - before
-        moved = total(nodes, TREE_BYTES) + total(nodes, RECORD_BYTES) - moved
+        tree = total(nodes, TREE_BYTES) - tree
+        moved = tree + total(nodes, RECORD_BYTES) - records
     assert not load.errors, load.errors
     wait_copies(nodes, count)
     yield Figure(f'a fourth node joins {count:,} keys under full write load', seconds, ' s',
-                 note=f'{requests / seconds:,.0f} puts/s to {arguments.hot} % of the keys')
+                 note=f'planned: {plan["seconds"]} s; {requests / seconds:,.0f} puts/s to {arguments.hot} % of the keys')
     yield Figure('bytes of repair and handover over the minimum, meanwhile', moved / new.status()['bytes'],
-                 '', 1.2, 1.1)
+                 '', 1.2, 1.1, f'{tree / moved:.0%} of them are questions and hashes')
 
 
 def row_latency(cluster, arguments):

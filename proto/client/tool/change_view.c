@@ -20,9 +20,8 @@ static void print_cost(const json_t *plan)
     printf("%lld partitions get a new owner: %lld copies to fetch (the minimum is %lld)\n",
            number(plan, "partitions"), number(plan, "copies"), number(plan, "copies_min"));
     if (json_is_integer(json_object_get(plan, "bytes"))) {
-        printf("about %.1f %s, and %s on an idle cluster; longer under load\n",
-               mib < 1024 ? mib : mib / 1024, mib < 1024 ? "MiB" : "GiB",
-               tool_duration(number(plan, "seconds") * 1000, time));
+        printf("about %.1f %s, and %s at the present load\n", mib < 1024 ? mib : mib / 1024,
+               mib < 1024 ? "MiB" : "GiB", tool_duration(number(plan, "seconds") * 1000, time));
     }
 }
 
