@@ -19,6 +19,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
         (void)snprintf(node->env.cluster_id, sizeof(node->env.cluster_id), "%016" PRIx64,
                        epoch->cluster);
         peers_follow_layout(&node->peers);
+        peers_redial_refused(&node->peers);
         votes_check(&node->replica);
         node->env.facts_changed = true;
     }

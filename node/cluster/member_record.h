@@ -21,8 +21,9 @@ enum member_flag {
     MEMBER_SERVING = 1 << 0,     /* answers requests */
     MEMBER_CATCHING_UP = 1 << 1, /* some of its partitions do not vote */
     MEMBER_STOPPING = 1 << 2,
-    MEMBER_EPOCHS = 1 << 3, /* it takes announcements */
-    MEMBER_JOIN = 1 << 4,   /* it asks to be added */
+    MEMBER_EPOCHS = 1 << 3,  /* it takes announcements */
+    MEMBER_JOIN = 1 << 4,    /* it asks to be added */
+    MEMBER_REMOVED = 1 << 5, /* it knows that it was removed, and refuses all links */
 };
 
 struct member_meta {

@@ -36,6 +36,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->flags = MEMBER_EPOCHS | (config->join && !control->epoch ? MEMBER_JOIN : 0) |
                   (control->phase == SERVING ? MEMBER_SERVING : 0) |
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
+                  (control->agreement.removed_in ? MEMBER_REMOVED : 0) |
                   (control->phase >= STOPPING ? MEMBER_STOPPING : 0);
     meta->store_id = control->loops[0].store_id;
     meta->tokens_digest = control->loops[0].tokens_digest;

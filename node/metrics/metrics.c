@@ -355,9 +355,11 @@ static void state_text(const struct metrics *metrics, struct buffer *text)
                       EXPOSITION_NUMBER);
     exposition_family(text, "shoal_node_state", EXPOSITION_GAUGE, "1 for the state it is in.");
     for (unsigned i = 0; i < ARRAY_SIZE(states); i++) {
-        exposition_sample(text, "shoal_node_state", LABEL("state", states[i]), 1, i == phase,
-                          EXPOSITION_NUMBER);
+        exposition_sample(text, "shoal_node_state", LABEL("state", states[i]), 1,
+                          i == phase && !metrics->removed, EXPOSITION_NUMBER);
     }
+    exposition_sample(text, "shoal_node_state", LABEL("state", "removed"), 1, metrics->removed,
+                      EXPOSITION_NUMBER);
     exposition_family(
         text, "shoal_members", EXPOSITION_GAUGE,
         "Nodes, this one too, by what gossip says of them; unseen: of the layout, but "

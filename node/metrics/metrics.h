@@ -61,7 +61,7 @@ struct metrics {
     /* of the node as a whole, not of its parts */
     const char *commit; /* NULL: not known */
     unsigned phase;     /* enum node_phase */
-    bool ready, tokens_stale;
+    bool ready, removed, tokens_stale;
     uint64_t layout_version;
     struct {
         uint64_t number, stage, wanted;

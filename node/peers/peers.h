@@ -209,6 +209,7 @@ void peers_init(struct peers *peers, struct env *env, const struct cluster *clus
 void peers_member(struct peers *peers, const struct cluster_member *member);
 void peers_forget(struct peers *peers, uint64_t id); /* of a node outside the layout */
 void peers_follow_layout(struct peers *peers);       /* after any change of the cluster */
+void peers_redial_refused(struct peers *peers);      /* after a change of members */
 void peers_link_up(struct peers *peers, const struct event *event);
 void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame);
 void peers_link_down(struct peers *peers, const struct event *event);

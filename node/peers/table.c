@@ -89,7 +89,7 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
 void peers_member(struct peers *peers, const struct cluster_member *member)
 {
     bool gone = member->state == GOSSIP_DEAD || member->state == GOSSIP_LEFT ||
-                member->state == GOSSIP_REMOVED;
+                member->state == GOSSIP_REMOVED || member->meta.flags & MEMBER_REMOVED;
 
     if (member->id == peers->env->config.node_id || !member->has_meta)
         return;
@@ -150,6 +150,23 @@ static void follow_removals(struct peers *peers)
 
         peer->ignored = !cluster_is_stray(peers->cluster, peer->id) &&
                         !cluster_listens_to(peers->cluster, peer->id);
+    }
+}
+
+/* A replacement and the members have refused each other for its name, with growing pauses. */
+void peers_redial_refused(struct peers *peers)
+{
+    struct map_entry entry;
+    unsigned cursor = 0;
+
+    assert(peers->cluster->epoch);
+    while (map_next(&peers->table, &cursor, &entry)) {
+        struct lane *lane = &((struct peer *)entry.value)->interactive;
+
+        if (!lane->refusal[0])
+            continue;
+        lane->dial_ms = peers->env->now_ms;
+        lane->dial_failures = 0;
     }
 }
 

@@ -7,6 +7,13 @@
 
 enum { REFUSED_SHOWN_MS = 60000 };
 
+static bool was_removed(const struct node *node)
+{
+    const struct cluster_member *self = cluster_find(&node->cluster, node->env.config.node_id);
+
+    return node->env.phase == NODE_JOINING && self && self->meta.flags & MEMBER_REMOVED;
+}
+
 /* Two members may have the same name while one replaces the other. */
 static bool is_shown(const struct metrics *metrics, const char *name)
 {
@@ -69,6 +76,7 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
     *ret_metrics = (struct metrics){.counters = node->env.counters,
                                     .repair = survey_of_loop(&node->background),
                                     .phase = node->env.phase,
+                                    .removed = was_removed(node),
                                     .ready = node_ready(node, why),
                                     .tokens_stale = node->clients.tokens_error[0] != '\0',
                                     .layout_version =
@@ -93,6 +101,14 @@ static bool has_other_members(const struct layout *layout, uint64_t id)
         if (!layout->members[i].removed && layout->members[i].id != id)
             return true;
     return false;
+}
+
+const char *observe_state(const struct node *node)
+{
+    static const char *const phases[] = {"opening", "joining", "serving", "stopping", "stopping"};
+
+    assert(node->env.phase < ARRAY_SIZE(phases));
+    return was_removed(node) ? "removed" : phases[node->env.phase];
 }
 
 /* A node with a layout serves even when it is alone. But if it has reached no member since it

@@ -519,11 +519,9 @@ static void pack_versions(struct buffer *buffer)
 
 void status_pack(const struct node *node, const struct auth_token *token, struct buffer *buffer)
 {
-    static const char *const phases[] = {"opening", "joining", "serving", "stopping", "stopping"};
     char waiting[NODE_ERROR_SIZE];
     struct loop_status sum;
 
-    assert(node->env.phase < ARRAY_SIZE(phases));
     loops_sum(node, &sum);
     observe_waiting(node, waiting);
     pack_map(buffer, 43);
@@ -534,7 +532,7 @@ void status_pack(const struct node *node, const struct auth_token *token, struct
     pack_entry_str(buffer, "version", SHOAL_VERSION);
     pack_entry_str(buffer, "commit", node->env.config.commit);
     pack_versions(buffer);
-    pack_entry_str(buffer, "state", phases[node->env.phase]);
+    pack_entry_str(buffer, "state", observe_state(node));
     pack_entry_text(buffer, "waiting_for", waiting);
     pack_entry_bool(buffer, "alone", node->peers.alone);
     pack_refused(node, buffer);

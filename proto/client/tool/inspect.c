@@ -189,7 +189,8 @@ static void print_status(const json_t *status)
            "answers in");
     json_array_foreach(members, i, member) print_member(member, json_get_string(status, "version"));
     if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
-        strcmp(json_get_string(status, "state"), "joining") != 0)
+        strcmp(json_get_string(status, "state"), "joining") != 0 &&
+        strcmp(json_get_string(status, "state"), "removed") != 0)
         tool_print_replicas(members);
     json_decref(members);
 }

@@ -2,6 +2,7 @@
  *
  * What loops do while owners change. Four nodes, three copies: OLD gets the weight 0, so that one
  * key moves from A, B and OLD to A, B and NEW. */
+#include "node/status/status.h"
 #include "tests/unit/node/machine_fixture.h"
 
 #include <stdio.h>
@@ -124,6 +125,28 @@ static void test_each_record_moves_once(void **state)
         fetched += node_of(f, i)->env.counters.repair_records;
     assert_int_equal(fetched, held);
     assert_int_equal(node_of(f, OLD)->env.counters.handover_records, 0);
+}
+
+static void test_the_planned_time_grows_with_the_load(void **state)
+{
+    static const uint8_t value[128 << 10];
+    const struct rpc_options plan = {.set = RPC_OPTION_PLAN, .plan = true};
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    struct fixture *f = formed(state);
+    uint32_t request;
+
+    for (unsigned i = 0; i < 48; i++) {
+        (void)snprintf(key, sizeof(key), "%u", i);
+        (void)node_rig_put(&f->rig, A, key, bytes_of(value, sizeof(value)), NULL);
+    }
+    node_rig_run(&f->rig, 1000);
+    pack_array(&names, 1);
+    pack_str(&names, node_of(f, OLD)->env.config.name);
+    request = node_rig_command(&f->rig, A, RPC_REMOVE, buffer_bytes(&names), &plan);
+    assert_int_equal(node_rig_number(&f->rig, request, "seconds", NULL), 1);
+    node_of(f, A)->env.budget.load = 50000;
+    request = node_rig_command(&f->rig, A, RPC_REMOVE, buffer_bytes(&names), &plan);
+    assert_in_range(node_rig_number(&f->rig, request, "seconds", NULL), 2, 3);
 }
 
 static void test_a_write_must_hold_in_the_old_and_the_new_owners(void **state)
@@ -291,6 +314,43 @@ static void test_a_leaving_node_completes_its_requests_and_refuses_new_ones(void
     RUN_UNTIL(f, node_of(f, OLD)->cluster.is_out)
 }
 
+static void test_a_removed_node_says_so_and_is_not_dialled(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    struct fixture *f = formed(state);
+
+    pack_array(&names, 1);
+    pack_str(&names, node_of(f, OLD)->env.config.name);
+    (void)node_rig_command(&f->rig, A, RPC_REMOVE, buffer_bytes(&names), NULL);
+    RUN_UNTIL(f, node_of(f, OLD)->cluster.is_out)
+    node_rig_run(&f->rig, 1000);
+    node_rig_kill(&f->rig, OLD);
+    node_rig_start(&f->rig, OLD);
+    node_rig_run(&f->rig, 3000);
+    assert_string_equal(observe_state(node_of(f, OLD)), "removed");
+    assert_int_equal(f->rig.frames[MESSAGE_REFUSED], 0);
+}
+
+/* Otherwise the comparison would count, and reads would switch to a copy that is unreadable. */
+static void test_a_new_owner_replaces_a_damaged_record_while_an_owner_is_away(void **state)
+{
+    struct fixture *f = formed(state);
+    struct store_status status;
+
+    f->rig.no_exchange = true;
+    drain_old(f);
+    RUN_UNTIL(f, all_in(f, EPOCH_COPYING) && node_of(f, NEW)->cluster.all_announced)
+    assert_string_equal(code(f, node_rig_put(&f->rig, A, key, text("fragile"), NULL)), "");
+    node_rig_run(&f->rig, 200);
+    node_rig_kill(&f->rig, B);
+    damage(f, NEW, "fragile");
+    (void)apply(f, A, NEW, epoch_of(f, NEW)->number << 1 | 1, 0); /* finds the damage */
+    store_status(node_of(f, NEW)->replica.store, &status);
+    assert_int_equal(status.unreadable, 1);
+    f->rig.no_exchange = false;
+    RUN_UNTIL(f, root_of(f, NEW).hash == root_of(f, A).hash)
+}
+
 static void test_a_hint_without_room_for_its_owner_is_refused(void **state)
 {
     struct fixture *f = formed(state);
@@ -341,6 +401,9 @@ int main(void)
         TEST(test_a_request_waits_for_its_epoch_only_if_owners_change),
         TEST(test_a_node_that_is_being_removed_counts_for_nothing),
         TEST(test_a_leaving_node_completes_its_requests_and_refuses_new_ones),
+        TEST(test_a_removed_node_says_so_and_is_not_dialled),
+        TEST(test_a_new_owner_replaces_a_damaged_record_while_an_owner_is_away),
+        TEST(test_the_planned_time_grows_with_the_load),
     };
 
     if (hash_start() < 0)
