@@ -15,6 +15,22 @@ static bool starts_as_only_copy(const struct epoch *epoch, const struct layout_m
            self->rev == epoch->number;
 }
 
+/* An operator has just given up all other owners by force, and so accepted the loss. */
+static bool is_last_owner(const struct epoch *epoch, unsigned self)
+{
+    bool forced = false;
+
+    assert(self < epoch->from->member_count);
+    for (unsigned i = 0; i < epoch->changes.count; i++)
+        forced |= change_removes(&epoch->changes.at[i]) && epoch->changes.at[i].forced;
+    for (unsigned i = 0; i < epoch->from->member_count; i++) {
+        if (i != self && !epoch->from->members[i].removed &&
+            (epoch->from->members[i].weight > 0 || epoch->to->members[i].weight > 0))
+            return false;
+    }
+    return forced;
+}
+
 void votes_check(struct replica *replica)
 {
     const struct layout_member *self =
@@ -24,6 +40,8 @@ void votes_check(struct replica *replica)
     const char *why = "";
 
     if (self && starts_as_only_copy(replica->cluster->epoch, self))
+        replica->recovered = true;
+    if (self && is_last_owner(replica->cluster->epoch, (unsigned)replica->cluster->self_member))
         replica->recovered = true;
     if (replica->lost_history)
         why = "the store lost part of its history";
@@ -61,11 +79,13 @@ void votes_note(struct replica *replica, struct repair_event event)
 
 void votes_start(struct replica *replica)
 {
+    struct repair *former = replica->repair;
+    const bool forgiven = former && !replica->catching_up && !repair_all_vote(former);
     const struct repair_config config = {.layout = replica->cluster->epoch->from,
                                          .next = replica->cluster->epoch->to,
                                          .copying = replica->cluster->epoch->stage == EPOCH_COPYING,
                                          .unsettled = !cluster_settled(replica->cluster),
-                                         .former = replica->repair,
+                                         .former = forgiven ? NULL : former,
                                          .self = replica_tree_owner(replica),
                                          .source = store_tree_source(replica->store),
                                          .budget = &replica->env->budget,
@@ -73,8 +93,8 @@ void votes_start(struct replica *replica)
 
     assert(replica->open);
     replica->repair = repair_new(&config, replica->env->now_ms);
-    if (config.former)
-        repair_free(config.former);
+    if (former)
+        repair_free(former);
     else if (replica->catching_up)
         votes_note(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
     else if (replica->has_state)
