@@ -102,6 +102,15 @@ const struct scenario scenarios_members[] = {
     {"members_writer_lags", .nodes = 4, .loops = 1,
      .script = "A drain C; C copying; C lag; wait 1500; AC cut BD; C put; C resume; wait 1500;"
                "BD try_get; heal;"},
+    /* C still writes by the old epoch after D has compared with all. */
+    {"members_copy_too_early", .nodes = 4, .loops = 1,
+     .script = "C lag; A drain C; D copying; wait 5000; AC cut BD; C put; C resume; wait 1500;"
+               "BD try_get; heal;"},
+    /* The new owner may coordinate a write that A has acknowledged and lost. */
+    {"members_wiped_needs_new_owner", .nodes = 4,
+     .script =
+         "A cut D; A drain C; A copying; wait 500; A get 3; A wipe; wait 9000; A cannot_get 3;"
+         "heal;"},
     /* The target changes before the copy is complete. */
     {"members_copy_again", .nodes = 5,
      .script =
@@ -165,6 +174,11 @@ const struct scenario scenarios_members[] = {
     {"members_replacement_waits", .nodes = 3,
      .script =
          "AC cut BD; A put; D start C; B replace CD; wait 3000; BD try_get; heal; members ABD;"},
+    {"members_replacement_links", .nodes = 3,
+     .script = "D start C; wait 5000; A replace CD; D stable; wait 300; ABD put 3;"},
+    /* D forwards its writes. The replacement cannot reach the other owners, and declines them. */
+    {"members_replacement_unlinked", .nodes = 4,
+     .script = "D get 3; E cut AB; E start C; A replace CE; E stable; wait 300; DDDD put; heal;"},
     {"members_two_replacements", .nodes = 3,
      .script =
          "A put 3; D start C; A replace CD; members ABD; E start B; A replace BE; members ADE;"},
@@ -173,6 +187,14 @@ const struct scenario scenarios_members[] = {
                "members ADE;"},
     {"members_only_copy_replaced", .nodes = 3, .copies = 1,
      .script = "D start A; B replace AD; members BCD; wait 3000; D get 1;"},
+    /* The replacement loses its last source before it has compared. */
+    {"members_down_to_one_copy", .nodes = 3,
+     .script =
+         "A put 3; D cut AB; D start C; A replace CD; D stable; AB burn; D lose AB; members D;"
+         "D get 1; D crash; D start; wait 500; D try_get 1; D get 1;"},
+    {"members_replaced_and_lost_at_once", .nodes = 3, .copies = 2,
+     .script = "A weight C 0; members ABC; A burn; D start B; C replace BD; C lose A; members CD;"
+               "D get 1;"},
     /* The machine that was given up lives on. B's loop has not heard of the wish, or of the result.
      */
     {"members_zombie", .nodes = 3, .loops = 1,
@@ -186,6 +208,8 @@ const struct scenario scenarios_members[] = {
      .script = "A put 3; D start B; wait 1000; C lag; A replace BD; C wants; wait 100; A split CD;"
                "C resume; D stable; wait 3000; C put; A lose C; A copying; D try_put; heal;"
                "members AD; A get;"},
+    {"members_zombie_acks", .nodes = 3,
+     .script = "B kill; A put; A lose C; wait 100; A cannot_put; B start; members AB;"},
     {"members_zombie_waits", .nodes = 4,
      .script = "D kill; A lose C; wait 12000; D start; members ABD;"},
     {"members_return_after_purge", .nodes = 4,

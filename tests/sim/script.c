@@ -161,7 +161,7 @@ static bool request(const struct step *step)
     if (!cluster_run(step->cluster, MAX(heap_next_us(heap), heap->now_us + 1)))
         return false;
     op = cluster_call(step->cluster, &order);
-    return op && (step->variant & MAY_FAIL || op->state == OP_DONE);
+    return op && (step->variant & MAY_FAIL || (op->state == OP_DONE) == !(step->variant & REFUSED));
 }
 
 static bool is_idle(const struct step *step)
@@ -322,6 +322,8 @@ static const struct verb {
     {"get", request, RPC_GET},
     {"get_with_context", request, RPC_GET | CONTEXT},
     {"try_get_with_context", request, RPC_GET | CONTEXT | MAY_FAIL},
+    {"cannot_put", request, RPC_PUT | REFUSED},
+    {"cannot_get", request, RPC_GET | REFUSED},
     {"try_get", request, RPC_GET | MAY_FAIL},
     {"load", set_load, 0}, /* of all clients, with pauses of up to so many ms */
     {"try_load", set_load, MAY_FAIL},
