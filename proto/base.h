@@ -17,7 +17,8 @@
 #error "Shoal relies on its assertions: build with b_ndebug=false"
 #endif
 
-#define MUST_CHECK __attribute__((warn_unused_result))
+#define ALWAYS_INLINE inline __attribute__((always_inline))
+#define MUST_CHECK    __attribute__((warn_unused_result))
 
 /* Calls `f` with the variable's address when it leaves its scope. */
 #define CLEANUP(f) __attribute__((cleanup(f)))

@@ -53,6 +53,26 @@ static inline void bytes_store64(uint8_t *data, uint64_t value)
     memcpy(data, &value, sizeof(value));
 }
 
+static inline uint32_t bytes_load32(const uint8_t *data)
+{
+    uint32_t value;
+
+    memcpy(&value, data, sizeof(value));
+    return le32toh(value);
+}
+
+/* Fewer than 8 bytes. The loads overlap, and agree where they do. */
+static inline uint64_t bytes_load_some(const uint8_t *data, size_t size)
+{
+    assert(size < 8);
+    if (size >= 4)
+        return bytes_load32(data) | (uint64_t)bytes_load32(data + size - 4) << (8 * (size - 4));
+    if (size == 0)
+        return 0;
+    return (uint64_t)data[0] | (uint64_t)data[size / 2] << (8 * (size / 2)) |
+           (uint64_t)data[size - 1] << (8 * (size - 1));
+}
+
 static inline uint64_t bytes_load_big64(const uint8_t *data)
 {
     uint64_t value;

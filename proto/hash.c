@@ -7,8 +7,6 @@
 
 #include <sodium.h>
 
-enum { RING_INPUT_SIZE_MAX = 1536 };
-
 int hash_start(void)
 {
     static_assert(HASH_KEY_SIZE == crypto_shorthash_siphash24_KEYBYTES, "SipHash key");
@@ -89,14 +87,5 @@ uint64_t digest64(struct bytes bytes)
 uint64_t ring_position(const uint8_t seed[static HASH_KEY_SIZE], struct bytes bucket,
                        struct bytes key)
 {
-    uint8_t input[RING_INPUT_SIZE_MAX];
-    size_t size = 1 + bucket.size + key.size;
-
-    assert(bucket.size <= UINT8_MAX && size <= sizeof(input));
-    input[0] = (uint8_t)bucket.size;
-    if (bucket.size)
-        memcpy(input + 1, bucket.data, bucket.size);
-    if (key.size)
-        memcpy(input + 1 + bucket.size, key.data, key.size);
-    return siphash64(seed, bytes_of(input, size));
+    return siphash64_pair(seed, bucket, key);
 }

@@ -50,27 +50,7 @@ void siphash128_init(struct siphash *hash, const uint8_t key[static HASH_KEY_SIZ
     hash->v[1] ^= 0xee;
 }
 
-static inline uint64_t load32(const uint8_t *data)
-{
-    uint32_t value;
-
-    memcpy(&value, data, sizeof(value));
-    return le32toh(value);
-}
-
-/* Fewer than 8 bytes, little-endian. Loads overlap, and agree where they do. */
-static inline uint64_t load_some(const uint8_t *data, size_t size)
-{
-    assert(size < 8);
-    if (size >= 4)
-        return load32(data) | load32(data + size - 4) << (8 * (size - 4));
-    if (size == 0)
-        return 0;
-    return (uint64_t)data[0] | (uint64_t)data[size / 2] << (8 * (size / 2)) |
-           (uint64_t)data[size - 1] << (8 * (size - 1));
-}
-
-static inline __attribute__((always_inline)) void add(struct siphash *hash, struct bytes bytes)
+static ALWAYS_INLINE void add(struct siphash *hash, struct bytes bytes)
 {
     unsigned held = hash->size % 8;
     const uint8_t *data = bytes.data;
@@ -82,7 +62,7 @@ static inline __attribute__((always_inline)) void add(struct siphash *hash, stru
     if (held > 0) { /* fills the tail up */
         size_t more = MIN(left, (size_t)8 - held);
 
-        hash->tail |= load_some(data, more) << (8 * held);
+        hash->tail |= bytes_load_some(data, more) << (8 * held);
         if (held + more < 8)
             return;
         add_word(hash->v, hash->tail);
@@ -91,7 +71,7 @@ static inline __attribute__((always_inline)) void add(struct siphash *hash, stru
     }
     for (; left >= 8; data += 8, left -= 8)
         add_word(hash->v, bytes_load64(data));
-    hash->tail = load_some(data, left);
+    hash->tail = bytes_load_some(data, left);
 }
 
 /* On a copy, which stays in registers: the compiler must assume that `bytes` may overlap `*hash`.
@@ -133,6 +113,20 @@ uint64_t siphash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes)
 
     begin(&hash, key);
     add(&hash, bytes);
+    return end64(&hash);
+}
+
+uint64_t siphash64_pair(const uint8_t key[static HASH_KEY_SIZE], struct bytes first,
+                        struct bytes second)
+{
+    struct siphash hash;
+
+    assert(first.size <= UINT8_MAX);
+    begin(&hash, key);
+    hash.tail = first.size;
+    hash.size = 1;
+    add(&hash, first);
+    add(&hash, second);
     return end64(&hash);
 }
 

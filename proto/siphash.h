@@ -15,6 +15,9 @@ struct siphash {
 };
 
 uint64_t siphash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes); /* all at once */
+/* Of one byte with the size of `first`, then `first`, then `second`. */
+uint64_t siphash64_pair(const uint8_t key[static HASH_KEY_SIZE], struct bytes first,
+                        struct bytes second);
 
 void siphash64_init(struct siphash *hash, const uint8_t key[static HASH_KEY_SIZE]);
 void siphash128_init(struct siphash *hash, const uint8_t key[static HASH_KEY_SIZE]);

@@ -82,15 +82,19 @@ static inline uint64_t tree_hash(uint64_t position, struct bytes object)
 {
     const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15), seed = tree_mix(~position, odd);
     uint64_t hash = tree_mix(seed + object.size, odd);
-    uint8_t tail[16] = {0};
+    uint64_t low = 0, high = 0;
     size_t at = 0;
 
     for (; at + 16 <= object.size; at += 16)
         hash = tree_mix(bytes_load64(object.data + at) ^ seed,
                         bytes_load64(object.data + at + 8) ^ hash);
-    if (at < object.size)
-        memcpy(tail, object.data + at, object.size - at);
-    return tree_mix(tree_mix(bytes_load64(tail) ^ seed, bytes_load64(tail + 8) ^ hash), odd);
+    if (at + 8 <= object.size) {
+        low = bytes_load64(object.data + at);
+        high = bytes_load_some(object.data + at + 8, object.size % 8);
+    } else if (at < object.size) {
+        low = bytes_load_some(object.data + at, object.size % 8);
+    }
+    return tree_mix(tree_mix(low ^ seed, high ^ hash), odd);
 }
 
 enum { TREE_NO_OWNER = UINT16_MAX };

@@ -22,17 +22,6 @@ static void make_tables(void)
     tables_made = true;
 }
 
-static uint64_t load64(const uint8_t *data)
-{
-    uint64_t value;
-
-    memcpy(&value, data, sizeof(value));
-#if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
-    value = __builtin_bswap64(value);
-#endif
-    return value;
-}
-
 /* Slicing by eight (Kounavis and Berry, 2008). */
 uint32_t crc32c_table(uint32_t crc, struct bytes bytes)
 {
@@ -43,7 +32,7 @@ uint32_t crc32c_table(uint32_t crc, struct bytes bytes)
         make_tables();
     crc = ~crc;
     for (; size >= 8; size -= 8, data += 8) {
-        uint64_t word = load64(data) ^ crc;
+        uint64_t word = bytes_load64(data) ^ crc;
 
         crc = 0;
         for (unsigned i = 0; i < TABLES; i++)
@@ -63,8 +52,13 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_instruction(uint32_t cr
     uint64_t wide = ~crc;
 
     for (; size >= 8; size -= 8, data += 8)
-        wide = __builtin_ia32_crc32di(wide, load64(data));
+        wide = __builtin_ia32_crc32di(wide, bytes_load64(data));
     crc = (uint32_t)wide;
+    if (size >= 4) {
+        crc = __builtin_ia32_crc32si(crc, bytes_load32(data));
+        size -= 4;
+        data += 4;
+    }
     for (; size > 0; size--, data++)
         crc = __builtin_ia32_crc32qi(crc, *data);
     return ~crc;

@@ -38,22 +38,16 @@ static const uint8_t magic[4] = {'S', 'h', 'L', '1'};
 
 static void store_integer(uint8_t *bytes, uint64_t value, unsigned size)
 {
-    for (unsigned i = 0; i < size; i++)
-        bytes[i] = (uint8_t)(value >> (8 * i));
+    value = htole64(value);
+    memcpy(bytes, &value, size);
 }
 
 static uint64_t load_integer(const uint8_t *bytes, unsigned size)
 {
     uint64_t value = 0;
 
-    for (unsigned i = 0; i < size; i++)
-        value |= (uint64_t)bytes[i] << (8 * i);
-    return value;
-}
-
-static uint32_t load32(const uint8_t *bytes)
-{
-    return (uint32_t)load_integer(bytes, 4);
+    memcpy(&value, bytes, size);
+    return le64toh(value);
 }
 
 static uint32_t seed(struct log_place place)
@@ -110,16 +104,16 @@ int log_decode_batch(struct log_place place, struct bytes bytes, struct log_batc
     if (bytes.size < LOG_BATCH_SIZE || memcmp(data + BATCH_MAGIC, magic, sizeof(magic)) != 0)
         return LOG_E_DAMAGED;
     crc = crc32c(seed(place), bytes_of(data + BATCH_NUMBER, LOG_BATCH_SIZE - BATCH_NUMBER));
-    if (crc != load32(data + BATCH_CRC))
+    if (crc != bytes_load32(data + BATCH_CRC))
         return LOG_E_DAMAGED;
     *ret_batch = (struct log_batch){
         .number = load_integer(data + BATCH_NUMBER, 8),
         .synced_segment = load_integer(data + BATCH_SYNCED_SEGMENT, 8),
         .synced_offset = load_integer(data + BATCH_SYNCED_OFFSET, 8),
-        .payload_size = load32(data + BATCH_PAYLOAD_SIZE),
-        .record_count = load32(data + BATCH_RECORD_COUNT),
+        .payload_size = bytes_load32(data + BATCH_PAYLOAD_SIZE),
+        .record_count = bytes_load32(data + BATCH_RECORD_COUNT),
     };
-    if (load32(data + BATCH_GENERATION) != (uint32_t)place.segment ||
+    if (bytes_load32(data + BATCH_GENERATION) != (uint32_t)place.segment ||
         ret_batch->payload_size % LOG_ALIGN != 0)
         return LOG_E_DAMAGED;
     return load_integer(data + BATCH_VERSION, 2) == STORE_FORMAT_VERSION ? 0 : LOG_E_DAMAGED;
@@ -132,7 +126,7 @@ bool log_batch_is_stale(struct log_place place, struct bytes bytes)
 
     if (bytes.size < LOG_BATCH_SIZE || memcmp(bytes.data + BATCH_MAGIC, magic, sizeof(magic)) != 0)
         return false;
-    generation = load32(bytes.data + BATCH_GENERATION);
+    generation = bytes_load32(bytes.data + BATCH_GENERATION);
     if (generation == 0 || generation >= place.segment)
         return false;
     place.segment = generation;
@@ -169,6 +163,7 @@ void log_append_record(struct buffer *buffer, struct log_place place,
     assert(stored->object.size <= LOG_OBJECT_SIZE_MAX);
     buffer_reserve(buffer, size);
     bytes = buffer->data + buffer->size;
+    memset(bytes + size - LOG_ALIGN, 0, LOG_ALIGN); /* the padding */
     store_integer(bytes + RECORD_OBJECT_CRC, crc32c(0, stored->object), 4);
     store_integer(bytes + RECORD_SEQUENCE, record->sequence, 8);
     store_integer(bytes + RECORD_POSITION, key->position, 8);
@@ -186,8 +181,7 @@ void log_append_record(struct buffer *buffer, struct log_place place,
         store_integer(at, stored->targets[i], 8);
     at = put_bytes(put_bytes(at, key->bucket), key->key);
     seal_header(bytes, place, (size_t)(at - bytes));
-    at = put_bytes(at, stored->object);
-    memset(at, 0, size - (size_t)(at - bytes));
+    (void)put_bytes(at, stored->object);
     buffer->size += size;
 }
 
@@ -200,7 +194,7 @@ int log_measure_record(struct bytes bytes, struct log_record *ret_record)
     bucket_size = data[RECORD_BUCKET_SIZE];
     target_count = data[RECORD_TARGET_COUNT];
     key_size = load_integer(data + RECORD_KEY_SIZE, 2);
-    object_size = load32(data + RECORD_OBJECT_SIZE);
+    object_size = bytes_load32(data + RECORD_OBJECT_SIZE);
     if (key_size > KEY_SIZE_MAX || target_count > STORE_TARGETS_MAX ||
         object_size > LOG_OBJECT_SIZE_MAX)
         return LOG_E_DAMAGED;
@@ -232,7 +226,7 @@ int log_decode_header(struct log_place place, struct bytes bytes, struct log_rec
     assert(bytes.size >= record->header_size);
     crc = crc32c(seed(place),
                  bytes_of(data + RECORD_OBJECT_CRC, record->header_size - RECORD_OBJECT_CRC));
-    if (crc != load32(data + RECORD_CRC))
+    if (crc != bytes_load32(data + RECORD_CRC))
         return LOG_E_DAMAGED;
     kind = data[RECORD_KIND];
     space = data[RECORD_SPACE];
@@ -240,9 +234,9 @@ int log_decode_header(struct log_place place, struct bytes bytes, struct log_rec
         return LOG_E_DAMAGED;
     record->kind = (enum log_kind)kind;
     record->sequence = load_integer(data + RECORD_SEQUENCE, 8);
-    record->object_crc = load32(data + RECORD_OBJECT_CRC);
+    record->object_crc = bytes_load32(data + RECORD_OBJECT_CRC);
     stored->mint.run = load_integer(data + RECORD_MINT_RUN, 8);
-    stored->mint.e = load32(data + RECORD_MINT_E);
+    stored->mint.e = bytes_load32(data + RECORD_MINT_E);
     stored->target_count = data[RECORD_TARGET_COUNT];
     for (unsigned i = 0; i < stored->target_count; i++, at += 8)
         stored->targets[i] = load_integer(at, 8);

@@ -224,6 +224,16 @@ static void assert_same(const struct fixture *f, unsigned a, unsigned b)
     assert_true(memcmp(f->owners[a].values, f->owners[b].values, sizeof(f->owners[a].values)) == 0);
 }
 
+static void test_item_hashes_of_all_sizes_are_those_of_earlier_releases(void **state)
+{
+    uint64_t hash = 7;
+
+    (void)state;
+    for (size_t size = 0; size <= 33; size++)
+        hash = tree_hash(hash, bytes_of("stored in checkpoints, of any size", size));
+    assert_int_equal(hash, UINT64_C(0x585919febab67206));
+}
+
 static void test_every_bit_of_an_item_changes_about_half_of_its_hash(void **state)
 {
     uint8_t object[53] = {0};
@@ -433,6 +443,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_item_hashes_of_all_sizes_are_those_of_earlier_releases),
         TEST(test_every_bit_of_an_item_changes_about_half_of_its_hash),
         TEST(test_equal_owners_exchange_one_small_message_an_interval),
         TEST(test_one_difference_costs_one_record_and_a_kilobyte),
