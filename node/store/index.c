@@ -5,13 +5,12 @@
 
 enum {
     CAPACITY_MIN = 8,
-    OVERFLOW_SLOTS = 8, /* behind the last home, at first; grown by a quarter when they fill */
+    CROWD_ENTRIES = 1024,           /* so many in a row are hardly chance */
     TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
-    EXPECTED_SLOTS = 7,             /* most entries lie fewer slots behind their homes */
-    TABLE_OVERFLOW_MAX = 32,
-    SPARSE_MS = 15000,    /* new keys may fill the gaps of removed ones in this time */
-    SHRINK_SLOTS = 65536, /* moved in one call */
-    FULL_PERCENT = 88,    /* of a table: 44 bytes an entry are 50 to 57 */
+    EXPECTED_SLOTS = 5,             /* most entries lie in these, from the one before their home */
+    SPARSE_MS = 15000,              /* new keys may fill the gaps of removed ones in this time */
+    SHRINK_SLOTS = 65536,           /* moved in one call */
+    FULL_PERCENT = 88,              /* of a table: 44 bytes an entry are 50 to 57 */
 };
 
 static struct index_shard *shard_of(const struct store_index *index, uint64_t position)
@@ -35,19 +34,17 @@ uint32_t store_index_fingerprint(uint64_t store_id, struct bytes bucket, struct 
     return (uint32_t)ring_position(secret, bucket, key);
 }
 
-static struct index_table table_new(uint32_t places, uint32_t slots)
+static struct index_table table_new(uint64_t slots, uint32_t room)
 {
-    struct index_table table = {.slots = slots, .places = places};
-
-    assert(places > 0 && places <= INDEX_SHARDS);
-    table.at = mem_pages((size_t)places * slots * sizeof(struct entry));
-    return table;
+    assert(slots > 0 && room > 0);
+    return (struct index_table){
+        .at = mem_pages(slots * sizeof(struct entry)), .slots = slots, .room = room};
 }
 
 /* Gives back what lies before `end`; NULL: all of it. */
 static void table_free(struct index_table *table, const struct entry *end)
 {
-    size_t to = (size_t)table->places * table->slots * sizeof(struct entry);
+    size_t to = table->slots * sizeof(struct entry);
 
     if (end)
         to = (size_t)(end - table->at) * sizeof(*end) & ~(size_t)(MEM_PAGES_ALIGNMENT - 1);
@@ -75,18 +72,40 @@ void store_index_fini(struct store_index *index)
     *index = (struct store_index){0};
 }
 
-static bool is_below(const struct index_shard *shard, uint32_t slot, uint64_t position)
+/* In these functions a slot before the first wraps around, and so lies behind the last. */
+static bool is_taken(const struct index_shard *shard, uint32_t slot)
 {
-    return slot < shard->slots && shard->at[slot].size != 0 && shard->at[slot].position < position;
+    return slot < shard->slots && shard->at[slot].size != 0;
 }
 
-/* First slot from its home on that is a gap or whose position is not below `position`; nor is any
- * behind it. Mostly one of the first few; but clients know the ring, and can choose keys
- * that crowd: so steps double, and are halved again. */
+static bool is_gap(const struct index_shard *shard, uint32_t slot)
+{
+    return slot < shard->slots && shard->at[slot].size == 0;
+}
+
+static bool is_below(const struct index_shard *shard, uint32_t slot, uint64_t position)
+{
+    return is_taken(shard, slot) && shard->at[slot].position < position;
+}
+
+static bool is_at_least(const struct index_shard *shard, uint32_t slot, uint64_t position)
+{
+    return is_taken(shard, slot) && shard->at[slot].position >= position;
+}
+
+/* The slot near the home of `position` before which all lower positions lie, and no others.
+ * Clients can choose keys that crowd, so steps double and are halved again. */
 static uint32_t seek(const struct index_shard *shard, uint64_t position)
 {
     uint32_t slot = home_of(shard, position), step = 1;
 
+    if (is_at_least(shard, slot - 1, position)) {
+        for (; is_at_least(shard, slot - step, position); step *= 2)
+            slot -= step;
+        for (step /= 2; step > 0; step /= 2)
+            slot -= is_at_least(shard, slot - step, position) ? step : 0;
+        return slot;
+    }
     for (; is_below(shard, slot + step - 1, position); step *= 2)
         slot += step;
     for (step /= 2; step > 0; step /= 2)
@@ -97,14 +116,15 @@ static uint32_t seek(const struct index_shard *shard, uint64_t position)
 void store_index_expect(const struct store_index *index, uint64_t position)
 {
     const struct index_shard *shard = shard_of(index, position);
+    const uint32_t home = home_of(shard, position);
 
     if (shard->count > 0)
-        mem_prefetch(&shard->at[home_of(shard, position)], EXPECTED_SLOTS * sizeof(struct entry));
+        mem_prefetch(&shard->at[home - (home > 0)], EXPECTED_SLOTS * sizeof(struct entry));
 }
 
 static bool slot_has(const struct index_shard *shard, uint32_t slot, uint64_t position)
 {
-    return slot < shard->slots && shard->at[slot].size != 0 && shard->at[slot].position == position;
+    return is_taken(shard, slot) && shard->at[slot].position == position;
 }
 
 struct entry *store_index_find(const struct store_index *index, uint64_t position, bool hint,
@@ -139,85 +159,85 @@ struct entry *store_index_find_at(const struct store_index *index, uint64_t posi
     return NULL;
 }
 
-/* Puts `entry` into its place; NULL: the entries behind the last home fill their slots. */
+/* Moves the neighbours toward the nearest gap. NULL: it belongs behind a crowd that reaches the
+ * last slot. Loading such a shard in order would move the whole crowd for each entry. */
 static struct entry *insert_entry(struct index_shard *shard, const struct entry *entry)
 {
-    uint32_t slot = seek(shard, entry->position), gap = slot;
+    uint32_t slot = seek(shard, entry->position), moved = 0;
 
-    while (gap < shard->slots && shard->at[gap].size != 0)
-        gap++;
-    if (gap == shard->slots)
+    assert(shard->count < shard->slots);
+    while (!is_gap(shard, slot + moved) && !is_gap(shard, slot - 1 - moved))
+        moved++;
+    if (slot == shard->slots && moved > CROWD_ENTRIES)
         return NULL;
-    memmove(&shard->at[slot + 1], &shard->at[slot], (gap - slot) * sizeof(*shard->at));
+    if (is_gap(shard, slot + moved)) {
+        memmove(&shard->at[slot + 1], &shard->at[slot], moved * sizeof(*entry));
+    } else {
+        slot--;
+        memmove(&shard->at[slot - moved], &shard->at[slot - moved + 1], moved * sizeof(*entry));
+    }
     shard->at[slot] = *entry;
     shard->count++;
     return &shard->at[slot];
 }
 
-/* Puts all entries of a shard into `larger`, which replaces it. False: they do not fit, and
- * `larger` is of no use any more. */
-static bool move_shard(struct store_index *index, struct index_shard *shard,
-                       struct index_shard larger)
+/* Puts all entries of a shard into the empty one `to`, which replaces it. A gap is copied onto a
+ * gap: that is cheaper than a branch that the processor cannot predict. */
+static void move_shard(struct store_index *index, struct index_shard *shard, struct index_shard to)
 {
+    const uint32_t count = shard->count;
     uint32_t next = 0;
 
-    for (uint32_t slot = 0; slot < shard->slots; slot++) {
-        const struct entry *entry = &shard->at[slot];
+    assert(count <= to.slots && to.count == 0);
+    for (const struct entry *entry = shard->at; to.count < count; entry++) {
+        const uint32_t last = to.slots - (count - to.count); /* leaves room for the rest */
+        const uint32_t wanted = MIN(home_of(&to, entry->position), last);
+        const bool taken = entry->size != 0;
 
-        if (entry->size == 0)
-            continue;
-        next = MAX(next, home_of(&larger, entry->position));
-        if (next == larger.slots)
-            return false;
-        larger.at[next++] = *entry;
-        larger.count++;
+        next = MAX(next, wanted);
+        to.at[next] = *entry;
+        next += taken;
+        to.count += taken;
     }
-    assert(larger.count == shard->count);
     array_free(index, shard);
-    index->slots += larger.slots;
-    *shard = larger;
-    return true;
+    index->slots += to.slots;
+    *shard = to;
 }
 
-/* Into an array of its own. Positions that crowd behind the last home (colliding keys in a test, an
- * attacker's choice) need more room there, not more homes. */
+/* Into an array of its own, with `overflow` slots behind the last home. */
 static void set_apart(struct store_index *index, struct index_shard *shard, uint32_t capacity,
                       uint32_t overflow)
 {
-    struct index_shard larger;
+    struct index_shard to = {.capacity = capacity, .slots = capacity + overflow, .apart = true};
 
     assert(capacity > 0);
-    do {
-        larger =
-            (struct index_shard){.capacity = capacity, .slots = capacity + overflow, .apart = true};
-        larger.at = mem_alloc(larger.slots * sizeof(struct entry));
-        overflow += larger.slots / 4;
-    } while (!move_shard(index, shard, larger) && (mem_free(larger.at), true));
+    to.at = mem_alloc(to.slots * sizeof(struct entry));
+    move_shard(index, shard, to);
 }
 
-/* How many of a table's slots lie behind the last home: the fuller, the farther do entries lie
- * behind theirs. */
-static uint32_t table_overflow(uint32_t slots)
+static uint64_t slots_for(uint64_t entries)
 {
-    return OVERFLOW_SLOTS + MIN(slots / 32, (uint32_t)TABLE_OVERFLOW_MAX);
+    return entries * 100 / FULL_PERCENT;
 }
 
-/* False: it does not fit, or its place was before that of another one. */
-static bool put_into_table(struct store_index *index, struct index_shard *shard)
+/* Gives the shard the next slots of the table, for `count` entries and its share of new ones. It is
+ * set apart if the table has too few, or has a later shard already. */
+static void put_into_table(struct store_index *index, struct index_shard *shard, uint32_t count)
 {
     struct index_table *table = &index->table;
-    uint32_t number = (uint32_t)(shard - index->shards);
-    struct index_shard larger = {.capacity = table->slots - table_overflow(table->slots),
-                                 .slots = table->slots,
-                                 .at = table->at + (size_t)table->used * table->slots};
+    const uint32_t number = (uint32_t)(shard - index->shards);
+    const uint32_t slots = (uint32_t)slots_for(count) + table->room;
 
-    assert(table->used <= table->places);
-    if (shard->count > larger.capacity || table->used == table->places ||
-        (table->used > 0 && number <= table->last))
-        return false;
-    table->used++;
+    assert(table->used <= table->slots);
+    if (slots > table->slots - table->used || (table->used > 0 && number <= table->last)) {
+        set_apart(index, shard, slots, 0);
+        return;
+    }
+    move_shard(
+        index, shard,
+        (struct index_shard){.capacity = slots, .slots = slots, .at = table->at + table->used});
+    table->used += slots;
     table->last = number;
-    return move_shard(index, shard, larger);
 }
 
 static void move_next(struct store_index *index)
@@ -227,8 +247,8 @@ static void move_next(struct store_index *index)
         shard->slots > 0 && !shard->apart ? shard->at + shard->slots : NULL; /* in `former` */
 
     assert(index->moved <= INDEX_SHARDS);
-    if (shard->slots > 0 && !put_into_table(index, shard) && !shard->apart)
-        set_apart(index, shard, shard->capacity, shard->slots - shard->capacity);
+    if (shard->slots > 0)
+        put_into_table(index, shard, shard->count);
     if (index->moved == INDEX_SHARDS)
         table_free(&index->former, NULL);
     else if (end)
@@ -238,37 +258,34 @@ static void move_next(struct store_index *index)
 /* The new table is an eighth larger than the entries need. */
 static void begin_table(struct store_index *index)
 {
-    uint64_t shards = 0, slots;
+    uint64_t shards = 0, room;
 
     assert(!index->former.at);
     assert(index->count > 0);
     for (unsigned i = 0; i < INDEX_SHARDS; i++)
         shards += index->shards[i].slots > 0; /* loops have a part of the ring each */
-    slots = index->count * 100 / FULL_PERCENT * 9 / 8 / shards + OVERFLOW_SLOTS;
+    room = slots_for(index->count / 8) / shards + 1;
     index->former = index->table;
-    index->table = table_new((uint32_t)shards, (uint32_t)slots);
-    index->full = slots * shards * FULL_PERCENT / 100;
+    /* One entry may be added with each shard that moves. */
+    index->table =
+        table_new(slots_for(index->count + INDEX_SHARDS) + shards * room, (uint32_t)room);
+    index->full = index->count + index->count / 8;
     index->moved = 0;
 }
 
 void store_index_reserve(struct store_index *index, unsigned number, uint32_t count, uint64_t total)
 {
-    struct index_shard *shard = &index->shards[number];
-    uint32_t capacity = MAX((uint32_t)CAPACITY_MIN, count + count / 6);
+    const uint32_t planned = count + count / 32;
 
-    assert(shard->count == 0);
+    assert(index->shards[number].count == 0);
     if (count == 0)
         return;
-    if (!index->table.at) { /* the others have about as many, unless this one is crowded */
-        uint64_t places = MIN(2 * total / count + 1, (uint64_t)INDEX_SHARDS);
-
-        index->table = table_new((uint32_t)places, capacity + OVERFLOW_SLOTS);
+    if (!index->table.at) {
+        index->table = table_new(slots_for(total + total / 32) + INDEX_SHARDS, 1);
         index->moved = INDEX_SHARDS;
     }
-    if (index->table.used < index->table.places)
-        index->full += (uint64_t)index->table.slots * FULL_PERCENT / 100;
-    if (count > index->table.slots || !put_into_table(index, shard))
-        set_apart(index, shard, capacity, OVERFLOW_SLOTS);
+    index->full += planned;
+    put_into_table(index, &index->shards[number], planned);
 }
 
 struct entry *store_index_add(struct store_index *index, const struct entry *entry)
@@ -283,12 +300,11 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
         begin_table(index);
     if (shard->count >= shard->capacity - shard->capacity / 32) {
         set_apart(index, shard, shard->capacity + MAX((uint32_t)CAPACITY_MIN, shard->capacity / 8),
-                  OVERFLOW_SLOTS);
+                  0);
     }
     added = insert_entry(shard, entry);
     while (!added) {
-        set_apart(index, shard, shard->capacity,
-                  shard->slots - shard->capacity + MAX((uint32_t)OVERFLOW_SLOTS, shard->slots / 4));
+        set_apart(index, shard, shard->capacity, shard->slots - shard->capacity + shard->slots / 4);
         added = insert_entry(shard, entry);
     }
     index->count++;
@@ -298,16 +314,15 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
 void store_index_remove(struct store_index *index, struct entry *entry)
 {
     struct index_shard *shard = shard_of(index, entry->position);
-    uint32_t slot = (uint32_t)(entry - shard->at), end = slot + 1;
+    uint32_t gap = (uint32_t)(entry - shard->at);
 
-    assert(slot < shard->slots);
-    assert(entry->size != 0);
-    /* Closes the gap: the following entries move up, unless they are at home. */
-    while (end < shard->slots && shard->at[end].size != 0 &&
-           home_of(shard, shard->at[end].position) != end)
-        end++;
-    memmove(&shard->at[slot], &shard->at[slot + 1], (end - slot - 1) * sizeof(*shard->at));
-    shard->at[end - 1] = (struct entry){0};
+    assert(is_taken(shard, gap));
+    /* No gap may come between an entry and its home. */
+    for (; is_taken(shard, gap + 1) && home_of(shard, shard->at[gap + 1].position) <= gap; gap++)
+        shard->at[gap] = shard->at[gap + 1];
+    for (; is_taken(shard, gap - 1) && home_of(shard, shard->at[gap - 1].position) >= gap; gap--)
+        shard->at[gap] = shard->at[gap - 1];
+    shard->at[gap] = (struct entry){0};
     shard->count--;
     index->peak = MAX(index->peak, index->count);
     index->count--;
@@ -316,8 +331,7 @@ void store_index_remove(struct store_index *index, struct entry *entry)
 static void fit_apart(struct store_index *index, struct index_shard *shard)
 {
     if (shard->count > 0) {
-        set_apart(index, shard, MAX((uint32_t)CAPACITY_MIN, shard->count + shard->count / 6),
-                  OVERFLOW_SLOTS);
+        set_apart(index, shard, MAX((uint32_t)CAPACITY_MIN, shard->count + shard->count / 6), 0);
         return;
     }
     array_free(index, shard);

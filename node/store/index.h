@@ -3,9 +3,8 @@
  * Where the newest record of each key lies: a multimap keyed by ring position.
  *
  * Positions are uniform (SipHash), so the index is cut into shards by their first bits, and a shard
- * is an array with gaps in which entries lie near where their position would be if it were even,
- * always in order. Lookup is linear probing; iteration is in the order of the ring.
- *
+ * is a sorted array with gaps. The rest of a position says which slot is its home. An entry lies
+ * at its home or on either side of it, with no gap between. Iteration is in the order of the ring.
  * The shards lie one behind the other in a table, which the system may back with huge pages: under
  * a hypervisor the translation of an address takes longer than reading what is there. When they are
  * full they move to a larger table, one with each entry that is added, so that no turn stalls, and
@@ -52,17 +51,17 @@ struct index_shard {
     uint32_t count, capacity; /* `capacity` homes */
     uint32_t slots;           /* the homes and what overflows the last */
     bool apart;               /* not in a table */
-    struct entry *at;         /* size 0: a gap */
+    struct entry *at;         /* a gap is all zeroes */
 };
 
 /* Shards in the order of the ring, those that have entries. */
 struct index_table {
     struct entry *at; /* NULL: there is none */
-    uint32_t slots;   /* of each shard */
-    uint32_t places;  /* for so many shards */
-    uint32_t used;    /* shards that were put here */
-    uint32_t last;    /* the number of the newest of them */
-    size_t freed;     /* bytes at its beginning that were given back */
+    uint64_t slots;
+    uint64_t used; /* slots that shards have got */
+    uint32_t room; /* slots that each shard gets for new entries */
+    uint32_t last; /* the number of the newest shard */
+    size_t freed;  /* bytes at its beginning that were given back */
 };
 
 struct store_index { /* all zeroes: empty */
@@ -113,6 +112,6 @@ void store_index_shrink(struct store_index *index, uint64_t now_ms);
 struct index_cursor store_index_from(const struct store_index *index, uint64_t position);
 
 /* The next entry in the order of the ring, or NULL. Removing what it gave last needs
- * store_index_step_back before going on. */
+ * store_index_step_back before going on; the entry before it may then come again. */
 struct entry *store_index_next(const struct store_index *index, struct index_cursor *cursor);
 void store_index_step_back(struct index_cursor *cursor);

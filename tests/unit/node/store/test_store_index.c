@@ -138,6 +138,50 @@ static void test_keys_that_were_chosen_to_crowd_take_no_time(void **state)
     mem_free(index);
 }
 
+static void test_a_crowd_at_the_end_is_loaded_without_moving_it_each_time(void **state)
+{
+    enum { KEYS = 10000 };
+    struct store_index *index = mem_alloc(sizeof(*index));
+    uintptr_t last = 0;
+    unsigned moves = 0;
+
+    (void)state;
+    store_index_reserve(index, INDEX_SHARDS - 1, KEYS, KEYS);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        const uintptr_t added = (uintptr_t)store_index_add(
+            index, &(struct entry){.position = UINT64_MAX - KEYS + i, .size = 8});
+
+        moves += added != last + sizeof(struct entry);
+        last = added;
+    }
+    assert_in_range(moves, 1, KEYS / 8);
+    store_index_fini(index);
+    mem_free(index);
+}
+
+static void test_a_walk_that_removes_entries_misses_none(void **state)
+{
+    struct store_index *index = mem_alloc(sizeof(*index));
+    struct index_cursor cursor = {0};
+    struct prng prng = {.state = 6};
+
+    (void)state;
+    for (uint32_t i = 0; i < MODEL; i++)
+        store_index_add(
+            index, &(struct entry){.position = prng_next(&prng) >> 8, .fingerprint = i, .size = 8});
+    for (struct entry *entry; (entry = store_index_next(index, &cursor));) {
+        if (entry->fingerprint % 2) {
+            store_index_remove(index, entry);
+            store_index_step_back(&cursor);
+        }
+    }
+    prng.state = 6;
+    for (uint32_t i = 0; i < MODEL; i++)
+        assert_int_equal(store_index_find(index, prng_next(&prng) >> 8, false, i) == NULL, i % 2);
+    store_index_fini(index);
+    mem_free(index);
+}
+
 /* Of every `part` parts of the ring one has keys, as with so many loops. */
 static void grow(uint64_t seed, unsigned part, bool reserved)
 {
@@ -198,7 +242,7 @@ static void test_a_key_costs_at_most_59_bytes(void **state)
     (void)state;
     for (uint32_t i = 1; i <= 500000; i++) {
         store_index_add(index, &(struct entry){.position = prng_next(&prng), .size = 48});
-        if (i >= 400000 && i % 10000 == 0)
+        if (i >= 150000 && i % 10000 == 0)
             assert_in_range(index->slots * sizeof(struct entry) * 100 / index->count, 4400,
                             4400 * 4 / 3);
     }
@@ -233,7 +277,7 @@ static void test_a_crowded_shard_maps_memory_for_its_own_keys_only(void **state)
 
             store_index_add(index, &(struct entry){.position = position, .size = 8});
         }
-        assert_in_range((uint64_t)index->table.places * index->table.slots, KEYS, 5 * KEYS);
+        assert_in_range(index->table.slots, KEYS, 5 * KEYS);
         assert_in_range(index->slots, KEYS, 5 * KEYS);
         store_index_fini(index);
         mem_free(index);
@@ -247,6 +291,8 @@ int main(void)
         cmocka_unit_test(test_crowded_ends_of_a_shard_hold),
         cmocka_unit_test(test_keys_that_were_chosen_to_crowd_take_no_time),
         cmocka_unit_test(test_a_crowded_shard_maps_memory_for_its_own_keys_only),
+        cmocka_unit_test(test_a_crowd_at_the_end_is_loaded_without_moving_it_each_time),
+        cmocka_unit_test(test_a_walk_that_removes_entries_misses_none),
         cmocka_unit_test(test_every_entry_moves_to_larger_tables),
         cmocka_unit_test(test_a_key_costs_at_most_59_bytes),
         cmocka_unit_test(test_fingerprints_differ_between_stores),
