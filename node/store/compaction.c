@@ -11,7 +11,8 @@ enum {
     REST_MS = 60 * 1000, /* of a segment that the disk refuses to read */
     PACE = 8, /* bytes read or copied for each byte put; 2 would do if no sync took time */
     BUDGET_MAX = 32 << 20,
-    COUNT_AHEAD = 8, /* records whose places in the index are fetched meanwhile */
+    COUNT_AHEAD = 8,   /* records whose places in the index are fetched meanwhile */
+    BYTES_AHEAD = 320, /* of each record, likewise */
 };
 
 void store_compaction_fini(struct store_compaction *compaction)
@@ -117,6 +118,15 @@ static int compare_items(const void *a, const void *b)
     return (left->position > right->position) - (left->position < right->position);
 }
 
+/* The records are held in the order of the log, so the next one on the ring is in no cache. */
+static void expect_item(const struct store *store, const struct compaction_item *item)
+{
+    const struct buffer *held = &store->compaction.held;
+
+    mem_prefetch(held->data + item->at, MIN(held->size - item->at, (size_t)BYTES_AHEAD));
+    store_index_expect(&store->index, item->position);
+}
+
 static void copy_bucket(struct store *store, uint32_t first)
 {
     struct store_compaction *compaction = &store->compaction;
@@ -133,8 +143,11 @@ static void copy_bucket(struct store *store, uint32_t first)
     }
     if (count > 1)
         qsort(compaction->sorted, count, sizeof(struct compaction_item *), compare_items);
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0, expected = 0; i < count; i++) {
+        while (expected < count && expected < i + COUNT_AHEAD)
+            expect_item(store, compaction->sorted[expected++]);
         copy_item(store, compaction->sorted[i]);
+    }
 }
 
 static void forget_items(struct store_compaction *compaction)
