@@ -8,36 +8,43 @@
 
 enum { LOG_LINE_SIZE_MAX = 1024 };
 
-static struct effect *append_effect(struct effects *effects, const struct effect *effect, size_t at,
-                                    size_t size)
+static struct effect *next_effect(struct effects *effects)
 {
-    struct effect *added;
-
-    assert(effect->kind != 0);
     assert(effects->count < EFFECTS_MAX);
     if (effects->count == effects->capacity) {
         effects->capacity = MAX(16U, effects->capacity * 2);
         effects->at = mem_resize(effects->at, effects->capacity, sizeof(*effects->at));
     }
-    added = &effects->at[effects->count++];
-    *added = *effect;
-    added->bytes_at = at;
-    added->bytes_size = size;
-    return added;
+    return &effects->at[effects->count++];
 }
 
 struct effect *effects_add(struct effects *effects, const struct effect *effect, struct bytes bytes)
 {
-    size_t at = effects->bytes.size;
+    struct effect *added = next_effect(effects);
 
+    assert(effect->kind != 0);
+    *added = *effect;
+    added->bytes_at = effects->bytes.size;
+    added->bytes_size = bytes.size;
     buffer_append(&effects->bytes, bytes.data, bytes.size);
-    return append_effect(effects, effect, at, bytes.size);
+    return added;
 }
 
-struct effect *effects_add_appended(struct effects *effects, const struct effect *effect, size_t at)
+struct effect *effects_begin(struct effects *effects, enum effect_kind kind, uint64_t to,
+                             struct after after)
 {
-    assert(at <= effects->bytes.size);
-    return append_effect(effects, effect, at, effects->bytes.size - at);
+    struct effect *added = next_effect(effects);
+
+    assert(kind != 0);
+    *added =
+        (struct effect){.kind = kind, .to = to, .after = after, .bytes_at = effects->bytes.size};
+    return added;
+}
+
+void effects_end(const struct effects *effects, struct effect *effect)
+{
+    assert(effect == &effects->at[effects->count - 1]);
+    effect->bytes_size = effects->bytes.size - effect->bytes_at;
 }
 
 struct bytes effect_bytes(const struct effects *effects, const struct effect *effect)

@@ -156,9 +156,11 @@ struct event {
 /* Adds a copy of `effect`; the bytes fields are overwritten with where `bytes` was put. */
 struct effect *effects_add(struct effects *effects, const struct effect *effect,
                            struct bytes bytes);
-/* The same with what the caller appended to effects->bytes when it had the size `at`. */
-struct effect *effects_add_appended(struct effects *effects, const struct effect *effect,
-                                    size_t at);
+/* Adds an effect without copying. Its bytes are what the caller appends to `effects->bytes` between
+ * these two calls. */
+struct effect *effects_begin(struct effects *effects, enum effect_kind kind, uint64_t to,
+                             struct after after);
+void effects_end(const struct effects *effects, struct effect *effect);
 struct bytes effect_bytes(const struct effects *effects, const struct effect *effect);
 void effects_log(struct effects *effects, enum log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

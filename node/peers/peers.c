@@ -12,19 +12,19 @@ void peers_init(struct peers *peers, struct env *env, const struct cluster *clus
 struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
                           struct after after)
 {
-    size_t at = peers->env->effects->bytes.size;
-    struct effect effect = {.kind = EFFECT_LINK_SEND, .to = link, .after = after};
+    struct effect *effect = effects_begin(peers->env->effects, EFFECT_LINK_SEND, link, after);
 
     if (link & SIBLING_LINK) {
         const struct note note = {.kind = NOTE_FRAME};
 
         assert((link & ~SIBLING_LINK) < peers->env->config.loops);
-        effect.kind = EFFECT_TELL;
-        effect.to = MACHINE_LOOP + (link & ~SIBLING_LINK);
+        effect->kind = EFFECT_TELL;
+        effect->to = MACHINE_LOOP + (link & ~SIBLING_LINK);
         buffer_append(&peers->env->effects->bytes, &note, sizeof(note));
     }
     message_encode(message, &peers->env->effects->bytes);
-    return effects_add_appended(peers->env->effects, &effect, at);
+    effects_end(peers->env->effects, effect);
+    return effect;
 }
 
 void peers_queue(struct peers *peers, struct arrival arrival)

@@ -217,9 +217,10 @@ static void seal(struct connection *connection, struct bytes content, struct buf
 static void on_message(struct connection *connection, struct bytes message)
 {
     struct bytes content = bytes_of(message.data + FRAME_HEAD_SIZE, message.size - FRAME_HEAD_SIZE);
+    struct feed *feed = links_of(connection)->feed;
 
-    feed_link(link_of(connection),
-              (struct event){.kind = EVENT_LINK_BYTES, .from = connection->id, .bytes = content});
+    feed->event(
+        feed, &(struct event){.kind = EVENT_LINK_BYTES, .from = connection->id, .bytes = content});
 }
 
 static void on_refused(struct connection *connection, const char *why)
