@@ -13,11 +13,12 @@ measured window (/proc/PID/task/*/schedstat), divided by the operations answered
 and latencies depend on what else the machine does: the load average stands beside them.
 
     tests/bench/run [--quick] [--markdown] [--keys N] [--seconds S] [--rounds N] [--only ROW,ROW]
-                    [--peers] [--profile DIRECTORY] [--build DIRECTORY]
+                    [--peers] [--before SHOALD] [--profile DIRECTORY] [--build DIRECTORY]
 
 --quick takes seconds instead of minutes. --profile records the nodes with perf during the rows (perf
 record -g; perf report -i DIRECTORY/ROW.perf shows where the time goes). --build measures what was
 built elsewhere. --peers adds redis with two replicas and WAIT 1 to the rows "put w=2".
+--before adds three nodes of another build to all rows.
 
 The row "open loop" sends puts at fixed times, at 30 % of the rate that the nodes reached in "put w=2"
 at depth 1. Its latencies count from the time at which a put was due."""
@@ -210,12 +211,13 @@ def markdown(measured, conditions):
         ratio = ratio_to(results, 'floor')
         print(f'| {name} | {depth} | {cpu} | {floor} | {ratio} | {rate} | '
               f'{" | ".join(latencies)} |')
-    peers = [(depth, results) for _, depth, results in measured if 'redis' in results]
-    if peers:
-        print('\n| put w=2, depth | Shoal: CPU us/op | redis | ratio |\n|---|---|---|---|')
-    for depth, results in peers:
-        print(f'| {depth} | {cells(results["shoal"])[0]} | {cells(results["redis"])[0]} | '
-              f'{ratio_to(results, "redis")} |')
+    for other in 'before', 'redis':
+        rows = [row for row in measured if other in row[2]]
+        if rows:
+            print(f'\n| | depth | CPU us/op | {other} | ratio |\n|---|---|---|---|---|')
+        for name, depth, results in rows:
+            print(f'| {name} | {depth} | {cells(results["shoal"])[0]} | '
+                  f'{cells(results[other])[0]} | {ratio_to(results, other)} |')
 
 
 def arguments_parse():
@@ -224,6 +226,7 @@ def arguments_parse():
     parser.add_argument('--quick', action='store_true')
     parser.add_argument('--markdown', action='store_true')
     parser.add_argument('--peers', action='store_true')
+    parser.add_argument('--before', type=os.path.abspath)
     parser.add_argument('--keys', type=int)
     parser.add_argument('--seconds', type=int)
     parser.add_argument('--rounds', type=int)
@@ -260,14 +263,17 @@ def main():
     begun = time.monotonic()
     load = os.getloadavg()[0]
     try:
-        nodes = start_nodes(shoal_cluster.add_group('abc'), cluster)
         floor, ports = start_floor(directory, data, arguments.keys, cluster)
         for port in ports:
             wait_connected(port, cluster)
         systems['floor'] = System([process.pid for process in floor], os.environ['SHOAL'], ports,
                                   ['--no-route'])
-        systems['shoal'] = System([node.pid for node in nodes], os.environ['SHOAL'],
-                                  [node.client_port for node in nodes], [])
+        for name, program in ('before', arguments.before), ('shoal', cluster.SHOALD):
+            if program:
+                cluster.SHOALD = program
+                nodes = start_nodes(shoal_cluster.add_group('abc'), cluster)
+                systems[name] = System([node.pid for node in nodes], os.environ['SHOAL'],
+                                       [node.client_port for node in nodes], [])
         if arguments.peers:
             redis.start(data, cluster)
         measured = measure(arguments, systems, redis)
