@@ -7,7 +7,7 @@ cluster, two are killed while writers on the host go on.
 
 Each test goes on where the one before it ended. Where an engine, compose or the base image is missing
 they are skipped; with TESTS_ENGINE=install that is installed, and if it is not enough they fail.
-Takes the ports that deploy/compose.yaml publishes, 7401 to 7406. Ends with `N passed, N failed,
+Takes the ports that deploy/compose.yaml publishes, 7401 to 7407. Ends with `N passed, N failed,
 N skipped`."""
 import datetime
 import io
@@ -207,6 +207,22 @@ def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(compo
     print(f'# {composed.check_nothing_lost()} acknowledged writes')
 
 
+def test_a_seventh_container_joins_and_leaves_under_load(composed):
+    """The commands are those of OPERATIONS.md."""
+    seventh = Container(7)
+    composed.start_writers()
+    composed.compose('--profile', 'grow', 'up', '-d', 'node7')
+    composed.compose('exec', '-T', 'node7', 'shoal', 'health', '--seconds', '30')
+    composed.compose('exec', '-T', 'node7', 'shoal', 'status', '--wait')
+    assert seventh.status()['keys'] > 0
+    composed.compose('run', '-T', '--rm', '--entrypoint', 'shoal', 'keys', 'remove', 'node7', '--wait')
+    wait_until('it knows of its removal', lambda: seventh.status()['state'] == 'removed')
+    composed.compose('--profile', 'grow', 'rm', '-sf', 'node7')
+    run('docker', 'volume', 'rm', f'{PROJECT}_data7')
+    composed.stop_writers()
+    print(f'# {composed.check_nothing_lost()} acknowledged writes')
+
+
 def test_stopping_under_load_drains(composed):
     composed.start_writers()
     composed.wait_acks('the writers write')
@@ -298,7 +314,7 @@ def run_all(tests):
     finally:
         for writer in composed.writers:
             writer.over = True
-        composed.compose('down', '-v', '--remove-orphans', check=False)
+        composed.compose('--profile', 'grow', 'down', '-v', '--remove-orphans', check=False)
     return passed
 
 
