@@ -102,10 +102,10 @@ const struct scenario scenarios_members[] = {
     {"members_writer_lags", .nodes = 4, .loops = 1,
      .script = "A drain C; C copying; C lag; wait 1500; AC cut BD; C put; C resume; wait 1500;"
                "BD try_get; heal;"},
-    /* C still writes by the old epoch after D has compared with all. */
-    {"members_copy_too_early", .nodes = 4, .loops = 1,
-     .script = "C lag; A drain C; D copying; wait 5000; AC cut BD; C put; C resume; wait 1500;"
-               "BD try_get; heal;"},
+    /* D has compared with all owners, but E may still have requests of the old epoch. */
+    {"members_copy_too_early", .nodes = 5, .loops = 1,
+     .script = "A weight E 0; members ABCDE; A put; E lag; A drain C; D copying; wait 5000;"
+               "D not_ready; E resume; members ABDE;"},
     /* The new owner may coordinate a write that A has acknowledged and lost. */
     {"members_wiped_needs_new_owner", .nodes = 4,
      .script =

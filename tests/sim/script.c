@@ -204,6 +204,13 @@ static bool await_stage(const struct step *step)
     return await(step, is_in_stage);
 }
 
+static bool is_not_ready(const struct step *step)
+{
+    const struct control *control = subject(step)->parts[MACHINE_CONTROL].control;
+
+    return !(control->announcements.own.flags & ANNOUNCES_READY);
+}
+
 static bool wants_change(const struct step *step)
 {
     return subject(step)->parts[MACHINE_CONTROL].control->wanted.count > 0;
@@ -332,6 +339,7 @@ static const struct verb {
     {"stable", await_stage, EPOCH_STABLE},
     {"copying", await_stage, EPOCH_COPYING},
     {"switching", await_stage, EPOCH_SWITCHING},
+    {"not_ready", is_not_ready, 0}, /* for the next stage */
     {"wants", await_wish, 0},
     {"removed", await_removal, 0},
     {"purged", await_purge, 0},
