@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/memory.h"
 
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -105,4 +106,20 @@ void mem_free(void *pointer)
 void mem_freep(void *pointer_to_pointer)
 {
     mem_free(*(void **)pointer_to_pointer);
+}
+
+/* Once glibc has freed a block with a mapping of its own, it serves that size from the heap, and
+ * keeps twice as much unused. Shrinking the block first avoids that. */
+void mem_release(void *pointer)
+{
+    void *volatile shrunk = mem_resize(pointer, 1, 1); /* the compiler must not drop this */
+
+    free(shrunk);
+}
+
+void mem_trim(void)
+{
+#ifdef __GLIBC__
+    (void)malloc_trim(0);
+#endif
 }

@@ -43,5 +43,11 @@ char *mem_string(const char *string) __attribute__((returns_nonnull, malloc));
 /* `pointer` may be NULL. */
 void mem_free(void *pointer);
 
+/* As mem_free, for megabytes that are not needed again soon: their pages return to the system. */
+void mem_release(void *pointer);
+
+/* Returns the heap's free pages to the system. That can take milliseconds. */
+void mem_trim(void);
+
 /* For CLEANUP on any pointer that mem_free frees: `CLEANUP(mem_freep) uint8_t *data = ...`. */
 void mem_freep(void *pointer_to_pointer);

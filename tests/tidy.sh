@@ -116,7 +116,7 @@ function check_system_include(path,    library) {
         if (index(layer, libraries[library]) != 1) breach(path " outside " libraries[library])
         return
     }
-    if (path == "sys/mman.h" && FILENAME == "proto/memory.c") return # where pages come from
+    if (path ~ /^(sys.mman|malloc)[.]h$/ && FILENAME == "proto/memory.c") return # where pages come from
     if (path !~ pure && layer !~ /\/io$/) breach(path " outside node/io and proto/client/io")
 }
 FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/client/examples"; worldly = FILENAME ~ /\/io\/|^tests\/(cluster|bench)\// }

@@ -153,9 +153,9 @@ static void copy_bucket(struct store *store, uint32_t first)
 static void forget_items(struct store_compaction *compaction)
 {
     assert(compaction->item_count <= compaction->item_capacity);
-    buffer_fini(&compaction->held);
-    mem_free(compaction->items);
-    compaction->items = NULL;
+    mem_release(compaction->held.data);
+    compaction->held = (struct buffer){0};
+    mem_release(TAKE(compaction->items));
     compaction->item_count = compaction->item_capacity = compaction->removals = 0;
     compaction->first_staying = 0;
 }

@@ -6,6 +6,8 @@
 /* Larger buffers are not kept for the next batch: between two syncs there are hundreds. */
 enum { BUFFER_KEPT_MAX = 64 << 10 };
 
+enum { TRIM_MS = 10000, TRIM_BYTES = 1 << 20 }; /* between two trims, at least */
+
 /* A segment is at least so many times as large as the list that opens it. */
 enum { LIST_FACTOR = 16 };
 
@@ -23,6 +25,29 @@ void store_writer_fini(struct store_writer *writer)
     buffer_fini(&writer->scratch);
     buffer_fini(&writer->voided);
     *writer = (struct store_writer){0};
+}
+
+/* Only as many slots have a buffer as writes were under way at one time since the last trim. */
+static struct buffer take_spare(struct store_writer *writer)
+{
+    struct write *write = nth(writer, writer->capacity - writer->spares);
+    const struct buffer spare = write->bytes;
+
+    assert(writer->spares > 0 && writer->count + writer->spares <= writer->capacity);
+    write->bytes = (struct buffer){0};
+    writer->spares--;
+    return spare;
+}
+
+void store_writer_trim(struct store_writer *writer, uint64_t now_ms)
+{
+    if (now_ms < writer->trimmed_ms + TRIM_MS || writer->untrimmed_bytes < TRIM_BYTES)
+        return;
+    writer->trimmed_ms = now_ms;
+    writer->untrimmed_bytes = 0;
+    while (writer->spares > 0)
+        mem_free(take_spare(writer).data);
+    mem_trim();
 }
 
 static void grow_queue(struct store_writer *writer)
@@ -143,7 +168,10 @@ static struct write *add_write(struct store_writer *writer)
     assert(!writer->open);
     if (writer->count == writer->capacity)
         grow_queue(writer);
-    write = nth(writer, writer->count++);
+    write = nth(writer, writer->count);
+    if (writer->spares > 0)
+        write->bytes = take_spare(writer);
+    writer->count++;
     write->number = ++writer->last_number;
     return write;
 }
@@ -263,10 +291,12 @@ void store_writer_synced(struct store_writer *writer, uint64_t number)
             writer->synced_offset = write->offset + write->bytes.size;
         }
         writer->unsynced_bytes -= write->bytes.size;
+        writer->untrimmed_bytes += write->bytes.size;
         if (write->bytes.capacity > BUFFER_KEPT_MAX)
             buffer_fini(&write->bytes);
         writer->first = (writer->first + 1) % writer->capacity;
         writer->count--;
+        writer->spares++;
         writer->emitted--;
     }
     assert(writer->count > 0 || writer->unsynced_bytes == 0);

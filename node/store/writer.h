@@ -28,10 +28,12 @@ struct store_writer {
     struct store *owner;
     struct write *queue; /* a ring: what is not synced, oldest first */
     unsigned first, count, capacity;
-    unsigned emitted;         /* of them, from the oldest */
-    bool open;                /* the youngest still takes records */
-    bool announced;           /* the log says that its last record was synced */
-    uint64_t segment, offset; /* where the next write goes; segment 0: into a new one */
+    unsigned spares; /* slots before `first` whose buffers wait for the next writes */
+    uint64_t trimmed_ms, untrimmed_bytes; /* the last trim, and what was synced since */
+    unsigned emitted;                     /* of them, from the oldest */
+    bool open;                            /* the youngest still takes records */
+    bool announced;                       /* the log says that its last record was synced */
+    uint64_t segment, offset;             /* where the next write goes; segment 0: into a new one */
     uint64_t next_segment, next_batch, next_sequence;
     uint64_t last_number; /* of the youngest write */
     uint64_t written, synced;
@@ -43,6 +45,8 @@ struct store_writer {
 };
 
 void store_writer_fini(struct store_writer *writer);
+/* Now and then, returns the buffers of a slow sync or of a compaction to the system. */
+void store_writer_trim(struct store_writer *writer, uint64_t now_ms);
 
 /* Appends a record; *ret_segment and *ret_offset say where it will lie. Returns the number of the
  * write to wait for. A record with sequence 0 gets the next one, which is stored there. */

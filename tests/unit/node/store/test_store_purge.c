@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The store finds what waits to be purged, and gives back its memory and its space. */
+#include "node/store/live.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>
@@ -187,6 +188,31 @@ static void test_hints_and_dropped_keys_count_as_held(void **state)
     assert_true(holds(since));
 }
 
+/* Returns how many buffers the writer has afterwards. */
+static unsigned write_batches(unsigned batches_per_sync)
+{
+    const struct store_writer *writer = &rig.store->writer;
+    unsigned buffers = 0;
+
+    for (unsigned i = 1; i <= 200; i++) {
+        put(i, 1, 1, &(struct version){.value = bytes_of((uint8_t[8000]){0}, 8000)});
+        rig_turn(&rig);
+        if (i % batches_per_sync == 0)
+            rig_sync(&rig);
+    }
+    for (unsigned i = 0; i < writer->capacity; i++)
+        buffers += writer->queue[i].bytes.capacity > 0;
+    return buffers;
+}
+
+static void test_the_buffers_of_a_slow_sync_do_not_stay(void **state)
+{
+    (void)state;
+    assert_true(write_batches(200) >= 200);
+    rest(NOW_MS);
+    assert_in_range(write_batches(5), 5, 10);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -195,6 +221,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cold_data_does_not_keep_removals_for_ever, start,
                                         stop),
         cmocka_unit_test_setup_teardown(test_hints_and_dropped_keys_count_as_held, start, stop),
+        cmocka_unit_test_setup_teardown(test_the_buffers_of_a_slow_sync_do_not_stay, start, stop),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
