@@ -63,6 +63,16 @@ void checker_not_purged(struct checker *checker, unsigned key, unsigned number,
                        dot ? "stored" : "shown");
 }
 
+/* The ledger knows the copies of a value, not those of each attempt. */
+static bool may_have_no_copy(const struct ledger *ledger, unsigned number)
+{
+    const struct value *value = &ledger->values[number];
+
+    return number == 0 || value->mint_count > 1 ||
+           !(value->written & ~(value->lost | ledger->ops[value->op].lost));
+}
+
+/* A read may lack a destroyed write. All owners together can tell that, or one by its horizon. */
 bool checker_context_met(const struct checker *checker, const struct op *read)
 {
     const struct ledger *ledger = &checker->ledger;
@@ -73,9 +83,11 @@ bool checker_context_met(const struct checker *checker, const struct op *read)
         const bool destroyed =
             value ? ledger->values[value].lost || ledger->ops[ledger->values[value].op].lost
                   : checker->any_lost;
+        const bool known =
+            read->owners >= (int)(checker->n_max - checker->copies_lacking) ||
+            (read->context.epoch < checker->horizon_max && may_have_no_copy(ledger, value));
 
-        if (!clock_covers(&read->covers.clock, dot) &&
-            !(destroyed && read->owners >= (int)(checker->n_max - checker->copies_lacking)))
+        if (!clock_covers(&read->covers.clock, dot) && !(destroyed && known))
             return false;
     }
     return true;

@@ -3,6 +3,7 @@
  * Shows the checker what the nodes purge, and waits until they have purged all that they can. */
 #include "node/machine.h"
 #include "node/store/live.h"
+#include "repair/purge_private.h"
 #include "tests/sim/cluster.h"
 
 #include <stdio.h>
@@ -33,6 +34,8 @@ void cluster_on_purge(void *context, const struct driver_part *part,
 
     if (machine >= DRIVER_NODES)
         return;
+    if (answer->bytes.size > 0 && answer->bytes.data[0] == PURGE_HINTS)
+        checker->horizon_max = MAX(checker->horizon_max, part->node->cluster.epoch->number);
     cluster->ahead |= (unsigned)(part->machine->skew_ms > 0) << machine;
     for (unsigned i = 0; i < answer->count; i++) {
         struct log_record record;
