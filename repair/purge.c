@@ -456,6 +456,7 @@ static bool may_purge(const struct purge *purge)
 void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool announced)
 {
     struct purge_moment *moments = purge->moments;
+    bool strips;
 
     assert(now_ms >= purge->now_ms);
     purge->now_ms = now_ms;
@@ -475,9 +476,10 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
         return;
     purge->held_known &= purge->k == newest_k(purge);
     purge->k = newest_k(purge);
+    strips = has_round(purge, PURGE_STRIP); /* begins now, so that it follows before the next k */
     if (has_round(purge, PURGE_ERASE))
         begin_purge_batch(purge, PURGE_ERASE);
-    else if (has_round(purge, PURGE_STRIP))
+    else if (strips)
         begin_purge_batch(purge, PURGE_STRIP);
 }
 

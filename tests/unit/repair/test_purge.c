@@ -19,6 +19,7 @@ static struct member {
     uint64_t ahead_ms, horizon;
     enum purge_kind kind;
     bool no_vote, locked, silent;
+    bool unripe; /* it has another tombstone, which is never due */
 } members[MEMBERS];
 static struct epoch *epoch;
 static struct budget budget;
@@ -35,14 +36,15 @@ static uint64_t waiting(void *context, enum purge_kind kind)
 {
     const struct member *member = context;
 
-    return member->hash && member->kind == kind;
+    return (member->hash && member->kind == kind) || (member->unripe && kind == PURGE_ERASE);
 }
 
 static unsigned find(void *context, struct purge_search *search, struct tree_item *ret_items,
                      unsigned max)
 {
     const struct member *member = context;
-    const bool here = !search->done && search->next == 0 && waiting(context, search->kind);
+    const bool here =
+        !search->done && search->next == 0 && member->hash && member->kind == search->kind;
 
     assert_true(max > 0);
     search->done = true;
@@ -399,6 +401,16 @@ static void test_the_horizon_waits_for_records_outside_the_owners(void **state)
     assert_int_equal(questions, 0);
 }
 
+static void test_stripping_follows_a_round_that_erased_nothing(void **state)
+{
+    (void)state;
+    members[LEADER].kind = PURGE_STRIP;
+    members[LEADER].unripe = true;
+    assert_int_equal(epochs(2), 0);
+    assert_int_equal(enter(false, 50, true), 0);
+    assert_true(purge_wake_ms(members[LEADER].purge) <= now_ms);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, stop)
 
 int main(void)
@@ -418,6 +430,7 @@ int main(void)
         TEST(test_a_write_under_way_holds_its_key),
         TEST(test_the_horizon_waits_for_records_outside_the_owners),
         TEST(test_two_suspects_yield_only_to_an_owner_that_had_their_record),
+        TEST(test_stripping_follows_a_round_that_erased_nothing),
         TEST(test_a_write_before_the_commit_stays),
         TEST(test_all_clocks_must_agree_for_a_while),
         TEST(test_a_suspect_is_dropped_only_if_the_others_know_better),
