@@ -211,6 +211,8 @@ static void set_apart(struct store_index *index, struct index_shard *shard, uint
     struct index_shard to = {.capacity = capacity, .slots = capacity + overflow, .apart = true};
 
     assert(capacity > 0);
+    if (!shard->apart)
+        index->table.abandoned += shard->slots;
     to.at = mem_alloc(to.slots * sizeof(struct entry));
     move_shard(index, shard, to);
 }
@@ -288,6 +290,16 @@ void store_index_reserve(struct store_index *index, unsigned number, uint32_t co
     put_into_table(index, &index->shards[number], planned);
 }
 
+/* While new keys replace purged ones, each shard outgrows its slots sooner or later, and then takes
+ * twice its memory. The removals pay for the move to a new table. */
+static bool is_worn(const struct store_index *index)
+{
+    const struct index_table *table = &index->table;
+
+    return table->abandoned > table->slots / 32 && table->removals > index->count / 16 &&
+           index->count >= TABLE_FROM;
+}
+
 struct entry *store_index_add(struct store_index *index, const struct entry *entry)
 {
     struct index_shard *shard = shard_of(index, entry->position);
@@ -296,7 +308,7 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
     assert(entry->size != 0);
     if (index->table.at && index->moved < INDEX_SHARDS)
         move_next(index);
-    else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM))
+    else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM) || is_worn(index))
         begin_table(index);
     if (shard->count >= shard->capacity - shard->capacity / 32) {
         set_apart(index, shard, shard->capacity + MAX((uint32_t)CAPACITY_MIN, shard->capacity / 8),
@@ -326,6 +338,7 @@ void store_index_remove(struct store_index *index, struct entry *entry)
     shard->count--;
     index->peak = MAX(index->peak, index->count);
     index->count--;
+    index->table.removals++;
 }
 
 static void fit_apart(struct store_index *index, struct index_shard *shard)

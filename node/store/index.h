@@ -58,10 +58,12 @@ struct index_shard {
 struct index_table {
     struct entry *at; /* NULL: there is none */
     uint64_t slots;
-    uint64_t used; /* slots that shards have got */
-    uint32_t room; /* slots that each shard gets for new entries */
-    uint32_t last; /* the number of the newest shard */
-    size_t freed;  /* bytes at its beginning that were given back */
+    uint64_t used;      /* slots that shards have got */
+    uint32_t room;      /* slots that each shard gets for new entries */
+    uint32_t last;      /* the number of the newest shard */
+    size_t freed;       /* bytes at its beginning that were given back */
+    uint64_t abandoned; /* slots that shards have outgrown */
+    uint64_t removals;  /* of entries, since it was made */
 };
 
 struct store_index { /* all zeroes: empty */

@@ -250,6 +250,27 @@ static void test_a_key_costs_at_most_59_bytes(void **state)
     mem_free(index);
 }
 
+static void test_replacing_keys_takes_no_more_memory(void **state)
+{
+    enum { KEYS = 200000 };
+    struct store_index *index = mem_alloc(sizeof(*index));
+    struct prng newest = {.state = 1}, oldest = newest;
+
+    (void)state;
+    for (uint32_t i = 1; i <= 2 * KEYS; i++) {
+        uint64_t slots = index->table.used;
+
+        for (unsigned shard = 0; i % 10000 == 0 && shard < INDEX_SHARDS; shard++)
+            slots += index->shards[shard].apart ? index->shards[shard].slots : 0;
+        assert_true(slots * sizeof(struct entry) < (size_t)60 * KEYS);
+        store_index_add(index, &(struct entry){.position = prng_next(&newest), .size = 48});
+        if (i > KEYS)
+            store_index_remove(index, store_index_find(index, prng_next(&oldest), false, 0));
+    }
+    store_index_fini(index);
+    mem_free(index);
+}
+
 static void test_fingerprints_differ_between_stores(void **state)
 {
     struct bytes bucket = bytes_of_string("b"), key = bytes_of_string("k");
@@ -295,6 +316,7 @@ int main(void)
         cmocka_unit_test(test_a_walk_that_removes_entries_misses_none),
         cmocka_unit_test(test_every_entry_moves_to_larger_tables),
         cmocka_unit_test(test_a_key_costs_at_most_59_bytes),
+        cmocka_unit_test(test_replacing_keys_takes_no_more_memory),
         cmocka_unit_test(test_fingerprints_differ_between_stores),
     };
 
