@@ -207,6 +207,8 @@ static const char *state_of(const struct node *node, uint64_t id)
     if (node->cluster.epoch && !cluster_is_stray(&node->cluster, id) &&
         !epoch_has_member(node->cluster.epoch, id))
         return "removed";
+    if (gossiped && gossiped->meta.flags & MEMBER_REMOVED)
+        return "removed";
     return gossiped ? states[gossiped->state] : "unseen";
 }
 

@@ -61,7 +61,9 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
         lost.start()
         wait_until('it is told', lambda: 'was removed' in shoal('health', '--node', lost.address).stdout)
         refused('not_ready', 'empty data_dir', lost.call, 'put', 'b', 'k', 'v')
-        wait_until('members say which node is out', lambda: 'd was removed' in command(first, 'status'))
+        wait_until('members say which node is out', lambda: ['d', 'removed'] in (
+            [member['name'], member['state']] for member in first.status()['members']))
+        assert lost.status()['state'] == 'removed'
         wait_until('it raises no alarm', lambda: 'ALARM' not in command(lost, 'status'))
     check_members([first, second, heir], keys)
 
