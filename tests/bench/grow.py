@@ -106,7 +106,8 @@ def row_writes(cluster, arguments):
     assert not load.errors, load.errors
     wait_copies(nodes, count)
     yield Figure(f'a fourth node joins {count:,} keys under full write load', seconds, ' s',
-                 note=f'planned: {plan["seconds"]} s; {requests / seconds:,.0f} puts/s to {arguments.hot} % of the keys')
+                 note=f'planned: {plan["seconds"]} s; '
+                      f'{requests / seconds:,.0f} puts/s to {arguments.hot} % of the keys')
     yield Figure('bytes of repair and handover over the minimum, meanwhile', moved / new.status()['bytes'],
                  '', 1.2, 1.1, f'{tree / moved:.0%} of them are questions and hashes')
 

@@ -36,10 +36,11 @@ static void check_promise(struct world *w, unsigned node)
         !w->nodes[node].all_announced)
         return;
     entered = w->entered[epoch->number];
-    for (unsigned i = 0; i < w->count; i++)
+    for (unsigned i = 0; i < w->count; i++) {
         if (entered[i] && entered[i] != epoch->digest && !(w->given_up >> i & 1))
             fail_msg("schedule %u: nodes %u and %u have different epochs %u", w->seed, node, i,
                      (unsigned)epoch->number);
+    }
     entered[node] = epoch->digest;
 }
 
@@ -495,22 +496,29 @@ static void test_any_commands_without_force_keep_one_cluster(void **state)
     }
 }
 
+/* The operator repeats the removals that A has not heard of. */
+static void finish_at_a(struct world *w)
+{
+    unsigned rounds = 0;
+
+    do {
+        if (++rounds > 40)
+            fail_msg("schedule %u does not end", w->seed);
+        for (unsigned i = 0; i < w->started; i++)
+            if (w->given_up >> i & 1)
+                command(w, A, CHANGE_REMOVE, i);
+        talk(w, 1);
+    } while (!is_settled(w, A));
+}
+
 static void test_forced_commands_that_spare_one_member_end_in_its_epoch(void **state)
 {
     (void)state;
     for (unsigned seed = 0; seed < schedules; seed++) {
         CLEANUP(world_fini) struct world w;
-        unsigned rounds = 0;
 
         run_schedule(&w, seed, true);
-        do {
-            if (++rounds > 40)
-                fail_msg("schedule %u does not end", seed);
-            for (unsigned i = 0; i < w.started; i++)
-                if (w.given_up >> i & 1)
-                    command(&w, A, CHANGE_REMOVE, i);
-            talk(&w, 1);
-        } while (!is_settled(&w, A));
+        finish_at_a(&w);
     }
 }
 
