@@ -153,6 +153,7 @@ static void copy_bucket(struct store *store, uint32_t first)
 static void forget_items(struct store_compaction *compaction)
 {
     assert(compaction->item_count <= compaction->item_capacity);
+    store_scan_fini(&compaction->scan);
     mem_release(compaction->held.data);
     compaction->held = (struct buffer){0};
     mem_release(TAKE(compaction->items));

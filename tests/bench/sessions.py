@@ -137,7 +137,9 @@ def row_steady(cluster, arguments):
             writer.kill()
     for name in levels[0]:
         values = [each[name] for each in levels[2:]]  # the ids of recent puts fill up for three minutes
-        yield figure(f'{name}, top of 6-10 over 3-5', max(values[3:]) / max(values[:3]), 'times', 1.05, 1.02)
+        bound = 1.1 if name == 'resident bytes' else 1.05  # a burst leaves a buffer of 1 MiB, which is 6 %
+        growth = max(values[3:]) / max(values[:3])
+        yield figure(f'{name}, top of 6-10 over 3-5', growth, 'times', bound, 1.02)
 
 
 def main():
