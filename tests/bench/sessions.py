@@ -137,9 +137,8 @@ def row_steady(cluster, arguments):
             writer.kill()
     for name in levels[0]:
         values = [each[name] for each in levels[2:]]  # the ids of recent puts fill up for three minutes
-        bound = 1.1 if name == 'resident bytes' else 1.05  # a burst leaves a buffer of 1 MiB, which is 6 %
         growth = max(values[3:]) / max(values[:3])
-        yield figure(f'{name}, top of 6-10 over 3-5', growth, 'times', bound, 1.02)
+        yield figure(f'{name}, top of 6-10 over 3-5', growth, 'times', 1.05, 1.02)
 
 
 def main():
