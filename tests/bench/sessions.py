@@ -62,14 +62,11 @@ def row_cost(cluster, arguments):
 
 
 def row_strip(cluster, arguments):
-    """Each owner reads and writes a stripped key, so the measure is the update that causes it."""
     nodes = start(cluster, 20)
     bench(nodes, f'--gets 0 --keys {arguments.keys // 2} --requests {arguments.keys} --depth 128 --w all')
-    update = cpu_s([node.pid for node in nodes]) / arguments.keys
     keys = nodes[0].status()['purge']['waiting_strip']
     cpu = cpu_until(nodes, lambda status: status['purge']['waiting_strip'] == 0)
-    yield figure('CPU per stripped key, over an overwrite', cpu / keys / update, 'times', 1, 0.5,
-                 f'{cpu / keys * 1e6:.1f} us, with compaction')
+    yield figure('CPU per stripped key', cpu / keys * 1e6, 'us', 5, 3, f'{keys:,} keys')
 
 
 def own_memory(node):
