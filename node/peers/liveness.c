@@ -64,6 +64,22 @@ static void keep_dialled(struct peers *peers, struct lane *lane)
         lane_dial(peers, lane);
 }
 
+/* During a split the peer may have closed the link, and its reset may be lost. A peer answers a
+ * ping however slow its disk is. So the link is stuck if the ping has timed out, and the peer has
+ * answered on the other link since. */
+static bool bulk_is_stuck(struct peers *peers, struct peer *peer)
+{
+    struct lane *bulk = &peer->bulk;
+
+    assert(bulk->greeted);
+    if (!bulk->first_call ||
+        peers->awake_ms < MAX(bulk->first_call->late_awake_ms, bulk->heard_awake_ms + SILENCE_MS))
+        return false;
+    (void)lane_ping(peers, bulk, 0);
+    (void)lane_ping(peers, &peer->interactive, 0);
+    return bulk->pinging && bulk->last_call->late_awake_ms <= peer->interactive.heard_awake_ms;
+}
+
 /* A peer that receives a large copy says nothing until it has all of it, so only the interactive
  * link shows whether it lives. If that link ended because the peer was silent, the peer may only be
  * paused: the bulk link and the copies on it wait. When the peer is back, the bulk link must answer
@@ -84,7 +100,7 @@ static bool bulk_may_stay(struct peers *peers, struct peer *peer)
     }
     if (!bulk->greeted)
         return true;
-    if (bulk->incarnation != peer->interactive.incarnation)
+    if (bulk->incarnation != peer->interactive.incarnation || bulk_is_stuck(peers, peer))
         return false;
     if (bulk->down)
         (void)lane_ping(peers, bulk, 0);

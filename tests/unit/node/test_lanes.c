@@ -247,6 +247,19 @@ static void test_a_bulk_link_that_stays_silent_after_the_pause_is_replaced(void 
     assert_non_null(find_link(f, 1));
 }
 
+static void test_a_bulk_link_that_only_the_peer_has_closed_is_replaced(void **state)
+{
+    struct fixture *f = *state;
+    struct node_rig_link *bulk;
+
+    form(f, 4, 3);
+    bulk = find_link(f, 1);
+    bulk->up[1] = false;
+    node_rig_run(&f->rig, 25000 /* the next comparison, and two timeouts */);
+    assert_false(bulk->up[0]);
+    assert_non_null(find_link(f, 1));
+}
+
 static void test_a_distant_peer_gets_a_link_again_after_its_pause(void **state)
 {
     struct fixture *f = *state;
@@ -320,6 +333,7 @@ int main(void)
         TEST(test_a_bulk_link_does_not_outlive_the_other),
         TEST(test_a_paused_peer_keeps_its_bulk_link_for_70_seconds),
         TEST(test_a_bulk_link_that_stays_silent_after_the_pause_is_replaced),
+        TEST(test_a_bulk_link_that_only_the_peer_has_closed_is_replaced),
         TEST(test_a_distant_peer_gets_a_link_again_after_its_pause),
         TEST(test_a_link_lives_as_long_as_what_it_carries_may_take),
     };
