@@ -71,8 +71,10 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
     if ((!address_equal(&peer->address, &address) || peer->loops != member->meta.loops) &&
         peer->interactive.link)
         lane_close(peers, &peer->interactive);
-    if (peer->loops != member->meta.loops)
+    if (peer->loops != member->meta.loops) { /* it has restarted, and this loop may be gone */
         peer->interactive.dial_failures = 0;
+        lane_close(peers, &peer->bulk);
+    }
     peer->address = address;
     peer->loops = member->meta.loops;
     peer->interactive.down |= member->state == GOSSIP_DEAD;

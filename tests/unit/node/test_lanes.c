@@ -2,7 +2,7 @@
  *
  * The two links that a node dials to each peer: large copies come home on a slow network, and
  * nobody else waits for them. */
-#include "node/peers/peers.h"
+#include "node/machine.h"
 #include "repair/handoff.h"
 #include "tests/sim/node_fixture.h"
 
@@ -260,6 +260,24 @@ static void test_a_bulk_link_that_only_the_peer_has_closed_is_replaced(void **st
     assert_non_null(find_link(f, 1));
 }
 
+static void test_a_peer_with_another_number_of_loops_was_not_just_paused(void **state)
+{
+    struct fixture *f = *state;
+    CLEANUP(effects_fini) struct effects effects = {0};
+    struct cluster_member member;
+    struct node *node;
+
+    (void)pause_peer(f);
+    node = f->rig.machines[KEEPER].node;
+    member = *cluster_find(&node->cluster, node_id(f->rig.machines[AWAY].node));
+    member.meta.loops = 2;
+    node->env.effects = &effects;
+    peers_member(&node->peers, &member);
+    receive_peer(node);
+    node->env.effects = NULL;
+    assert_int_equal(peer_find(&node->peers, member.id, 0)->bulk.link, 0);
+}
+
 static void test_a_distant_peer_gets_a_link_again_after_its_pause(void **state)
 {
     struct fixture *f = *state;
@@ -334,6 +352,7 @@ int main(void)
         TEST(test_a_paused_peer_keeps_its_bulk_link_for_70_seconds),
         TEST(test_a_bulk_link_that_stays_silent_after_the_pause_is_replaced),
         TEST(test_a_bulk_link_that_only_the_peer_has_closed_is_replaced),
+        TEST(test_a_peer_with_another_number_of_loops_was_not_just_paused),
         TEST(test_a_distant_peer_gets_a_link_again_after_its_pause),
         TEST(test_a_link_lives_as_long_as_what_it_carries_may_take),
     };
