@@ -115,10 +115,24 @@ static void remove_delivered(void *owner, struct replica_op *op, int outcome,
     item_end(background, item, r != 0);
 }
 
+/* Only another owner's copy replaces a damaged record, and the hint may be the last copy. */
+static void give_to_other_owners(struct background *background, const struct store_key *key)
+{
+    const struct cluster *cluster = background->cluster;
+    struct store_record hint = {.key = *key};
+
+    if (background_works(background) && cluster->epoch->stage == EPOCH_STABLE &&
+        store_hints_targets(background->replica->store, &hint) &&
+        hint.target_count < cluster->layout->owner_count)
+        hint_redirect(background, key);
+}
+
 void hint_delivery_reply(struct background *background, struct handoff_item *item,
                          const struct message *message)
 {
     assert(!item->op.exclusive);
+    if (message && message->outcome == MESSAGE_UNREADABLE)
+        give_to_other_owners(background, &item->op.key);
     if (!message || message->outcome != MESSAGE_DONE || !(message->flags & MESSAGE_SYNC)) {
         item_end(background, item, true);
         return;

@@ -62,12 +62,17 @@ static void redirect_run(void *owner, struct replica_op *op, int outcome,
     mem_free(map_remove(&background->redirects, op->key.position | 1));
 }
 
-static void begin_redirect(struct background *background, const struct store_key *key)
+void hint_redirect(struct background *background, const struct store_key *key)
 {
-    struct redirect *redirect = mem_alloc(sizeof(*redirect) + key->bucket.size + key->key.size);
-    uint8_t *at = redirect->names;
+    struct redirect *redirect;
+    uint8_t *at;
 
     assert(key->space == STORE_HINT);
+    if (background->redirects.count == UNDER_WAY_MAX ||
+        map_get(&background->redirects, key->position | 1))
+        return;
+    redirect = mem_alloc(sizeof(*redirect) + key->bucket.size + key->key.size);
+    at = redirect->names;
     redirect->op = (struct replica_op){
         .key = *key, .exclusive = true, .run = redirect_run, .owner = background};
     redirect->op.key.bucket = bytes_place(&at, key->bucket);
@@ -90,8 +95,7 @@ void hint_redirect_tick(struct background *background)
         if (!store_hints_next(background->replica->store, &anyone, &background->redirect_cursor,
                               &hint))
             return;
-        if (is_misdirected(background, &hint) &&
-            !map_get(&background->redirects, hint.key.position | 1))
-            begin_redirect(background, &hint.key);
+        if (is_misdirected(background, &hint))
+            hint_redirect(background, &hint.key);
     }
 }

@@ -16,6 +16,7 @@ uint64_t handover_wake_ms(const struct background *background);
 void handover_wake(struct background *background);
 void handover_fini(struct background *background);
 
+void hint_redirect(struct background *background, const struct store_key *key); /* to all owners */
 void hint_redirect_tick(struct background *background);
 
 void anti_entropy_restart(struct background *background);

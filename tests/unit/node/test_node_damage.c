@@ -266,10 +266,37 @@ static void test_no_repair_replaces_a_record_that_the_disk_refuses(void **state)
     assert_int_equal(node_rig_values(&f->rig, request), 2);
 }
 
+static void test_a_hint_that_is_the_last_copy_replaces_a_damaged_record(void **state)
+{
+    struct fixture *f = *state;
+    char key[NODE_RIG_KEY_SIZE];
+
+    form(f, 3, 2);
+    node_rig_key(&f->rig, (const unsigned[]){0, 1}, 2, 0, key);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("first value"), NULL)), "");
+    node_rig_run(&f->rig, 1000);
+    node_rig_kill(&f->rig, 0);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 1, key, text("second value"), NULL)), "");
+    assert_int_equal(node_hint_count(f->rig.machines[2].node), 1);
+    node_rig_kill(&f->rig, 1);
+    disk_wipe(&f->rig.machines[1].disk);
+    f->rig.machines[1].wipes++;
+    damage(f, 0, "first value");
+    node_rig_start(&f->rig, 0);
+    node_rig_start(&f->rig, 1);
+    node_rig_run(&f->rig, 15000);
+    assert_int_equal(node_hint_count(f->rig.machines[2].node), 0);
+    assert_int_equal(node_rig_number(&f->rig, node_rig_put(&f->rig, 0, key, text("third"), NULL),
+                                     "siblings", NULL),
+                     3);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        TEST(test_a_hint_that_is_the_last_copy_replaces_a_damaged_record),
         TEST(test_a_damaged_record_is_repaired_by_a_read),
         TEST(test_a_damaged_record_is_fetched_when_it_keeps_writes_out),
         TEST(test_a_damaged_record_is_repaired_without_room_for_new_keys),
