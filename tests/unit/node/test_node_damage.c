@@ -266,6 +266,15 @@ static void test_no_repair_replaces_a_record_that_the_disk_refuses(void **state)
     assert_int_equal(node_rig_values(&f->rig, request), 2);
 }
 
+/* Reads do not find a hint whose holder has become an owner, or is not the first fallback. */
+static bool hide_hint_from_reads(void *context, unsigned from, unsigned to,
+                                 const struct message *message)
+{
+    (void)context;
+    (void)from;
+    return to != 2 || message->kind != MESSAGE_READ;
+}
+
 static void test_a_hint_that_is_the_last_copy_replaces_a_damaged_record(void **state)
 {
     struct fixture *f = *state;
@@ -283,6 +292,7 @@ static void test_a_hint_that_is_the_last_copy_replaces_a_damaged_record(void **s
     disk_wipe(&f->rig.machines[1].disk);
     f->rig.machines[1].wipes++;
     damage(f, 0, "first value");
+    f->rig.filter = hide_hint_from_reads;
     node_rig_start(&f->rig, 0);
     node_rig_start(&f->rig, 1);
     node_rig_run(&f->rig, 15000);
