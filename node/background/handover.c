@@ -175,6 +175,8 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
         background->env->counters.handover_records++;
     } else if (outcome != STORE_E_UNREADABLE) {
         batch->offer.lacking[op - batch->reads] = true;
+        /* A suspect record is refused at once, so the passes would follow without a pause. */
+        background->handover.wake_ms = background->env->now_ms + RETRY_MS;
     }
     continue_handover(background);
 }
