@@ -71,8 +71,8 @@ enum message_flag {
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */
 };
 
-/* Bits of a READ_REPLY's flags. An age of n: the object existed by the end of the epoch n - 1
- * before the request's. 0: not told. */
+/* Bits of a READ_REPLY's flags. Age n, for a request of epoch e: the object existed by the end of
+ * epoch e + 1 - n. 0: unknown. */
 enum { MESSAGE_AGE_SHIFT = 13, MESSAGE_AGE_MAX = 7 };
 
 /* APPLIED, READ_REPLY, FORWARDED: why not. */

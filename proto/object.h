@@ -24,7 +24,7 @@ enum {
     /* 4 KiB. Beyond it is only who had more retried puts replaced than this while the first attempt
      * of one of them was still on its way. */
     OBJECT_DEAD_IDS_MAX = REQUEST_IDS_MAX,
-    CONTEXT_EPOCH_MIN = 3, /* nothing is purged until later, so such an epoch is not encoded */
+    CONTEXT_EPOCH_MIN = 3, /* the date of a context that encodes none; purging begins later */
 };
 
 enum version_flag {

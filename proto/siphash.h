@@ -15,7 +15,7 @@ struct siphash {
 };
 
 uint64_t siphash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes); /* all at once */
-/* Of one byte with the size of `first`, then `first`, then `second`. */
+/* Hashes one byte with the size of `first`, then `first`, then `second`. */
 uint64_t siphash64_pair(const uint8_t key[static HASH_KEY_SIZE], struct bytes first,
                         struct bytes second);
 

@@ -75,7 +75,7 @@ static bool is_partner(const struct agreement *agreement, const struct heard *pe
 /* Counts of the other members. */
 struct tally {
     unsigned members, announced;
-    unsigned elders, elders_here; /* members before this epoch; of these, in it */
+    unsigned elders, elders_here; /* members that joined earlier; those now in this epoch */
     unsigned staying, heard;      /* all below count only members that stay */
     unsigned agreed, ready;       /* to this node's changes */
     unsigned quiet;               /* in this epoch, and wanting nothing */

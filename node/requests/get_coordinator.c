@@ -168,7 +168,7 @@ unsigned get_coordinator_owners(const struct get_coordinator *get)
     return tally_of(get).owners;
 }
 
-/* If an owner has received all that the context covers, it has purged what it lacks of that. */
+/* An owner whose horizon is past the context's date lacks a covered write only after a purge. */
 static bool meets_context(const struct get_coordinator *get)
 {
     assert(get->options.context);

@@ -5,7 +5,7 @@
 
 enum {
     CAPACITY_MIN = 8,
-    CROWD_ENTRIES = 1024,           /* so many in a row are hardly chance */
+    CROWD_ENTRIES = 1024,           /* a longer run without a gap suggests chosen keys */
     TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
     EXPECTED_SLOTS = 5,             /* most entries lie in these, from the one before their home */
     SPARSE_MS = 15000,              /* new keys may fill the gaps of removed ones in this time */
@@ -93,8 +93,8 @@ static bool is_at_least(const struct index_shard *shard, uint32_t slot, uint64_t
     return is_taken(shard, slot) && shard->at[slot].position >= position;
 }
 
-/* The slot near the home of `position` before which all lower positions lie, and no others.
- * Clients can choose keys that crowd, so steps double and are halved again. */
+/* The lower bound of `position`, searched from its home. Clients can choose keys that cluster, so
+ * the search gallops. */
 static uint32_t seek(const struct index_shard *shard, uint64_t position)
 {
     uint32_t slot = home_of(shard, position), step = 1;
