@@ -17,7 +17,8 @@ static void print_cost(const json_t *plan)
     const double mib = (double)number(plan, "bytes") / (1 << 20);
     char time[DURATION_SIZE];
 
-    printf("%lld partitions get a new owner: %lld copies to fetch (the minimum without zones is %lld)\n",
+    printf("%lld partitions get a new owner: %lld copies to fetch (the minimum without zones is "
+           "%lld)\n",
            number(plan, "partitions"), number(plan, "copies"), number(plan, "copies_min"));
     if (json_is_integer(json_object_get(plan, "bytes"))) {
         printf("about %.1f %s, and %s at the present load\n", mib < 1024 ? mib : mib / 1024,
