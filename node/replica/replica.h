@@ -220,7 +220,7 @@ void replica_note_purge(struct replica *replica, uint64_t position);
 
 /* --- the horizon --- */
 
-/* An epoch by whose end the record existed. NULL: any record that exists now. */
+/* The record was stored in this epoch or earlier. NULL: any record that exists now. */
 uint64_t replica_date(const struct replica *replica, const struct store_record *record);
 /* No member has a hint from before this epoch: begins the audit that makes it the horizon. */
 void horizon_advance(struct replica *replica, uint64_t epoch);

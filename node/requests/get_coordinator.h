@@ -82,7 +82,7 @@ struct get_coordinator {
     bool unpurged;   /* an owner knows of no purge since that id was drawn */
     bool digests;    /* a digest came: from then on `digest` is that of merged */
     struct hash128 digest;
-    uint64_t date; /* the epoch by whose end all of `replies` existed */
+    uint64_t date; /* all `replies` were stored in this epoch or earlier */
     unsigned reply_count;
     struct {
         unsigned owners, fallbacks, unknown;
