@@ -79,17 +79,22 @@ static void test_an_old_directory_restarts_in_the_present_epoch(void **state)
     pass_epochs(rig, 1);
 }
 
+static void restore_old_backups(struct control_rig *rig, unsigned first, unsigned last)
+{
+    for (unsigned i = first; i <= last; i++)
+        control_rig_copy(rig, i, SHELF + i);
+    pass_epochs(rig, 4);
+    for (unsigned i = first; i <= last; i++)
+        restore(rig, i);
+    control_rig_run(rig, DEAD_MS);
+}
+
 static void test_a_backup_of_mixed_ages_keeps_a_copy_of_every_partition(void **state)
 {
     struct control_rig *rig = form(state, 5);
     CLEANUP(epoch_freep) struct epoch *old = epoch_ref(rig->machines[C].epoch);
 
-    for (unsigned i = B; i <= E; i++)
-        control_rig_copy(rig, i, SHELF + i);
-    pass_epochs(rig, 4);
-    for (unsigned i = B; i <= E; i++)
-        restore(rig, i);
-    control_rig_run(rig, DEAD_MS);
+    restore_old_backups(rig, B, E);
     assert_true(is_settled(rig, ABC | AT(D) | AT(E)));
     for (unsigned i = B; i <= E; i++) /* each has partitions that A lacks */
         assert_false(sets_aside(rig, i, old));
@@ -101,12 +106,7 @@ static void test_a_kept_old_store_does_not_count_as_up_to_date(void **state)
     struct control_rig *rig = form(state, 4);
     CLEANUP(epoch_freep) struct epoch *old = epoch_ref(rig->machines[D].epoch);
 
-    for (unsigned i = B; i <= D; i++)
-        control_rig_copy(rig, i, SHELF + i);
-    pass_epochs(rig, 4);
-    for (unsigned i = B; i <= D; i++)
-        restore(rig, i);
-    control_rig_run(rig, DEAD_MS);
+    restore_old_backups(rig, B, D);
     restore(rig, D);
     control_rig_run(rig, DEAD_MS);
     assert_true(is_settled(rig, ABC | AT(D)));
