@@ -130,6 +130,15 @@ void control_command(struct control *control, unsigned machine, const struct not
 
 /* --- join = true ----------------------------------------------------------------------------- */
 
+/* A suspect node may have died, and would then block the change that adds it. */
+static bool asks_to_join(const struct control *control, uint64_t id)
+{
+    struct gossip_member member;
+
+    return gossip_find(control->gossip, id, &member) && member.state == GOSSIP_ALIVE &&
+           control_running(control, id)->flags & MEMBER_JOIN;
+}
+
 /* A node whose name is taken is left to the operator: it is probably a replacement. */
 static void list_joiners(const struct control *control, struct plan_command *command)
 {
@@ -138,8 +147,8 @@ static void list_joiners(const struct control *control, struct plan_command *com
 
     assert(command->verb == PLAN_ADD && command->count == 0);
     for (unsigned i = 0; i < count && command->count < room; i++) {
-        bool fits = control_running(control, nodes[i].id)->flags & MEMBER_JOIN &&
-                    !nodes[i].differs && control_is_stray(control, nodes[i].id) &&
+        bool fits = asks_to_join(control, nodes[i].id) && !nodes[i].differs &&
+                    control_is_stray(control, nodes[i].id) &&
                     layout_find_name(control->layout, nodes[i].name) < 0;
 
         for (unsigned k = 0; k < count && fits; k++)

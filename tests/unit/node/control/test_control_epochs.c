@@ -197,17 +197,33 @@ static void test_cancel_sends_new_nodes_away_whether_they_run_or_not(void **stat
     assert_refused(rig, RPC_CANCEL, "", "no change");
 }
 
-/* D hears nothing once the members know it, so its record keeps asking to join. */
+/* D hears nothing from just before it is added, so its record keeps asking to join. */
 static void test_a_removed_node_is_not_added_again_by_its_old_request(void **state)
 {
     struct control_rig *rig = form(state, 3);
 
     rig->machines[D].joins = true;
     start(rig, D);
+    control_rig_run(rig, 550);
     rig->machines[D].deaf_to = UINT64_MAX;
-    control_rig_run(rig, 700);
+    control_rig_run(rig, 150);
     assert_int_equal(rig->machines[A].epoch->stage, EPOCH_COPYING);
     ask(rig, RPC_REMOVE, "n3", RPC_OPTION_LOST | RPC_OPTION_FORCE);
+    control_rig_run(rig, DEAD_MS);
+    assert_true(is_settled(rig, ABC));
+}
+
+static void test_a_suspect_node_is_not_added_by_its_request(void **state)
+{
+    struct control_rig *rig = form(state, 3);
+
+    ask(rig, RPC_HOLD, "900000", 0);
+    rig->machines[D].joins = true;
+    start(rig, D);
+    control_rig_kill(rig, D);
+    while ((rig->machines[A].alive | rig->machines[B].alive | rig->machines[C].alive) >> D & 1)
+        control_rig_run(rig, 10);
+    ask(rig, RPC_HOLD, "0", 0);
     control_rig_run(rig, DEAD_MS);
     assert_true(is_settled(rig, ABC));
 }
@@ -344,6 +360,7 @@ int main(void)
         TEST(test_malformed_parameters_are_bad_requests),
         TEST(test_members_that_leave_together_do_not_wait_for_each_other),
         TEST(test_a_removed_node_is_not_added_again_by_its_old_request),
+        TEST(test_a_suspect_node_is_not_added_by_its_request),
         TEST(test_a_loss_ends_a_hold_if_forced),
     };
 
