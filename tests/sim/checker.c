@@ -253,6 +253,22 @@ void checker_object(struct checker *checker, unsigned key, const struct object *
         check_gone(checker, key, object, where);
 }
 
+static void note_owned(struct checker *checker, unsigned key, unsigned machine,
+                       const struct object *object)
+{
+    struct ledger *ledger = &checker->ledger;
+
+    clock_join(&checker->held[key][machine], &object->clock);
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct dot dot = object->versions[i].dot;
+        const struct value *value = &ledger->values[ledger_dot_find(ledger, key, dot)];
+
+        for (unsigned k = 0; k < value->mint_count; k++)
+            if (dot_compare(value->mints[k].dot, dot) == 0)
+                value->mints[k].owned |= (uint8_t)(1U << machine);
+    }
+}
+
 void checker_stored(struct checker *checker, unsigned machine, const struct store_record *record)
 {
     int found = ledger_key_find(record->key.bucket, record->key.key);
@@ -262,7 +278,7 @@ void checker_stored(struct checker *checker, unsigned machine, const struct stor
     else
         checker_object(checker, (unsigned)found, &checker->decoded, "in a store");
     if (found >= 0 && record->key.space == STORE_OWN)
-        clock_join(&checker->held[found][machine], &checker->decoded.clock);
+        note_owned(checker, (unsigned)found, machine, &checker->decoded);
     if (checker->outsiders >> machine & 1)
         return; /* it took no part in the purges */
     for (unsigned i = 0; i < checker->decoded.version_count && !checker->failed; i++) {
