@@ -158,6 +158,16 @@ void checker_lost(struct checker *checker, unsigned machine, bool wiped, uint64_
     lose_copies(checker, machine, wiped, silent_since_us);
 }
 
+void checker_survived(struct checker *checker, unsigned machine, const struct object *object)
+{
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const unsigned value = ledger_value_find(&checker->ledger, object->versions[i].value);
+
+        if (value)
+            checker->ledger.values[value].synced |= (uint8_t)(1U << machine);
+    }
+}
+
 void checker_given_up(struct checker *checker, unsigned machine)
 {
     lose_copies(checker, machine, true, 0);

@@ -178,6 +178,23 @@ static bool open_store(struct sim_cluster *cluster, const struct disk *disk,
     return inspection_open(inspection, disk, &options) && r == 0;
 }
 
+void cluster_find_survivors(struct sim_cluster *cluster, unsigned node, const struct disk *disk)
+{
+    CLEANUP(inspection_close) struct inspection inspection = {0};
+    CLEANUP(object_fini) struct object object = {0};
+
+    if (!open_store(cluster, disk, &inspection))
+        return;
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        const struct store_key at = store_key_of(cluster, key);
+        CLEANUP(buffer_fini) struct buffer record = {0};
+
+        if (inspection_read(&inspection, &at, &record) == 0 &&
+            object_decode(&object, buffer_bytes(&record)))
+            checker_survived(&cluster->checker, node, &object);
+    }
+}
+
 /* The tree of the running node, and the one that a restart would load, must match the records. */
 static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned partition,
                        const struct store *reopened, const struct holdings *holdings)
