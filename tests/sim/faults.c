@@ -243,7 +243,9 @@ static void hurt_process(struct faults *faults, uint32_t fault, unsigned index)
         driver_damage(driver, index);
     } else if (fault == FAULT_RESTORE) {
         driver_kill(driver, index);
-        driver_restore(driver, index, prng_chance(&faults->prng, 500000));
+        /* If all members forgot a change, they would rightly wait for the former members. */
+        driver_restore(driver, index,
+                       prng_chance(&faults->prng, 500000) && faults->informed & ~(1U << index));
     } else if (fault == FAULT_POWER) {
         driver_power_loss(driver, index, prng_chance(&faults->prng, 500000));
     } else if (fault == FAULT_STOP && driver->machines[index].frozen_until_us < now_us(faults)) {

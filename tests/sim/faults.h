@@ -53,7 +53,8 @@ struct faults {
     uint64_t revive_us[DRIVER_NODES]; /* when its process is started again; 0: not planned */
     uint32_t kind;                    /* of the heap's events; the next one too */
     bool keys_fixed;                  /* no rotation begins now */
-    unsigned happened;                /* how many */
+    unsigned informed; /* members that no restore has set back behind the last change */
+    unsigned happened; /* how many */
 };
 
 /* Takes two kinds of heap events, from `kind` on. */

@@ -50,6 +50,18 @@ static bool is_misled(const struct membership *membership, unsigned node)
            membership->seen[node].digest != membership->epoch->digest;
 }
 
+static void publish_informed(struct sim_cluster *cluster)
+{
+    const struct membership *membership = &cluster->membership;
+
+    cluster->faults.informed = cluster->driver.members;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        if (cluster->driver.machines[i].store_harmed &&
+            membership->seen[i].number < membership->epoch->changed)
+            cluster->faults.informed &= ~(1U << i);
+    }
+}
+
 /* Clients go on asking a machine that was given up. They leave a drained one in time. */
 void membership_publish(struct sim_cluster *cluster)
 {
@@ -72,6 +84,7 @@ void membership_publish(struct sim_cluster *cluster)
         staying |= (unsigned)!epoch->goals[index].leaving << i;
     }
     cluster->driver.members = membership->listed & ~membership->given_up;
+    publish_informed(cluster);
     cluster->workload.targets = present & membership->ever_listed;
     if (cluster->workload.faultless)
         cluster->workload.targets = staying ? staying : owning;
@@ -166,6 +179,7 @@ void membership_begin(struct sim_cluster *cluster)
 void membership_forget(struct sim_cluster *cluster, unsigned machine)
 {
     memset(&cluster->membership.seen[machine], 0, sizeof(cluster->membership.seen[machine]));
+    cluster->faults.informed &= ~(1U << machine);
 }
 
 void membership_give_up(struct sim_cluster *cluster, unsigned machine)

@@ -86,8 +86,7 @@ static void send_to_any(struct sim_cluster *cluster, const struct command *comma
     const unsigned node = driver_pick(&cluster->prng, cluster->driver.members);
 
     /* Force would let a restored node go on as a cluster of its own. */
-    if (command->lost && cluster->driver.machines[node].store_harmed &&
-        cluster->membership.seen[node].number < cluster->membership.epoch->changed)
+    if (command->lost && !(cluster->faults.informed >> node & 1))
         return;
     if (driver_running(&cluster->driver, node) &&
         !driver_frozen(&cluster->driver, &cluster->driver.machines[node]))
@@ -160,8 +159,13 @@ static void retire_removed(struct sim_cluster *cluster)
     const unsigned wanted = cluster->membership.listed | newcomers(cluster);
 
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
-        const struct control *control = cluster->driver.machines[i].parts[MACHINE_CONTROL].control;
+        const struct machine *machine = &cluster->driver.machines[i];
+        const struct control *control = machine->parts[MACHINE_CONTROL].control;
 
+        /* Its backup was older than its membership, so it asked to join again before it was
+         * switched off. */
+        if (machine->retired && machine->joins && machine->store_harmed && wanted >> i & 1)
+            membership_give_up(cluster, i);
         if (control && !(wanted >> i & 1) &&
             (!can_be_told(&cluster->driver, control) || control->agreement.removed_in))
             retire(cluster, i);
@@ -198,6 +202,8 @@ static void lose_member(struct sim_cluster *cluster)
     const uint64_t fate = prng_below(&cluster->prng, 4);
     struct command *loss = &cluster->admin.loss;
 
+    if (cluster->faults.informed == 1U << node)
+        return;
     if (cluster->options.log)
         printf("%11.6f node %u is given up\n", (double)cluster->heap.now_us / 1e6, node);
     membership_give_up(cluster, node);
