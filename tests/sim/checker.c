@@ -17,15 +17,23 @@ void checker_init(struct checker *checker, struct bytes cluster_name, const uint
     ledger_init(&checker->ledger);
 }
 
+static void forget_disk(struct checker *checker, unsigned machine)
+{
+    for (unsigned key = 0; key < LEDGER_KEYS; key++)
+        clock_fini(&checker->on_disk[key][machine]);
+}
+
 void checker_fini(struct checker *checker)
 {
     ledger_fini(&checker->ledger);
     object_fini(&checker->decoded);
     for (unsigned i = 0; i < LEDGER_KEYS * LEDGER_NODES; i++)
         clock_fini(&checker->held[i / LEDGER_NODES][i % LEDGER_NODES]);
-    for (unsigned i = 0; i < LEDGER_NODES; i++)
+    for (unsigned i = 0; i < LEDGER_NODES; i++) {
+        forget_disk(checker, i);
         for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
             mem_free(checker->unsynced[i][loop].values);
+    }
 }
 
 void checker_broken(struct checker *checker, unsigned promise, int key, const char *format, ...)
@@ -99,6 +107,7 @@ void checker_doubted(struct checker *checker, unsigned machine, unsigned loop)
 
     for (unsigned i = 0; i < list->count; i++)
         checker->ledger.values[list->values[i]].write[machine] = UINT64_MAX;
+    forget_disk(checker, machine);
 }
 
 /* A delete leaves no bytes that could be recognized, nor does a put at a node that has its
@@ -147,6 +156,7 @@ static void lose_copies(struct checker *checker, unsigned machine, bool wiped,
         value->lost_synced |= value->synced & bit;
     }
     checker->any_lost = true;
+    forget_disk(checker, machine);
     lose_writes(checker, bit, wiped, silent_since_us);
     ledger_renew_due(&checker->ledger, checker->n_max);
 }

@@ -63,13 +63,36 @@ void checker_not_purged(struct checker *checker, unsigned key, unsigned number,
                        dot ? "stored" : "shown");
 }
 
-/* The ledger knows the copies of a value, not those of each attempt. */
-static bool may_have_no_copy(const struct ledger *ledger, unsigned number)
+void checker_on_disk(struct checker *checker, unsigned key, unsigned machine,
+                     const struct object *object)
 {
-    const struct value *value = &ledger->values[number];
+    for (unsigned i = 0; i < object->version_count; i++)
+        clock_add(&checker->on_disk[key][machine], object->versions[i].dot);
+}
 
-    return number == 0 || value->mint_count > 1 ||
-           !(value->written & ~(value->lost | ledger->ops[value->op].lost));
+/* For a value that was put once, the ledger also knows the copies in hints. */
+static bool has_copy(const struct checker *checker, unsigned key, struct dot dot)
+{
+    const struct ledger *ledger = &checker->ledger;
+    const unsigned number = ledger_dot_find(ledger, key, dot);
+    const struct value *value = &ledger->values[number];
+    const unsigned owners =
+        checker->owners[key] & ~(unsigned)(checker->outsiders | checker->doomed);
+
+    for (unsigned i = 0; i < LEDGER_NODES; i++)
+        if (owners >> i & 1 && clock_covers(&checker->on_disk[key][i], dot))
+            return true;
+    return number != 0 && value->mint_count == 1 &&
+           (value->written & ~(value->lost | ledger->ops[value->op].lost));
+}
+
+static bool is_before_a_horizon(const struct checker *checker, const struct op *read)
+{
+    for (unsigned i = 0; i < LEDGER_NODES; i++)
+        if (checker_ever_owners(checker, read->key) >> i & 1 &&
+            read->context.epoch < checker->horizons[i])
+            return true;
+    return false;
 }
 
 /* A read may lack a destroyed write. All owners together can tell that, or one by its horizon. */
@@ -85,7 +108,7 @@ bool checker_context_met(const struct checker *checker, const struct op *read)
                   : checker->any_lost;
         const bool known =
             read->owners >= (int)(checker->n_max - checker->copies_lacking) ||
-            (read->context.epoch < checker->horizon_max && may_have_no_copy(ledger, value));
+            (is_before_a_horizon(checker, read) && !has_copy(checker, read->key, dot));
 
         if (!clock_covers(&read->covers.clock, dot) && !(destroyed && known))
             return false;

@@ -3,7 +3,7 @@
  * Shows the checker what the nodes purge, and waits until they have purged all that they can. */
 #include "node/machine.h"
 #include "node/store/live.h"
-#include "repair/purge_private.h"
+#include "repair/purge.h"
 #include "tests/sim/cluster.h"
 
 #include <stdio.h>
@@ -25,6 +25,41 @@ bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
            log_decode_record(place, bytes, ret_record) == 0;
 }
 
+void cluster_on_step(void *context, const struct driver_part *part)
+{
+    uint64_t *horizons = ((struct sim_cluster *)context)->checker.horizons;
+    const unsigned machine = part->machine->index;
+
+    if (machine < DRIVER_NODES)
+        horizons[machine] = MAX(horizons[machine], part->node->replica.horizon.epoch);
+}
+
+void cluster_on_appended(void *context, const struct driver_part *part,
+                         const struct driver_write *write)
+{
+    struct checker *checker = &((struct sim_cluster *)context)->checker;
+    const uint64_t store_id = part->node->replica.store->options.store_id;
+
+    for (size_t at = 0; part->machine->index < DRIVER_NODES && at < write->bytes.size;) {
+        const struct log_place place = {store_id, write->file, write->offset + at};
+        const struct bytes rest = bytes_of(write->bytes.data + at, write->bytes.size - at);
+        struct log_record record;
+        const struct store_key *key = &record.record.key;
+
+        if (log_measure_record(rest, &record) != 0 || record.size > rest.size ||
+            log_decode_header(place, rest, &record) != 0) {
+            at += LOG_BATCH_SIZE;
+            continue;
+        }
+        at += record.size;
+        if (record.kind == LOG_PUT && key->space == STORE_OWN &&
+            object_decode(&checker->decoded,
+                          bytes_of(rest.data + record.header_size, record.object_size)))
+            checker_on_disk(checker, (unsigned)ledger_key_find(key->bucket, key->key),
+                            part->machine->index, &checker->decoded);
+    }
+}
+
 void cluster_on_purge(void *context, const struct driver_part *part,
                       const struct purge_answer *answer)
 {
@@ -34,8 +69,6 @@ void cluster_on_purge(void *context, const struct driver_part *part,
 
     if (machine >= DRIVER_NODES)
         return;
-    if (answer->bytes.size > 0 && answer->bytes.data[0] == PURGE_HINTS)
-        checker->horizon_max = MAX(checker->horizon_max, part->node->cluster.epoch->number);
     cluster->ahead |= (unsigned)(part->machine->skew_ms > 0) << machine;
     for (unsigned i = 0; i < answer->count; i++) {
         struct log_record record;

@@ -211,6 +211,7 @@ static void write_one(struct driver *driver, struct driver_part *part)
         part->writes_end = &part->writes;
     disk_write(&part->disk, write->file, write->offset, write->bytes);
     heap_trace(driver->heap, write->bytes);
+    driver->hooks.appended(driver->hooks.context, part, write);
     driver->hooks.written(driver->hooks.context, part->machine->index, driver_loop(part),
                           ++part->changes, write->bytes);
     if (part->unsynced_since_us == 0) {

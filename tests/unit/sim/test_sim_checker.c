@@ -304,6 +304,49 @@ static void test_8_a_read_that_overlaps_a_write_it_does_not_know(void **state)
     expect_broken(world, 8);
 }
 
+/* A get with the context of a put that machine 0 applied twice, before it was wiped. */
+static void miss_a_write(struct world *world, unsigned holder)
+{
+    CLEANUP(object_fini) struct object first = {0};
+    CLEANUP(object_fini) struct object second = {0};
+    CLEANUP(context_fini) struct context context = {0};
+    const unsigned op = begin(world, OP_PUT, NULL);
+    unsigned get;
+
+    (void)mint(world, &first, op, (struct actor){.run = 1, .e = op + 1});
+    (void)mint(world, &second, op, (struct actor){.run = 2, .e = op + 1});
+    checker_object(&world->checker, KEY, &first, "in a test");
+    checker_object(&world->checker, KEY, &second, "in a test");
+    write_to(world, op, 1U | 1U << holder);
+    checker_on_disk(&world->checker, KEY, holder, &second);
+    checker_lost(&world->checker, 0, true, 0);
+    context_of(&context, &second);
+    get = begin(world, OP_GET, &context);
+    op_at(world, get)->context.epoch = 5;
+    end(world, get, 2);
+}
+
+static void test_8_a_horizon_is_no_excuse_while_an_owner_has_the_write(void **state)
+{
+    struct world *world = *state;
+
+    world->checker.horizons[1] = 6;
+    miss_a_write(world, 0);
+    expect_kept(world);
+    miss_a_write(world, 2);
+    expect_broken(world, 8);
+}
+
+static void test_8_only_the_later_horizon_of_an_owner_is_an_excuse(void **state)
+{
+    struct world *world = *state;
+
+    world->checker.horizons[1] = 5;
+    world->checker.horizons[3] = 6;
+    miss_a_write(world, 0);
+    expect_broken(world, 8);
+}
+
 static void test_8_not_found_needs_owners(void **state)
 {
     struct world *world = *state;
@@ -456,6 +499,8 @@ int main(void)
         TEST(test_7_durable_means_synced),
         TEST(test_7_what_was_said_not_to_have_happened),
         TEST(test_8_a_read_that_overlaps_a_write_it_does_not_know),
+        TEST(test_8_a_horizon_is_no_excuse_while_an_owner_has_the_write),
+        TEST(test_8_only_the_later_horizon_of_an_owner_is_an_excuse),
         TEST(test_8_not_found_needs_owners),
         TEST(test_1_overwrites_that_erase_each_other),
         TEST(test_3_a_delete_that_removes_a_value_after_its_timeout),
