@@ -113,8 +113,11 @@ static void become_stable(struct epoch *next, struct table *table, enum table_co
                           struct layouts_known known, uint64_t version)
 {
     table_drop_removed(table, column);
-    for (unsigned i = 0; i < table->count; i++)
-        table->rows[i].goal.joining &= column == TABLE_TO && table->rows[i].to_weight == 0;
+    for (unsigned i = 0; i < table->count; i++) {
+        struct table_row *row = &table->rows[i];
+
+        row->goal.joining &= column == TABLE_TO ? row->to_weight == 0 : row->goal.leaving;
+    }
     next->stage = EPOCH_STABLE;
     next->from = table_layout(table, column, known, version);
     next->to = layout_ref(next->from);

@@ -151,6 +151,12 @@ static uint32_t weight_now(const struct planner *planner, const struct table_row
     return planner->now == TABLE_TO ? row->to_weight : row->member.weight;
 }
 
+/* Reads have never asked it as an owner, so it may be given up without --lost. */
+static bool is_joining(const struct planner *planner, const struct table_row *row)
+{
+    return row->goal.joining && weight_now(planner, row) == 0;
+}
+
 /* The member of this name whose removal is wanted already, or has begun; NULL: there is none. */
 static const struct layout_member *given_up(const struct planner *planner, const char *name)
 {
@@ -185,7 +191,7 @@ static void plan_remove(struct planner *planner, const char *name)
         }
         return;
     }
-    if (!planner->command->lost && !(row->goal.joining && weight_now(planner, row) == 0)) {
+    if (!planner->command->lost && !is_joining(planner, row)) {
         refuse(planner,
                "%s is away, so it cannot hand over its data: start it, or use --lost if it will "
                "not return",
@@ -254,12 +260,12 @@ static void plan_cancel(struct planner *planner)
         uint32_t weight = weight_now(planner, row);
 
         lost |= row->member.removed;
-        if (row->member.removed || (row->goal.leaving && weight == 0))
-            continue;
-        if (row->goal.joining && weight == 0) {
+        if (is_joining(planner, row)) {
             plan_remove(planner, row->member.name);
             continue;
         }
+        if (row->member.removed || (row->goal.leaving && weight == 0))
+            continue;
         want_weight(planner, row, weight);
         want_zone(planner, row, planner->now == TABLE_TO ? row->to_zone : row->member.zone);
     }
@@ -271,7 +277,20 @@ static void plan_cancel(struct planner *planner)
     if (planner->now == TABLE_TO)
         refuse(planner,
                "it is too late: reads ask the new owners already; ask for the opposite change");
-    refuse(planner, "no change can be cancelled: none is wanted or copying");
+    refuse(planner, "no change can be cancelled: none is queued or copying");
+}
+
+static void plan_finish_cancel(struct planner *planner)
+{
+    assert(!planner->command->lost && !planner->command->force);
+    for (unsigned i = 0; i < planner->table->count; i++) {
+        const struct table_row *row = &planner->table->rows[i];
+
+        if (is_joining(planner, row) && row->goal.leaving)
+            plan_remove(planner, row->member.name);
+    }
+    if (planner->plan->changes.count == 0)
+        refuse(planner, "no cancelled node is away");
 }
 
 static void plan_target(struct planner *planner, const struct plan_target *target)
@@ -307,6 +326,8 @@ static void translate(struct planner *planner)
         refuse(planner, "the epoch is held for a backup: end the hold with `shoal hold 0`");
     } else if (command->verb == PLAN_CANCEL) {
         plan_cancel(planner);
+    } else if (command->verb == PLAN_FINISH_CANCEL) {
+        plan_finish_cancel(planner);
     } else if (command->verb == PLAN_REPLACE) {
         assert(command->count == 2);
         plan_replace(planner, command->targets[0].name, command->targets[1].name);

@@ -16,6 +16,7 @@ enum plan_verb {
     PLAN_WEIGHT,
     PLAN_ZONE,
     PLAN_CANCEL,
+    PLAN_FINISH_CANCEL, /* gives up cancelled new nodes that are away, and nothing else */
     PLAN_HOLD
 };
 

@@ -30,6 +30,7 @@ struct epoch_progress {
     struct epoch_waiting {
         uint64_t id, since_ms;
         enum epoch_wait what;
+        bool joining; /* a cancel would remove it */
         char name[NODE_NAME_SIZE_MAX + 1];
     } waiting[LAYOUT_MEMBERS_MAX];
 };

@@ -8,6 +8,11 @@
 
 #include <stdio.h>
 
+enum {
+    CANCEL_MS = 30000, /* longer than gossip takes to declare a node dead */
+    CANCEL_CHECK_MS = 500,
+};
+
 /* The caller frees the list. */
 static struct plan_node *list_running(const struct control *control, unsigned *ret_count)
 {
@@ -70,6 +75,8 @@ static void want_plan(struct control *control, const char *method,
         effects_log(control->effects, LOG_WARNING, "change-forced method=%s risk=\"%s\"", method,
                     effects_quote(plan->risk).text);
     }
+    if (command->verb == PLAN_CANCEL)
+        control->cancel_until_ms = control->now_ms + CANCEL_MS;
     agreement_want(&control->agreement, &plan->changes);
     control_commit(control);
 }
@@ -126,6 +133,30 @@ void control_command(struct control *control, unsigned machine, const struct not
     note_tell(control->effects, machine,
               &(struct note){.kind = NOTE_ANSWER, .id = note->id, .method = request.method},
               buffer_bytes(&answer), (struct after){0});
+}
+
+static void give_up_cancelled(struct control *control)
+{
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+    CLEANUP(plan_fini) struct plan plan = {0};
+
+    command->verb = PLAN_FINISH_CANCEL;
+    make_plan(control, command, &plan);
+    if (!plan.refusal[0])
+        want_plan(control, "cancel", command, &plan);
+}
+
+/* A cancel asks a running new node to leave. That node may have died before gossip noticed. */
+void control_finish_cancel(struct control *control)
+{
+    assert(control->phase == SERVING);
+    if (control->now_ms >= control->cancel_until_ms)
+        return;
+    if (control->now_ms >= control->cancel_ms) {
+        control->cancel_ms = control->now_ms + CANCEL_CHECK_MS;
+        give_up_cancelled(control);
+    }
+    control_epochs_due(control, control->cancel_ms);
 }
 
 /* --- join = true ----------------------------------------------------------------------------- */

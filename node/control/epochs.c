@@ -250,6 +250,7 @@ static void feed_agreement(struct control *control)
     agreement->ready = epoch_may_end(control) ? control->epoch->number : 0;
     leave_if_drained(control);
     control_add_joiners(control);
+    control_finish_cancel(control);
 }
 
 /* --- the step -------------------------------------------------------------------------------- */

@@ -63,10 +63,11 @@ struct control {
     uint64_t entered_ms, ignore_serial;
     uint64_t linking_until_ms; /* it waits for links to new nodes until then; 0: it does not */
     bool told_all_announced;
-    bool is_out, restarts;          /* outdated.c */
-    struct epoch_progress progress; /* as last told */
-    uint64_t progress_ms;           /* it is not told again before */
-    uint64_t joiners_ms;            /* when to add the nodes that ask to join; 0: none does */
+    bool is_out, restarts;               /* outdated.c */
+    struct epoch_progress progress;      /* as last told */
+    uint64_t progress_ms;                /* it is not told again before */
+    uint64_t cancel_ms, cancel_until_ms; /* the next and the last check after a cancel */
+    uint64_t joiners_ms;                 /* when to add the nodes that ask to join; 0: none does */
 
     /* identity.c; the first two are kept in the cluster file */
     struct address served_at;       /* where this node last settled; port 0: unknown */
@@ -109,6 +110,7 @@ void control_tell_progress(struct control *control, const struct announcement *o
 void control_command(struct control *control, unsigned machine, const struct note *note,
                      struct bytes bytes);
 void control_add_joiners(struct control *control);
+void control_finish_cancel(struct control *control);
 
 /* members.c */
 /* The record of a node that is alive or suspect; else NULL. */

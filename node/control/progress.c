@@ -77,6 +77,8 @@ static bool list_waiting(const struct control *control, const struct announcemen
             waiting.since_ms = before[at].since_ms;
             kept++;
         }
+        waiting.joining = control->epoch->goals[i].joining &&
+                          epoch_read_layout(control->epoch)->members[i].weight == 0;
         memcpy(waiting.name, member->name, sizeof(waiting.name));
         progress->waiting[progress->count++] = waiting;
     }

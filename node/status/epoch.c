@@ -12,6 +12,14 @@ static const char *const advice[WAIT_KINDS] = {
     [WAIT_HAND_OVER] = "keep it running until it has handed over its data",
 };
 
+static const char *advice_for(const struct epoch_waiting *waiting)
+{
+    assert(waiting->what != WAIT_NOTHING);
+    if (waiting->what == WAIT_AWAY && waiting->joining)
+        return "start it; if this new node is lost, `shoal cancel` gives it up";
+    return advice[waiting->what];
+}
+
 static void pack_moves(const struct node *node, struct buffer *buffer)
 {
     const struct epoch_progress *progress = &node->progress;
@@ -52,11 +60,10 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
     for (unsigned i = 0; i < progress->count; i++) {
         const struct epoch_waiting *waiting = &progress->waiting[i];
 
-        assert(waiting->what != WAIT_NOTHING);
         pack_map(buffer, 4);
         pack_entry_str(buffer, "name", waiting->name);
         pack_entry_str(buffer, "reason", epoch_wait_names[waiting->what]);
         pack_entry_uint(buffer, "for_ms", now_ms - MIN(now_ms, waiting->since_ms));
-        pack_entry_str(buffer, "advice", advice[waiting->what]);
+        pack_entry_str(buffer, "advice", advice_for(waiting));
     }
 }

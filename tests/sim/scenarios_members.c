@@ -59,6 +59,10 @@ const struct scenario scenarios_members[] = {
      .script =
          "D start; wait 500; D cut A; A add D; ABCD copying; AB split CD; A cancel; C drain B;"
          "heal; wait 8000; A put 3;"},
+    /* Gossip still shows the new node as alive. */
+    {"members_cancel_just_after_death", .nodes = 3,
+     .script = "A put; D start; wait 500; D cut A; A add D; ABCD copying; D burn; A cancel;"
+               "members ABC; E start; wait 1000; E burn; A add E; A cancel; members ABC; A get 3;"},
     {"members_lost_while_leaving", .nodes = 4,
      .script = "A drain C; C switching; C wants; D kill; A wants; C burn; D start; A lose C;"
                "members ABD;"},

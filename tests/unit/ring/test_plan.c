@@ -199,6 +199,26 @@ static void test_half_of_the_members_are_no_majority_even_with_all_data(void **s
     assert_says(ask(&f, PLAN_CANCEL, "", 0), "second cluster; 0 partitions");
 }
 
+static void test_a_cancel_gives_up_only_new_nodes_that_are_away(void **state)
+{
+    FIXTURE(5);
+
+    (void)state;
+    assert_accepted(ask(&f, PLAN_ADD, "fg", 0));
+    assert_accepted(ask(&f, PLAN_REMOVE, "b", 0));
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    f.dead = 1 << B | 1 << F;
+    assert_says(ask(&f, PLAN_FINISH_CANCEL, "", 0), "no cancelled node");
+    f.dead = 0;
+    assert_accepted(ask(&f, PLAN_CANCEL, "", 0));
+    assert_int_equal(next(&f), EPOCH_STABLE);
+    assert_says(ask(&f, PLAN_CANCEL, "", 0), "none is queued or copying");
+    f.dead = 1 << B | 1 << F;
+    assert_accepted(ask(&f, PLAN_CANCEL, "", 0));
+    assert_int_equal(f.wanted.count, 1);
+    assert_true(changes_remove(&f.wanted, F + 1));
+}
+
 static void test_two_drains_at_once_keep_all_copies(void **state)
 {
     FIXTURE(4);
@@ -324,6 +344,7 @@ int main(void)
         TEST(test_a_replacement_takes_the_place_in_both_layouts),
         TEST(test_unsafe_plans_are_refused_with_their_reason),
         TEST(test_half_of_the_members_are_no_majority_even_with_all_data),
+        TEST(test_a_cancel_gives_up_only_new_nodes_that_are_away),
         TEST(test_two_drains_at_once_keep_all_copies),
         TEST(test_any_set_of_changes_gives_a_valid_epoch),
         TEST(test_a_change_moves_at_most_a_twentieth_more_than_it_must),
