@@ -115,7 +115,7 @@ static void on_call_end(struct node *node, const struct arrival *arrival)
         break;
     case CALL_OFFER:
     case CALL_HANDOVER:
-        handover_reply(&node->background, arrival->call.kind, reply);
+        handover_reply(&node->background, &arrival->call, reply);
         break;
     case CALL_PURGE:
         purging_answer(&node->background, arrival->call.target, reply);

@@ -24,7 +24,7 @@ enum message_kind {
     MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms, payload = node/metrics/survey_report.h] */
     MESSAGE_APPLY = 5,       /* id, layout, bucket, key, object [flags, timeout_ms, request_id];
                                 target when for a fallback to keep */
-    MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout, credit, pause_ms] */
+    MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout, digest, credit, pause_ms] */
     MESSAGE_READ = 7,        /* id, layout, bucket, key [flags, timeout_ms, request_id] */
     MESSAGE_READ_REPLY = 8,  /* id, outcome [flags, layout, store_id]; object or digest when DONE */
     MESSAGE_FORWARD = 9,     /* id, layout, timeout_ms, payload = the client's request [flags] */
@@ -65,7 +65,8 @@ enum message_flag {
     MESSAGE_FORGOTTEN = 1 << 8, /* READ_REPLY: request_id is too old to say whether it was */
     MESSAGE_BEHIND = 1 << 9, /* EXCHANGED: the sender may lack writes; reads should ask it last */
     MESSAGE_OLDER = 1 << 10, /* HELLO: the receiver runs on an older copy of its data directory */
-    MESSAGE_ITEM_HASH = 1 << 11, /* READ: as digest the item hash will do; READ_REPLY: it is that */
+    MESSAGE_ITEM_HASH = 1 << 11, /* READ: as digest the item hash will do; READ_REPLY: it is that;
+                                    APPLY: reply with the item hash after the merge */
     MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
     MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */

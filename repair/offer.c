@@ -10,6 +10,14 @@ static unsigned partition_bits(const struct tree_view *view)
     return (unsigned)__builtin_ctz(view->layout->parameters.partitions);
 }
 
+static void reset_items(struct offer *offer)
+{
+    for (unsigned i = 0; i < offer->count; i++) {
+        offer->hashes[i] = offer->items[i].hash;
+        offer->lacking[i] = false;
+    }
+}
+
 uint64_t offer_begin(struct offer *offer, const struct tree_view *view, uint64_t first,
                      unsigned max)
 {
@@ -22,8 +30,16 @@ uint64_t offer_begin(struct offer *offer, const struct tree_view *view, uint64_t
         range.bits++;
     offer->count = source->items(source->context, range, offer->items, max);
     offer->bits = MIN(range.bits + PART_BITS, 64U);
-    memset(offer->lacking, 0, offer->count);
+    reset_items(offer);
     return tree_last(range);
+}
+
+void offer_merged(struct offer *offer, unsigned index, uint64_t hash)
+{
+    assert(index < offer->count);
+    assert(hash != 0); /* the sum of an owner that has nothing */
+    offer->hashes[index] = hash;
+    offer->bits = 64;
 }
 
 static uint64_t part_of(const struct offer *offer, unsigned index)
@@ -40,7 +56,7 @@ void offer_ask(const struct offer *offer, struct buffer *question)
     buffer_append_u8(question, EXCHANGE_OFFER);
     buffer_append_u8(question, (uint8_t)offer->bits);
     for (unsigned i = 0; i < offer->count; i++) {
-        sum += offer->items[i].hash;
+        sum += offer->hashes[i];
         if (i + 1 < offer->count && part_of(offer, i + 1) == part_of(offer, i))
             continue;
         buffer_append_u64(question, part_of(offer, i));
@@ -76,7 +92,7 @@ unsigned offer_sort_out(struct offer *offer, struct tree_item ret_items[static O
     }
     offer->count = left;
     offer->bits = 64;
-    memset(offer->lacking, 0, left);
+    reset_items(offer);
     return moved;
 }
 

@@ -13,13 +13,16 @@ struct offer {
     unsigned bits; /* of the parts that are offered; 64: single items */
     unsigned count;
     struct tree_item items[OFFER_ITEMS_MAX]; /* in ring order */
-    bool lacking[OFFER_ITEMS_MAX];           /* some owner may not have the item */
+    uint64_t hashes[OFFER_ITEMS_MAX]; /* to offer: of the item, or of an object that includes it */
+    bool lacking[OFFER_ITEMS_MAX];    /* some owner may not have the item */
 };
 
 /* Takes the items of the largest range within one partition that begins at `first` and has at most
  * `max` of them. Returns the range's last position. */
 uint64_t offer_begin(struct offer *offer, const struct tree_view *view, uint64_t first,
                      unsigned max);
+/* Merging the item into an owner's copy gave `hash`. So any owner with that hash has the item. */
+void offer_merged(struct offer *offer, unsigned index, uint64_t hash);
 void offer_ask(const struct offer *offer, struct buffer *question);
 /* One owner's answer. False: it is malformed. */
 MUST_CHECK bool offer_take(struct offer *offer, struct bytes answer);

@@ -37,12 +37,15 @@ struct partner {
     struct survey_demand demand;
 };
 
+/* What a pass over the ring does with the records that are left. The last one is repeated. */
+enum handover_pass { HANDOVER_COMPARE, HANDOVER_SEND_TO_ONE, HANDOVER_SEND_TO_ALL };
+
 struct handover {
     struct handover_batch *batch; /* NULL: none is under way */
     uint64_t position;            /* where the next one begins */
     uint64_t wake_ms;
-    bool sending; /* the first pass is over */
-    bool done;    /* the store has nothing of partitions that this loop does not own */
+    enum handover_pass pass;
+    bool done; /* the store has nothing of partitions that this loop does not own */
 };
 
 struct background {
@@ -84,7 +87,7 @@ void purging_question(struct background *background, uint64_t link, const struct
 void purging_answer(struct background *background, unsigned number, const struct message *message);
 void hint_delivery_reply(struct background *background, struct handoff_item *item,
                          const struct message *message);
-void handover_reply(struct background *background, enum call_kind kind,
+void handover_reply(struct background *background, const struct call_for *call,
                     const struct message *reply);
 /* The payload for the pong, in env->scratch. */
 struct bytes survey_answer(struct background *background, const struct message *ping);

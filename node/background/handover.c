@@ -4,8 +4,11 @@
  * owners have synced it, or a newer version.
  *
  * The first pass over the ring only compares hashes (repair/offer.h), because each later write
- * makes another record differ. Further passes send the records that are left. Nothing is stored
- * about the progress: after a restart the index shows what remains. */
+ * makes another record differ. Of most records that are left, all owners have the same newer
+ * version. So the second pass sends each to one owner, and offers the hash of the merged object to
+ * all. Further passes send the rest to all owners.
+ *
+ * Nothing is stored about the progress: after a restart the index shows what remains. */
 #include "node/background/private.h"
 #include "proto/memory.h"
 #include "repair/offer.h"
@@ -20,7 +23,8 @@ struct handover_batch {
     struct epoch *epoch;
     uint64_t last; /* position of the range */
     unsigned waiting;
-    bool failed;
+    enum handover_pass pass;
+    bool failed, offered;
     struct offer offer;
     struct replica_op reads[];
 };
@@ -60,24 +64,27 @@ static bool handover_is_outdated(const struct background *background,
     return batch->epoch->changed != background->cluster->epoch->changed;
 }
 
-/* Calls each owner that reads ask, and each that they will ask. */
-static void call_owners(struct background *background, enum call_kind kind, struct message *message)
+/* Calls each owner that reads ask, and each that they will ask. The second pass sends records
+ * only to the first owner. */
+static void call_owners(struct background *background, struct call_for call,
+                        struct message *message)
 {
     struct handover_batch *batch = background->handover.batch;
     const struct epoch *epoch = batch->epoch;
     const unsigned partition = layout_partition(epoch->from, batch->last);
+    const unsigned first = epoch->from->owners[(size_t)partition * epoch->from->owner_count];
+    const bool to_all = call.kind == CALL_OFFER || batch->pass == HANDOVER_SEND_TO_ALL;
 
-    assert(kind == CALL_OFFER || kind == CALL_HANDOVER);
+    assert(call.kind == CALL_OFFER || call.kind == CALL_HANDOVER);
     batch->failed |= handover_is_outdated(background, batch);
     cluster_stamp(epoch, message);
     for (unsigned member = 0; member < epoch->from->member_count && !batch->failed; member++) {
         struct peer *peer = peer_for_partition(background->peers, member, partition);
 
-        if (!epoch_owns(epoch, partition, member))
+        if (to_all ? !epoch_owns(epoch, partition, member) : member != first)
             continue;
-        if (peer_usable(peer) &&
-            peers_call(background->peers, peer, (struct call_for){.kind = kind}, message,
-                       replica_after(background->replica, false)))
+        if (peer_usable(peer) && peers_call(background->peers, peer, call, message,
+                                            replica_after(background->replica, false)))
             batch->waiting++;
         else
             batch->failed = true;
@@ -93,7 +100,8 @@ static void send_offer(struct background *background)
     buffer_clear(question);
     offer_ask(&background->handover.batch->offer, question);
     message.payload = buffer_bytes(question);
-    call_owners(background, CALL_OFFER, &message);
+    background->handover.batch->offered = true;
+    call_owners(background, (struct call_for){.kind = CALL_OFFER}, &message);
     background->env->counters.repair_tree_bytes +=
         question->size * background->handover.batch->waiting;
 }
@@ -109,7 +117,8 @@ static void move_on(struct handover *handover, uint64_t last)
 {
     assert(last >= handover->position);
     handover->position = last + 1;
-    handover->sending |= handover->position == 0;
+    if (handover->position == 0 && handover->pass != HANDOVER_SEND_TO_ALL)
+        handover->pass++;
 }
 
 /* Once nothing of the batch is outstanding. */
@@ -117,9 +126,13 @@ static void continue_handover(struct background *background)
 {
     struct handover *handover = &background->handover;
     struct handover_batch *batch = handover->batch;
-    const bool singly = handover->sending || batch->offer.bits == 64;
+    const bool sending = batch->pass != HANDOVER_COMPARE;
+    const bool singly = sending || batch->offer.bits == 64;
     struct tree_item items[OFFER_ITEMS_MAX];
 
+    if (batch->waiting == 0 && batch->offer.count > 0 && !batch->offered &&
+        batch->pass != HANDOVER_SEND_TO_ALL)
+        send_offer(background);
     if (batch->waiting > 0)
         return;
     if (!batch->failed && !handover_is_outdated(background, batch)) {
@@ -132,12 +145,13 @@ static void continue_handover(struct background *background)
         return;
     if (batch->failed)
         handover->wake_ms = background->env->now_ms + RETRY_MS;
-    if (!handover_is_outdated(background, batch) && (!batch->failed || handover->sending))
+    if (!handover_is_outdated(background, batch) && (!batch->failed || sending))
         move_on(handover, batch->last);
     handover_fini(background);
 }
 
-void handover_reply(struct background *background, enum call_kind kind, const struct message *reply)
+void handover_reply(struct background *background, const struct call_for *call,
+                    const struct message *reply)
 {
     struct handover_batch *batch = background->handover.batch;
 
@@ -145,8 +159,10 @@ void handover_reply(struct background *background, enum call_kind kind, const st
     batch->waiting--;
     if (!reply || reply->outcome != MESSAGE_DONE)
         batch->failed = true;
-    else if (kind == CALL_OFFER)
+    else if (call->kind == CALL_OFFER)
         batch->failed |= !offer_take(&batch->offer, reply->payload);
+    else if (reply->digest.low != 0)
+        offer_merged(&batch->offer, call->target, reply->digest.low);
     continue_handover(background);
 }
 
@@ -156,6 +172,7 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
 {
     struct background *background = owner;
     struct handover_batch *batch = background->handover.batch;
+    const unsigned index = (unsigned)(op - batch->reads);
 
     assert(batch->waiting > 0);
     batch->waiting--;
@@ -168,13 +185,16 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
                                   .timeout_ms = CALL_TIMEOUT_MS};
         const unsigned waiting = batch->waiting;
 
-        call_owners(background, CALL_HANDOVER, &message);
+        if (batch->pass == HANDOVER_SEND_TO_ONE) /* the offer waits for the sync */
+            message.flags = MESSAGE_HANDOFF | MESSAGE_ITEM_HASH;
+        call_owners(background, (struct call_for){.kind = CALL_HANDOVER, .target = index},
+                    &message);
         background->env->counters.repair_record_bytes +=
             (batch->waiting - waiting) *
             (message.bucket.size + message.key.size + message.object.size);
         background->env->counters.handover_records++;
     } else if (outcome != STORE_E_UNREADABLE) {
-        batch->offer.lacking[op - batch->reads] = true;
+        batch->offer.lacking[index] = true;
         /* A suspect record is refused at once, so the passes would follow without a pause. */
         background->handover.wake_ms = background->env->now_ms + RETRY_MS;
     }
@@ -211,20 +231,19 @@ static void begin_handover_batch(struct background *background, unsigned partiti
                                    .layout = background->cluster->layout};
     struct handover *handover = &background->handover;
     struct env *env = background->env;
-    const unsigned reads = handover->sending ? budget_records(&env->budget) : 0;
+    const unsigned reads = handover->pass == HANDOVER_COMPARE ? 0 : budget_records(&env->budget);
     struct handover_batch *batch = mem_alloc(sizeof(*batch) + reads * sizeof(*batch->reads));
     uint64_t bytes = 0;
 
     assert(cluster_settled(background->cluster)); /* R-show */
     assert(!handover->batch);
     handover->batch = batch;
+    batch->pass = handover->pass;
     batch->epoch = epoch_ref(background->cluster->epoch);
     batch->last =
         offer_begin(&batch->offer, &view, handover->position, reads ? reads : OFFER_ITEMS_MAX);
-    if (handover->sending)
+    if (reads > 0)
         bytes = send_records(background, partition);
-    else if (batch->offer.count > 0)
-        send_offer(background);
     handover->wake_ms =
         env->now_ms + budget_spend(&env->budget, env->now_ms,
                                    1 + batch->offer.count / (reads ? 1 : COMPARED_PER_RECORD),

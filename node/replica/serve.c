@@ -114,6 +114,8 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
         reply.flags |= MESSAGE_OWNER;
     if (r == 0)
         reply.flags |= apply->flags & MESSAGE_SYNC;
+    if (r == 0 && apply->flags & MESSAGE_ITEM_HASH)
+        reply.digest.low = store_item_hash(replica->store, &op->key);
     if (apply->target != 0)
         hint_intake_count(replica, reply.outcome);
     if (apply->flags & MESSAGE_HANDOFF)

@@ -128,6 +128,20 @@ static void test_each_record_moves_once(void **state)
     assert_int_equal(node_of(f, OLD)->env.counters.handover_records, 0);
 }
 
+static void test_a_record_that_changed_after_the_switch_is_sent_to_one_owner(void **state)
+{
+    struct fixture *f = formed(state);
+    unsigned applies;
+
+    assert_string_equal(put(f, A), "");
+    drain_old(f);
+    RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
+    assert_string_equal(put(f, A), "");
+    applies = f->rig.frames[MESSAGE_APPLY];
+    assert_moved(f, 1);
+    assert_int_equal(f->rig.frames[MESSAGE_APPLY] - applies, 1);
+}
+
 static void test_the_planned_time_grows_with_the_load(void **state)
 {
     static const uint8_t value[128 << 10];
@@ -411,6 +425,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_each_record_moves_once),
+        TEST(test_a_record_that_changed_after_the_switch_is_sent_to_one_owner),
         TEST(test_a_late_retry_from_before_a_move_is_not_applied),
         TEST(test_a_write_must_hold_in_the_old_and_the_new_owners),
         TEST(test_an_old_owner_stands_in_for_a_new_one_that_is_down),
