@@ -21,6 +21,7 @@ static void take_state(struct node *node, const struct note *note, struct bytes 
         assert(node->cluster.layout);
         node->env.phase = NODE_SERVING;
         replica_start_serving(&node->replica);
+        requests_start_serving(&node->requests);
         receive_peer_held(node);
     }
     if (!(note->flags & (NOTE_TWIN | NOTE_OUT)) || node->cluster.is_out)

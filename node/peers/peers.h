@@ -176,6 +176,13 @@ static inline bool peer_usable(const struct peer *peer)
     return peer && peer->interactive.greeted && !peer->interactive.down && !peer->ignored;
 }
 
+/* No attempt to connect has succeeded or failed yet. NULL: gossip has not shown the peer. */
+static inline bool peer_untried(const struct peer *peer)
+{
+    return !peer || (peer->interactive.incarnation == 0 && peer->interactive.dial_failures == 0 &&
+                     !peer->gone);
+}
+
 /* Anti-entropy reports whether the peer may have missed writes. Reads then ask it last. */
 static inline void peer_set_behind(struct peer *peer, bool behind)
 {

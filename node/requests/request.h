@@ -48,6 +48,7 @@ struct request {
     bool first;         /* of its client: large requests of others do not keep it waiting */
     bool blind;         /* a write that reads nothing first and shows nothing */
     bool queued, begun; /* queued: in requests->first_queued */
+    bool linking;       /* the node has just started: it waits for links to the owners */
     struct request *queue_next, *queue_previous;
     uint64_t held; /* counted in env->request_bytes, objects too, until it is freed */
 

@@ -3,6 +3,8 @@
  * Takes each request from stage to stage. Replies, the disk and timers wake it here. */
 #include "node/requests/request.h"
 
+enum { LINKING_MS = 2000, LINKING_CHECK_MS = 10 };
+
 static void advance(struct requests *requests, struct request *request, enum request_next next)
 {
     for (;;) {
@@ -92,6 +94,35 @@ static bool coordinates(const struct request *request)
            (place->self < (int)place->list.owner_count || request->forwarded_here);
 }
 
+void requests_start_serving(struct requests *requests)
+{
+    assert(requests->env->phase == NODE_SERVING);
+    requests->linking_until_ms = requests->env->now_ms + LINKING_MS;
+}
+
+/* A node serves before it has connected to its peers. A request that needs them waits, for up to a
+ * quarter of its timeout. The sender of a forwarded request can ask another owner instead. */
+static bool needs_first_links(const struct requests *requests, const struct request *request)
+{
+    const uint64_t now_ms = requests->env->now_ms;
+    unsigned needed = 0, usable = 0, untried = 0;
+
+    if (now_ms >= requests->linking_until_ms || request->forwarded_here ||
+        now_ms + LINKING_CHECK_MS >= (request->begun_us / 1000 + request->half_ms) / 2)
+        return false;
+    if (request->method != RPC_GET)
+        needed = MAX(request->w, MAX(request->pw, request->dw));
+    if (request->method == RPC_GET || request->options.overwrite || !request_repeatable(request))
+        needed = MAX(needed, MAX(request->r, request->pr));
+    for (unsigned i = 0; i < request->place.list.owner_count; i++) {
+        if (request_target_down(requests, request, i))
+            untried += peer_untried(request_peer(requests, request, i));
+        else
+            usable++;
+    }
+    return usable < needed && untried > 0;
+}
+
 /* R-coordinator: a get is coordinated where it arrives, a write at an owner. */
 static enum request_next route(struct requests *requests, struct request *request)
 {
@@ -102,6 +133,11 @@ static enum request_next route(struct requests *requests, struct request *reques
         request->get_calls[i] = request->put_calls[i] = NULL;
     if (!options_resolve(requests, request))
         return REQUEST_ENDS;
+    request->linking = needs_first_links(requests, request);
+    if (request->linking) {
+        timers_set(&requests->timers, &request->timer, requests->env->now_ms + LINKING_CHECK_MS);
+        return REQUEST_WAITS;
+    }
     if (request->method == RPC_GET)
         return options_open_context(requests, request) ? REQUEST_READS : REQUEST_ENDS;
     request_arm(requests, request);
@@ -242,12 +278,30 @@ static enum request_next get_timer(struct requests *requests, struct request *re
     return reading_step(requests, request, &event);
 }
 
+/* Meanwhile the node may have been paused, or have learned that it was removed. */
+static enum request_next route_again(struct requests *requests, struct request *request, bool over)
+{
+    const struct rpc_details details = {-1, -1, request->options.retry, RETRY_LATER_MS};
+
+    assert(!request->forwarded_here);
+    if (over || requests->cluster->is_out) {
+        return request_fail(
+            requests, request, RPC_NOT_READY, &details, "%s",
+            over ? "this node has just started, and was still connecting to the others"
+                 : requests->cluster->forming);
+    }
+    epoch_free(TAKE(request->place.epoch));
+    return route(requests, request);
+}
+
 static enum request_next on_request_timer(struct requests *requests, struct request *request)
 {
     bool over = requests->env->now_ms >= request->deadline_ms;
     bool half = requests->env->now_ms >= request->half_ms && !request->half_told;
 
     assert(!request->done);
+    if (request->linking)
+        return route_again(requests, request, over);
     request->half_told |= half;
     if (request->stage == REQUEST_READING)
         return get_timer(requests, request, over, half);

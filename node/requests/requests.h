@@ -27,11 +27,12 @@ struct requests {
     struct request *first_synced, *last_synced;   /* ... or synced */
     struct timers timers;
     struct overload overload;
-    bool leaving;            /* the node is about to leave the cluster, and admits no more */
-    uint64_t expected_bytes; /* memory reserved for the requests that have begun */
-    uint64_t hedge_credit;   /* in thousandths of a request */
-    uint64_t heal_ms;        /* the next requests_heal not before */
-    uint64_t slow_window_ms; /* in which `slow_lines` lines told of slow requests */
+    bool leaving;              /* the node is about to leave the cluster, and admits no more */
+    uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
+    uint64_t hedge_credit;     /* in thousandths of a request */
+    uint64_t linking_until_ms; /* so long after the start, requests wait for first links */
+    uint64_t heal_ms;          /* the next requests_heal not before */
+    uint64_t slow_window_ms;   /* in which `slow_lines` lines told of slow requests */
     unsigned slow_lines;
     uint64_t slow_unlogged; /* since the last such line */
 
@@ -42,6 +43,7 @@ struct requests {
 };
 
 void requests_init(struct requests *requests, struct replica *replica, struct clients *clients);
+void requests_start_serving(struct requests *requests);
 void requests_fini(struct requests *requests);
 
 /* A client's get, put or delete, decoded from the event. */

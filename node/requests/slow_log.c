@@ -13,7 +13,7 @@ enum {
 
 static const char *stage_text(const struct request *request)
 {
-    if (request->queued || !request->begun)
+    if (request->queued || request->linking || !request->begun)
         return "queued";
     switch (request->stage) {
     case REQUEST_FORWARDED:

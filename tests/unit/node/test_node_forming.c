@@ -156,10 +156,53 @@ static void test_a_member_is_what_it_last_said_in_words_that_are_known(void **st
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), &f->options)), "");
 }
 
+static void restart_cut_off(struct fixture *f)
+{
+    form(f, 3, 3);
+    node_rig_kill(&f->rig, 0);
+    f->rig.machines[1].frozen = f->rig.machines[2].frozen = true;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 10);
+    assert_true(node_serving(f->rig.machines[0].node));
+}
+
+static void test_requests_after_a_restart_wait_for_the_links_that_they_need(void **state)
+{
+    struct fixture *f = *state;
+    uint32_t put, get;
+
+    restart_cut_off(f);
+    put = node_rig_put(&f->rig, 0, "k", text("v"), NULL);
+    get = node_rig_get(&f->rig, 0, "k", NULL);
+    set_quorum(f, RPC_OPTION_W, 1);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "one", text("v"), &f->options)), "");
+    node_rig_run(&f->rig, 100);
+    f->rig.machines[1].frozen = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 500);
+    assert_string_equal(code(f, put), "");
+    assert_string_equal(code(f, get), "");
+}
+
+static void test_the_wait_for_links_is_short(void **state)
+{
+    struct fixture *f = *state;
+    uint32_t get;
+
+    restart_cut_off(f);
+    get = node_rig_get(&f->rig, 0, "k", NULL);
+    node_rig_run(&f->rig, TIMEOUT_MS_DEFAULT / 4);
+    assert_string_equal(code(f, get), "unavailable");
+    node_rig_run(&f->rig, 1000);
+    assert_string_equal(code(f, node_rig_get(&f->rig, 0, "k", NULL)), "unavailable");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        TEST(test_requests_after_a_restart_wait_for_the_links_that_they_need),
+        TEST(test_the_wait_for_links_is_short),
         TEST(test_nobody_serves_under_a_layout_that_leaves_it_out),
         TEST(test_a_node_that_lost_all_learns_its_layout),
         TEST(test_old_versions_are_asked_in_turn_for_a_layout_with_this_node),
