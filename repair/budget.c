@@ -21,6 +21,11 @@ static bool idle(const struct budget *budget)
     return budget->load <= BUDGET_IDLE_LOAD;
 }
 
+bool budget_is_loaded(const struct budget *budget)
+{
+    return budget->load >= LIGHT_LOAD;
+}
+
 unsigned budget_records(const struct budget *budget)
 {
     return idle(budget) ? BUDGET_RECORDS_MAX : BUDGET_RECORDS_MIN;
@@ -44,7 +49,7 @@ static uint64_t rate(const struct budget *budget)
 /* Under heavy load each batch waits behind requests, so the share of the load is rarely reached. */
 uint64_t budget_rate(const struct budget *budget)
 {
-    if (budget->load >= LIGHT_LOAD)
+    if (budget_is_loaded(budget))
         return BUDGET_RATE_MIN;
     return idle(budget) ? 0 : rate(budget);
 }

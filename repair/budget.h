@@ -27,6 +27,8 @@ struct budget {                     /* all zeroes: idle */
  * repair traffic. */
 void budget_tick(struct budget *budget, uint64_t now_ms, uint64_t operations);
 
+bool budget_is_loaded(const struct budget *budget); /* a thousand operations a second, or more */
+
 /* The size of one batch now; never 0. */
 unsigned budget_records(const struct budget *budget);
 uint64_t budget_bytes(const struct budget *budget);

@@ -132,7 +132,7 @@ void replica_start(struct replica *replica, bool all)
 
 void replica_turn_begin(struct replica *replica)
 {
-    store_turn_begin(replica->store);
+    store_turn_begin(replica->store, replica->env->now_ms, budget_is_loaded(&replica->env->budget));
     if (replica->large.count == 0)
         return;
     replica_list_move(&replica->large, &replica->starting);

@@ -11,8 +11,10 @@ enum {
     REST_MS = 60 * 1000, /* of a segment that the disk refuses to read */
     PACE = 8, /* bytes read or copied for each byte put; 2 would do if no sync took time */
     BUDGET_MAX = 32 << 20,
-    COUNT_AHEAD = 8,   /* records whose places in the index are fetched meanwhile */
-    BYTES_AHEAD = 320, /* of each record, likewise */
+    PACED_SIZE = 32 << 10,        /* of a step under load */
+    PACED_BYTES_PER_MS = 8 << 10, /* under load, even if nothing is put */
+    COUNT_AHEAD = 8,              /* records whose places in the index are fetched meanwhile */
+    BYTES_AHEAD = 320,            /* of each record, likewise */
 };
 
 void store_compaction_fini(struct store_compaction *compaction)
@@ -39,6 +41,33 @@ static bool may_copy(const struct store *store)
     const uint64_t limit = store->options.unsynced_bytes_max;
 
     return unsynced <= limit / 2 || debt_of(store) > limit / 2;
+}
+
+/* At full speed compaction takes a whole core, and each request waits for several of its steps. */
+static bool is_paced(const struct store *store)
+{
+    return store->loaded && store_floor(store) == STORE_FLOOR_NONE;
+}
+
+static uint64_t step_size(const struct store *store)
+{
+    return is_paced(store) ? PACED_SIZE : SCAN_TURN_SIZE;
+}
+
+static void renew_budget(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    const uint64_t by_time = (store->now_ms - compaction->renewed_ms) * PACED_BYTES_PER_MS;
+    const uint64_t earned =
+        MAX(PACE * compaction->put_bytes, MIN(by_time, (uint64_t)SCAN_TURN_SIZE));
+
+    assert(compaction->renewed_ms <= store->now_ms);
+    compaction->budget = 0;
+    if (is_paced(store) && earned < PACED_SIZE)
+        return;
+    compaction->budget = MIN(MAX(earned, step_size(store)), (uint64_t)BUDGET_MAX);
+    compaction->put_bytes = 0;
+    compaction->renewed_ms = store->now_ms;
 }
 
 static void spend(struct store_compaction *compaction, uint64_t bytes)
@@ -418,7 +447,7 @@ static void begin_compaction(struct store *store, struct effects *effects)
         return;
     /* Growing the buffer step by step took a third of compaction's time. */
     buffer_reserve(&compaction->held, victims->live);
-    compaction->budget = SCAN_TURN_SIZE; /* the choice took the rest of this turn */
+    compaction->budget = step_size(store); /* the choice took the rest of this turn */
     compaction->victim = 0;
     compaction->write = 0;
     begin_victim(store);
@@ -434,9 +463,9 @@ static void read_victim(struct store *store, struct effects *effects)
     compaction->token = STORE_TOKEN_OWN | ++store->next_token;
     read.to = compaction->token;
     compaction->scan.read_size =
-        MIN(MAX(compaction->budget, (uint64_t)SCAN_TURN_SIZE), (uint64_t)SCAN_READ_SIZE);
+        MIN(MAX(compaction->budget, step_size(store)), (uint64_t)SCAN_READ_SIZE);
     store_scan_want(&compaction->scan, &read.offset, &read.size);
-    spend(compaction, MAX(read.size, (uint64_t)SCAN_TURN_SIZE));
+    spend(compaction, MAX(read.size, step_size(store)));
     effects_add(effects, &read, bytes_of(NULL, 0));
     compaction->state = COMPACTION_WAIT;
 }
@@ -509,7 +538,8 @@ bool store_compaction_has_work(const struct store *store)
         return store->compaction.look && !store_checkpoint_wanted(store);
     if (state == COMPACTION_COPIED)
         return store->compaction.write <= store->writer.synced;
-    return (state == COMPACTION_READ || state == COMPACTION_COPY) && may_copy(store);
+    return (state == COMPACTION_READ || state == COMPACTION_COPY) && may_copy(store) &&
+           !is_paced(store);
 }
 
 void store_compaction_turn(struct store *store, struct effects *effects)
@@ -518,9 +548,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     bool synced = compaction->write <= store->writer.synced;
 
     assert(!store->recovery && !store->failed);
-    compaction->budget =
-        MIN(MAX(PACE * compaction->put_bytes, (uint64_t)SCAN_TURN_SIZE), (uint64_t)BUDGET_MAX);
-    compaction->put_bytes = 0;
+    renew_budget(store);
     if (compaction->state == COMPACTION_READ && store->stopping)
         abandon(compaction);
     if (compaction->state == COMPACTION_COPIED && synced)

@@ -44,7 +44,8 @@ struct store_compaction {
     unsigned victim; /* the one being read */
     uint64_t paid;   /* of all bytes appended to the log, those that compaction has made up for */
     unsigned first_passes; /* that still go before the next checkpoint; 0: it has caught up */
-    uint64_t put_bytes;    /* since the last turn */
+    uint64_t renewed_ms;   /* when a turn last had a budget */
+    uint64_t put_bytes;    /* since then */
     uint64_t budget;       /* bytes that this turn may still read or copy */
     uint64_t sweep_to;     /* segments up to this one are compacted oldest first */
     uint64_t write;

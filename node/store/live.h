@@ -52,6 +52,7 @@ struct store {
     uint64_t removal_write;   /* has the last removal */
     bool reads_wait;          /* a read has failed, and waits for its retry */
     uint64_t turn_bytes;      /* of large records that this turn has read */
+    bool loaded;              /* see store_turn_begin */
     uint64_t own, unreadable; /* live keys of STORE_OWN; damaged ones of both spaces */
     uint64_t corrupt_bytes, torn_bytes;
     uint64_t compactions, checkpoints;

@@ -393,8 +393,10 @@ uint64_t store_size(const struct store *store, const struct store_key *key)
     return lookup(store, key, &entry) == 0 ? entry->size : 0;
 }
 
-void store_turn_begin(struct store *store)
+void store_turn_begin(struct store *store, uint64_t now_ms, bool loaded)
 {
+    store->now_ms = MAX(store->now_ms, now_ms);
+    store->loaded = loaded;
     store->turn_bytes = 0;
 }
 

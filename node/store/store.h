@@ -144,8 +144,9 @@ void store_free(struct store *store);
 MUST_CHECK bool store_step(struct store *store, const struct event *event, struct effects *effects,
                            struct store_result *ret_result);
 
-/* Resets the limit on large records that one turn may read. */
-void store_turn_begin(struct store *store);
+/* Resets the limit on large records that one turn may read. `loaded`: many requests arrive, so
+ * compaction spreads its work. */
+void store_turn_begin(struct store *store, uint64_t now_ms, bool loaded);
 /* Emits what was appended since the last turn as one DISK_WRITE. Compaction takes a step, unless
  * this happens `again` in one turn of the driver's. */
 void store_turn_end(struct store *store, bool again, struct effects *effects);

@@ -143,6 +143,43 @@ static void test_compaction_keeps_up_though_much_is_unsynced(void **state)
     assert_in_range(overwrite(1000, 4 * KIB, 40, 40), 100, 400);
 }
 
+static void test_paced_compaction_keeps_up_though_turns_are_small(void **state)
+{
+    (void)state;
+    start(256 * KIB);
+    store_turn_begin(rig.store, rig.now_ms, true);
+    assert_in_range(overwrite(4000, KIB, 1, 50), 100, 250);
+}
+
+/* Returns the bytes that compaction has read. */
+static uint64_t turns_under_load(unsigned turns, unsigned ms_each)
+{
+    const uint64_t before = rig.log_bytes_read;
+
+    for (unsigned i = 0; i < turns; i++) {
+        rig.now_ms += ms_each;
+        store_turn_begin(rig.store, rig.now_ms, true);
+        rig_turn(&rig);
+    }
+    return rig.log_bytes_read - before;
+}
+
+static void test_compaction_yields_to_requests_unless_the_disk_is_full(void **state)
+{
+    (void)state;
+    start(4 * MIB);
+    for (unsigned i = 0; i < 5000; i++)
+        assert_int_equal(put(i % 100, KIB), 0);
+    rig_turn(&rig);
+    rig_sync(&rig);
+    assert_in_range(turns_under_load(100, 0), 1, 32 * KIB);
+    assert_false(store_has_work(rig.store));
+    assert_int_equal(turns_under_load(100, 1), 800 * KIB);
+    store_set_space(rig.store, 80 * MIB, 1000 * MIB);
+    assert_true(store_has_work(rig.store));
+    assert_int_equal(turns_under_load(8, 0), MIB);
+}
+
 static void test_compaction_comes_to_rest_on_a_nearly_full_disk(void **state)
 {
     (void)state;
@@ -165,6 +202,8 @@ int main(void)
         TEST(test_compaction_and_checkpoints_keep_up_though_syncs_are_rare),
         TEST(test_compaction_keeps_up_though_turns_are_large),
         TEST(test_compaction_keeps_up_though_much_is_unsynced),
+        TEST(test_paced_compaction_keeps_up_though_turns_are_small),
+        TEST(test_compaction_yields_to_requests_unless_the_disk_is_full),
         TEST(test_compaction_comes_to_rest_on_a_nearly_full_disk),
 #undef TEST
     };
