@@ -4,6 +4,7 @@
 import os
 import pathlib
 import shutil
+import socket
 import subprocess
 
 from cluster import SLOW_S, Client, environment, free_block, run
@@ -28,6 +29,10 @@ def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
     try:
         assert 'room for 16' in script('up 17', code=1)
         assert 'CLUSTER_DIR' in script('up --help')
+        with socket.create_server(('127.0.0.1', port + 1)):
+            for words in 'up 1', 'demo':
+                said = script(words, code=1, CLUSTER_PORT=str(port))
+                assert 'something listens' in said and 'building' not in said, said
         script('up 1', CLUSTER_PORT=str(port))
         with Client(port + 1) as client:
             client.call('put', 'b', 'k', b'v')
