@@ -264,6 +264,7 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
     CLEANUP(store_place_close) int directory = store_place_open(setup->data.store, place);
     CLEANUP(buffer_fini) struct buffer state = {0};
     struct data_dir part = {.path = setup->data.path, .store = directory};
+    const bool single = place == STORE_PLACE_SINGLE;
     char name[32];
     bool exists;
     int r;
@@ -281,9 +282,9 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
     }
     log_write(
         LOG_WARNING,
-        "store-set-aside directory=store/%s/%s reason=\"this old copy could bring deleted keys "
+        "store-set-aside directory=store/%s%s%s reason=\"this old copy could bring deleted keys "
         "back\" hint=\"the node refills from its peers; then delete that directory\"",
-        store_place_name(place).text, name);
+        single ? "" : store_place_name(place).text, single ? "" : "/", name);
     return 0;
 }
 
