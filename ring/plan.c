@@ -459,6 +459,22 @@ static void sum_loads(struct plan *plan)
     assert(plan->copies_min <= plan->copies);
 }
 
+static void describe_members(const struct planner *planner)
+{
+    const struct layout *now = planner->input->epoch->from, *to = planner->plan->to;
+
+    assert(to->member_count <= ARRAY_SIZE(planner->plan->loads));
+    for (unsigned i = 0; i < to->member_count; i++) {
+        const struct layout_member *member = &to->members[i];
+        struct plan_load *load = &planner->plan->loads[i];
+
+        load->awaited = !member->removed && !running(planner, member->id);
+        for (unsigned k = 0; k < now->member_count; k++)
+            if (now->members[k].place == member->place && now->members[k].id != member->id)
+                memcpy(load->replaces, now->members[k].name, sizeof(load->replaces));
+    }
+}
+
 static void make(struct planner *planner)
 {
     const struct epoch *epoch = planner->input->epoch;
@@ -480,6 +496,7 @@ static void make(struct planner *planner)
     plan->to = table_layout(table, TABLE_GOAL, known, epoch->to->version + 2);
     count_moves(plan, epoch);
     sum_loads(plan);
+    describe_members(planner);
 }
 
 /* A member that has asked to leave must still agree. If it dies first, the operator must be able to

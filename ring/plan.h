@@ -61,6 +61,8 @@ struct plan {
     unsigned balance_percent;     /* partitions of the fullest member; 100 is its share by weight */
     struct plan_load {
         unsigned before, after, fetches;
+        bool awaited;                          /* the member is away, and the change needs it */
+        char replaces[NODE_NAME_SIZE_MAX + 1]; /* the member whose place it takes; "": none */
     } loads[LAYOUT_MEMBERS_MAX];
 };
 

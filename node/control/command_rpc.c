@@ -120,13 +120,15 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
     const struct layout_member *member = &plan->to->members[index];
 
     assert(index < plan->to->member_count);
-    pack_map(buffer, 6);
+    pack_map(buffer, 8);
     pack_entry_str(buffer, "name", member->name);
     pack_entry_str(buffer, "zone", member->zone);
     pack_entry_uint(buffer, "weight", member->weight);
     pack_entry_uint(buffer, "before", plan->loads[index].before);
     pack_entry_uint(buffer, "after", plan->loads[index].after);
     pack_entry_uint(buffer, "fetches", plan->loads[index].fetches);
+    pack_entry_bool(buffer, "awaited", plan->loads[index].awaited);
+    pack_entry_str(buffer, "replaces", plan->loads[index].replaces);
 }
 
 /* New owners fetch side by side, so the busiest one decides the time. */

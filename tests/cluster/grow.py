@@ -51,7 +51,8 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
             port: replaced.settings[port] for port in ('listen_client', 'listen_node')})
         wait_away(first, 'c')
         assert 'shoal replace' in command(first, 'add c', code=2)
-        command(first, 'replace c c --wait')
+        said = command(first, 'replace c c --wait')
+        assert said.count('replaces') == 1 and 'replaces c\n' in said and 'change waits' not in said, said
         assert heir.status()['keys'] > 100
         assert 'd is running' in command(first, 'remove d --lost', code=2)
         lost.stop()
@@ -82,6 +83,7 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
 
     away.stop()
     wait_away(first, 'c')
+    assert re.findall(r'(\w+) is away: the change waits', command(first, 'add d --plan')) == ['c']
     late = command(first, 'add d --seconds 1 --json', code=2)
     assert not late['done'] and 'is away: start it' in late['waiting_for']['c'], late
     away.start()
@@ -100,8 +102,21 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
                           stdout=subprocess.PIPE, env=environment()) as watch:
         stages = (json.loads(line)['epoch']['stage'] for line in watch.stdout)
         assert next(stages) == 'copying'
-        command(first, 'cancel --wait')
+        assert 'is cancelled' in command(first, 'cancel --wait')
         assert 'stable' in stages
+    check_members(nodes, keys)
+
+
+def test_status_advises_a_cancel_for_a_new_node_that_is_away(cluster):
+    nodes = first, _ = cluster.start('ab', **SMALL)
+    keys = filled(first, 20)
+    new, = newcomers(cluster, first, 'c', memory_max='1 B')
+    command(first, 'add c')
+    wait_until('c copies', lambda: first.status()['epoch']['stage'] == 'copying')
+    new.stop()
+    wait_away(first, 'c')
+    assert '`shoal cancel` gives it up' in command(first, 'status')
+    assert 'being cancelled' in command(first, 'cancel')
     check_members(nodes, keys)
 
 

@@ -85,6 +85,8 @@ static const char *result_of(const struct arguments *arguments, const json_t *pl
         return "this is only the plan: nothing was changed";
     if (json_get_number(plan, "changes") == 0)
         return "nothing to change: this is done or under way already";
+    if (arguments->command == COMMAND_CANCEL)
+        return "the change is being cancelled; shoal status --wait follows that";
     return "the change was accepted; shoal status --wait follows it";
 }
 

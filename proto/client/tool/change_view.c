@@ -36,9 +36,12 @@ void change_print_plan(const json_t *plan)
            "afterwards", "to fetch");
     json_array_foreach(members, i, member)
     {
-        printf("  %-12s %-8s %6lld %15lld %10lld %9lld\n", json_get_string(member, "name"),
+        printf("  %-12s %-8s %6lld %15lld %10lld %9lld", json_get_string(member, "name"),
                json_get_string(member, "zone"), number(member, "weight"), number(member, "before"),
                number(member, "after"), number(member, "fetches"));
+        if (json_get_string(member, "replaces")[0])
+            printf("  replaces %s", json_get_string(member, "replaces"));
+        (void)fputc('\n', stdout);
     }
     if (number(plan, "copies") > 0)
         print_cost(plan);
@@ -49,6 +52,13 @@ void change_print_plan(const json_t *plan)
     puts(json_get_bool(plan, "zones_shared")
              ? "too few zones: some partitions get two owners in one zone"
              : "no partition gets two owners in one zone");
+    json_array_foreach(members, i, member)
+    {
+        if (json_get_bool(member, "awaited")) {
+            printf("%s is away: the change waits until it is started, replaced or given up\n",
+                   json_get_string(member, "name"));
+        }
+    }
     if (json_get_string(plan, "risk")[0])
         printf("RISK: %s\n", json_get_string(plan, "risk"));
 }

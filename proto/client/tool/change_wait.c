@@ -161,6 +161,8 @@ static void print_result(const struct wait *wait)
 
     if (!wait->done)
         printf("not complete after %.1f s; the nodes go on, and shoal status shows it\n", seconds);
+    else if (wait->tool->arguments.command == COMMAND_CANCEL)
+        printf("the change is cancelled after %.1f s\n", seconds);
     else if (wait->goal == CHANGE_COMPLETE)
         printf("the change is complete after %.1f s\n", seconds);
     else if (wait->goal == CHANGE_HELD) {
