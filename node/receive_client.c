@@ -142,6 +142,10 @@ static void pack_answer(struct node *node, const struct client *client,
             rpc_error_encode(answer, request->id, RPC_NOT_READY,
                              "this node knows no layout yet; try again or ask another node",
                              &RPC_NO_DETAILS);
+        } else if (request->method == RPC_REPAIR && node->cluster.is_out) {
+            buffer_clear(answer);
+            rpc_error_encode(answer, request->id, RPC_NOT_READY, node->cluster.forming,
+                             &RPC_NO_DETAILS);
         } else if (request->method == RPC_REPAIR) {
             survey_demand_all(&node->background);
             pack_map(answer, 0);

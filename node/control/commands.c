@@ -104,8 +104,9 @@ static int run_command(struct control *control, const struct note *note,
     if (command_decode(request, command, ret_refusal) != 0)
         return RPC_E_REFUSED;
     if (control->phase != SERVING) {
-        return rpc_refuse(ret_refusal, RPC_NOT_READY,
-                          "this node does not serve: ask a member that does");
+        return rpc_refuse(ret_refusal, RPC_NOT_READY, "%s",
+                          control->is_out ? control->forming
+                                          : "this node does not serve: ask a member that does");
     }
     make_plan(control, command, &plan);
     if (plan.refusal[0])

@@ -202,12 +202,12 @@ static const char *state_of(const struct node *node, uint64_t id)
     static const char *const states[] = {"alive", "suspect", "dead", "left", "removed"};
     const struct cluster_member *gossiped = cluster_find(&node->cluster, id);
 
+    if (gossiped && gossiped->meta.flags & MEMBER_REMOVED)
+        return "removed";
     if (id == node->env.config.node_id)
         return states[GOSSIP_ALIVE];
     if (node->cluster.epoch && !cluster_is_stray(&node->cluster, id) &&
         !epoch_has_member(node->cluster.epoch, id))
-        return "removed";
-    if (gossiped && gossiped->meta.flags & MEMBER_REMOVED)
         return "removed";
     return gossiped ? states[gossiped->state] : "unseen";
 }

@@ -65,7 +65,11 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
         wait_until('members say which node is out', lambda: ['d', 'removed'] in (
             [member['name'], member['state']] for member in first.status()['members']))
         assert lost.status()['state'] == 'removed'
-        wait_until('it raises no alarm', lambda: 'ALARM' not in command(lost, 'status'))
+        assert [each['state'] for each in lost.status()['members'] if each['name'] == 'd'] == ['removed']
+        for method in 'cancel', 'repair':
+            refused('not_ready', 'was removed', lost.call, method)
+        said = command(lost, 'status')
+        assert 'was removed' in said and not re.search('ALARM|waiting for|alive|stray', said), said
     check_members([first, second, heir], keys)
 
 
@@ -83,6 +87,7 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
 
     away.stop()
     wait_away(first, 'c')
+    assert re.search(r'\n  c .* left +\S+ +\S+ +routed around; ', command(first, 'status'))
     assert re.findall(r'(\w+) is away: the change waits', command(first, 'add d --plan')) == ['c']
     late = command(first, 'add d --seconds 1 --json', code=2)
     assert not late['done'] and 'is away: start it' in late['waiting_for']['c'], late
@@ -124,7 +129,7 @@ def test_weights_zones_holds_and_mistakes(cluster):
     node, = cluster.start('a', **SMALL)
     command(node, 'weight a=7 --wait')
     command(node, 'zone a=east --wait')
-    assert re.search(r'in zone east.*\n  a +east .*weight 7 ', command(node, 'status'), re.S)
+    assert re.search(r'in zone east.*\n  a +east .*weight 7; ', command(node, 'status'), re.S)
     assert re.search('held for (29 min|30 min 0 s)', command(node, 'hold 30m'))
     assert 'shoal hold 0' in command(node, 'weight a=8', code=2)
     command(node, 'hold 0')

@@ -24,6 +24,11 @@ const char *tool_duration(json_int_t ms, char text[static DURATION_SIZE])
     return text;
 }
 
+static bool has_state(const json_t *node, const char *state)
+{
+    return strcmp(json_get_string(node, "state"), state) == 0;
+}
+
 static void print_alarms(const json_t *status, const json_t *layout)
 {
     const char *catching_up = json_get_string(status, "catching_up");
@@ -87,7 +92,7 @@ static void print_member_alarms(const json_t *member)
     const char *name = json_get_string(member, "name");
     const double offset_s = (double)json_get_number(member, "clock_offset_ms") / 1000;
 
-    if (json_get_bool(member, "stray") || strcmp(json_get_string(member, "state"), "alive") != 0)
+    if (json_get_bool(member, "stray") || !has_state(member, "alive"))
         return;
     if (json_get_bool(member, "clock_differs"))
         printf("  ALARM          the clock of %s is %.1f s %s this node's: check NTP\n", name,
@@ -104,40 +109,63 @@ static void print_member_alarms(const json_t *member)
     }
 }
 
+static void begin_note(unsigned *count, const char *text)
+{
+    printf("%s%s", (*count)++ ? "; " : "  ", text);
+}
+
 /* `version`: of the node that was asked; in the middle of an upgrade others have another. */
+static void print_member_notes(const json_t *member, const char *version)
+{
+    const char *its_version = json_get_string(member, "version");
+    unsigned count = 0;
+    const json_t *each;
+    size_t i;
+
+    if (json_get_bool(member, "stray"))
+        begin_note(&count, "stray");
+    else if (json_get_bool(member, "routed_around"))
+        begin_note(&count, "routed around");
+    if (json_get_number(member, "weight") != WEIGHT_DEFAULT) {
+        begin_note(&count, "weight");
+        printf(" %lld", (long long)json_get_number(member, "weight"));
+    }
+    if (json_get_bool(member, "catching_up"))
+        begin_note(&count, "catching up");
+    if (its_version[0] && strcmp(its_version, version) != 0) {
+        begin_note(&count, "version");
+        printf(" %s", its_version);
+    }
+    json_array_foreach(json_object_get(member, "differs"), i, each)
+    {
+        if (i == 0)
+            begin_note(&count, "differs in");
+        printf("%s %s", i ? "," : "", json_string_value(each));
+    }
+    json_array_foreach(json_object_get(member, "keys"), i, each)
+    {
+        if (i == 0)
+            begin_note(&count, "cluster key");
+        printf("%s%08llx", i ? "," : " ", (unsigned long long)json_integer_value(each));
+    }
+    if (json_get_string(member, "refusal")[0]) {
+        begin_note(&count, "no link");
+        printf(": %s", json_get_string(member, "refusal"));
+    }
+}
+
 static void print_member(const json_t *member, const char *version)
 {
-    const json_t *differs = json_object_get(member, "differs");
-    const json_t *keys = json_object_get(member, "keys");
     const json_int_t latency_us = json_get_number(member, "latency_us");
-    const json_t *name;
-    size_t i;
 
     printf("  %-12s %-8s %-8s %-22s %-22s ", json_get_string(member, "name"),
            json_get_string(member, "zone"), json_get_string(member, "state"),
            json_get_string(member, "address"), json_get_string(member, "node_address"));
-    if (latency_us > 0)
-        printf("%7.1f ms  ", (double)latency_us / 1000);
+    if (latency_us > 0 && (has_state(member, "alive") || has_state(member, "suspect")))
+        printf("%7.1f ms", (double)latency_us / 1000);
     else
-        printf("%12s", "");
-    if (json_get_bool(member, "stray"))
-        printf("stray ");
-    if (json_get_number(member, "weight") != WEIGHT_DEFAULT)
-        printf("weight %lld ", (long long)json_get_number(member, "weight"));
-    if (json_get_bool(member, "routed_around"))
-        printf("routed around ");
-    if (json_get_bool(member, "catching_up"))
-        printf("catching up ");
-    if (json_get_string(member, "version")[0] &&
-        strcmp(json_get_string(member, "version"), version) != 0)
-        printf("version %s ", json_get_string(member, "version"));
-    json_array_foreach(differs, i, name)
-        printf("%s%s%s", i ? ", " : "differs in ", json_string_value(name),
-               i + 1 == json_array_size(differs) ? " " : "");
-    json_array_foreach(keys, i, name)
-        printf("%s%08llx", i ? "," : "keys ", (unsigned long long)json_integer_value(name));
-    if (json_get_string(member, "refusal")[0])
-        printf(" no link: %s", json_get_string(member, "refusal"));
+        printf("%10s", "");
+    print_member_notes(member, version);
     (void)fputc('\n', stdout);
 }
 
@@ -157,7 +185,7 @@ static void print_purge(const json_t *purge)
 static void print_status(const json_t *status)
 {
     const json_t *layout = json_object_get(status, "layout");
-    json_t *members = json_sorted(json_object_get(status, "members"), "name");
+    json_auto_t *members = json_sorted(json_object_get(status, "members"), "name");
     char uptime[DURATION_SIZE];
     const json_t *member;
     size_t i;
@@ -174,6 +202,10 @@ static void print_status(const json_t *status)
            (long long)json_get_number(status, "keys"), (long long)json_get_number(status, "bytes"),
            (long long)json_get_number(status, "log_bytes"),
            (long long)json_get_number(status, "segments"));
+    if (has_state(status, "removed")) { /* its view of the cluster is outdated */
+        printf("  %s\n", json_get_string(status, "waiting_for"));
+        return;
+    }
     print_purge(json_object_get(status, "purge"));
     printf("  hints pending  %lld\n", (long long)json_get_number(status, "hints_pending"));
     if (json_is_object(layout)) {
@@ -189,10 +221,8 @@ static void print_status(const json_t *status)
            "answers in");
     json_array_foreach(members, i, member) print_member(member, json_get_string(status, "version"));
     if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
-        strcmp(json_get_string(status, "state"), "joining") != 0 &&
-        strcmp(json_get_string(status, "state"), "removed") != 0)
+        !has_state(status, "joining"))
         tool_print_replicas(members);
-    json_decref(members);
 }
 
 static enum exit_code show_status(struct tool *tool)

@@ -31,7 +31,7 @@ static const char *advice(const struct shoal_reply *reply)
         {"context_expired", "get the key again and use its new context"},
         {"stale", "try again, or read without --context"},
         {"too_many_siblings", "get the key, make one value of them, put it with --context"},
-        {"not_ready", "try again in a moment, or ask another node"},
+        {"not_ready", "shoal health shows which nodes serve"},
         {"unknown_method", "that node runs an older version: upgrade it, or ask another"},
         {"overloaded", "try again later"},
         {"unauthorized",
