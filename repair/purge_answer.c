@@ -86,6 +86,8 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
 {
     const struct purge_config *config = &purge->config;
     const struct tree_owner self = purge_self(purge);
+    unsigned partition = UINT32_MAX;
+    bool voting = false;
 
     assert(step == PURGE_COMPARE || step == PURGE_COMMIT);
     assert(purge->epoch->stage == EPOCH_STABLE); /* R-settle */
@@ -95,7 +97,11 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
         enum purge_match match = PURGE_DIFFERENT;
 
         item.hash = reader_u64(reader);
-        if (!votes(purge, self, item.position))
+        if (partition != layout_partition(purge->layout, item.position)) {
+            partition = layout_partition(purge->layout, item.position);
+            voting = votes(purge, self, item.position);
+        }
+        if (!voting)
             verdict = PURGE_NO_VOTE;
         else if (!config->locked(config->context, item.position)) /* the write may be of any age */
             match = config->source.match(config->source.context, &item, mark);

@@ -11,18 +11,20 @@ struct asker {
     uint64_t id;   /* of the message, or the question's number */
 };
 
+/* With a whole batch under way, its locks and reads would not fit the processor's cache. */
+enum { STRIPS_TOGETHER = 32 };
+
 /* Records that are being stripped for one question. */
 struct strip_batch {
     struct strip_batch *next;
     struct asker asker;
-    struct buffer answer;
-    uint64_t wall_ms;
-    unsigned waiting;
+    struct purge_answer answer;
+    unsigned begun, ended;
     struct strip_op {
         struct replica_op op;
         struct strip_batch *batch;
         uint64_t hash;
-    } ops[];
+    } ops[STRIPS_TOGETHER];
 };
 
 static bool is_working(const struct background *background)
@@ -99,27 +101,42 @@ static void strip_batch_free(struct background *background, struct strip_batch *
     while (*at != batch)
         at = &(*at)->next;
     *at = batch->next;
-    buffer_fini(&batch->answer);
+    buffer_fini(&batch->answer.bytes);
     mem_free(batch);
+}
+
+static void begin_next_strip(struct background *background, struct strip_op *strip)
+{
+    const struct tree_item *item = &strip->batch->answer.items[strip->batch->begun++];
+
+    assert(strip->batch->begun <= strip->batch->answer.count);
+    strip->op.key.position = item->position;
+    strip->op.key.fingerprint = item->fingerprint;
+    strip->hash = item->hash;
+    replica_begin(background->replica, &strip->op);
 }
 
 static void strip_run(void *owner, struct replica_op *op, int outcome,
                       const struct store_record *found)
 {
     struct background *background = owner;
-    const struct strip_op *strip = CONTAINER_OF(op, struct strip_op, op);
+    struct strip_op *strip = CONTAINER_OF(op, struct strip_op, op);
     struct strip_batch *batch = strip->batch;
+    const struct purge_answer *answer = &batch->answer;
 
     assert(op->exclusive);
-    assert(batch->waiting > 0);
-    if (outcome == 0 && is_working(background) &&
+    assert(batch->ended < batch->begun);
+    /* The key may have been written since the commit. */
+    if (outcome == 0 && is_working(background) && found->sequence < answer->mark &&
         tree_hash(op->key.position, found->object) == strip->hash) {
         background->env->counters.stripped +=
-            replica_strip(background->replica, found, batch->wall_ms) == 0;
+            replica_strip(background->replica, found, answer->wall_ms) == 0;
     }
-    if (--batch->waiting > 0)
+    if (batch->begun < answer->count && is_working(background))
+        begin_next_strip(background, strip);
+    if (++batch->ended < batch->begun)
         return;
-    send_purge_answer(background, batch->asker, buffer_bytes(&batch->answer));
+    send_purge_answer(background, batch->asker, buffer_bytes(&answer->bytes));
     strip_batch_free(background, batch);
 }
 
@@ -127,22 +144,18 @@ static void strip_run(void *owner, struct replica_op *op, int outcome,
 static void begin_strips(struct background *background, struct asker asker,
                          const struct purge_answer *answer)
 {
-    struct strip_batch *batch = mem_alloc(sizeof(*batch) + answer->count * sizeof(*batch->ops));
+    struct strip_batch *batch = mem_alloc(sizeof(*batch));
 
     assert(answer->count > 0 && answer->count <= PURGE_BATCH_MAX);
-    *batch = (struct strip_batch){background->strips, asker, answer->bytes, answer->wall_ms,
-                                  answer->count};
+    batch->next = background->strips;
+    batch->asker = asker;
+    batch->answer = *answer;
     background->strips = batch;
-    for (unsigned i = 0; i < answer->count; i++) {
-        const struct tree_item *item = &answer->items[i];
-        const struct store_key key = {
-            .position = item->position, .fingerprint = item->fingerprint, .nameless = true};
-
+    for (unsigned i = 0; i < STRIPS_TOGETHER && i < answer->count; i++) {
         batch->ops[i] = (struct strip_op){
-            {.key = key, .exclusive = true, .run = strip_run, .owner = background},
-            batch,
-            item->hash};
-        replica_begin(background->replica, &batch->ops[i].op);
+            .op = {.key.nameless = true, .exclusive = true, .run = strip_run, .owner = background},
+            .batch = batch};
+        begin_next_strip(background, &batch->ops[i]);
     }
 }
 

@@ -111,6 +111,7 @@ static int decode_record(const struct store *store, const struct store_key *key,
         return STORE_E_UNREADABLE;
     *ret_record = record.record;
     ret_record->sequence = record.sequence;
+    ret_record->key.fingerprint = key->fingerprint;
     return 0;
 }
 
