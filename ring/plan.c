@@ -98,8 +98,8 @@ static const struct plan_node *newcomer_named(struct planner *planner, const cha
                name);
     } else if (count > 1) {
         refuse(planner, "%u new nodes are called '%s': give each its own name", count, name);
-    } else if (node->old_version) {
-        refuse(planner, "%s runs a version that cannot join: upgrade it", name);
+    } else if (node->old_version || node->undated) {
+        refuse(planner, "%s runs a version that is too old to join this cluster: upgrade it", name);
     } else if (node->differs) {
         refuse(planner, "%s has other `partitions` or `n_max` than the cluster: correct them",
                name);
@@ -354,8 +354,8 @@ static void check_versions(struct planner *planner, const struct changes *all)
 
         if (node->old_version && epoch_has_member(planner->input->epoch, node->id) &&
             !changes_remove(all, node->id))
-            refuse(planner, "%s runs a version that cannot change members: upgrade it first",
-                   node->name);
+            refuse(planner, "%s runs a version that cannot %s: upgrade it first", node->name,
+                   planner->command->verb == PLAN_HOLD ? "take part in a hold" : "change members");
     }
 }
 

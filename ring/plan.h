@@ -38,6 +38,7 @@ struct plan_node {
     const char *name, *zone;
     uint32_t weight;
     bool old_version; /* it knows no epochs */
+    bool undated;     /* its contexts would look older than the members' horizons */
     bool used;        /* its data directory belongs to a cluster */
     bool differs;     /* in `partitions` or `n_max` */
 };

@@ -24,6 +24,7 @@ enum member_flag {
     MEMBER_EPOCHS = 1 << 3,  /* it takes announcements */
     MEMBER_JOIN = 1 << 4,    /* it asks to be added */
     MEMBER_REMOVED = 1 << 5, /* it knows that it was removed, and refuses all links */
+    MEMBER_DATES = 1 << 6,   /* its contexts carry an epoch */
 };
 
 struct member_meta {

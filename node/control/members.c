@@ -33,7 +33,8 @@ static void describe_self(const struct control *control, struct member_meta *met
     (void)snprintf(meta->client, sizeof(meta->client), "%s", config->advertise_client);
     (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
     meta->weight = config->weight;
-    meta->flags = MEMBER_EPOCHS | (config->join && !control->epoch ? MEMBER_JOIN : 0) |
+    meta->flags = MEMBER_EPOCHS | MEMBER_DATES |
+                  (config->join && !control->epoch ? MEMBER_JOIN : 0) |
                   (control->phase == SERVING ? MEMBER_SERVING : 0) |
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
                   (control->agreement.removed_in ? MEMBER_REMOVED : 0) |
@@ -353,6 +354,11 @@ static void gossip_tells(void *context, const struct gossip_member *member)
     assert(member->state < ARRAY_SIZE(states));
     if (member->payload.size && member_meta_decode(member->payload, &decoded)) {
         log_differs(control, &decoded, meta);
+        if (news && (decoded.flags & (MEMBER_JOIN | MEMBER_DATES)) == MEMBER_JOIN) {
+            effects_log(control->effects, LOG_WARNING,
+                        "join-refused name=%s reason=\"its version is too old: upgrade it\"",
+                        decoded.name);
+        }
         *meta_of(control, member->id) = decoded;
     }
     if (news && control_name_of(control, member->id) && member->id != control->config.node_id) {

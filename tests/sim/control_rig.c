@@ -192,13 +192,14 @@ void control_rig_learn(struct control_rig *rig, unsigned index, const struct lay
     tell(rig, index, &(struct note){.kind = NOTE_LEARNED}, buffer_bytes(&bytes));
 }
 
-/* Clears the flag in the node's record. Such a version would count messages as malformed. */
-static void hide_epochs(uint64_t id, struct bytes bytes)
+/* Clears the flag in the node's record. A version without epochs counts messages as malformed. */
+static void hide_flag(uint64_t id, uint32_t flag, struct bytes bytes)
 {
     struct datagram datagram;
     int r = datagram_decode(bytes, digest64(bytes_of_string("rig")), &datagram);
 
-    assert(r == 0 && (datagram.kind != DATAGRAM_MESSAGE || datagram.target != id));
+    assert(r == 0 &&
+           (flag != MEMBER_EPOCHS || datagram.kind != DATAGRAM_MESSAGE || datagram.target != id));
     for (unsigned i = 0; i < datagram.records_count; i++) {
         const struct record *record = &datagram.records[i];
         CLEANUP(buffer_fini) struct buffer payload = {0};
@@ -206,7 +207,7 @@ static void hide_epochs(uint64_t id, struct bytes bytes)
 
         if (record->id != id || !member_meta_decode(record->payload, &meta))
             continue;
-        meta.flags &= ~(uint32_t)MEMBER_EPOCHS;
+        meta.flags &= ~flag;
         member_meta_encode(&meta, &payload);
         memcpy((void *)record->payload.data, payload.data, payload.size);
     }
@@ -224,7 +225,9 @@ static void deliver(struct control_rig *rig)
                               .bytes = effect_bytes(&sent, &sent.at[i])};
 
         if (rig->old_id)
-            hide_epochs(rig->old_id, event.bytes);
+            hide_flag(rig->old_id, MEMBER_EPOCHS, event.bytes);
+        if (rig->undated_id)
+            hide_flag(rig->undated_id, MEMBER_DATES, event.bytes);
         if (rig->translates)
             event.address.port++;
         if (prng_below(&rig->prng, 100) < rig->late_percent)

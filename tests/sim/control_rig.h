@@ -42,9 +42,10 @@ struct control_rig {
     bool translates; /* datagrams leave from another port than the advertised one */
     uint64_t now_ms;
     struct control_rig_machine machines[CONTROL_RIG_MACHINES_MAX];
-    unsigned used;   /* no machine from here on has run */
-    uint64_t old_id; /* others see this node as of a version without epochs; 0: none */
-    unsigned n_max;  /* 0: 3 */
+    unsigned used;       /* no machine from here on has run */
+    uint64_t old_id;     /* others see this node as of a version without epochs; 0: none */
+    uint64_t undated_id; /* likewise, of a version whose contexts have no epoch */
+    unsigned n_max;      /* 0: 3 */
     unsigned lost_percent, late_percent; /* of datagrams; the second applies each millisecond */
     struct prng prng;
     uint64_t messages;    /* datagrams about epochs so far */
