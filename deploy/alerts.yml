@@ -119,7 +119,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} has purged nothing for six hours: look for a forgotten hold in `shoal status`"
+          summary: "{{ $labels.instance }} has keys that have waited six hours to be purged: look for a forgotten hold in `shoal status`"
       - alert: ShoalNodeWithoutTokens
         expr: shoal_members_differing{setting="client_auth_file"} > 0
         for: 1m

@@ -9,6 +9,7 @@ enum {
     VISITED_PER_RECORD = 512, /* so many cost as much as moving a record (budget.h) */
     ERASED_PER_RECORD = 32,
     CONFIRM_AGAIN_MS = 250,
+    SEARCH_AGAIN_MS = 50,
     HURRIED_PERIODS = 2, /* of an epoch while many keys wait */
 };
 
@@ -431,10 +432,8 @@ static bool has_round(struct purge *purge, enum purge_kind kind)
     assert(kind == PURGE_ERASE || kind == PURGE_STRIP);
     if (round->running)
         return true;
-    if (kind == PURGE_ERASE && !purge->blocked) {
+    if (kind == PURGE_ERASE && !purge->blocked)
         purge->blocker = 0;
-        purge->since_ms = purge->since_ms ? MAX(purge->since_ms, round->begun_ms) : 0;
-    }
     if (round->epoch == purge->k || waiting(purge, kind) == 0 ||
         purge->now_ms < round->begun_ms + period_ms(purge))
         return false;
@@ -451,6 +450,34 @@ static bool has_suspects(const struct purge *purge)
 static bool may_purge(const struct purge *purge)
 {
     return purge->step == PURGE_IDLE && purge_mark_of(purge, newest_k(purge)) != 0;
+}
+
+/* The index does not say when a key began to wait. So `since_ms` moves to a moment only when all
+ * keys that waited at that moment are gone. The search resumes at the last such key it found. */
+static void advance_since(struct purge *purge)
+{
+    const struct purge_source *source = &purge->config.source;
+    struct purge_search *oldest = &purge->oldest;
+    struct tree_item item;
+
+    assert(purge->since_ms != 0);
+    purge->oldest_next_ms = purge->now_ms + period_ms(purge);
+    if (purge->oldest_ms >= purge->since_ms) {
+        oldest->work = SEARCH_WORK;
+        if (source->find(source->context, oldest, &item, 1) > 0) {
+            oldest->next = item.position;
+            oldest->done = false;
+            return;
+        }
+        if (!oldest->done) {
+            purge->oldest_next_ms = purge->now_ms + SEARCH_AGAIN_MS;
+            return;
+        }
+        purge->since_ms = purge->oldest_ms;
+    }
+    purge->oldest_ms = purge->now_ms;
+    *oldest = (struct purge_search){
+        .kind = PURGE_ERASE, .cut = {mark_log(purge), purge->wall_ms}, .last = UINT64_MAX};
 }
 
 void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool announced)
@@ -470,6 +497,8 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
         purge->since_ms = purge->blocker = 0;
     else if (purge->since_ms == 0)
         purge->since_ms = now_ms;
+    else if (now_ms >= purge->oldest_next_ms)
+        advance_since(purge);
     if (has_suspects(purge) && now_ms >= purge->next_ms)
         confirm_suspects(purge);
     if (!may_purge(purge) || now_ms < purge->next_ms)

@@ -67,7 +67,7 @@ struct purge_findings {
 
 struct purge_status {
     uint64_t waiting[PURGE_KINDS];
-    uint64_t since_ms; /* dead keys wait, and no round has ended since; 0: none waits */
+    uint64_t since_ms; /* no dead key has waited longer than since then; 0: none waits */
     uint64_t blocker;  /* a member that did not answer or vote in the last round; 0: none */
     bool hurry;        /* this epoch should end */
 };

@@ -47,7 +47,9 @@ struct purge {
 
     struct purge_round rounds[PURGE_KINDS];
     uint64_t next_ms, since_ms, blocker;
-    bool blocked; /* in this round of erasing */
+    bool blocked;               /* in this round of erasing */
+    struct purge_search oldest; /* for keys that have waited since `oldest_ms` */
+    uint64_t oldest_ms, oldest_next_ms;
 
     uint64_t k;           /* of the questions */
     bool held_known;      /* for k: */

@@ -240,7 +240,7 @@ static void purge_text(const struct metrics *m, struct buffer *text)
         {"shoal_purge_waiting_keys", EXPOSITION_GAUGE,
          "Deleted and expired keys that are not purged yet.", m->load.purge_waiting},
         {"shoal_purge_waiting_seconds", EXPOSITION_GAUGE,
-         "How long they have waited without a complete round; at most this node's uptime.",
+         "An upper bound of how long the oldest has waited; at most this node's uptime.",
          m->purge_waiting_ms / 1000},
         {"shoal_purged_keys_total", EXPOSITION_COUNTER,
          "Deleted and expired keys that were purged.", m->counters.purged},

@@ -288,6 +288,22 @@ static void test_a_silent_member_is_waited_for(void **state)
     assert_int_equal(purge_status(members[LEADER].purge).blocker, 0);
 }
 
+static void test_the_wait_counts_until_the_oldest_key_is_purged(void **state)
+{
+    const uint64_t begun_ms = now_ms + 50;
+
+    (void)state;
+    members[SECOND].unripe = true;
+    members[FALLBACK].silent = true;
+    assert_int_equal(epochs(9), 0);
+    for (unsigned i = LEADER; i <= THIRD; i++)
+        assert_in_range(purge_status(members[i].purge).since_ms, 1, begun_ms);
+    members[FALLBACK].silent = false;
+    assert_int_equal(epochs(2), ALL);
+    assert_int_equal(purge_status(members[LEADER].purge).since_ms, 0);
+    assert_in_range(purge_status(members[SECOND].purge).since_ms, now_ms - DELAY_MS, now_ms);
+}
+
 static void test_nothing_counts_only_with_a_vote(void **state)
 {
     (void)state;
@@ -425,6 +441,7 @@ int main(void)
         TEST(test_every_loop_of_a_member_must_be_known),
         TEST(test_a_new_table_begins_the_count_anew),
         TEST(test_a_silent_member_is_waited_for),
+        TEST(test_the_wait_counts_until_the_oldest_key_is_purged),
         TEST(test_nothing_counts_only_with_a_vote),
         TEST(test_all_owners_must_have_what_is_stripped),
         TEST(test_a_write_under_way_holds_its_key),
