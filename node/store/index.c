@@ -4,7 +4,6 @@
 #include "proto/memory.h"
 
 enum {
-    CAPACITY_MIN = 8,
     CROWD_ENTRIES = 1024,           /* a longer run without a gap suggests chosen keys */
     TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
     EXPECTED_SLOTS = 5,             /* most entries lie in these, from the one before their home */
@@ -257,7 +256,7 @@ static void move_next(struct store_index *index)
         table_free(&index->former, end);
 }
 
-/* The new table is an eighth larger than the entries need. */
+/* The new table is up to an eighth larger than the entries need. */
 static void begin_table(struct store_index *index)
 {
     uint64_t shards = 0, room;
@@ -266,7 +265,7 @@ static void begin_table(struct store_index *index)
     assert(index->count > 0);
     for (unsigned i = 0; i < INDEX_SHARDS; i++)
         shards += index->shards[i].slots > 0; /* loops have a part of the ring each */
-    room = slots_for(index->count / 8) / shards + 1;
+    room = MAX(slots_for(index->count / 8) / shards, UINT64_C(1));
     index->former = index->table;
     /* One entry may be added with each shard that moves. */
     index->table =
@@ -296,8 +295,14 @@ static bool is_worn(const struct store_index *index)
 {
     const struct index_table *table = &index->table;
 
-    return table->abandoned > table->slots / 32 && table->removals > index->count / 16 &&
+    return table->abandoned > table->slots / 64 && table->removals > index->count / 64 &&
            index->count >= TABLE_FROM;
+}
+
+/* A small index has few entries in each shard, so each spare slot counts. */
+static uint32_t grown(uint32_t capacity)
+{
+    return capacity + capacity / 8 + 1;
 }
 
 struct entry *store_index_add(struct store_index *index, const struct entry *entry)
@@ -310,10 +315,10 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
         move_next(index);
     else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM) || is_worn(index))
         begin_table(index);
-    if (shard->count >= shard->capacity - shard->capacity / 32) {
-        set_apart(index, shard, shard->capacity + MAX((uint32_t)CAPACITY_MIN, shard->capacity / 8),
-                  0);
-    }
+    if (shard->count >= shard->capacity - shard->capacity / 32)
+        set_apart(index, shard, grown(shard->capacity), 0);
+    else if (!index->table.at && shard->capacity > grown(grown(shard->count)))
+        set_apart(index, shard, grown(shard->count), 0);
     added = insert_entry(shard, entry);
     while (!added) {
         set_apart(index, shard, shard->capacity, shard->slots - shard->capacity + shard->slots / 4);
@@ -344,7 +349,7 @@ void store_index_remove(struct store_index *index, struct entry *entry)
 static void fit_apart(struct store_index *index, struct index_shard *shard)
 {
     if (shard->count > 0) {
-        set_apart(index, shard, MAX((uint32_t)CAPACITY_MIN, shard->count + shard->count / 6), 0);
+        set_apart(index, shard, grown(shard->count), 0);
         return;
     }
     array_free(index, shard);

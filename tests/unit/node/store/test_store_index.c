@@ -250,25 +250,36 @@ static void test_a_key_costs_at_most_59_bytes(void **state)
     mem_free(index);
 }
 
+/* With the slots that shards have outgrown, and what malloc adds to each array. */
+static uint64_t memory_of(const struct store_index *index)
+{
+    uint64_t bytes =
+        sizeof(*index) + (index->slots + index->table.abandoned) * sizeof(struct entry);
+
+    for (unsigned shard = 0; shard < INDEX_SHARDS; shard++)
+        bytes += index->shards[shard].apart ? 16 : 0;
+    return bytes;
+}
+
 static void test_replacing_keys_takes_no_more_memory(void **state)
 {
-    enum { KEYS = 200000 };
-    struct store_index *index = mem_alloc(sizeof(*index));
-    struct prng newest = {.state = 1}, oldest = newest;
+    static const uint64_t sizes[] = {50000, 66000, 80000, 90000, 200000};
 
     (void)state;
-    for (uint32_t i = 1; i <= 2 * KEYS; i++) {
-        uint64_t slots = index->table.used;
+    for (const uint64_t *keys = sizes; keys < sizes + ARRAY_SIZE(sizes); keys++) {
+        struct store_index *index = mem_alloc(sizeof(*index));
+        struct prng newest = {.state = 1}, oldest = newest;
 
-        for (unsigned shard = 0; i % 10000 == 0 && shard < INDEX_SHARDS; shard++)
-            slots += index->shards[shard].apart ? index->shards[shard].slots : 0;
-        assert_true(slots * sizeof(struct entry) < (size_t)60 * KEYS);
-        store_index_add(index, &(struct entry){.position = prng_next(&newest), .size = 48});
-        if (i > KEYS)
-            store_index_remove(index, store_index_find(index, prng_next(&oldest), false, 0));
+        for (uint32_t i = 1; i <= 2 * *keys; i++) {
+            if (i % 1000 == 0)
+                assert_in_range(memory_of(index), 0, 60 * *keys - 1);
+            store_index_add(index, &(struct entry){.position = prng_next(&newest), .size = 48});
+            if (i > *keys)
+                store_index_remove(index, store_index_find(index, prng_next(&oldest), false, 0));
+        }
+        store_index_fini(index);
+        mem_free(index);
     }
-    store_index_fini(index);
-    mem_free(index);
 }
 
 static void test_fingerprints_differ_between_stores(void **state)
