@@ -40,7 +40,13 @@ def each_second():
 
 
 def cpu_until(nodes, done):
-    """CPU seconds until each status is `done`, less those of idle nodes that are polled as long."""
+    """CPU seconds until each status is `done` and compaction rests, less those of idle nodes as long."""
+    sizes = [None]
+
+    def finished(_, statuses):
+        sizes.append([status['log_bytes'] for status in statuses])
+        return all(map(done, statuses)) and sizes[-1] == sizes[-2]
+
     def poll(ended):
         pids = [node.pid for node in nodes]
         before = cpu_s(pids)
@@ -49,7 +55,7 @@ def cpu_until(nodes, done):
                 return second, cpu_s(pids) - before
         raise AssertionError('purging does not end')
 
-    seconds, busy = poll(lambda _, statuses: all(map(done, statuses)))
+    seconds, busy = poll(finished)
     return busy - poll(lambda second, _: second == seconds)[1]
 
 
