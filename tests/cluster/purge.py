@@ -2,11 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Deleted and expired keys go by themselves, and operators see what purging waits for."""
 import os
+import pathlib
+import shutil
+import subprocess
 import time
 
 import released
 from admin import metrics, started
-from cluster import mounted, refused, run, shoal, wait_until, wait_whole
+from cluster import Skipped, mounted, refused, run, shoal, wait_until, wait_whole
 from disk import fill_up
 
 BUCKET = 'sessions'
@@ -56,6 +59,28 @@ def test_purging_waits_for_a_member_that_is_away_and_says_so(cluster):
     wait_whole(nodes)
     wait_purged(nodes, 2)
     assert [node.status()['keys'] for node in nodes] == [1, 1, 1]
+
+
+def test_the_alerts_name_the_member_that_purging_waits_for(cluster):
+    if not shutil.which('promtool'):
+        raise Skipped('needs promtool')
+    rules = pathlib.Path(__file__).with_name('purge_alerts.yml')
+    subprocess.run(['promtool', 'test', 'rules', rules], check=True)
+
+
+def test_a_large_batch_of_stripped_keys_keeps_its_values(cluster):
+    nodes = cluster.start('abc', **FAST)
+    nodes[0].call('hold', 600000)
+    keys = [str(number) for number in range(300)]
+    for node in nodes[:2]:
+        with node.connect() as client:
+            client.pipeline([('put', BUCKET, key, key.encode(), {'overwrite': True, 'w': 'all'})
+                             for key in keys])
+    assert [node.status()['purge']['waiting_strip'] for node in nodes] == [300] * 3
+    nodes[0].call('hold', 0)
+    wait_purged(nodes, 0)
+    for key in keys:
+        assert nodes[2].call('get', BUCKET, key, {'r': 'all'})['values'] == [key.encode()]
 
 
 def test_old_contexts_and_retries_outlive_a_purge(cluster):
