@@ -202,7 +202,7 @@ const struct flag help_flags[] = {
     {"sibling", FLAG_ON, C_PUT | C_LOAD | C_BENCH, ARGUMENT(sibling), 0, 0, 0, NULL,
      "replace nothing: add the value beside the others"},
     {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0,
-     UINT64_C(3155760000000), "MS", "the value expires after this time"},
+     UINT64_C(3155760000000), "MS", "the value expires after this time; 0: never"},
     {"after-us", FLAG_NUMBER, C_PUT | C_DEL | C_LOAD, ARGUMENT(after_us), 0, 0, UINT64_C(1) << 53,
      "US", "lww: win over the write that had this timestamp_us"},
     {"request-id", FLAG_REQUEST_ID, C_PUT | C_DEL, 0, SHOAL_OPTION_REQUEST_ID, 0, 0, "BASE64",
