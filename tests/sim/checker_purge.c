@@ -88,9 +88,10 @@ static bool has_copy(const struct checker *checker, unsigned key, struct dot dot
 
 static bool is_before_a_horizon(const struct checker *checker, const struct op *read)
 {
+    const unsigned owners = checker_ever_owners(checker, read->key);
+
     for (unsigned i = 0; i < LEDGER_NODES; i++)
-        if (checker_ever_owners(checker, read->key) >> i & 1 &&
-            read->context.epoch < checker->horizons[i])
+        if (read->context.epoch < checker->horizons[i] && owners >> i & 1)
             return true;
     return false;
 }
