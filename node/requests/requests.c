@@ -100,27 +100,40 @@ void requests_start_serving(struct requests *requests)
     requests->linking_until_ms = requests->env->now_ms + LINKING_MS;
 }
 
+/* `owners`: bits of the preference list. */
+static bool lacks_links(const struct requests *requests, const struct request *request,
+                        uint32_t owners, unsigned needed)
+{
+    unsigned usable = 0, untried = 0;
+
+    for (; owners; owners &= owners - 1) {
+        const unsigned target = (unsigned)__builtin_ctz(owners);
+
+        if (request_target_down(requests, request, target))
+            untried += peer_untried(request_peer(requests, request, target));
+        else
+            usable++;
+    }
+    return usable < needed && untried > 0;
+}
+
 /* A node serves before it has connected to its peers. A request that needs them waits, for up to a
- * quarter of its timeout. The sender of a forwarded request can ask another owner instead. */
+ * quarter of its timeout. */
 static bool needs_first_links(const struct requests *requests, const struct request *request)
 {
     const uint64_t now_ms = requests->env->now_ms;
-    unsigned needed = 0, usable = 0, untried = 0;
+    unsigned needed = 0;
 
-    if (now_ms >= requests->linking_until_ms || request->forwarded_here ||
+    if (now_ms >= requests->linking_until_ms ||
         now_ms + LINKING_CHECK_MS >= (request->begun_us / 1000 + request->half_ms) / 2)
         return false;
     if (request->method != RPC_GET)
         needed = MAX(request->w, MAX(request->pw, request->dw));
     if (request->method == RPC_GET || request->options.overwrite || !request_repeatable(request))
         needed = MAX(needed, MAX(request->r, request->pr));
-    for (unsigned i = 0; i < request->place.list.owner_count; i++) {
-        if (request_target_down(requests, request, i))
-            untried += peer_untried(request_peer(requests, request, i));
-        else
-            usable++;
-    }
-    return usable < needed && untried > 0;
+    return lacks_links(requests, request, (1U << request->place.list.owner_count) - 1, needed) ||
+           (request->method != RPC_GET &&
+            lacks_links(requests, request, request->place.other_owners, needed));
 }
 
 /* R-coordinator: a get is coordinated where it arrives, a write at an owner. */
@@ -283,15 +296,16 @@ static enum request_next route_again(struct requests *requests, struct request *
 {
     const struct rpc_details details = {-1, -1, request->options.retry, RETRY_LATER_MS};
 
-    assert(!request->forwarded_here);
-    if (over || requests->cluster->is_out) {
-        return request_fail(
-            requests, request, RPC_NOT_READY, &details, "%s",
-            over ? "this node has just started, and was still connecting to the others"
-                 : requests->cluster->forming);
+    assert(request->linking);
+    if (!over && !requests->cluster->is_out) {
+        epoch_free(TAKE(request->place.epoch));
+        return route(requests, request);
     }
-    epoch_free(TAKE(request->place.epoch));
-    return route(requests, request);
+    if (request->forwarded_here)
+        return request_refuse(requests, request, MESSAGE_NOT_READY);
+    return request_fail(requests, request, RPC_NOT_READY, &details, "%s",
+                        over ? "this node has just started, and was still connecting to the others"
+                             : requests->cluster->forming);
 }
 
 static enum request_next on_request_timer(struct requests *requests, struct request *request)

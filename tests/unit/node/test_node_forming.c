@@ -184,6 +184,27 @@ static void test_requests_after_a_restart_wait_for_the_links_that_they_need(void
     assert_string_equal(code(f, get), "");
 }
 
+static void test_a_forwarded_write_waits_for_the_links_of_a_restarted_owner(void **state)
+{
+    struct fixture *f = *state;
+    char key[NODE_RIG_KEY_SIZE];
+    uint32_t put;
+
+    form(f, 3, 2);
+    node_rig_key(&f->rig, (const unsigned[]){0, 1}, 2, 0, key);
+    node_rig_kill(&f->rig, 0);
+    f->rig.machines[1].frozen = true;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 300);
+    set_quorum(f, RPC_OPTION_PW, 2);
+    put = node_rig_put(&f->rig, 2, key, text("v"), &f->options);
+    assert_int_equal(f->rig.machines[0].node->env.counters.puts, 1);
+    f->rig.machines[1].frozen = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 1000);
+    assert_string_equal(code(f, put), "");
+}
+
 static void test_the_wait_for_links_is_short(void **state)
 {
     struct fixture *f = *state;
@@ -202,6 +223,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_requests_after_a_restart_wait_for_the_links_that_they_need),
+        TEST(test_a_forwarded_write_waits_for_the_links_of_a_restarted_owner),
         TEST(test_the_wait_for_links_is_short),
         TEST(test_nobody_serves_under_a_layout_that_leaves_it_out),
         TEST(test_a_node_that_lost_all_learns_its_layout),
