@@ -88,9 +88,14 @@ static void test_2_a_deleted_value_that_is_back_by_its_second_attempt(void **sta
 {
     struct world *world = *state;
     CLEANUP(object_fini) struct object first = {0}, second = {0};
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    struct store_record record = {
+        .key = {.bucket = ledger_bucket(KEY), .key = ledger_key_bytes(KEY)}};
 
     (void)put_twice(world, &first, &second);
-    checker_object(&world->checker, KEY, &first, "in a test");
+    object_encode(&first, &bytes);
+    record.object = buffer_bytes(&bytes);
+    checker_stored(&world->checker, 0, &record);
     delete_all(world, &first);
     object_join(&first, &second);
     world->checker.started_us[1] = world->now_us; /* it took the put, and does not remember it */
