@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/machine.h"
 #include "node/machine.h"
+#include "node/store/live.h"
 #include "tests/sim/cluster.h"
 
 #include <stdio.h>
@@ -241,6 +242,15 @@ void membership_on_step(void *context, const struct machine *machine)
     membership_publish(cluster);
 }
 
+/* Such a record is not handed over. The owners confirm or reject it (STORE.md, "Suspects"). */
+static bool is_suspect(const struct driver_part *part, const struct tree_item *item)
+{
+    const struct entry *entry = store_index_find(&part->node->replica.store->index, item->position,
+                                                 false, item->fingerprint);
+
+    return entry && entry->flags & ENTRY_SUSPECT;
+}
+
 void membership_on_erasing(void *context, const struct driver_part *part,
                            const struct tree_item *items, unsigned count)
 {
@@ -252,7 +262,7 @@ void membership_on_erasing(void *context, const struct driver_part *part,
         struct log_record record;
         unsigned key, owners;
 
-        if (!cluster_peek(part, &items[i], &record) ||
+        if (is_suspect(part, &items[i]) || !cluster_peek(part, &items[i], &record) ||
             !object_decode(&cluster->checker.decoded, record.record.object))
             continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);
