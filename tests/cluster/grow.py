@@ -4,6 +4,7 @@
 import json
 import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import loops
 from admin import metrics
@@ -122,6 +123,32 @@ def test_status_advises_a_cancel_for_a_new_node_that_is_away(cluster):
     wait_away(first, 'c')
     assert '`shoal cancel` gives it up' in command(first, 'status')
     assert 'being cancelled' in command(first, 'cancel')
+    check_members(nodes, keys)
+
+
+def test_a_command_that_waits_fails_if_its_change_is_cancelled(cluster):
+    nodes = first, _, away = cluster.start('abc', **SMALL)
+    keys = filled(first, 20)
+    newcomers(cluster, first, 'd')
+    assert 'no change of members' in command(first, 'status --wait')
+    away.stop()  # no change can end before the cancel
+    wait_away(first, 'c')
+    differences = {'add d': 'd is not a member', 'remove b': 'b is still a member',
+                   'weight a=7': 'a has weight 100', 'zone a=east': "a is in zone 'zone-a'"}
+    with ThreadPoolExecutor(len(differences) + 1) as pool:
+        def begin(words):
+            before = first.log().count('change-wanted')
+            waiting = pool.submit(command, first, f'{words} --wait', code=2)
+            wait_until(f'{words} is accepted', lambda: first.log().count('change-wanted') > before)
+            return waiting
+        said = {words: begin(words) for words in differences}
+        partly = begin('weight a=100 c=9 --json')
+        command(first, 'cancel')
+        away.start()
+    for words, difference in differences.items():
+        text = said[words].result()
+        assert f'cancelled or overridden: {difference}' in text and 'complete' not in text, text
+    assert not partly.result()['done'] and partly.result()['overridden'] == {'c': 'has weight 100'}
     check_members(nodes, keys)
 
 

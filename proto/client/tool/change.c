@@ -43,7 +43,13 @@ static bool read_duration(const char *text, uint64_t *ret_ms)
     return complain("a time of up to seven days, such as 90s, 30m, 2h or 1d", text);
 }
 
-static bool pack_setting(struct buffer *buffer, const char *word, bool is_weight)
+static void pack_word(struct buffer *buffer, struct bytes word, json_t *target, const char *key)
+{
+    pack_str_bytes(buffer, line_trim(word));
+    (void)json_object_set_new(target, key, json_text(line_trim(word)));
+}
+
+static bool pack_setting(struct buffer *buffer, const char *word, bool is_weight, json_t *target)
 {
     const char *equals = strrchr(word, '=');
     const char *form = is_weight ? "NAME=WEIGHT with a whole number from 0 to 1000" : "NAME=ZONE";
@@ -52,17 +58,18 @@ static bool pack_setting(struct buffer *buffer, const char *word, bool is_weight
 
     if (!equals || equals == word || !equals[1])
         return complain(form, word);
-    pack_str_bytes(buffer, line_trim(bytes_of(word, (size_t)(equals - word))));
+    pack_word(buffer, bytes_of(word, (size_t)(equals - word)), target, "name");
     if (!is_weight) {
-        pack_str_bytes(buffer, line_trim(bytes_of_string(equals + 1)));
+        pack_word(buffer, bytes_of_string(equals + 1), target, "zone");
         return true;
     }
     rest = read_number(equals + 1, WEIGHT_MAX, &weight);
     pack_uint(buffer, weight);
+    (void)json_object_set_new(target, "weight", json_integer((json_int_t)weight));
     return (rest && line_trim(bytes_of_string(rest)).size == 0) || complain(form, word);
 }
 
-static bool pack_names(const struct arguments *arguments, struct buffer *buffer)
+static bool pack_names(const struct arguments *arguments, struct buffer *buffer, json_t *asked)
 {
     const bool settings =
         arguments->command == COMMAND_WEIGHT || arguments->command == COMMAND_ZONE;
@@ -70,11 +77,15 @@ static bool pack_names(const struct arguments *arguments, struct buffer *buffer)
     (settings ? pack_map : pack_array)(buffer, arguments->positional_count);
     for (unsigned i = 0; i < arguments->positional_count; i++) {
         const char *word = arguments->positional[i];
+        json_auto_t *target = json_pack("{sb}", "leaves", arguments->command == COMMAND_REMOVE);
 
         if (!settings)
-            pack_str_bytes(buffer, line_trim(bytes_of_string(word)));
-        else if (!pack_setting(buffer, word, arguments->command == COMMAND_WEIGHT))
+            pack_word(buffer, bytes_of_string(word), target, "name");
+        else if (!pack_setting(buffer, word, arguments->command == COMMAND_WEIGHT, target))
             return false;
+        /* A replaced member never returns, and the new one may have its name. */
+        if (arguments->command != COMMAND_REPLACE || i > 0)
+            (void)json_array_append(asked, target);
     }
     return true;
 }
@@ -91,7 +102,7 @@ static const char *result_of(const struct arguments *arguments, const json_t *pl
 }
 
 static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
-                           enum change_goal goal)
+                           enum change_goal goal, const json_t *asked)
 {
     const struct arguments *arguments = &tool->arguments;
     const bool waits = goal != CHANGE_COMPLETE || arguments->wait || arguments->seconds;
@@ -100,7 +111,7 @@ static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
     if (!arguments->json && goal == CHANGE_COMPLETE)
         change_print_plan(plan);
     if (waits && !arguments->plan)
-        return tool_wait_for_change(tool, reply->node, goal, plan);
+        return tool_wait_for_change(tool, reply->node, goal, plan, asked);
     if (arguments->json)
         json_print(json_incref(plan));
     else
@@ -113,6 +124,7 @@ enum exit_code tool_change(struct tool *tool)
     const struct arguments *arguments = &tool->arguments;
     struct shoal_request request = {.method = SHOAL_ADD + (arguments->command - COMMAND_ADD)};
     CLEANUP(buffer_fini) struct buffer parameter = {0};
+    json_auto_t *asked = json_array();
     enum change_goal goal = CHANGE_COMPLETE;
     struct shoal_reply reply;
     enum exit_code code;
@@ -124,13 +136,13 @@ enum exit_code tool_change(struct tool *tool)
             return TOOL_ERROR;
         pack_uint(&parameter, hold_ms);
         goal = hold_ms ? CHANGE_HELD : CHANGE_RELEASED;
-    } else if (!pack_names(arguments, &parameter)) {
+    } else if (!pack_names(arguments, &parameter, asked)) {
         return TOOL_ERROR;
     }
     request.value = shoal_view(parameter.data, parameter.size);
     if (tool_call(tool, &request, &reply) != TOOL_OK)
         return TOOL_ERROR;
-    code = show(tool, &reply, goal);
+    code = show(tool, &reply, goal, asked);
     shoal_reply_fini(&reply);
     return code;
 }

@@ -15,10 +15,11 @@ struct wait {
     json_int_t first_epoch; /* an earlier one does not have the change yet */
     json_t *status;         /* the last one of a member */
     json_t *obstacles;      /* as last printed */
+    json_t *table;          /* the members of the layout, once the change has ended */
     unsigned turn;
     uint64_t begun_us, heard_us;
     struct progress progress;
-    bool done;
+    bool saw_change, done;
 };
 
 /* Of the members that are refilling a store, as a replacement does. */
@@ -111,18 +112,24 @@ static void try_next_node(struct wait *wait, const json_t *status)
     (void)tool_stay_with(wait->tool, node); /* without an address the next one follows */
 }
 
+/* NULL: the request failed. */
+static json_t *ask(const struct wait *wait, enum shoal_method method)
+{
+    struct shoal_reply reply;
+    json_t *answer;
+
+    if (shoal_call(wait->tool->shoal, &(struct shoal_request){.method = method}, &reply) != 0)
+        return NULL;
+    answer = reply.failed ? NULL : json_of_reply(&reply);
+    shoal_reply_fini(&reply);
+    return answer;
+}
+
 static void look(struct wait *wait)
 {
-    const struct shoal_request request = {.method = SHOAL_STATUS};
-    json_auto_t *status = NULL;
-    struct shoal_reply reply;
-    const json_t *epoch;
+    json_auto_t *status = ask(wait, SHOAL_STATUS);
+    const json_t *epoch = json_object_get(status, "epoch");
 
-    if (shoal_call(wait->tool->shoal, &request, &reply) == 0) {
-        status = json_of_reply(&reply);
-        shoal_reply_fini(&reply);
-    }
-    epoch = json_object_get(status, "epoch");
     if (!json_is_object(epoch)) {
         try_next_node(wait, wait->status ? wait->status : status);
         return;
@@ -130,7 +137,13 @@ static void look(struct wait *wait)
     json_decref(wait->status);
     wait->status = json_incref(status);
     wait->heard_us = shoal_now_us();
-    wait->done = is_done(wait, epoch);
+    wait->saw_change |= json_get_bool(epoch, "changing");
+    if (is_done(wait, epoch)) {
+        json_auto_t *layout = ask(wait, SHOAL_LAYOUT);
+
+        wait->table = json_incref(json_object_get(layout, "members"));
+        wait->done = wait->table != NULL;
+    }
     show_progress(wait, epoch);
 }
 
@@ -153,15 +166,77 @@ static void follow(struct wait *wait)
         terminal_erase_line();
 }
 
+static const json_t *find_member(const json_t *table, const json_t *name)
+{
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(table, i, member)
+    {
+        if (json_equal(json_object_get(member, "name"), name) && !json_get_bool(member, "removed"))
+            return member;
+    }
+    return NULL;
+}
+
+static bool differs_in(const json_t *target, const json_t *member, const char *key)
+{
+    const json_t *value = json_object_get(target, key);
+
+    return value && !json_equal(value, json_object_get(member, key));
+}
+
+/* NULL: the node is as the command asked. */
+static json_t *describe_difference(const json_t *table, const json_t *target)
+{
+    const json_t *member = find_member(table, json_object_get(target, "name"));
+
+    if (json_get_bool(target, "leaves"))
+        return member ? json_string("is still a member") : NULL;
+    if (!member)
+        return json_string("is not a member");
+    if (differs_in(target, member, "weight"))
+        return json_sprintf("has weight %lld", (long long)json_get_number(member, "weight"));
+    if (differs_in(target, member, "zone"))
+        return json_sprintf("is in zone '%s'", json_get_string(member, "zone"));
+    return NULL;
+}
+
+/* A change also ends when another command takes it back. Returns the differences by name. */
+static json_t *report_overridden(const json_t *table, const json_t *asked)
+{
+    json_t *overridden = json_object();
+    const json_t *target;
+    size_t i;
+
+    json_array_foreach(asked, i, target)
+    {
+        const char *name = json_get_string(target, "name");
+        json_t *difference = describe_difference(table, target);
+
+        if (!difference)
+            continue;
+        (void)fprintf(stderr, "shoal: the change was cancelled or overridden: %s %s\n", name,
+                      json_string_value(difference));
+        (void)json_object_set_new(overridden, name, difference);
+    }
+    return overridden;
+}
+
 static void print_result(const struct wait *wait)
 {
     const json_t *epoch = json_object_get(wait->status, "epoch");
     const double seconds = (double)(shoal_now_us() - wait->begun_us) / 1e6;
+    const enum command command = wait->tool->arguments.command;
     char time[DURATION_SIZE];
 
     if (!wait->done)
         printf("not complete after %.1f s; the nodes go on, and shoal status shows it\n", seconds);
-    else if (wait->tool->arguments.command == COMMAND_CANCEL)
+    else if (command == COMMAND_STATUS && !wait->saw_change)
+        puts("no change of members is under way");
+    else if (command == COMMAND_STATUS)
+        printf("the change has ended after %.1f s\n", seconds);
+    else if (command == COMMAND_CANCEL)
         printf("the change is cancelled after %.1f s\n", seconds);
     else if (wait->goal == CHANGE_COMPLETE)
         printf("the change is complete after %.1f s\n", seconds);
@@ -175,9 +250,10 @@ static void print_result(const struct wait *wait)
 }
 
 enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum change_goal goal,
-                                    json_t *plan)
+                                    json_t *plan, const json_t *asked)
 {
     struct wait wait = {.tool = tool, .goal = goal, .obstacles = json_object()};
+    json_t *overridden;
 
     wait.first_epoch = json_get_number(plan, "epoch") + (json_get_number(plan, "changes") > 0);
     wait.begun_us = wait.heard_us = shoal_now_us();
@@ -185,8 +261,11 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
     (void)fflush(stdout);
     (void)tool_stay_with(tool, node);
     follow(&wait);
-    if (wait.done && goal == CHANGE_HELD &&
-        json_get_number(json_object_get(wait.status, "epoch"), "held_ms") == 0) {
+    overridden = wait.done ? report_overridden(wait.table, asked) : json_object();
+    if (json_object_size(overridden) > 0) {
+        wait.done = false;
+    } else if (wait.done && goal == CHANGE_HELD &&
+               json_get_number(json_object_get(wait.status, "epoch"), "held_ms") == 0) {
         (void)fputs("shoal: the hold ended before all members had agreed to it\n", stderr);
         wait.done = false;
     } else if (!tool->arguments.json) {
@@ -194,8 +273,10 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
     }
     (void)json_object_set_new(plan, "done", json_boolean(wait.done));
     (void)json_object_set_new(plan, "waiting_for", wait.obstacles);
+    (void)json_object_set_new(plan, "overridden", overridden);
     if (tool->arguments.json)
         json_print(json_incref(plan));
     json_decref(wait.status);
+    json_decref(wait.table);
     return wait.done ? TOOL_OK : TOOL_ERROR;
 }

@@ -31,7 +31,8 @@ enum {
 #define CHANGE_MORE                                                                                \
     "Requests go on meanwhile. The change waits while a member is away. Interrupting\n"            \
     "the tool does not stop it. Needs an admin token where nodes ask for tokens.\n"                \
-    "Exit code 0: begun, or with --wait done; 2: refused, or not done in --seconds.\n"
+    "Exit code 0: begun, or with --wait done; 2: refused, cancelled or overridden by\n"            \
+    "another command, or not done in --seconds.\n"
 
 const struct command_text help_commands[] = {
     [COMMAND_NONE] = {"", "", 0, 0, "", ""},

@@ -277,7 +277,7 @@ static enum exit_code wait_for_change(struct tool *tool)
         return code;
     status = json_of_packed(reply.result);
     if (json_object_get(status, "epoch")) {
-        code = tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result);
+        code = tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result, NULL);
     } else {
         (void)fprintf(stderr, "shoal: %s runs a version that cannot change members\n", reply.node);
         code = TOOL_ERROR;
