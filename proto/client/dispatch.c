@@ -298,10 +298,10 @@ static void shun(struct endpoint *endpoint, enum rpc_error error, uint64_t now_u
         endpoint->shunned_us[true] = now_us + CLIENT_SHUN_US;
 }
 
-/* A member's refusal of a change is final. A node that is no member cannot judge it. */
+/* A member's refusal of a change or repair is final. A node that is no member cannot judge it. */
 static bool others_may_help(const struct pending *pending, enum rpc_error error)
 {
-    if (rpc_changes_members(pending->request.method))
+    if (rpc_changes_members(pending->request.method) || pending->request.method == RPC_REPAIR)
         return error == RPC_NOT_READY;
     return pending->request.method == RPC_GET || pending_writes(pending) ||
            pending_is_page(pending);

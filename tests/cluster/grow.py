@@ -71,6 +71,9 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
             refused('not_ready', 'was removed', lost.call, method)
         said = command(lost, 'status')
         assert 'was removed' in said and not re.search('ALARM|waiting for|alive|stray', said), said
+        for one, other in (first, lost), (lost, first):
+            assert command(one, f'repair --wait --json --node {other.address}')['done']
+            assert command(one, f'status --node {other.address}').startswith('a of cluster')
     check_members([first, second, heir], keys)
 
 

@@ -49,7 +49,8 @@ const struct command_text help_commands[] = {
         {"del", "BUCKET KEY", 2, 2, "deletes a key (also: delete)",
          "With --context it deletes only the values that were read with that context.\n"},
     [COMMAND_STATUS] = {"status", "", 0, 0, "shows one node and the members it knows",
-                        "Asks the first node that answers; name one with --node. For each member:\n"
+                        "Asks the first node that answers, and another if that one was removed.\n"
+                        "Name one with --node. For each member:\n"
                         "  state          the cluster's view of the member\n"
                         "  answers in     its recent response time, as this node measures it\n"
                         "  routed around  it does not answer this node, which asks others instead\n"

@@ -225,25 +225,63 @@ static void print_status(const json_t *status)
         tool_print_replicas(members);
 }
 
+/* The status of this node, or a map with `error`. NULL: the request could not be made. */
+static json_t *ask_status(const struct tool *tool, const char *node)
+{
+    const struct shoal_config config = {
+        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
+    const struct shoal_options *given = &tool->arguments.options;
+    struct shoal_request request = {
+        .method = SHOAL_STATUS,
+        .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
+                    .timeout_ms = given->timeout_ms ? given->timeout_ms : HEALTH_TIMEOUT_MS}};
+    struct shoal_reply reply;
+    struct shoal *shoal;
+    json_t *status = NULL;
+
+    if (shoal_open(&config, &shoal))
+        return NULL;
+    if (shoal_call(shoal, &request, &reply) == 0) {
+        status = json_of_reply(&reply);
+        shoal_reply_fini(&reply);
+    }
+    shoal_close(shoal);
+    return status;
+}
+
+/* A removed node cannot show its cluster, so another named node is asked. Takes the reference. */
+static json_t *prefer_member(const struct tool *tool, json_t *status)
+{
+    for (unsigned i = 0; has_state(status, "removed") && i < tool->arguments.node_count; i++) {
+        json_auto_t *other = ask_status(tool, tool->arguments.nodes[i]);
+
+        if (json_equal(json_object_get(other, "cluster_id"),
+                       json_object_get(status, "cluster_id"))) {
+            json_decref(status);
+            status = json_incref(other);
+        }
+    }
+    return status;
+}
+
 static enum exit_code show_status(struct tool *tool)
 {
     struct shoal_request request = {.method = SHOAL_STATUS};
     struct shoal_reply reply;
     const enum exit_code code = tool_call(tool, &request, &reply);
-    json_t *status;
+    json_auto_t *status = NULL;
 
     if (code != TOOL_OK)
         return code;
+    status = prefer_member(tool, json_of_reply(&reply));
+    shoal_reply_fini(&reply);
     if (tool->arguments.json) {
-        json_print(json_of_reply(&reply));
+        json_print(json_incref(status));
     } else {
-        status = json_of_packed(reply.result);
         if (tool->arguments.watch)
             terminal_new_page();
         print_status(status);
-        json_decref(status);
     }
-    shoal_reply_fini(&reply);
     return TOOL_OK;
 }
 
@@ -297,39 +335,20 @@ enum exit_code tool_status(struct tool *tool)
 
 json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_serving)
 {
-    const struct shoal_config config = {
-        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
-    const struct shoal_options *given = &tool->arguments.options;
-    struct shoal_request request = {
-        .method = SHOAL_STATUS,
-        .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
-                    .timeout_ms = given->timeout_ms ? given->timeout_ms : HEALTH_TIMEOUT_MS}};
-    struct shoal_reply reply;
-    struct shoal *shoal;
-    json_t *json, *status;
+    json_auto_t *status = ask_status(tool, node);
+    json_t *json = json_object(), *error = json_object_get(status, "error");
 
-    *ret_serving = false;
-    json = json_object();
+    *ret_serving = has_state(status, "serving") && !json_get_string(status, "waiting_for")[0] &&
+                   !json_get_bool(status, "disk_failed");
     (void)json_object_set_new(json, "node", json_text(bytes_of_string(node)));
-    if (shoal_open(&config, &shoal))
-        return json;
-    if (shoal_call(shoal, &request, &reply) == 0) {
-        status = json_of_reply(&reply);
-        if (reply.failed) {
-            (void)json_object_set(json, "error", json_object_get(status, "error"));
-        } else {
-            *ret_serving = strcmp(json_get_string(status, "state"), "serving") == 0 &&
-                           !json_get_string(status, "waiting_for")[0] &&
-                           !json_get_bool(status, "disk_failed");
-            (void)json_object_set(json, "name", json_object_get(status, "node"));
-            (void)json_object_set(json, "state", json_object_get(status, "state"));
-            (void)json_object_set(json, "waiting_for", json_object_get(status, "waiting_for"));
-            (void)json_object_set(json, "disk_failed", json_object_get(status, "disk_failed"));
-        }
-        json_decref(status);
-        shoal_reply_fini(&reply);
+    if (error) {
+        (void)json_object_set(json, "error", error);
+    } else if (status) {
+        (void)json_object_set(json, "name", json_object_get(status, "node"));
+        (void)json_object_set(json, "state", json_object_get(status, "state"));
+        (void)json_object_set(json, "waiting_for", json_object_get(status, "waiting_for"));
+        (void)json_object_set(json, "disk_failed", json_object_get(status, "disk_failed"));
     }
-    shoal_close(shoal);
     return json;
 }
 
