@@ -218,7 +218,8 @@ static void plan_replace(struct planner *planner, const char *old_name, const ch
                new_name);
     row = member_named(planner, old_name);
     if (namesake && namesake != row)
-        refuse(planner, "%s is a member already: use `shoal remove --lost %s`", new_name, old_name);
+        refuse(planner, "%s is a member already: start a new node, or use `shoal remove %s%s`",
+               new_name, row && !running(planner, row->member.id) ? "--lost " : "", old_name);
     node = newcomer_named(planner, new_name);
     if (!row || !node)
         return;

@@ -152,8 +152,10 @@ static void test_a_replacement_takes_the_place_in_both_layouts(void **state)
     assert_int_equal(next(&f), EPOCH_COPYING);
     before = epoch_ref(f.epoch);
     assert_says(ask(&f, PLAN_REPLACE, "bf", 0), "b is running");
+    assert_says(ask(&f, PLAN_REPLACE, "bc", 0), "`shoal remove b`");
     f.dead = 1 << B;
     assert_says(ask(&f, PLAN_REPLACE, "bc", 0), "member already");
+    assert_says(ask(&f, PLAN_REPLACE, "bc", 0), "`shoal remove --lost b`");
     assert_says(ask(&f, PLAN_REPLACE, "fb", 0), "name the member first");
     assert_accepted(ask(&f, PLAN_REPLACE, "bf", 0));
     assert_accepted(ask(&f, PLAN_REPLACE, "bf", 0));
