@@ -96,10 +96,9 @@ static bool check_name_unique(const struct peers *peers, const struct message *h
             !bytes_equal(hello->name, bytes_of_string(member->name)))
             continue;
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "two nodes are called '%s': the layout has one with the identity "
-                       "%016" PRIx64 "; if that one is lost, run `shoal replace` or put its file "
-                       "`identity` back; else rename the new one",
-                       member->name, member->id);
+                       "two nodes are called '%s': rename the new one, run `shoal replace`, or put "
+                       "the member's file `identity` back",
+                       member->name);
         return false;
     }
     return true;

@@ -313,7 +313,7 @@ void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame)
     } else if (message->kind == MESSAGE_HELLO) {
         on_hello(peers, link, message);
     } else if (message->kind == MESSAGE_REFUSED) {
-        (void)snprintf(why, sizeof(why), "the peer says: %.*s", (int)MIN(message->text.size, 120U),
+        (void)snprintf(why, sizeof(why), "the peer says: %.*s", (int)message->text.size,
                        (const char *)message->text.data);
         link_refuse(peers, link, why);
     } else {
