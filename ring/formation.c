@@ -196,16 +196,19 @@ static bool check_lists(struct formation *f, const struct formation_input *input
  * it took might have fewer copies than its clients were promised. */
 static bool check_served(struct formation *f, const struct formation_input *input, uint64_t digest)
 {
+    const struct formation_member *self = find_id(input, input->self_id);
+
+    assert(self);
     for (unsigned i = 0; i < input->member_count; i++) {
         const struct formation_member *m = &input->members[i];
 
         if (m->gone || m->id == input->self_id || !m->serving || m->layout_digest == digest)
             continue;
         (void)conflict(f,
-                       "%s serves under layout %016llx, which leaves this node out: run `shoal "
-                       "add` or `shoal replace` at a member, or set `join = true`; "
-                       "if that one formed a cluster alone, see OPERATIONS.md",
-                       m->name, (unsigned long long)m->layout_digest);
+                       "this node is not a member yet: run `shoal add %s` or `shoal replace` at a "
+                       "member, or set `join = true`; if %.40s formed a cluster alone, see "
+                       "OPERATIONS.md",
+                       self->name, m->name);
         if (digest == 0) /* that is how every new node begins */
             f->state = FORMATION_WAITING;
         return false;

@@ -94,9 +94,10 @@ static void log_ignored_settings(struct control *control)
     if (what[0] == '\0')
         return;
     effects_log(control->effects, LOG_WARNING,
-                "settings-ignored reason=\"%s: this differs from the cluster's member table; "
+                "settings-ignored reason=\"%s: this differs from the cluster's member table, "
+                "where this node has zone '%s' and weight %u; "
                 "`shoal add`, `shoal zone` and `shoal weight` change that\"",
-                what + 2);
+                what + 2, effects_quote(goal->zone).text, (unsigned)goal->weight);
 }
 
 static void start_loops(struct control *control)

@@ -20,11 +20,9 @@ static void stop_serving(struct control *control)
     if (control->phase == SERVING)
         control->phase = JOINING;
     if (agreement->removed_in) {
-        (void)snprintf(
-            control->forming, sizeof(control->forming),
-            "this node was removed from the cluster (epoch %" PRIu64
-            ") and may be stopped; to use it again, start it with an empty data_dir and add it",
-            agreement->removed_in);
+        (void)snprintf(control->forming, sizeof(control->forming),
+                       "this node was removed from the cluster and may be stopped; "
+                       "to use it again, start it with an empty data_dir and add it");
         control_persist(control);
     } else if (agreement->epoch->number == control->epoch->number) {
         (void)snprintf(control->forming, sizeof(control->forming),

@@ -382,7 +382,8 @@ static void epoch_text(const struct metrics *metrics, struct buffer *text)
     static const char name[] = "shoal_epoch_wait_seconds";
 
     exposition_family(text, name, EXPOSITION_GAUGE,
-                      "For how long the epoch has waited for this member, unless it moves data.");
+                      "How long this member has blocked the next epoch: it is away, runs an old "
+                      "version or has not agreed. 0 while it copies or hands over data.");
     for (unsigned i = 0; i < metrics->peer_count; i++) {
         exposition_sample(text, name, LABEL("member", metrics->peers[i].name), 1,
                           metrics->peers[i].epoch_wait_ms / 1000, EXPOSITION_NUMBER);

@@ -87,6 +87,9 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
     copies = plan['copies']
     assert re.search(rf'd +zone-d +100 +0 +{copies} +{copies}\n.*nothing was changed',
                      command(first, 'add d --plan'), re.S)
+    assert 'the fullest member, b, gets' in command(first, 'weight b=10 --plan')
+    wait_until('d says what it needs', lambda: re.search(
+        'not serving +this node is not a member yet: run `shoal add d`', command(new, 'status')))
     assert not first.status()['epoch']['changing']
 
     away.stop()

@@ -100,7 +100,7 @@ def test_a_node_that_lost_its_data_directory_is_told_what_it_needs(cluster):
     nodes[1].start()
     wait_logged(nodes[0], "called 'b': rename .*`identity` back")
     wait_logged(nodes[1], 'the peer says: .*`identity` back')
-    wait_logged(nodes[1], 'serves under layout .*`shoal replace`')
+    wait_logged(nodes[1], 'not a member yet.*`shoal replace`')
     nodes[1].stop()
     shutil.rmtree(nodes[1].data)
     nodes[1].data.mkdir()
@@ -118,7 +118,7 @@ def test_nobody_serves_in_a_cluster_that_another_node_formed_alone(cluster):
     del alone.settings['expect'], alone.settings['seed']
     wait_until('a serves alone', alone.start().serves)
     for node in [*[other.start() for other in others], joins(cluster, nodes, 'd')]:
-        wait_logged(node, 'a serves under layout .*leaves this node out')
+        wait_logged(node, 'not a member yet.*if a formed a cluster alone')
         wait_logged(node, 'link-up .*name=a')
     alone.stop()
     (alone.data / 'cluster').unlink()
@@ -317,6 +317,7 @@ def test_what_a_layout_keeps_as_it_was_is_told(cluster):
     node.settings.update(zone='new', weight=7, expect=['a', 'b'])
     wait_until('it serves', node.start().serves)
     assert 'settings-ignored reason="expect, zone, weight: this differs' in node.log()
+    assert "zone 'zone-a' and weight 100" in node.log()
 
 
 def test_a_store_of_another_format_is_refused_and_kept(cluster):

@@ -26,6 +26,23 @@ static void print_cost(const json_t *plan)
     }
 }
 
+/* The name of the member that gets the most partitions for its weight. */
+static const char *fullest_of(const json_t *members)
+{
+    const json_t *member, *fullest = NULL;
+    size_t i;
+
+    json_array_foreach(members, i, member)
+    {
+        if (number(member, "weight") == 0)
+            continue;
+        if (!fullest || number(member, "after") * number(fullest, "weight") >
+                            number(fullest, "after") * number(member, "weight"))
+            fullest = member;
+    }
+    return json_get_string(fullest, "name");
+}
+
 void change_print_plan(const json_t *plan)
 {
     json_auto_t *members = json_sorted(json_object_get(plan, "members"), "name");
@@ -47,7 +64,7 @@ void change_print_plan(const json_t *plan)
         print_cost(plan);
     else
         puts("no partition has to be copied");
-    printf("the fullest member gets %lld %% of its share by weight\n",
+    printf("the fullest member, %s, gets %lld %% of its share by weight\n", fullest_of(members),
            number(plan, "balance_percent"));
     puts(json_get_bool(plan, "zones_shared")
              ? "too few zones: some partitions get two owners in one zone"

@@ -36,7 +36,8 @@ static void print_alarms(const json_t *status, const json_t *layout)
     const json_t *refused = json_object_get(status, "refused");
 
     if (waiting_for[0])
-        printf("  waiting for    %s\n", waiting_for);
+        printf("  %-14s %s\n", has_state(status, "joining") ? "not serving" : "waiting for",
+               waiting_for);
     if (json_is_object(refused)) {
         printf("  refused        %s, %lld s ago: %s\n", json_get_string(refused, "address"),
                (long long)json_get_number(refused, "ago_ms") / 1000,

@@ -41,8 +41,8 @@ static void test_nobody_serves_under_a_layout_that_leaves_it_out(void **state)
     node_rig_start(&f->rig, 1);
     node_rig_start(&f->rig, 2);
     node_rig_run(&f->rig, FORM_MS);
-    assert_waits(f, 1, "alpha serves under layout");
-    assert_waits(f, 2, "leaves this node out");
+    assert_waits(f, 1, "if alpha formed a cluster");
+    assert_waits(f, 2, "not a member yet");
     assert_int_equal(f->rig.machines[1].conflicts, 0); /* it may be meant to be added */
 
     start_empty(f, 0, false);
@@ -79,7 +79,7 @@ static void test_old_versions_are_asked_in_turn_for_a_layout_with_this_node(void
     f->rig.filter_context = &asked;
     node_rig_run(&f->rig, FORM_MS);
     assert_int_equal(asked, 1 << 0 | 1 << 2);
-    assert_waits(f, 1, "alpha serves under layout");
+    assert_waits(f, 1, "if alpha formed a cluster");
 }
 
 /* The one that is asked first serves in another cluster. */
@@ -92,7 +92,7 @@ static void test_a_node_that_lost_all_learns_its_layout(void **state)
     assert_true(node_serving(f->rig.machines[0].node));
     f->rig.cut[1][2] = true;
     start_empty(f, 1, false);
-    assert_waits(f, 1, "alpha serves under layout");
+    assert_waits(f, 1, "if alpha formed a cluster");
     f->rig.cut[1][2] = false;
     node_rig_run(&f->rig, FORM_MS);
     assert_true(node_serving(f->rig.machines[1].node));

@@ -243,8 +243,8 @@ static void test_forms_nothing_beside_who_serves_already(void **state)
     for (unsigned listed = 0; listed < 2; listed++) {
         run(f);
         assert_int_equal(f->result.state, FORMATION_WAITING);
-        assert_says(f, "beta serves under layout 0000000000000abc, which leaves this node out");
-        assert_says(f, "shoal add");
+        assert_says(f, "if beta formed a cluster alone");
+        assert_says(f, "not a member yet: run `shoal add alpha`");
         f->input.expect = bytes_of(NULL, 0);
     }
     f->members[1].gone = true;
