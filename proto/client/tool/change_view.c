@@ -49,11 +49,11 @@ void change_print_plan(const json_t *plan)
     const json_t *member;
     size_t i;
 
-    printf("  %-12s %-8s %6s %15s %10s %9s\n", "member", "zone", "weight", "partitions now",
+    printf("  %-12s %-8s %6s %16s %12s %10s\n", "member", "zone", "weight", "partitions now",
            "afterwards", "to fetch");
     json_array_foreach(members, i, member)
     {
-        printf("  %-12s %-8s %6lld %15lld %10lld %9lld", json_get_string(member, "name"),
+        printf("  %-12s %-8s %6lld %16lld %12lld %10lld", json_get_string(member, "name"),
                json_get_string(member, "zone"), number(member, "weight"), number(member, "before"),
                number(member, "after"), number(member, "fetches"));
         if (json_get_string(member, "replaces")[0])

@@ -87,7 +87,8 @@ const struct command_text help_commands[] = {
     [COMMAND_DROP] =
         {"drop", "BUCKET", 1, 1, "deletes all keys of a bucket",
          "Does not ask first. Like del, it removes only the values that it has read:\n"
-         "values that are written meanwhile may stay. If it stops early, run it again.\n"},
+         "values that are written meanwhile may stay. If it stops early, run it again.\n"
+         "To see how many keys it would delete, run shoal list BUCKET --count.\n"},
     [COMMAND_EXPORT] =
         {"export", "[BUCKET]", 0, 1, "prints all keys and values, for import",
          "Redirect the output to a file. It has one line of JSON for each key, with all\n"
