@@ -15,7 +15,7 @@ static inline unsigned purge_shard(uint64_t position)
 enum purge_kind {
     PURGE_ERASE,   /* a deleted or expired key */
     PURGE_STRIP,   /* a live key's old clock entries, retry ids and expired siblings */
-    PURGE_SUSPECT, /* damage may have destroyed a newer record, which the others have purged */
+    PURGE_SUSPECT, /* after damage or a restore: the others may have purged a newer record */
     PURGE_KINDS,
 };
 

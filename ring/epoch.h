@@ -15,6 +15,8 @@
 enum epoch_stage { EPOCH_STABLE, EPOCH_COPYING, EPOCH_SWITCHING, EPOCH_STAGES };
 extern const char *const epoch_stage_names[EPOCH_STAGES];
 
+enum { OUTDATED_EPOCHS = 3 }; /* a key may be purged so many epochs after it was deleted */
+
 enum epoch_outcome { EPOCH_E_MALFORMED = 1 };
 
 /* What operators asked for a member. It differs from `to` while a change is queued. */

@@ -11,8 +11,6 @@
 
 #define CLUSTER_MAGIC UINT64_C(0x3172657473756c63) /* "cluster1" */
 
-enum { OUTDATED_EPOCHS = 3 }; /* a key may be purged so many epochs after it was deleted */
-
 static void append_address(struct buffer *file, const struct address *address)
 {
     buffer_append(file, address->ip, sizeof(address->ip));

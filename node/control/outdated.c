@@ -78,9 +78,10 @@ void control_stay_out(struct control *control)
         if (!agreement_heard_all(agreement))
             return;
         control->store_accepted_in = agreement->epoch->number;
-        effects_log(control->effects, LOG_WARNING,
-                    "old-store-kept reason=\"some of its partitions have no newer copy; keys that "
-                    "were deleted after it was made may return\"");
+        effects_log(
+            control->effects, LOG_WARNING,
+            "old-store-kept reason=\"some of its partitions have no newer copy; there, keys that "
+            "were deleted after it was made may return\"");
     }
     control_take_agreed(control);
     /* The stores now look older than the file, so they compare before they vote (R-vote). */

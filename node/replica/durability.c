@@ -26,6 +26,10 @@ static void store_has_opened(struct replica *replica)
 
     assert(!replica->open);
     store_status(replica->store, &status);
+    if (replica->outdated_below > status.next_sequence) { /* new records are not suspect */
+        replica->outdated_below = status.next_sequence;
+        replica_save_state(replica, false);
+    }
     if (status.lost_keys && !replica->lost_history) {
         replica->lost_history = true;
         effects_log(replica->env->effects, LOG_ERROR,
@@ -113,6 +117,7 @@ void replica_open(struct replica *replica, const struct note *note)
     options.store_id = replica->env->store_id;
     options.machine_crashed = replica->machine_crashed;
     options.purged_below = replica->purged_below;
+    options.outdated_below = replica->outdated_below;
     options.log_end = replica->log_end;
     replica->store = store_new(&options, replica->env->config.segments,
                                replica->env->config.segment_count, replica->env->effects);

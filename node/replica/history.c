@@ -29,6 +29,7 @@ void replica_save_state(struct replica *replica, bool clean)
     if (replica->store)
         store_status(replica->store, &status);
     file.purged_below = replica->purged_below;
+    file.outdated_below = replica->outdated_below;
     file.horizon = replica->horizon.epoch;
     file.entered_wall_ms = replica->purge_times.entered_wall_ms;
     file.log_end = status.log_end;
@@ -145,6 +146,8 @@ static bool load_state(struct replica *replica, char *ret_error)
     replica->lost_history = file.lost_history;
     replica->recovered = file.recovered;
     replica->purged_below = file.purged_below;
+    replica->outdated_below = file.outdated_below;
+    replica->stored_epoch = file.epoch.size > 0 ? epoch_encoded_number(file.epoch) : 1;
     replica->horizon.epoch = file.horizon;
     replica->purge_times.entered_wall_ms = file.entered_wall_ms;
     replica->log_end = file.log_end;
@@ -162,11 +165,26 @@ bool replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE
     return load_format(replica, ret_error) && load_state(replica, ret_error);
 }
 
+/* So old a store is kept only for partitions that have no newer copy (control/outdated.c). In its
+ * other partitions, the owners may have purged its keys. */
+static bool is_kept_backup(const struct replica *replica)
+{
+    const struct cluster *cluster = replica->cluster;
+
+    return replica->has_served && cluster->epoch && cluster->layout->owner_count > 1 &&
+           replica->stored_epoch + OUTDATED_EPOCHS <= cluster->epoch->number;
+}
+
 void history_begin(struct replica *replica, const struct note *note)
 {
     assert(replica->env->incarnation == note->incarnation);
     if (replica->has_state && replica->stored_incarnation < note->kept_incarnation)
         replica->lost_history = true; /* an older copy of the store was put back */
+    if (is_kept_backup(replica)) {
+        replica->lost_history = true;
+        replica->outdated_below = UINT64_MAX; /* until the store is open */
+    }
+
     if (!replica->has_state && note->store_id)
         replica->env->store_id = note->store_id;
     votes_check(replica);

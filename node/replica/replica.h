@@ -124,7 +124,8 @@ struct replica {
     uint64_t note_ms;            /* when store/state was last told that history is lost */
     uint64_t stored_incarnation; /* at the start, like the next */
     struct store_log_end log_end;
-    uint64_t purged_below; /* as in struct store_options */
+    uint64_t stored_epoch;                 /* in store/state at the start */
+    uint64_t purged_below, outdated_below; /* as in struct store_options */
 };
 
 /* --- reading and writing --- */

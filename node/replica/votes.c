@@ -149,6 +149,7 @@ static void end_recovery(struct replica *replica)
     assert(replica->synced >= replica->recovery_write);
     replica->recovery_syncs = false;
     replica->recovered = true;
+    replica->outdated_below = 0;
     store_forgive(replica->store);
     set_lost_history(replica, false);
     effects_log(replica->env->effects, LOG_INFO, "caught-up loop=%u", replica->env->config.loop);

@@ -33,13 +33,15 @@ static void set_suspect(struct store *store, struct entry *entry, bool suspect)
 
 void store_mend_suspect(struct store *store)
 {
+    const struct store_options *options = &store->options;
+    const uint64_t below = MAX(store->lost_keys ? options->purged_below : 0,
+                               MIN(options->outdated_below, store->writer.next_sequence));
     struct index_cursor cursor = {0};
 
     assert(store->recovery);
-    for (struct entry *entry;
-         store->lost_keys && (entry = store_index_next(&store->index, &cursor));)
-        set_suspect(store, entry, entry->sequence < store->options.purged_below);
-    store->suspect_hints = store->lost_keys;
+    for (struct entry *entry; below > 0 && (entry = store_index_next(&store->index, &cursor));)
+        set_suspect(store, entry, entry->sequence < below);
+    store->suspect_hints_below = below;
 }
 
 void store_acquit(struct store *store, const struct tree_item *item)
@@ -70,10 +72,10 @@ static void erase_suspect_hints(struct store *store)
     for (uint32_t i = store->hints.count; i-- > 0;) {
         const struct hint *hint = &store->hints.slots[i];
 
-        if (hint->sequence < store->options.purged_below && erase_hint(store, hint) != 0)
+        if (hint->sequence < store->suspect_hints_below && erase_hint(store, hint) != 0)
             return;
     }
-    store->suspect_hints = false;
+    store->suspect_hints_below = 0;
 }
 
 void store_forgive(struct store *store)
@@ -170,7 +172,7 @@ void store_mend_tick(struct store *store, struct effects *effects)
     const struct segment *open;
 
     assert(!store->recovery && !store->failed);
-    if (store->suspect_hints)
+    if (store->suspect_hints_below > 0)
         erase_suspect_hints(store);
     if (!store->mending) {
         store->forgiven = false;

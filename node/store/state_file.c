@@ -43,6 +43,7 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append_u64(buffer, file->purged_below);
     buffer_append_u64(buffer, file->horizon);
     buffer_append_u64(buffer, file->entered_wall_ms);
+    buffer_append_u64(buffer, file->outdated_below);
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -78,6 +79,8 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         file.horizon = reader_u64(&reader);
     if (reader.rest.size > 0)
         file.entered_wall_ms = reader_u64(&reader);
+    if (reader.rest.size > 0)
+        file.outdated_below = reader_u64(&reader);
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

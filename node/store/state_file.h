@@ -14,6 +14,7 @@ enum { STORE_BOOT_SIZE = 64 };
 struct store_file {
     uint64_t store_id, incarnation;
     uint64_t purged_below;    /* as in struct store_options */
+    uint64_t outdated_below;  /* likewise */
     uint64_t horizon;         /* the store has received all records from before this epoch */
     uint64_t entered_wall_ms; /* when the loop last entered an epoch; 0: not known */
     struct store_log_end log_end;

@@ -561,6 +561,7 @@ void store_status(const struct store *store, struct store_status *ret_status)
         .keys = store->own,
         .dead_keys = store->census.waiting[PURGE_ERASE],
         .suspects = store->census.waiting[PURGE_SUSPECT],
+        .next_sequence = store->writer.next_sequence,
         .hints = store->hints.count,
         .hint_bytes = store->hints.bytes,
         .live_bytes = store->segments.live,

@@ -91,7 +91,8 @@ struct store_options {
     bool machine_crashed; /* since the store was open last: of what was not synced any part may be
                              gone. Until the first write is synced, also at the next start */
     struct store_log_end log_end; /* from an earlier store_status: a shorter log has lost data */
-    uint64_t purged_below; /* owners may have purged the keys of records below this sequence */
+    uint64_t purged_below;   /* owners may have purged the keys of records below this sequence */
+    uint64_t outdated_below; /* records below it are from an old backup; UINT64_MAX: all are */
     bool read_only; /* a check: emits nothing but reads, lists what is damaged; reads it all */
 };
 
@@ -113,6 +114,7 @@ struct store_status {
     uint64_t keys, hints; /* records */
     uint64_t dead_keys;   /* of `keys`: deleted or expired */
     uint64_t suspects;    /* PURGE_SUSPECT: they read as STORE_E_REFUSED */
+    uint64_t next_sequence;
     uint64_t hint_bytes;
     uint64_t live_bytes, log_bytes, segments;
     uint64_t unreadable; /* records damaged with a known key */

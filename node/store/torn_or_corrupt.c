@@ -377,9 +377,9 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     judge_checkpoints(store, effects);
     store->lost_keys |= store->refused;
     store->mending |= store->lost_keys || store->corrupt_bytes > 0;
-    store_mend_suspect(store);
     note_voids(store);
     writer->next_sequence = MAX(recovery->sequence_max + 1, store->options.purged_below);
+    store_mend_suspect(store);
     writer->next_batch = recovery->batch_max + 1;
     writer->next_segment = recovery->segment_max + 1;
     assert(writer->next_segment < STORE_CHECKPOINT);

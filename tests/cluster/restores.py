@@ -27,6 +27,11 @@ def restore(node, part='.'):
     shutil.copytree(node.data.with_name('backup') / part, node.data / part)
 
 
+def owners_of(node, key):
+    answer = patiently(node.call, 'get', 'b', key, {'r': 'all', 'explain': True})
+    return [each['node'] for each in answer['explain'] if each['role'] == 'owner']
+
+
 def wait_refilled(nodes, keys):
     wait_until('all have the keys', lambda: all(
         status['keys'] == keys and not status['catching_up']
@@ -78,6 +83,29 @@ def test_a_backup_of_mixed_epochs_keeps_the_only_copies(cluster):
     assert 'old-store-kept' in nodes[1].log()
     for key in keys:
         assert nodes[0].call('get', 'b', key)['values'] == [b'v']
+
+
+def test_an_old_store_is_used_only_where_no_newer_copy_is_left(cluster):
+    nodes = old, newer, lost = cluster.start('abc', n_max=2, segment_bytes='1 MiB', partitions=16,
+                                             purge_delay='1 s', epoch_ms=200)
+    keys = [f'k{i}' for i in range(60)]
+    for key in keys:
+        patiently(old.call, 'put', 'b', key, b'v', {'overwrite': True})
+    back_up(old)
+    wait_whole(nodes)
+    deleted = [key for key in keys if 'b' in owners_of(newer, key)]
+    assert 0 < len(deleted) < len(keys)
+    for key in deleted:
+        patiently(newer.call, 'delete', 'b', key)
+    wait_until('they are purged', lambda: newer.status()['purge']['purged'] >= len(deleted))
+    for node in lost, old:
+        node.stop()
+    restore(old)
+    patiently(newer.call, 'remove', ['c'], {'lost': True, 'force': True})
+    old.start()
+    wait_refilled([old, newer], len(keys) - len(deleted))
+    assert 'old-store-kept' in old.log()
+    assert [key for key in keys if not patiently(newer.call, 'get', 'b', key)['values']] == deleted
 
 
 def test_status_and_metrics_name_the_member_that_is_away(cluster):

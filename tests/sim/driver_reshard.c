@@ -174,7 +174,7 @@ static void write_files(struct resharding *resharding, struct target *target)
     struct store_status status;
 
     store_status(target->store, &status);
-    file.purged_below = 0;
+    file.purged_below = file.outdated_below = 0;
     file.log_end = status.log_end;
     disk_replace(disk, NODE_FILE_FORMAT,
                  disk_small(&resharding->machine->parts[MACHINE_LOOP].disk, NODE_FILE_FORMAT));
@@ -208,6 +208,7 @@ static void copy_all(struct resharding *resharding)
         assert(r == 0);
         options.store_id = file.store_id;
         options.purged_below = file.purged_below;
+        options.outdated_below = file.outdated_below;
         options.log_end = file.log_end;
         options.machine_crashed =
             !file.clean && strcmp(file.boot_id, resharding->machine->boot_id) != 0;

@@ -266,6 +266,11 @@ const struct scenario scenarios_purge[] = {
     {.name = "purge_wiped_owner", .run = wiped_owner, .nodes = 3},
     {.name = "purge_old_store", .run = old_store, .nodes = 3},
     {.name = "purge_old_directory", .run = old_directory, .nodes = 3},
+    /* A keeps its old store for the partitions that it shared with C. B has purged the key. */
+    {"purge_kept_store", .nodes = 3, .copies = 2,
+     .script = "A put; wait 1000; A back_up; A delete; purged; C burn; A cut B; A restore; B lose "
+               "C; wait 8000;"
+               "A kill; heal; A start; members AB; B get;"},
     {.name = "purge_cut_log", .run = cut_log, .nodes = 3, .loops = 1},
     {.name = "purge_two_cut_logs", .run = two_cut_logs, .nodes = 3, .loops = 1},
     {.name = "purge_wrong_clock", .run = wrong_clock, .nodes = 3},

@@ -37,7 +37,7 @@ struct resharding {
     uint64_t store_ids[LOOPS_MAX]; /* of the parts there are: one that was wiped has its own */
     bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
-    uint64_t purged_below[LOOPS_MAX];
+    uint64_t purged_below[LOOPS_MAX], outdated_below[LOOPS_MAX];
     struct buffer format, layout, epoch;
     unsigned part;  /* the one being copied */
     bool misplaced; /* it has a record that belongs to another part */
@@ -173,6 +173,7 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
                                           .store_id = resharding->store_ids[index],
                                           .machine_crashed = resharding->crashed[index],
                                           .purged_below = resharding->purged_below[index],
+                                          .outdated_below = resharding->outdated_below[index],
                                           .log_end = resharding->log_ends[index]};
     const struct copied before = resharding->copied;
     CLEANUP(store_reader_fini) struct store_reader reader = {0};
@@ -218,7 +219,8 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
     boot_id_read(boot_id);
     resharding->store_ids[index] = file.store_id;
     resharding->purged_below[index] = file.purged_below;
-    file.purged_below = 0; /* the copy has no old records */
+    resharding->outdated_below[index] = file.outdated_below;
+    file.purged_below = file.outdated_below = 0; /* the copy has no old records */
     resharding->log_ends[index] = file.log_end;
     resharding->crashed[index] = !file.clean && strcmp(file.boot_id, boot_id) != 0;
     if (file.incarnation < resharding->options->kept_incarnation)
@@ -376,7 +378,8 @@ static const char *reshard_advice(int error)
     case EDQUOT:
         return "make room";
     case EUCLEAN:
-        return "its log is damaged, and only the other owners can mend it; empty the store";
+        return "it is damaged or from an old backup; let the node catch up before you change "
+               "`loops`";
     case EMFILE:
     case ENFILE:
         return "raise the limit of open files (ulimit -n, LimitNOFILE)";
