@@ -378,8 +378,7 @@ static const char *reshard_advice(int error)
     case EDQUOT:
         return "make room";
     case EUCLEAN:
-        return "it is damaged or from an old backup; let the node catch up before you change "
-               "`loops`";
+        return "it is damaged or old, and has not caught up; empty it if others have all its keys";
     case EMFILE:
     case ENFILE:
         return "raise the limit of open files (ulimit -n, LimitNOFILE)";
