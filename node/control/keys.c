@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The cluster's keys. A new primary is taken only if every member has it, and a key is dropped only
- * if no member uses it. Otherwise a member would be cut off. Nodes outside the layout have no say:
- * anyone with a leaked key can start one. */
+ * if no member uses it. Otherwise a member would be cut off. Nodes outside the layout have no say,
+ * unless they are being added: anyone with a leaked key can start one. */
 #include "node/control/machine.h"
 #include "proto/key_ring.h"
 
@@ -44,16 +44,13 @@ static void add_objector(struct objectors *objectors, const char *name)
     objectors->size += MIN((size_t)size, room - 1);
 }
 
-static void ask_member(const struct control *control, const struct gossip_member *member,
-                       const uint32_t *ids, unsigned count, struct objectors *objectors)
+static void ask_member(const struct control *control, uint64_t id, const uint32_t *ids,
+                       unsigned count, struct objectors *objectors)
 {
-    const struct member_meta *meta = map_get(&control->metas, member->id);
+    const struct member_meta *meta = map_get(&control->metas, id);
     char name[NODE_NAME_SIZE_MAX + 1];
 
-    if (member->id == control->config.node_id || member->state == GOSSIP_REMOVED ||
-        control_is_stray(control, member->id))
-        return;
-    (void)snprintf(name, sizeof(name), "%016" PRIx64, member->id);
+    (void)snprintf(name, sizeof(name), "%016" PRIx64, id);
     if (!meta)
         add_objector(&objectors[UNSEEN], name);
     else if (!has_key_id(meta->key_ids, meta->key_count, ids[0]))
@@ -85,6 +82,20 @@ static bool must_wait_for_members(const struct control *control, const uint32_t 
     return joins;
 }
 
+/* The other members may be in the epoch that adds these nodes already. */
+static void ask_newcomers(const struct control *control, const uint32_t *ids, unsigned count,
+                          struct objectors *objectors)
+{
+    for (unsigned i = 0; i < control->wanted.count; i++) {
+        const struct change *change = &control->wanted.at[i];
+        const uint64_t id = change->kind == CHANGE_REPLACE ? change->value : change->id;
+
+        if ((change->kind == CHANGE_ADD || change->kind == CHANGE_REPLACE) &&
+            control_is_stray(control, id) && !changes_remove(&control->wanted, id))
+            ask_member(control, id, ids, count, objectors);
+    }
+}
+
 static void find_objectors(const struct control *control, const uint32_t *ids, unsigned count,
                            struct objectors *objectors)
 {
@@ -92,8 +103,11 @@ static void find_objectors(const struct control *control, const uint32_t *ids, u
 
     for (unsigned i = 0; control->gossip && i < gossip_count(control->gossip); i++) {
         gossip_at(control->gossip, i, &member);
-        ask_member(control, &member, ids, count, objectors);
+        if (member.id != control->config.node_id && member.state != GOSSIP_REMOVED &&
+            !control_is_stray(control, member.id))
+            ask_member(control, member.id, ids, count, objectors);
     }
+    ask_newcomers(control, ids, count, objectors);
     for (unsigned i = 0; control->layout && i < control->layout->member_count; i++) {
         const struct layout_member *unseen = control_unseen(control, i);
 

@@ -228,6 +228,27 @@ static void test_a_suspect_node_is_not_added_by_its_request(void **state)
     assert_true(is_settled(rig, ABC));
 }
 
+/* No node of the rig has a key, so the refusal names all that count. */
+static bool must_have_new_key(const struct control_rig *rig, const char *name)
+{
+    char why[NODE_ERROR_SIZE];
+
+    assert_false(control_allows_keys(rig->machines[A].control, &(uint32_t){7}, 1, why));
+    return strstr(why, name) != NULL;
+}
+
+static void test_a_node_that_is_being_added_must_have_a_new_key(void **state)
+{
+    struct control_rig *rig = form(state, 5);
+
+    start(rig, F);
+    control_rig_kill(rig, B);
+    assert_false(must_have_new_key(rig, "n5"));
+    ask(rig, RPC_ADD, "n5", 0);
+    assert_int_equal(number_at(rig, A), 1);
+    assert_true(must_have_new_key(rig, "n5"));
+}
+
 static void test_a_hold_outlasts_restarts_until_it_is_ended_or_expires(void **state)
 {
     struct control_rig *rig = form(state, 3);
@@ -378,6 +399,7 @@ int main(void)
         TEST(test_malformed_parameters_are_bad_requests),
         TEST(test_members_that_leave_together_do_not_wait_for_each_other),
         TEST(test_a_removed_node_is_not_added_again_by_its_old_request),
+        TEST(test_a_node_that_is_being_added_must_have_a_new_key),
         TEST(test_a_suspect_node_is_not_added_by_its_request),
         TEST(test_a_loss_ends_a_hold_if_forced),
     };
