@@ -154,7 +154,7 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
     assert(!op->exclusive);
     if (replica->disk_failed || replica->env->now_ms >= op->deadline_ms) {
         record = NULL; /* it may be unwritten, or the peer has timed out (R-deadline) */
-        outcome = replica->disk_failed ? STORE_E_FAILED : REPLICA_E_OVERLOADED;
+        outcome = replica->disk_failed ? (int)STORE_E_FAILED : (int)REPLICA_E_OVERLOADED;
     }
     object_clear(object);
     reply.outcome = outcome == REPLICA_UNREAD ? MESSAGE_DONE : replica_outcome(replica, outcome);

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 enum { READ_SIZE = 4096 };
-static const double exchange_s = 5., patience_s = ADMIN_WAIT_MS / 1e3;
+static const double exchange_s = 5., patience_s = (double)ADMIN_WAIT_MS / 1e3;
 
 static const char plain[] = "text/plain; charset=utf-8";
 

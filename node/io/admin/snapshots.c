@@ -88,7 +88,7 @@ static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
 
     timeline_add(snapshots->timeline, &sum->counters, clock_us() / 1000);
     snapshots->timeline_awaits = 0;
-    timer_start(loop, &snapshots->timeline_step, TIMELINE_STEP_MS / 1e3);
+    timer_start(loop, &snapshots->timeline_step, (double)TIMELINE_STEP_MS / 1e3);
 }
 
 static void on_told(struct ev_loop *loop, ev_async *watcher, int events)

@@ -185,7 +185,7 @@ static void report(struct demo *demo, bool complete)
                "restart,\n  no request failed or took more than %.1f s\n",
                (double)demo->down_us / 1e6,
                demo->slow_us ? (double)(demo->slow_us - demo->killed_us) / 1e6 : 0.0,
-               DEMO_SLOW_US / 1e6);
+               (double)DEMO_SLOW_US / 1e6);
     }
     if (demo->drained_us) {
         printf("  %" PRIu64

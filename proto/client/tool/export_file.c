@@ -241,7 +241,7 @@ static void read_header(struct export_reader *reader, const json_t *version)
                        "are for 'shoal load'");
     } else if (!json_is_number(version)) {
         refuse(reader, "'shoal_export' is not a number");
-    } else if (json_number_value(version) != FORMAT_VERSION) {
+    } else if (json_number_value(version) != (double)FORMAT_VERSION) {
         refuse(reader, "this tool reads only format %d; use the version that wrote the file",
                FORMAT_VERSION);
     }

@@ -48,7 +48,7 @@ struct bytes line_trim(struct bytes line)
 /* Without a byte order mark, UTF-16 is recognised by two leading ASCII characters. */
 static void detect_encoding(struct lines *lines)
 {
-    uint8_t head[4] = "    ";
+    uint8_t head[4] = {' ', ' ', ' ', ' '};
 
     memcpy(head, lines->raw.data, MIN(lines->raw.size, sizeof(head)));
     lines->encoding = LINES_BYTES;
