@@ -4,9 +4,9 @@
 enum { TABLES = 8 };
 
 static uint32_t tables[TABLES][256];
-static bool tables_made;
 
-static void make_tables(void)
+/* It runs before main, so threads only ever read the tables. */
+__attribute__((constructor)) static void make_tables(void)
 {
     for (uint32_t i = 0; i < 256; i++) {
         uint32_t crc = i;
@@ -19,7 +19,6 @@ static void make_tables(void)
         for (unsigned i = 0; i < 256; i++)
             tables[t][i] = (tables[t - 1][i] >> 8) ^ tables[0][tables[t - 1][i] & 0xff];
     }
-    tables_made = true;
 }
 
 /* Slicing by eight (Kounavis and Berry, 2008). */
@@ -28,8 +27,6 @@ uint32_t crc32c_table(uint32_t crc, struct bytes bytes)
     const uint8_t *data = bytes.data;
     size_t size = bytes.size;
 
-    if (!tables_made)
-        make_tables();
     crc = ~crc;
     for (; size >= 8; size -= 8, data += 8) {
         uint64_t word = bytes_load64(data) ^ crc;
