@@ -36,6 +36,11 @@ size_t token_size(const struct context *context)
     return TOKEN_HEAD_SIZE + context_encoded_size(context) + TOKEN_MAC_SIZE;
 }
 
+bool token_is_empty(struct bytes token)
+{
+    return token.size == TOKEN_SIZE_MIN;
+}
+
 void token_seal(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
                 const struct context *context, struct buffer *token)
 {

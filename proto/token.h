@@ -24,6 +24,8 @@ enum token_outcome {
 void token_seal(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
                 const struct context *context, struct buffer *token);
 size_t token_size(const struct context *context); /* of what token_seal appends */
+/* Whether the token has the size of a context that covers nothing. It is not authenticated. */
+bool token_is_empty(struct bytes token);
 /* 0 or enum token_outcome. Replaces `ret_context`, in its memory; without success it is empty, or
  * untouched. */
 MUST_CHECK int token_open(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,

@@ -187,12 +187,13 @@ static void request_pack_values(struct requests *requests, const struct request 
     }
 }
 
+/* An empty object gets a context, too: a delete would take nil for "remove what is there". */
 static void request_pack_context(struct requests *requests, const struct request *request,
                                  const struct object *object, struct buffer *buffer)
 {
     struct context *context = &requests->shown;
 
-    if (object_empty(object) || !object_within_limits(object)) {
+    if (!object_within_limits(object)) {
         pack_nil(buffer);
         return;
     }

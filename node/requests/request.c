@@ -2,6 +2,7 @@
 #include "node/requests/request.h"
 
 #include "proto/memory.h"
+#include "proto/token.h"
 
 enum {
     HEDGE_MS_MIN = 2,
@@ -272,7 +273,8 @@ void request_draw_id(struct requests *requests, struct request *request)
 
 bool request_mints(const struct request *request)
 {
-    return request->method == RPC_PUT || request->options.lww;
+    return request->method == RPC_PUT ||
+           (request->options.lww && !token_is_empty(request->options.context));
 }
 
 bool request_repeatable(const struct request *request)

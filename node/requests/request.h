@@ -126,7 +126,8 @@ struct peer *request_peer(const struct requests *requests, const struct request 
 bool request_target_down(const struct requests *requests, const struct request *request,
                          unsigned target);
 void request_draw_id(struct requests *requests, struct request *request);
-/* Whether it adds a version, which its request id names: a put, or a delete with `lww`. */
+/* Whether it adds a version, which its request id names: a put, or a delete with `lww`. A delete
+ * with an empty context changes nothing. */
 bool request_mints(const struct request *request);
 /* Whether a second coordinator may be asked while the first may still do it (R-retry). */
 bool request_repeatable(const struct request *request);

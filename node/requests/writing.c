@@ -4,6 +4,7 @@
  * copy (mint, merge, write), the copies for the others, the answer. */
 #include "node/requests/lww.h"
 #include "node/requests/request.h"
+#include "proto/token.h"
 
 /* By how much a value must have expired before a write gives it up: clocks differ. */
 enum { EXPIRED_MS = 60000 };
@@ -141,6 +142,13 @@ static bool must_read_timestamps(const struct requests *requests, const struct r
            lww_us_of_stamp(object_stamp(object)) > requests->env->wall_us + LWW_SKEW_US;
 }
 
+/* A delete that stores nothing reports as its acks the nodes that answered a read. */
+static bool must_read_for_acks(const struct request *request, const struct object *object)
+{
+    return request->method == RPC_DELETE && !request->get_started && object_empty(object) &&
+           token_is_empty(request->options.context);
+}
+
 static enum request_next write_local(struct requests *requests, struct request *request,
                                      const struct store_record *record)
 {
@@ -156,7 +164,7 @@ static enum request_next write_local(struct requests *requests, struct request *
     object_clear(object);
     if (record && !object_decode(object, record->object))
         return decline(request, MESSAGE_UNREADABLE);
-    if (must_read_timestamps(requests, request, object))
+    if (must_read_timestamps(requests, request, object) || must_read_for_acks(request, object))
         return REQUEST_READS;
     if (!change(requests, request, record, object, &minted))
         return REQUEST_ENDS;

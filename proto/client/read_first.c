@@ -80,7 +80,7 @@ static void pack_number(struct buffer *buffer, const char *key, uint64_t value)
     pack_uint(buffer, value);
 }
 
-/* The key never had a value: answers the delete as a node does. */
+/* An older node gave no context, as the key never had a value: answers the delete as it would. */
 static void answer_nothing_to_delete(struct pending *pending, uint64_t layout)
 {
     const struct rpc_options *options = &pending->request.options;

@@ -268,8 +268,8 @@ struct shoal_options {
     uint64_t ttl_ms;     /* put: not shown after so many milliseconds; default 0: for ever */
     /* put, delete: what this replaces, as a get or a put gave it. Without it a put adds a sibling,
      * and a delete reads first and deletes what it saw. get: answer nothing older than this, else
-     * `stale`. Belongs to one bucket and key. Empty: as if there were none, so that the context of
-     * a key that has no value yet may be passed on. */
+     * `stale`. Belongs to one bucket and key. Size 0: as if there were none, so a delete then
+     * removes all that it finds. */
     struct shoal_bytes context;
     /* put, delete: the write's own name, not all zeros; unique: the Unix time in ms, 48 bits, big-
      * endian, and random bits behind it. The library draws one where none is given. */
@@ -319,8 +319,9 @@ struct shoal_reply {
      * is no failure; more than 1: siblings, in an order that is the same everywhere. */
     unsigned value_count;
     struct shoal_bytes *values;
-    /* For the next put or delete of this key. Empty after a get: there never was anything. Empty
-     * after a put: there are values that you have not seen, so get first. */
+    /* For the next put or delete of this key. A get that found nothing has one, too, except from
+     * an older node. Size 0 after a put: there are values that you have not seen. Get first, since
+     * a delete with that context would remove them. */
     struct shoal_bytes context;
     int siblings; /* put, delete, get with `head`: live values that there are now; -1: not told */
     struct shoal_counts counts;

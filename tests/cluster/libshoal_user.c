@@ -219,7 +219,7 @@ static void part_options(const char *node)
     struct shoal_reply reply;
 
     reply = get(shoal, "k", NULL);
-    CHECK(!reply.failed && reply.value_count == 0 && reply.context.size == 0);
+    CHECK(!reply.failed && reply.value_count == 0 && reply.context.size > 0);
     shoal_reply_fini(&reply);
     reply = put(shoal, "k", "one", NULL);
     CHECK(reply.siblings == 1 && reply.context.size > 0 && reply.counts.owners >= 2);
