@@ -238,8 +238,8 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
         outcome = 0;
     else if (!background_works(background))
         outcome = STORE_E_FAILED;
-    else if (outcome == STORE_E_ABSENT &&
-             store_floor(background->replica->store) >= STORE_FLOOR_REPLICA)
+    else if ((outcome == 0 || outcome == STORE_E_ABSENT) &&
+             !replica_may_fetch(background->replica, &merge, found))
         outcome = STORE_E_FULL;
     else if (outcome == STORE_E_UNREADABLE)
         outcome = replace_damaged(background, &merge);

@@ -72,7 +72,7 @@ static void call_owners(struct background *background, struct call_for call,
     struct handover_batch *batch = background->handover.batch;
     const struct epoch *epoch = batch->epoch;
     const unsigned partition = layout_partition(epoch->from, batch->last);
-    const unsigned first = epoch->from->owners[(size_t)partition * epoch->from->owner_count];
+    const unsigned first = epoch->to->owners[(size_t)partition * epoch->to->owner_count];
     const bool to_all = call.kind == CALL_OFFER || batch->pass == HANDOVER_SEND_TO_ALL;
 
     assert(call.kind == CALL_OFFER || call.kind == CALL_HANDOVER);
@@ -83,6 +83,8 @@ static void call_owners(struct background *background, struct call_for call,
 
         if (to_all ? !epoch_owns(epoch, partition, member) : member != first)
             continue;
+        if (epoch->from->members[member].removed && !layout_owns(epoch->to, partition, member))
+            continue; /* it never answers, and a new owner takes its place */
         if (peer_usable(peer) && peers_call(background->peers, peer, call, message,
                                             replica_after(background->replica, false)))
             batch->waiting++;

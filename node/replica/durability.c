@@ -167,6 +167,19 @@ static void log_space(struct replica *replica)
     }
 }
 
+static void log_copying(struct replica *replica)
+{
+    const bool stopped = !store_may_copy(replica->store);
+
+    if (replica->env->config.loop > 0 || stopped == replica->logged_no_copies)
+        return;
+    replica->logged_no_copies = stopped;
+    effects_log(
+        replica->env->effects, stopped ? LOG_WARNING : LOG_INFO,
+        "copying-%s free_bytes=%" PRIu64 "%s", stopped ? "stopped" : "resumed", replica->free_bytes,
+        stopped ? " refuses=\"hints, new partitions\" hint=\"make room, or add a node\"" : "");
+}
+
 void replica_disk_space(struct replica *replica, const struct event *event)
 {
     assert(event->kind == EVENT_DISK_SPACE);
@@ -176,5 +189,6 @@ void replica_disk_space(struct replica *replica, const struct event *event)
         return;
     store_set_space(replica->store, event->free_bytes, event->total_bytes);
     store_set_allocated(replica->store, event->allocated_bytes);
+    log_copying(replica);
     log_space(replica);
 }

@@ -75,6 +75,7 @@ struct replica {
     bool sync_in_doubt;               /* a sync failed, and none has succeeded since */
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
     enum store_floor logged_floor;
+    bool logged_no_copies;
 
     /* records.c */
     struct map locks;             /* position and space: the operation that has the key */
@@ -168,6 +169,10 @@ struct replica_merge {
     bool changed;        /* set if the record was written */
 };
 
+/* Whether the disk has room for an object that anti-entropy, handover or a hint brings. `found`: as
+ * for replica_merge. */
+bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
+                       const struct store_record *found);
 /* Whether a successor of an own record may replace it unread. Decodes it into replica->incoming. */
 bool replica_may_replace(struct replica *replica, struct bytes successor);
 /* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. */
@@ -237,6 +242,8 @@ void votes_lose(struct replica *replica, unsigned partition);        /* the stor
 void votes_lose_key(struct replica *replica, uint64_t position);
 void votes_lose_all(struct replica *replica);
 void votes_told_older(struct replica *replica, struct bytes peer_name);
+/* Whether reads may switch to the new owners as far as this loop is concerned. */
+bool votes_copied(const struct replica *replica);
 void votes_tick(struct replica *replica);
 
 /* --- for the files at the top of node/ --- */

@@ -103,6 +103,9 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
     /* Even a record that needs no change may not have reached the disk. */
     if (replica->disk_failed || replica->disk_stalled)
         r = replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
+    else if (apply->flags & MESSAGE_HANDOFF && (outcome == 0 || outcome == STORE_E_ABSENT) &&
+             !replica_may_fetch(replica, &merge, record))
+        r = STORE_E_FULL;
     else if (outcome == 0 || outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD || replace)
         r = replica_merge(replica, &merge, record);
     if (merge.changed)
@@ -189,7 +192,8 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
 }
 
 static enum message_outcome check_request(const struct replica *replica,
-                                          const struct message *message, const struct place *place)
+                                          const struct message *message, const struct place *place,
+                                          const struct store_key *key)
 {
     const bool mine = place_is_own(place);
 
@@ -197,8 +201,9 @@ static enum message_outcome check_request(const struct replica *replica,
         return MESSAGE_OVERLOADED;
     if (replica->disk_failed)
         return MESSAGE_DISK_FAILED;
-    if (message->kind == MESSAGE_APPLY && message->target != 0 &&
-        store_floor(replica->store) >= STORE_FLOOR_REPLICA)
+    /* A delete, or a smaller value, takes the place of a hint and makes room. */
+    if (message->kind == MESSAGE_APPLY && message->target != 0 && !store_may_hint(replica->store) &&
+        message->object.size > store_size(replica->store, key))
         return MESSAGE_DISK_FULL;
     if (message->kind == MESSAGE_APPLY && message->target == 0 && !mine)
         return MESSAGE_STALE;
@@ -306,7 +311,7 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     if (message->target != 0) /* an owner has hints from before it became one */
         key.space = STORE_HINT;
     if (!sibling_for(replica->peers, key.partition)) /* else it is for another loop */
-        reply.outcome = check_request(replica, message, &place);
+        reply.outcome = check_request(replica, message, &place, &key);
     if (reply.outcome != MESSAGE_DONE) {
         if (message->target != 0)
             hint_intake_count(replica, reply.outcome);

@@ -60,6 +60,29 @@ bool replica_votes(const struct replica *replica, const struct store_key *key)
                                      repair_votes(replica->repair, key->partition));
 }
 
+/* A loop without room cannot finish a recovery, and the change may be what makes room. Its old
+ * partitions then stay without a vote, and later recover from the new owners. These have copied
+ * from all old owners, unless the number of copies falls. */
+bool votes_copied(const struct replica *replica)
+{
+    const struct epoch *epoch = replica->cluster->epoch;
+    struct repair_status status;
+
+    assert(epoch->stage == EPOCH_COPYING && replica->repair);
+    if (repair_copied(replica->repair))
+        return true;
+    if (store_may_repair(replica->store) || !cluster_settled(replica->cluster) ||
+        epoch->to->owner_count < epoch->from->owner_count)
+        return false;
+    for (unsigned p = 0; p < epoch->from->parameters.partitions; p++) {
+        if (!repair_votes(replica->repair, p) &&
+            !layout_owns(epoch->from, p, (unsigned)replica->cluster->self_member))
+            return false;
+    }
+    repair_status(replica->repair, &status);
+    return status.uncopied == 0;
+}
+
 struct tree_owner replica_tree_owner(const struct replica *replica)
 {
     assert(replica->cluster->self_member >= 0);

@@ -5,6 +5,7 @@
 
 enum {
     OBJECT_SIZE_MAX = FRAME_SIZE_MAX - (64 << 10), /* encoded; beside it goes bucket, key, head */
+    GROWTH_FREE = 1024, /* a clock and request ids may add so much to a record */
 };
 
 int replica_write(struct replica *replica, const struct store_record *record)
@@ -71,6 +72,20 @@ bool replica_no_room(const struct replica *replica, const struct store_key *key,
     return replica->env->config.memory_max > 0 && !replica_makes_room(object) &&
            replica_memory(replica) > replica->env->config.memory_max &&
            store_size(replica->store, key) == 0;
+}
+
+/* The node would hold the keys of its own partitions anyway, had it never been away. So it repairs
+ * them even while it forwards puts. A newer version of about the same size needs no room. */
+bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
+                       const struct store_record *found)
+{
+    const struct cluster *cluster = replica->cluster;
+
+    if (found && merge->object.size <= 2 * found->object.size + GROWTH_FREE)
+        return true;
+    return layout_owns(cluster->layout, merge->key->partition, (unsigned)cluster->self_member)
+               ? store_may_repair(replica->store)
+               : store_may_copy(replica->store);
 }
 
 bool object_fits(const struct object *object)

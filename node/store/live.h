@@ -57,6 +57,7 @@ struct store {
     uint64_t corrupt_bytes, torn_bytes;
     uint64_t compactions, checkpoints;
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
+    uint64_t measured_live;           /* live bytes at that time; UINT64_MAX: not known */
     uint64_t allocated_bytes;         /* store_set_allocated */
     uint64_t stalled_write;           /* found no space; 0: none */
     uint64_t retry_ms;                /* when it is emitted again */

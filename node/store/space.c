@@ -15,6 +15,7 @@ void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_by
 {
     store->free_bytes = free_bytes;
     store->total_bytes = total_bytes;
+    store->measured_live = store->recovery ? UINT64_MAX : store->segments.live;
     store->compaction.look = true; /* less may be worth it now */
 }
 
@@ -51,6 +52,69 @@ enum store_floor store_floor(const struct store *store)
     if (store->free_bytes < store->total_bytes / 20)
         return STORE_FLOOR_REPLICA;
     return store->free_bytes < store->total_bytes / 10 ? STORE_FLOOR_CLIENT : STORE_FLOOR_NONE;
+}
+
+/* The margin is for the writes of clients, and for a segment that is allocated whole. */
+static uint64_t copy_floor(const struct store *store)
+{
+    return MAX(store->total_bytes / 10, reserve_of(store)) +
+           MAX(store->total_bytes / 40, store->writer.segment_bytes);
+}
+
+/* Copying can fill the margin before the disk is measured again. So new data counts at once, as if
+ * all loops had stored as much. */
+static bool is_above(const struct store *store, uint64_t floor)
+{
+    const uint64_t live = store->segments.live, added = live - MIN(live, store->measured_live);
+
+    return !store_stalled(store) &&
+           (store->total_bytes == 0 || store->free_bytes >= floor + added * store->options.loops);
+}
+
+bool store_may_copy(const struct store *store)
+{
+    return is_above(store, copy_floor(store));
+}
+
+bool store_may_hint(const struct store *store)
+{
+    return is_above(store, copy_floor(store) + store->hints.bytes * store->options.loops);
+}
+
+bool store_may_repair(const struct store *store)
+{
+    return is_above(store,
+                    MAX(store->total_bytes / 20, reserve_of(store) + store->writer.segment_bytes));
+}
+
+bool store_space_is_short(const struct store *store)
+{
+    return store_stalled(store) ||
+           (store->total_bytes > 0 && store->free_bytes < copy_floor(store));
+}
+
+/* On a disk that is short of space, compaction leaves the open segment, and a tenth of the others
+ * dead. */
+uint64_t store_room_bytes(const struct store *store)
+{
+    const uint64_t live = store->segments.live, floor = copy_floor(store) / store->options.loops;
+    const uint64_t kept = live + live / 9 + store->writer.segment_bytes;
+    uint64_t bytes = store->free_bytes / store->options.loops;
+
+    if (store_stalled(store))
+        return 0;
+    if (store->total_bytes == 0)
+        return UINT64_MAX;
+    if (!store->recovery)
+        bytes += store->segments.size - MIN(store->segments.size, kept);
+    return bytes - MIN(bytes, floor);
+}
+
+/* A new checkpoint is written before the old one is removed. */
+uint64_t store_own_bytes(const struct store *store)
+{
+    return store->segments.live - MIN(store->segments.live, store->hints.bytes) +
+           2 * store_checkpoint_bytes(store);
 }
 
 bool store_stalled(const struct store *store)
@@ -106,7 +170,7 @@ static void seal_if_dead(struct store *store)
     uint64_t copied;
 
     assert(!store_stalled(store));
-    if (!open || (!store->idle && store_floor(store) == STORE_FLOOR_NONE) ||
+    if (!open || (!store->idle && !store_space_is_short(store)) ||
         store->compaction.state != COMPACTION_IDLE)
         return;
     copied = open->live + (open->removals > store->segments.live ? 0 : open->removals);

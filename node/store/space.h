@@ -9,6 +9,9 @@
 /* What this store can still write to its log if all other loops write as much. */
 uint64_t store_space_share(const struct store *store);
 
+/* Copying has stopped for lack of space, so compaction should free what it can. */
+bool store_space_is_short(const struct store *store);
+
 /* Takes a write that failed for lack of space. False: it is another failure. */
 MUST_CHECK bool store_space_stall(struct store *store, const struct event *event,
                                   struct effects *effects);

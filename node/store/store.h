@@ -242,13 +242,23 @@ bool store_hints_targets(const struct store *store, struct store_record *record)
 enum store_floor {
     STORE_FLOOR_NONE,
     STORE_FLOOR_CLIENT,  /* below 10 %: no puts of clients */
-    STORE_FLOOR_REPLICA, /* below 5 %: no hints, no transfers */
+    STORE_FLOOR_REPLICA, /* below 5 %: no repair of missing keys */
     STORE_FLOOR_RESERVE, /* below the reserve (STORE.md): only what makes room */
 };
 void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes);
 /* Unused bytes in files that the driver has allocated for this log: nobody else can take them. */
 void store_set_allocated(struct store *store, uint64_t bytes);
 enum store_floor store_floor(const struct store *store);
+/* Whether new partitions may be stored. They stop some way above STORE_FLOOR_CLIENT. */
+bool store_may_copy(const struct store *store);
+/* Whether new hints may be stored. They take at most half of the room that copies have. */
+bool store_may_hint(const struct store *store);
+/* Whether missing keys of the node's own partitions may be stored. */
+bool store_may_repair(const struct store *store);
+/* This loop's share of what can be copied, with what compaction can free. UINT64_MAX: unknown. */
+uint64_t store_room_bytes(const struct store *store);
+/* The disk space that another node needs for this store's records, hints excluded. */
+uint64_t store_own_bytes(const struct store *store);
 /* A write found no space, and is tried again and again (store_tick). Until it succeeds nothing more
  * is appended (STORE_E_FULL), and records that are not written are not shown (STORE_E_REFUSED). */
 bool store_stalled(const struct store *store);

@@ -95,7 +95,7 @@ static int compare_candidates(const void *a, const void *b)
 static unsigned find_candidates(const struct store *store, bool sweep,
                                 struct candidate **ret_candidates)
 {
-    const bool pressed = store_floor(store) != STORE_FLOOR_NONE;
+    const bool pressed = store_space_is_short(store);
     struct candidate *found = NULL;
     unsigned count = 0;
 
@@ -144,7 +144,7 @@ void store_victims_choose(const struct store *store, uint64_t debt,
                           struct store_victims *ret_victims)
 {
     CLEANUP(mem_freep) struct candidate *candidates = NULL;
-    const bool pressed = store_floor(store) != STORE_FLOOR_NONE;
+    const bool pressed = store_space_is_short(store);
     /* A sweep may take long to free any space. */
     unsigned count = pressed ? find_candidates(store, false, &candidates) : 0;
 

@@ -122,13 +122,23 @@ static uint64_t allocated_bytes(struct disk *disk)
     return bytes;
 }
 
+/* On a disk so small that its spares are used up before copying stops, all of them count as free.
+ */
+static uint64_t reported_bytes(const struct disk *disk)
+{
+    if (disk->segments.space != SEGMENTS_AMPLE || !disk->data ||
+        disk->counters.total_bytes / 8 >= ample_bytes(disk))
+        return disk->usable_bytes;
+    return MIN(disk->free_bytes + data_dir_spare_bytes(disk->data), disk->counters.total_bytes);
+}
+
 void disk_tell_space(struct disk *disk)
 {
     disk->told_at_bytes = disk->counters.write_bytes;
     if (!measure(disk))
         return;
     feed_event(disk->feed, (struct event){.kind = EVENT_DISK_SPACE,
-                                          .free_bytes = disk->usable_bytes,
+                                          .free_bytes = reported_bytes(disk),
                                           .total_bytes = disk->counters.total_bytes,
                                           .allocated_bytes = allocated_bytes(disk)});
     make_spares(disk);

@@ -147,6 +147,52 @@ static void test_nobody_stands_in_for_owners_without_room(void **state)
     assert_string_equal(code(f, node_rig_put(&f->rig, 3, key, text("v"), NULL)), "");
 }
 
+static void test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_deleted(void **state)
+{
+    enum { VALUE = 100 << 10, COPY_FLOOR = (1 << 30) / 8 };
+    static const unsigned owners[] = {0, 1, 2};
+    struct fixture *f = *state;
+    CLEANUP(mem_freep) uint8_t *value = mem_alloc(VALUE);
+    char key[NODE_RIG_KEY_SIZE];
+    uint32_t request;
+
+    form(f, 4, 3);
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 100);
+    set_space(f, 3, COPY_FLOOR + 9 * VALUE);
+    for (unsigned i = 0; i < 8; i++) {
+        node_rig_key(&f->rig, owners, 3, i, key);
+        request = node_rig_put(&f->rig, 0, key, bytes_of(value, VALUE), NULL);
+        assert_string_equal(code(f, request), "");
+    }
+    assert_int_equal(node_hint_count(f->rig.machines[3].node), 5);
+    node_rig_key(&f->rig, owners, 3, 0, key);
+    assert_string_equal(code(f, node_rig_delete(&f->rig, 0, key, NULL)), "");
+    request = node_rig_status(&f->rig, 3);
+    assert_in_range(node_rig_number(&f->rig, request, "bytes", NULL), 0, 9 * VALUE / 2);
+}
+
+/* It needs no more room than the other owners, who took these puts. */
+static void test_own_keys_are_repaired_below_the_floor_for_puts_but_not_to_the_reserve(void **state)
+{
+    static const unsigned owners[] = {0, 1, 2};
+    struct fixture *f = *state;
+    char key[NODE_RIG_KEY_SIZE];
+
+    form(f, 4, 3);
+    node_rig_key(&f->rig, owners, 3, 0, key);
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");
+    node_rig_start(&f->rig, 2);
+    set_space(f, 2, (1 << 30) / 100 * 4);
+    node_rig_run(&f->rig, 6000);
+    assert_int_equal(node_rig_number(&f->rig, node_rig_status(&f->rig, 2), "keys", NULL), 0);
+    set_space(f, 2, (1 << 30) / 100 * 8);
+    node_rig_run(&f->rig, 6000);
+    assert_int_equal(node_rig_number(&f->rig, node_rig_status(&f->rig, 2), "keys", NULL), 1);
+}
+
 /* What the read itself takes is no sign that others need the room. */
 static void test_large_values_are_repaired_where_little_may_be_under_way(void **state)
 {
@@ -187,6 +233,8 @@ int main(void)
         TEST(test_copies_for_several_owners_leave_a_full_disk),
         TEST(test_nobody_stands_in_for_owners_without_room),
         TEST(test_a_full_disk_is_logged_once),
+        TEST(test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_deleted),
+        TEST(test_own_keys_are_repaired_below_the_floor_for_puts_but_not_to_the_reserve),
         TEST(test_past_memory_max_only_new_keys_are_refused),
         TEST(test_large_values_are_repaired_where_little_may_be_under_way),
     };
