@@ -9,6 +9,7 @@
 #include "node/node.h"
 #include "node/requests/requests.h"
 #include "ring/progress.h"
+#include "ring/room.h"
 
 struct sync_wait {
     bool begun;
@@ -26,6 +27,7 @@ struct node {
     struct background background;
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */
+    struct room room;                    /* as the control was told last */
     uint64_t reload_ms;                  /* the next `reload` not before */
     bool asks_control;                   /* a NOTE_COMMAND has no answer yet */
     struct {
@@ -65,3 +67,5 @@ void layout_fetch_learned(struct node *node, struct bytes encoded);
 void epochs_enter(struct node *node, struct epoch *epoch); /* takes the reference */
 void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids);
 void epochs_report(struct node *node);
+
+void room_report(struct node *node);

@@ -21,6 +21,7 @@ node_lib = static_library('node',
   'receive_client.c',
   'receive_control.c',
   'receive_peer.c',
+  'room.c',
   dependencies: [status_dep, listing_dep, control_dep])
 node_dep = declare_dependency(link_with: node_lib, dependencies: [status_dep, listing_dep, control_dep])
 subdir('io')

@@ -112,6 +112,7 @@ void node_open_store(struct node *node, const struct note *note)
     assert(note->incarnation != 0);
     node->env.incarnation = note->incarnation;
     replica_open(&node->replica, note);
+    room_report(node); /* before the control begins to gossip */
     spread_store_news(node, false);
 }
 
@@ -278,6 +279,7 @@ static void dispatch(struct node *node, const struct event *event)
         break;
     case EVENT_DISK_SPACE:
         replica_disk_space(&node->replica, event);
+        room_report(node);
         break;
     case EVENT_KEYS:
     case EVENT_TOKENS:

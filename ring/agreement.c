@@ -158,8 +158,10 @@ struct announcement agreement_announcement(const struct agreement *agreement)
 
     if (!agreement->certain || agreement->removed_in)
         return own;
-    own = (struct announcement){epoch->cluster, epoch->number, epoch->digest,
-                                agreement->wanted.digest, 0};
+    own = (struct announcement){.cluster = epoch->cluster,
+                                .number = epoch->number,
+                                .digest = epoch->digest,
+                                .wanted = agreement->wanted.digest};
     if (agreement->ended != epoch->number)
         return own;
     own.flags = ANNOUNCES_EPOCH | (agreement->all_announced ? ANNOUNCES_ALL : 0) |

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "ring/epoch.h"
+#include "ring/room.h"
 
 enum announcement_flag {
     ANNOUNCES_EPOCH = 1 << 0,     /* R-end: all that it began in earlier epochs has ended */
@@ -24,6 +25,7 @@ struct announcement {
     uint64_t cluster, number, digest; /* of the sender's epoch; all 0: it has none */
     uint64_t wanted;                  /* the digest of its changes */
     unsigned flags;                   /* enum announcement_flag */
+    struct room room;                 /* for plans; the agreement only keeps it */
 };
 
 struct agreement {
@@ -74,7 +76,7 @@ bool agreement_need(const struct agreement *agreement, unsigned turn,
 void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch);
 void agreement_got_changes(struct agreement *agreement, const struct changes *changes);
 
-/* Without ANNOUNCES_YOU, which the caller adds for each member, and ANNOUNCES_OLD_STORE. */
+/* Without ANNOUNCES_YOU, which the caller adds for each member, ANNOUNCES_OLD_STORE and `room`. */
 struct announcement agreement_announcement(const struct agreement *agreement);
 
 bool agreement_stays(const struct agreement *agreement,

@@ -59,7 +59,7 @@ static bool is_valid(const struct change *change)
     if (change->kind == CHANGE_ADD || change->kind == CHANGE_REPLACE)
         return change->id != 0 && (change->kind == CHANGE_ADD || change->value != 0) &&
                change->name[0] != '\0';
-    return change->kind >= CHANGE_ADD && change->kind <= CHANGE_HOLD;
+    return change->kind >= CHANGE_ADD && change->kind <= CHANGE_FULL;
 }
 
 void changes_fini(struct changes *changes)

@@ -15,6 +15,7 @@ enum change_kind {
     CHANGE_LEAVE,   /* id: it has handed over everything */
     CHANGE_REMOVE,  /* id: it is given up at once, and need not agree */
     CHANGE_HOLD,    /* value = Unix time in ms until which the epoch must not end */
+    CHANGE_FULL,    /* id; value 1: it gets no new partitions in this change. 0: it does again */
 };
 
 struct change {

@@ -2,10 +2,17 @@
 #include "ring/epoch.h"
 
 #include "proto/memory.h"
+#include "ring/diversion.h"
 #include "ring/progress.h"
 #include "ring/table.h"
 
-enum { EPOCH_FORMAT = 1, GOAL_JOINING = 1, GOAL_LEAVING = 2 };
+enum { GOAL_JOINING = 1, GOAL_LEAVING = 2, GOAL_FULL = 4 };
+
+enum {
+    EPOCH_FORMAT = 1,
+    /* The same with GOAL_FULL. A version that ignored this flag would choose other owners. */
+    EPOCH_FORMAT_FULL = 2,
+};
 
 const char *const epoch_stage_names[EPOCH_STAGES] = {"stable", "copying", "switching"};
 const char *const epoch_wait_names[WAIT_KINDS] = {"",      "away", "old_version", "announce",
@@ -66,6 +73,14 @@ bool epoch_has_queued(const struct epoch *epoch)
     return false;
 }
 
+bool epoch_has_full(const struct epoch *epoch)
+{
+    for (unsigned i = 0; i < epoch->to->member_count; i++)
+        if (epoch->goals[i].full)
+            return true;
+    return false;
+}
+
 /* --- from one epoch to the next -------------------------------------------------------------- */
 
 struct epoch *epoch_first(struct layout *first)
@@ -123,6 +138,18 @@ static void become_stable(struct epoch *next, struct table *table, enum table_co
     next->to = layout_ref(next->from);
 }
 
+static struct layout *goal_layout(const struct table *table, const struct layout *from,
+                                  const struct epoch *epoch)
+{
+    CLEANUP(layout_freep)
+    struct layout *placed = table_layout(table, TABLE_GOAL, layouts_of(epoch), from->version + 1);
+    bool full[LAYOUT_MEMBERS_MAX] = {0};
+
+    for (unsigned i = 0; i < table->count; i++)
+        full[layout_find(from, table->rows[i].member.id)] = table->rows[i].goal.full;
+    return diversion_layout(from, placed, full);
+}
+
 static void aim_at_goals(struct epoch *next, struct table *table, const struct epoch *epoch)
 {
     uint64_t version = epoch->to->version + 1;
@@ -131,7 +158,7 @@ static void aim_at_goals(struct epoch *next, struct table *table, const struct e
 
     table_drop_removed(table, TABLE_FROM);
     from = table_layout(table, TABLE_FROM, layouts_of(epoch), version);
-    to = table_layout(table, TABLE_GOAL, layouts_of(epoch), version + 1);
+    to = goal_layout(table, from, epoch);
     if (same_owners(from, to)) {
         become_stable(next, table, TABLE_GOAL, (struct layouts_known){{to}}, version);
         return;
@@ -153,6 +180,10 @@ static void change_table(struct epoch *next, const struct epoch *epoch)
     next->goals = mem_alloc(table->count * sizeof(*next->goals));
     for (unsigned i = 0; i < table->count; i++)
         next->goals[layout_find(next->from, table->rows[i].member.id)] = table->rows[i].goal;
+    if (next->stage != EPOCH_STABLE || epoch_has_queued(next))
+        return;
+    for (unsigned i = 0; i < table->count; i++)
+        next->goals[i].full = false;
 }
 
 struct epoch *epoch_next(const struct epoch *epoch, const struct changes *changes)
@@ -191,7 +222,7 @@ static void append_layout(struct buffer *buffer, const struct layout *layout)
 void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
 {
     assert((epoch->stage == EPOCH_STABLE) == (epoch->from == epoch->to));
-    buffer_append_u8(buffer, EPOCH_FORMAT);
+    buffer_append_u8(buffer, epoch_has_full(epoch) ? EPOCH_FORMAT_FULL : EPOCH_FORMAT);
     buffer_append_u64(buffer, epoch->number);
     buffer_append_u64(buffer, epoch->cluster);
     buffer_append_u64(buffer, epoch->digest);
@@ -206,7 +237,8 @@ void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
 
         buffer_append_u32(buffer, goal->weight);
         buffer_append_u8(buffer, (uint8_t)((goal->joining ? GOAL_JOINING : 0) |
-                                           (goal->leaving ? GOAL_LEAVING : 0)));
+                                           (goal->leaving ? GOAL_LEAVING : 0) |
+                                           (goal->full ? GOAL_FULL : 0)));
         buffer_append_text(buffer, goal->zone);
     }
     changes_encode(&epoch->changes, buffer);
@@ -214,7 +246,9 @@ void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
 
 static uint64_t read_number(struct reader *reader)
 {
-    return reader_u8(reader) == EPOCH_FORMAT ? reader_u64(reader) : 0;
+    const unsigned format = reader_u8(reader);
+
+    return format == EPOCH_FORMAT || format == EPOCH_FORMAT_FULL ? reader_u64(reader) : 0;
 }
 
 uint64_t epoch_encoded_number(struct bytes bytes)
@@ -268,6 +302,7 @@ int epoch_decode(struct bytes bytes, const struct epoch *known, struct epoch **r
         flags = reader_u8(&reader);
         goal->joining = flags & GOAL_JOINING;
         goal->leaving = flags & GOAL_LEAVING;
+        goal->full = flags & GOAL_FULL;
         reader_text(&reader, goal->zone, ZONE_SIZE_MAX);
         reader.failed |= goal->weight > 0 && (goal->leaving || epoch->from->members[i].removed);
     }

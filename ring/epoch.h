@@ -24,6 +24,7 @@ struct epoch_goal {
     uint32_t weight;
     bool joining; /* it was added, and reads do not ask it yet */
     bool leaving; /* it is removed once it has handed over its data */
+    bool full;    /* it gets no new partitions until the change is complete (diversion.h) */
     char zone[ZONE_SIZE_MAX + 1];
 };
 
@@ -74,3 +75,4 @@ static inline bool epoch_owns(const struct epoch *epoch, unsigned partition, uns
  * it has partitions there; after that it is refused like any other stranger. */
 bool epoch_has_member(const struct epoch *epoch, uint64_t id);
 bool epoch_has_queued(const struct epoch *epoch); /* some goal differs from `to` */
+bool epoch_has_full(const struct epoch *epoch);   /* some goal is marked `full` */

@@ -358,6 +358,16 @@ struct layout *layout_derive(struct layouts_known known, uint64_t version,
     return layout;
 }
 
+struct layout *layout_with_owners(const struct layout *layout, struct bytes owners)
+{
+    const struct layout head = {.version = layout->version,
+                                .parameters = layout->parameters,
+                                .member_count = layout->member_count};
+
+    assert(owners.size == (size_t)layout->parameters.partitions * layout->owner_count);
+    return build(&head, layout->members, (struct layouts_known){0}, owners);
+}
+
 struct layout *layout_ref(struct layout *layout)
 {
     assert(layout->references > 0);

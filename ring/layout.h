@@ -90,6 +90,8 @@ struct layouts_known {
  * valid. */
 struct layout *layout_derive(struct layouts_known known, uint64_t version,
                              const struct layout_member *members, unsigned member_count);
+/* The same layout with other owners: a row of member indexes for each partition. */
+struct layout *layout_with_owners(const struct layout *layout, struct bytes owners);
 /* As layout_decode. If the bytes name a known layout, the result is a reference to it. */
 MUST_CHECK int layout_decode_known(struct bytes bytes, struct layouts_known known,
                                    struct layout **ret_layout);

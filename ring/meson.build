@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-ring_lib = static_library('ring', 'agreement.c', 'change.c', 'cost.c', 'epoch.c', 'formation.c',
+ring_lib = static_library('ring', 'agreement.c', 'change.c', 'cost.c', 'diversion.c', 'epoch.c',
+  'fit.c', 'formation.c', 'plan_room.c', 'room.c',
   'layout.c', 'loss.c', 'matching.c', 'placement.c', 'plan.c', 'rebalance.c', 'table.c', 'water_fill.c',
   dependencies: proto_dep)
 ring_dep = declare_dependency(link_with: ring_lib, dependencies: proto_dep)

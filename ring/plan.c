@@ -2,6 +2,7 @@
 #include "ring/plan.h"
 
 #include "proto/memory.h"
+#include "ring/plan_room.h"
 #include "ring/table.h"
 
 #include <stdarg.h>
@@ -42,10 +43,7 @@ static void want(struct planner *planner, struct change change)
 
 static const struct plan_node *running(const struct planner *planner, uint64_t id)
 {
-    for (unsigned i = 0; i < planner->input->node_count; i++)
-        if (planner->input->nodes[i].id == id)
-            return &planner->input->nodes[i];
-    return NULL;
+    return plan_running(planner->input, id);
 }
 
 static const struct table_row *row_named(const struct planner *planner, const char *name)
@@ -407,6 +405,17 @@ static void check_safety(struct planner *planner, const struct changes *all)
                            : ", so the others could go on as a second cluster",
                        loss.weakened, loss.emptied);
     }
+}
+
+/* One `force` accepts both risks, so the refusal names both. */
+static void check_risks(struct planner *planner, const char *lack)
+{
+    char *risk = planner->plan->risk;
+    const size_t size = strlen(risk);
+
+    if (lack[0])
+        (void)snprintf(risk + size, PLAN_TEXT_SIZE - size, "%s%s", size > 0 ? ". Also, " : "",
+                       lack);
     if (risk[0] && !planner->command->force)
         refuse(planner, "%.220s (--force accepts this)", risk);
 }
@@ -479,9 +488,8 @@ static void describe_members(const struct planner *planner)
 static void make(struct planner *planner)
 {
     const struct epoch *epoch = planner->input->epoch;
-    const struct layouts_known known = {{epoch_read_layout(epoch), epoch->to}};
     CLEANUP(changes_fini) struct changes all = {0};
-    CLEANUP(mem_freep) struct table *table = NULL;
+    char lack[PLAN_TEXT_SIZE] = "";
     struct plan *plan = planner->plan;
 
     *plan = (struct plan){0};
@@ -492,9 +500,8 @@ static void make(struct planner *planner)
     check_safety(planner, &all);
     if (plan->refusal[0])
         return;
-    table = table_new(epoch, &all);
-    plan->from = table_layout(table, planner->now, known, epoch->to->version + 1);
-    plan->to = table_layout(table, TABLE_GOAL, known, epoch->to->version + 2);
+    plan_place(plan, planner->input, planner->command, lack);
+    check_risks(planner, lack);
     count_moves(plan, epoch);
     sum_loads(plan);
     describe_members(planner);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "ring/loss.h"
+#include "ring/room.h"
 
 enum { PLAN_TEXT_SIZE = 256 };
 
@@ -41,6 +42,8 @@ struct plan_node {
     bool undated;     /* its contexts would look older than the members' horizons */
     bool used;        /* its data directory belongs to a cluster */
     bool differs;     /* in `partitions` or `n_max` */
+    bool catching_up;
+    struct room room;
 };
 
 struct plan_input {
@@ -49,6 +52,8 @@ struct plan_input {
     uint64_t self, wall_ms;
     const struct plan_node *nodes;
     unsigned node_count;
+    /* By index in the epoch: the member's version reported its room when it last ran. */
+    bool reports_room[LAYOUT_MEMBERS_MAX];
 };
 
 struct plan {
@@ -62,10 +67,21 @@ struct plan {
     unsigned balance_percent;     /* partitions of the fullest member; 100 is its share by weight */
     struct plan_load {
         unsigned before, after, fetches;
-        bool awaited;                          /* the member is away, and the change needs it */
+        uint64_t need_bytes, room_bytes; /* as in fit.h; ROOM_UNLIMITED or more: not known */
+        bool full;                       /* it gets no partition that another member can take */
+        bool awaited;                    /* the member is away, and the change needs it */
         char replaces[NODE_NAME_SIZE_MAX + 1]; /* the member whose place it takes; "": none */
     } loads[LAYOUT_MEMBERS_MAX];
 };
+
+/* NULL: the node does not run. */
+static inline const struct plan_node *plan_running(const struct plan_input *input, uint64_t id)
+{
+    for (unsigned i = 0; i < input->node_count; i++)
+        if (input->nodes[i].id == id)
+            return &input->nodes[i];
+    return NULL;
+}
 
 /* The caller ends the result with plan_fini. */
 void plan_init(struct plan *plan, const struct plan_input *input,

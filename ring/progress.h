@@ -31,6 +31,7 @@ struct epoch_progress {
         uint64_t id, since_ms;
         enum epoch_wait what;
         bool joining; /* a cancel would remove it */
+        bool full;    /* it has no room for what it must copy */
         char name[NODE_NAME_SIZE_MAX + 1];
     } waiting[LAYOUT_MEMBERS_MAX];
 };

@@ -82,6 +82,7 @@ static void replace(struct table *table, struct table_row *row, const struct cha
     row->member.id = change->value;
     row->member.rev = table->number;
     row->member.store_id = 0;
+    row->goal.full = false;
     memcpy(row->member.name, change->name, sizeof(change->name));
 }
 
@@ -122,6 +123,9 @@ static void apply(struct table *table, const struct change *change)
         break;
     case CHANGE_HOLD:
         table->held_until_ms = change->value;
+        break;
+    case CHANGE_FULL:
+        row->goal.full = change->value != 0;
         break;
     case CHANGE_LEAVE:
         break; /* comes last: another change may keep the member */

@@ -30,6 +30,7 @@ enum note_kind {
     NOTE_EPOCH_FACTS,
     NOTE_LATER_EPOCH, /* id, epoch: this peer sent a request of a later epoch than the loop's */
     NOTE_COMMAND,     /* id = client, bytes = its request; keys, live_bytes, repair_rate */
+    NOTE_ROOM,        /* bytes = struct room (ring/room.h) of this loop */
     /* the control to one loop */
     NOTE_ANSWER, /* id = client, method, bytes = the answer to its NOTE_COMMAND */
     /* the control to all loops */

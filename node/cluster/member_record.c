@@ -64,6 +64,8 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
     buffer_append_u16(buffer, (uint16_t)meta->port_step);
     buffer_append_text(buffer, meta->version);
     buffer_append_u64(buffer, meta->tokens_digest);
+    if (meta->flags & MEMBER_ROOM)
+        buffer_append_u64(buffer, meta->room_bytes);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -107,5 +109,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         reader_text(&reader, ret_meta->version, MEMBER_VERSION_SIZE_MAX);
     if (reader.rest.size > 0)
         ret_meta->tokens_digest = reader_u64(&reader);
+    if (ret_meta->flags & MEMBER_ROOM)
+        ret_meta->room_bytes = reader_u64(&reader);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

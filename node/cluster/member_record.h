@@ -25,6 +25,7 @@ enum member_flag {
     MEMBER_JOIN = 1 << 4,    /* it asks to be added */
     MEMBER_REMOVED = 1 << 5, /* it knows that it was removed, and refuses all links */
     MEMBER_DATES = 1 << 6,   /* its contexts carry an epoch */
+    MEMBER_ROOM = 1 << 7,    /* it reports its room, and knows the marks for full members */
 };
 
 struct member_meta {
@@ -45,6 +46,7 @@ struct member_meta {
     uint32_t port_step; /* loop i answers at the node's and the client's port plus i times this */
     char version[MEMBER_VERSION_SIZE_MAX + 1]; /* of its software; "": it does not say */
     uint64_t tokens_digest; /* of its client tokens, or MEMBER_NO_TOKENS; 0: it does not say */
+    uint64_t room_bytes;    /* MEMBER_ROOM: the free bytes of struct room when it started */
 };
 
 /* In which settings two nodes differ: bits of enum member_setting. `mine` says everything. */

@@ -89,6 +89,7 @@ static void announce(const struct announcements *announcements, const struct con
         buffer_append_u64(&message, numbers[i]);
     buffer_append_u8(&message, (uint8_t)(own->flags | (member ? ANNOUNCES_YOU : 0)));
     buffer_append_u8(&message, contact->acknowledged < announcements->sequence);
+    room_encode(&own->room, &message);
     announcements->send(announcements->context, contact->id, buffer_bytes(&message));
 }
 
@@ -112,9 +113,10 @@ static void on_announce(struct announcements *announcements, struct contact *con
     const uint64_t our_run = reader_u64(reader);
     const uint64_t echo = reader_u64(reader);
     const uint64_t acknowledged = reader_u64(reader);
-    const struct announcement said = read_announcement(reader);
+    struct announcement said = read_announcement(reader);
     const bool waits = reader_u8(reader);
 
+    said.room = room_read(reader);
     if (reader->failed)
         return;
     contact->echo = challenge;
@@ -143,7 +145,8 @@ static void on_announce(struct announcements *announcements, struct contact *con
 static bool is_news(const struct announcement *before, const struct announcement *now)
 {
     return before->digest != now->digest || before->wanted != now->wanted ||
-           (before->flags | ANNOUNCES_ALL) != (now->flags | ANNOUNCES_ALL);
+           (before->flags | ANNOUNCES_ALL) != (now->flags | ANNOUNCES_ALL) ||
+           room_is_news(&before->room, &now->room);
 }
 
 static uint64_t flush_contact(const struct announcements *announcements, struct contact *contact,
@@ -288,6 +291,7 @@ void announcements_receive(struct announcements *announcements, uint64_t peer, s
 uint64_t announcements_flush(struct announcements *announcements, const struct announcement *own,
                              uint64_t now_ms)
 {
+    const struct room told = announcements->own.room;
     bool news = announcements->sequence == 0 || is_news(&announcements->own, own);
     uint64_t wake_ms = flush_fetch(announcements, now_ms);
     struct map_entry entry;
@@ -295,6 +299,8 @@ uint64_t announcements_flush(struct announcements *announcements, const struct a
 
     assert(announcements->run != 0);
     announcements->own = *own;
+    if (!news) /* small steps must add up */
+        announcements->own.room = told;
     announcements->sequence += news;
     epoch_free(announcements->epoch);
     announcements->epoch = own->number ? epoch_ref(announcements->agreement->epoch) : NULL;

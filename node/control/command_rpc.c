@@ -115,12 +115,22 @@ int command_decode(const struct rpc_request *request, struct plan_command *ret_c
                                           : "; names and zones are plain text of up to 63 bytes");
 }
 
+static void pack_if_known(struct buffer *buffer, const char *key, uint64_t value, bool known)
+{
+    pack_str(buffer, key);
+    if (known)
+        pack_uint(buffer, value);
+    else
+        pack_nil(buffer);
+}
+
 static void pack_planned_member(const struct plan *plan, unsigned index, struct buffer *buffer)
 {
     const struct layout_member *member = &plan->to->members[index];
+    const bool known = plan->loads[index].room_bytes < ROOM_UNLIMITED;
 
     assert(index < plan->to->member_count);
-    pack_map(buffer, 8);
+    pack_map(buffer, 11);
     pack_entry_str(buffer, "name", member->name);
     pack_entry_str(buffer, "zone", member->zone);
     pack_entry_uint(buffer, "weight", member->weight);
@@ -129,6 +139,9 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
     pack_entry_uint(buffer, "fetches", plan->loads[index].fetches);
     pack_entry_bool(buffer, "awaited", plan->loads[index].awaited);
     pack_entry_str(buffer, "replaces", plan->loads[index].replaces);
+    pack_entry_bool(buffer, "full", plan->loads[index].full);
+    pack_if_known(buffer, "need_bytes", plan->loads[index].need_bytes, known);
+    pack_if_known(buffer, "room_bytes", plan->loads[index].room_bytes, known);
 }
 
 /* New owners fetch side by side, so the busiest one decides the time. */

@@ -11,6 +11,7 @@
 enum {
     CANCEL_MS = 30000, /* longer than gossip takes to declare a node dead */
     CANCEL_CHECK_MS = 500,
+    JOIN_LOG_MS = 60000,
 };
 
 /* The caller frees the list. */
@@ -37,7 +38,9 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
                                .undated = !(meta->flags & MEMBER_DATES),
                                .used = meta->layout_digest != 0,
                                .differs = meta->partitions != control->config.partitions ||
-                                          meta->n_max != control->config.n_max};
+                                          meta->n_max != control->config.n_max,
+                               .catching_up = meta->flags & MEMBER_CATCHING_UP,
+                               .room = control_room(control, member.id)};
     }
     return nodes;
 }
@@ -53,6 +56,8 @@ static void make_plan(const struct control *control, const struct plan_command *
 
     assert(control->phase == SERVING && control->epoch == control->agreement.epoch);
     input.nodes = nodes;
+    for (unsigned i = 0; i < control->layout->member_count; i++)
+        input.reports_room[i] = control_room(control, control->layout->members[i].id).known;
     plan_init(ret_plan, &input, command);
 }
 
@@ -233,8 +238,13 @@ static void add_joiners(struct control *control)
     if (command->count == 0)
         return;
     make_plan(control, command, &plan);
-    if (!plan.refusal[0])
+    if (!plan.refusal[0]) {
         want_plan(control, "join", command, &plan);
+    } else if (control->now_ms >= control->join_log_ms) {
+        control->join_log_ms = control->now_ms + JOIN_LOG_MS;
+        effects_log(control->effects, LOG_WARNING, "join-refused name=%s reason=\"%s\"",
+                    command->targets[0].name, effects_quote(plan.refusal).text);
+    }
 }
 
 void control_add_joiners(struct control *control)

@@ -35,6 +35,32 @@ bool control_some_say(const struct control *control, uint32_t flag)
     return false;
 }
 
+static struct room own_room(const struct control *control)
+{
+    struct room sum = {.known = true};
+
+    for (unsigned i = 0; i < control->config.loops; i++) {
+        const struct room *room = &control->loops[i].room;
+
+        room_add(&sum, room->known ? room : &(struct room){.free_bytes = ROOM_UNLIMITED});
+    }
+    return sum;
+}
+
+struct room control_room(const struct control *control, uint64_t id)
+{
+    const struct announcement *said = agreement_heard(&control->agreement, id);
+    const struct member_meta *meta = map_get(&control->metas, id);
+
+    if (id == control->config.node_id)
+        return own_room(control);
+    if (!meta || !(meta->flags & MEMBER_ROOM))
+        return (struct room){0};
+    if (said && said->room.known)
+        return said->room;
+    return (struct room){.free_bytes = meta->room_bytes, .known = true};
+}
+
 void control_tell_state(struct control *control)
 {
     const struct note note = {.kind = NOTE_STATE,
@@ -127,6 +153,7 @@ static void start_loops(struct control *control)
 static void begin_gossiping(struct control *control)
 {
     assert(control->incarnation != 0);
+    control->first_room_bytes = own_room(control).free_bytes;
     control_persist(control);
     control_start_gossip(control);
     control_commit(control); /* a removed node must not begin to serve */
@@ -243,6 +270,11 @@ static void take_loop_note(struct control *control, const struct event *event)
         break;
     case NOTE_COMMAND:
         control_command(control, (unsigned)event->from, &note, bytes);
+        break;
+    case NOTE_ROOM:
+        assert(bytes.size == sizeof(loop->room));
+        memcpy(&loop->room, bytes.data, bytes.size);
+        control_epochs_due(control, control->now_ms);
         break;
     case NOTE_LOOP_STATUS:
     case NOTE_BEGIN:

@@ -271,6 +271,7 @@ void control_run_epochs(struct control *control)
     control_commit(control);
     if (control->formed && !control->is_out)
         own = agreement_announcement(agreement);
+    own.room = control_room(control, control->config.node_id);
     if (control->store_accepted_in && own.number <= control->store_accepted_in + 1)
         own.flags |= ANNOUNCES_OLD_STORE;
     if (own.flags & ANNOUNCES_ALL && !control->told_all_announced) {

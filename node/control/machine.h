@@ -23,6 +23,7 @@ struct loop_facts {
     uint64_t incarnation, store_id, tokens_digest;
     uint64_t epoch, ignore_serial, linked; /* NOTE_EPOCH_FACTS */
     uint32_t epoch_flags;
+    struct room room;
 };
 
 struct control {
@@ -67,6 +68,8 @@ struct control {
     struct epoch_progress progress;      /* as last told */
     uint64_t progress_ms;                /* it is not told again before */
     uint64_t cancel_ms, cancel_until_ms; /* the next and the last check after a cancel */
+    uint64_t join_log_ms;                /* a refused join is not logged again before */
+    uint64_t first_room_bytes;           /* when gossip began; the member record has it */
     uint64_t joiners_ms;                 /* when to add the nodes that ask to join; 0: none does */
 
     /* identity.c; the first two are kept in the cluster file */
@@ -81,6 +84,8 @@ struct control {
 /* control.c */
 void control_tell_all(struct control *control, const struct note *note, struct bytes bytes);
 bool control_some_say(const struct control *control, uint32_t flag); /* enum note_flag */
+/* Of this node or a peer. A new node's first announcement may come after its record. */
+struct room control_room(const struct control *control, uint64_t id);
 void control_tell_state(struct control *control);
 void control_stop(struct control *control);
 bool control_is_stray(const struct control *control, uint64_t id); /* the layout leaves it out */

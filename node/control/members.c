@@ -33,7 +33,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     (void)snprintf(meta->client, sizeof(meta->client), "%s", config->advertise_client);
     (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
     meta->weight = config->weight;
-    meta->flags = MEMBER_EPOCHS | MEMBER_DATES |
+    meta->flags = MEMBER_EPOCHS | MEMBER_DATES | MEMBER_ROOM |
                   (config->join && !control->epoch ? MEMBER_JOIN : 0) |
                   (control->phase == SERVING ? MEMBER_SERVING : 0) |
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
@@ -49,6 +49,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->key_count = control->key_count;
     memcpy(meta->key_ids, control->key_ids, sizeof(meta->key_ids));
     meta->loops = config->loops;
+    meta->room_bytes = control->first_room_bytes;
     meta->port_step = config->loop_port_step;
 }
 

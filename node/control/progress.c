@@ -53,6 +53,13 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
         progress->copies += !layout_owns(epoch->from, i / to->owner_count, to->owners[i]);
 }
 
+static bool is_full(const struct control *control, uint64_t id)
+{
+    const struct room room = control_room(control, id);
+
+    return room.known && room.free_bytes == 0;
+}
+
 /* A member that is waited for as before keeps its time. True: the list has changed. */
 static bool list_waiting(const struct control *control, const struct announcement *own,
                          struct epoch_progress *progress)
@@ -71,11 +78,12 @@ static bool list_waiting(const struct control *control, const struct announcemen
 
         if (waiting.what == WAIT_NOTHING)
             continue;
+        waiting.full = waiting.what == WAIT_COPY && is_full(control, member->id);
         while (at < count && before[at].id < waiting.id)
             at++;
         if (at < count && before[at].id == waiting.id && before[at].what == waiting.what) {
             waiting.since_ms = before[at].since_ms;
-            kept++;
+            kept += before[at].full == waiting.full;
         }
         waiting.joining = control->epoch->goals[i].joining &&
                           epoch_read_layout(control->epoch)->members[i].weight == 0;

@@ -17,6 +17,8 @@ static const char *advice_for(const struct epoch_waiting *waiting)
     assert(waiting->what != WAIT_NOTHING);
     if (waiting->what == WAIT_AWAY && waiting->joining)
         return "start it; if this new node is lost, `shoal cancel` gives it up";
+    if (waiting->full)
+        return "make room on its disk, add a node, or run `shoal cancel`";
     return advice[waiting->what];
 }
 
@@ -60,10 +62,11 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
     for (unsigned i = 0; i < progress->count; i++) {
         const struct epoch_waiting *waiting = &progress->waiting[i];
 
-        pack_map(buffer, 4);
+        pack_map(buffer, 5);
         pack_entry_str(buffer, "name", waiting->name);
         pack_entry_str(buffer, "reason", epoch_wait_names[waiting->what]);
         pack_entry_uint(buffer, "for_ms", now_ms - MIN(now_ms, waiting->since_ms));
+        pack_entry_bool(buffer, "full", waiting->full);
         pack_entry_str(buffer, "advice", advice_for(waiting));
     }
 }

@@ -43,6 +43,19 @@ static const char *fullest_of(const json_t *members)
     return json_get_string(fullest, "name");
 }
 
+static void print_room(const json_t *member)
+{
+    const char *name = json_get_string(member, "name");
+    const long long need = number(member, "need_bytes"), room = number(member, "room_bytes");
+
+    if (need > room) {
+        printf("%s must fetch %.1f MiB but has room for %.1f MiB: the change waits for room\n",
+               name, (double)need / (1 << 20), (double)room / (1 << 20));
+    } else if (json_get_bool(member, "full")) {
+        printf("%s lacks room for its share, so other members take its new partitions\n", name);
+    }
+}
+
 void change_print_plan(const json_t *plan)
 {
     json_auto_t *members = json_sorted(json_object_get(plan, "members"), "name");
@@ -71,6 +84,7 @@ void change_print_plan(const json_t *plan)
              : "no partition gets two owners in one zone");
     json_array_foreach(members, i, member)
     {
+        print_room(member);
         if (json_get_bool(member, "awaited")) {
             printf("%s is away: the change waits until it is started, replaced or given up\n",
                    json_get_string(member, "name"));
@@ -123,11 +137,13 @@ json_t *change_obstacles(const json_t *status)
     {
         const char *reason = json_get_string(each, "reason");
         const bool routine = strcmp(reason, "announce") == 0 || strcmp(reason, "agree") == 0;
+        const char *condition =
+            json_get_bool(each, "full") ? "has no room to copy" : condition_of(reason);
 
-        if (condition_of(reason) && (!routine || number(each, "for_ms") >= ROUTINE_MS)) {
+        if (condition && (!routine || number(each, "for_ms") >= ROUTINE_MS)) {
             (void)json_object_set_new(
                 obstacles, json_get_string(each, "name"),
-                json_sprintf("%s: %s", condition_of(reason), json_get_string(each, "advice")));
+                json_sprintf("%s: %s", condition, json_get_string(each, "advice")));
         }
     }
     if (number(epoch, "age_ms") >= ROUTINE_MS)

@@ -15,6 +15,9 @@ struct fixture {
     struct plan plan;
     unsigned dead, old_version; /* bits */
     uint32_t weight;
+    /* Disks, in partitions of 1 MiB. */
+    unsigned reporting, catching_up; /* bits */
+    unsigned free[NODES], moved[NODES];
 };
 
 static void fixture_fini(struct fixture *f)
@@ -26,6 +29,20 @@ static void fixture_fini(struct fixture *f)
 
 #define FIXTURE(members)                                                                           \
     CLEANUP(fixture_fini) struct fixture f = {.epoch = first_epoch(members, 64, 0)}
+
+static struct room room_of(const struct fixture *f, unsigned node)
+{
+    const struct layout *layout = epoch_read_layout(f->epoch);
+    const int index = layout_find(layout, node + 1);
+    struct room room = {.free_bytes = (uint64_t)f->free[node] << 20,
+                        .moved_bytes = (uint64_t)f->moved[node] << 20,
+                        .known = true};
+
+    for (unsigned p = 0; index >= 0 && p < layout->parameters.partitions; p++)
+        room.partitions += layout_owns(layout, p, (unsigned)index);
+    room.own_bytes = f->catching_up >> node & 1 ? 0 : (uint64_t)room.partitions << 20;
+    return f->reporting >> node & 1 ? room : (struct room){0};
+}
 
 /* Each letter of `names` is a node. Returns the refusal. */
 static const char *ask(struct fixture *f, enum plan_verb verb, const char *names, unsigned options)
@@ -43,7 +60,9 @@ static const char *ask(struct fixture *f, enum plan_verb verb, const char *names
                                                            .name = texts[i],
                                                            .zone = "",
                                                            .weight = WEIGHT,
-                                                           .old_version = f->old_version >> i & 1};
+                                                           .old_version = f->old_version >> i & 1,
+                                                           .catching_up = f->catching_up >> i & 1,
+                                                           .room = room_of(f, i)};
         }
     }
     command->verb = verb;
@@ -338,6 +357,180 @@ static void test_many_changes_keep_the_balance_and_zones(void **state)
     }
 }
 
+/* --- room --- */
+
+static void set_free(struct fixture *f, unsigned partitions)
+{
+    f->reporting = ~0U;
+    for (unsigned i = 0; i < NODES; i++)
+        f->free[i] = partitions;
+}
+
+static unsigned gains_of(const struct fixture *f, unsigned node)
+{
+    const unsigned index = (unsigned)layout_find(f->epoch->to, node + 1);
+    unsigned count = 0;
+
+    for (unsigned p = 0; p < f->epoch->to->parameters.partitions; p++)
+        count += layout_owns(f->epoch->to, p, index) && !layout_owns(f->epoch->from, p, index);
+    return count;
+}
+
+static void test_a_move_that_cannot_fit_is_refused_with_its_figures(void **state)
+{
+    FIXTURE(4);
+
+    (void)state;
+    set_free(&f, 10);
+    assert_says(ask(&f, PLAN_REMOVE, "d", 0),
+                "MiB but has room for 10.0 MiB, and 2 more lack room");
+    assert_says(ask(&f, PLAN_ADD, "e", 0), "e must fetch 38.0 MiB but has room for 10.0 MiB");
+    f.weight = 10 * WEIGHT;
+    assert_says(ask(&f, PLAN_WEIGHT, "a", 0), "a must fetch");
+    f.weight = WEIGHT / 10;
+    assert_says(ask(&f, PLAN_WEIGHT, "a", 0), "must fetch");
+    assert_says(ask(&f, PLAN_REMOVE, "d", LOST), "would be lost");
+    assert_says(f.plan.risk, "must fetch");
+    f.dead = 1 << D;
+    assert_says(ask(&f, PLAN_REMOVE, "d", LOST), "add a node first");
+    assert_says(ask(&f, PLAN_REPLACE, "de", 0), "e must fetch");
+    f.free[E] = 64;
+    assert_accepted(ask(&f, PLAN_ADD, "e", 0));
+    assert_accepted(ask(&f, PLAN_REMOVE, "d", LOST));
+}
+
+static void test_a_plan_counts_changes_that_wait_and_what_a_node_lacks(void **state)
+{
+    FIXTURE(6);
+
+    (void)state;
+    set_free(&f, 12);
+    f.catching_up = 1 << A;
+    f.weight = 5 * WEIGHT / 4;
+    assert_says(ask(&f, PLAN_WEIGHT, "a", 0), "a must fetch");
+    f.catching_up = 0;
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", 0));
+    assert_says(ask(&f, PLAN_REMOVE, "e", 0), "must fetch");
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_int_equal(next(&f), EPOCH_SWITCHING);
+    set_free(&f, 5);
+    assert_says(ask(&f, PLAN_REMOVE, "e", 0), "must fetch");
+}
+
+static void test_a_full_member_gets_no_partitions_until_the_change_is_complete(void **state)
+{
+    FIXTURE(6);
+
+    (void)state;
+    set_free(&f, 64);
+    f.free[A] = 0;
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", 0));
+    assert_true(f.plan.loads[A].full);
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_same_places(f.plan.to, f.epoch->to);
+    assert_int_equal(gains_of(&f, A), 0);
+
+    /* Another disk fills. The repeated command plans again. */
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", 0));
+    assert_int_equal(f.wanted.count, 0);
+    f.free[B] = 0;
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", 0));
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_int_equal(gains_of(&f, A) + gains_of(&f, B), 0);
+    assert_int_equal(next(&f), EPOCH_SWITCHING);
+    assert_int_equal(next(&f), EPOCH_STABLE);
+    assert_false(epoch_has_full(f.epoch));
+}
+
+static void test_a_queued_change_spares_full_members_too(void **state)
+{
+    FIXTURE(7);
+
+    (void)state;
+    set_free(&f, 64);
+    assert_accepted(ask(&f, PLAN_REMOVE, "g", 0));
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_int_equal(next(&f), EPOCH_SWITCHING);
+    f.free[A] = 0;
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", 0));
+    assert_int_equal(next(&f), EPOCH_STABLE);
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    assert_int_equal(gains_of(&f, A), 0);
+}
+
+static void test_what_was_fetched_needs_no_room_again(void **state)
+{
+    FIXTURE(5);
+
+    (void)state;
+    set_free(&f, 64);
+    assert_accepted(ask(&f, PLAN_REMOVE, "e", 0));
+    assert_int_equal(next(&f), EPOCH_COPYING);
+    f.moved[D] = gains_of(&f, D) - 2;
+    f.free[D] = 3;
+    assert_accepted(ask(&f, PLAN_REMOVE, "e", 0));
+    assert_int_equal(f.wanted.count, 0);
+    assert_int_equal(f.plan.loads[D].need_bytes, 2 << 20);
+}
+
+static void test_a_new_node_takes_over_from_members_that_are_stuck(void **state)
+{
+    (void)state;
+    for (unsigned seed = 0; seed < 50; seed++) {
+        CLEANUP(fixture_fini) struct fixture f = {.epoch = first_epoch(4 + seed % 3, 64, seed)};
+
+        set_free(&f, 0);
+        f.dead = 1 << D;
+        assert_accepted(ask(&f, PLAN_REMOVE, "d", LOST | FORCE));
+        assert_says(f.plan.risk, "must fetch");
+        assert_int_equal(next(&f), EPOCH_COPYING);
+        assert_accepted(ask(&f, PLAN_REMOVE, "d", LOST));
+        f.free[NODES - 1] = 64;
+        assert_accepted(ask(&f, PLAN_ADD, "x", 0));
+        assert_int_equal(next(&f), EPOCH_COPYING);
+        assert_int_equal(gains_of(&f, NODES - 1), f.plan.copies);
+        assert_accepted(ask(&f, PLAN_CANCEL, "", 0));
+    }
+}
+
+static void test_diverted_partitions_keep_their_zones_apart(void **state)
+{
+    FIXTURE(6);
+
+    (void)state;
+    for (unsigned i = A; i <= F; i++) {
+        const struct change change = change_of(CHANGE_ZONE, i, i % 3);
+
+        changes_add(&f.wanted, &change);
+    }
+    while (next(&f) != EPOCH_STABLE) {
+    }
+    set_free(&f, 64);
+    f.free[A] = 0;
+    assert_says(ask(&f, PLAN_REMOVE, "d", 0), "a must fetch");
+}
+
+/* They would compute other owners, or could not read the epoch. */
+static void test_versions_that_report_no_room_see_no_marks(void **state)
+{
+    FIXTURE(6);
+
+    (void)state;
+    set_free(&f, 64);
+    f.free[A] = 0;
+    f.reporting = ~(1U << B);
+    assert_says(ask(&f, PLAN_REMOVE, "f", 0), "a must fetch");
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", FORCE));
+    assert_int_equal(f.wanted.count, 1);
+    changes_fini(&f.wanted);
+    f.reporting = ~(1U << A);
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", 0));
+    changes_fini(&f.wanted);
+    f.reporting = ~(1U << (NODES - 1));
+    assert_accepted(ask(&f, PLAN_REMOVE, "f", 0));
+    assert_says(ask(&f, PLAN_ADD, "x", 0), "upgrade it");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -351,6 +544,14 @@ int main(void)
         TEST(test_any_set_of_changes_gives_a_valid_epoch),
         TEST(test_a_change_moves_at_most_a_twentieth_more_than_it_must),
         TEST(test_many_changes_keep_the_balance_and_zones),
+        TEST(test_a_move_that_cannot_fit_is_refused_with_its_figures),
+        TEST(test_a_plan_counts_changes_that_wait_and_what_a_node_lacks),
+        TEST(test_a_full_member_gets_no_partitions_until_the_change_is_complete),
+        TEST(test_a_queued_change_spares_full_members_too),
+        TEST(test_what_was_fetched_needs_no_room_again),
+        TEST(test_a_new_node_takes_over_from_members_that_are_stuck),
+        TEST(test_diverted_partitions_keep_their_zones_apart),
+        TEST(test_versions_that_report_no_room_see_no_marks),
     };
 
     if (hash_start() < 0)

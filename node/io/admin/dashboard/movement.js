@@ -21,7 +21,8 @@ function recovery({ name, repair }) {
 
 /** @param {Epoch} epoch @param {Member[]} members */
 function memberChange(epoch, members) {
-  const waits = epoch.waits_for.filter(({ reason }) => reason === 'away' || reason === 'old_version')
+  const waits = epoch.waits_for
+    .filter(({ reason, full }) => full || reason === 'away' || reason === 'old_version')
     .map(({ name, advice }) => `waits for ${name}: ${advice}`);
   const fetching = members.map(({ name, repair }) => repair?.uncopied && `${name} lacks ${exact(repair.uncopied)}`);
   if (epoch.stage === 'copying') {

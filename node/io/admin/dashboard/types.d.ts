@@ -18,7 +18,7 @@ type Member = Texts<'name' | 'zone' | 'address' | 'state' | 'version' | 'refusal
 type Epoch = Texts<'stage'>
   & Numbers<'number' | 'copies' | 'copied' | 'handover_keys' | 'held_ms'>
   & Flags<'changing' | 'needs_force'>
-  & { waits_for: Texts<'name' | 'reason' | 'advice'>[] };
+  & { waits_for: (Texts<'name' | 'reason' | 'advice'> & { full?: boolean })[] };
 
 type Status = Texts<'node' | 'cluster' | 'state' | 'version' | 'commit'>
   & Numbers<'uptime_ms' | 'keys' | 'bytes' | 'log_bytes' | 'memory_bytes' | 'memory_max' | 'hints_pending'>

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells the control what this loop stores, and its share of the room on the disk. */
+#include "node/machine.h"
+
+static void count_partitions(const struct node *node, struct room *room)
+{
+    const struct layout *layout = node->cluster.layout;
+    const struct tree_source tree = store_tree_source(node->replica.store);
+    const unsigned bits = (unsigned)__builtin_ctz(layout->parameters.partitions);
+    const bool moves = node->cluster.epoch->stage != EPOCH_STABLE ||
+                       (node->cluster.epoch->changed > 1 && !node->background.handover.done);
+
+    for (unsigned p = node->env.config.loop; p < layout->parameters.partitions;
+         p += node->env.config.loops) {
+        if (layout_owns(layout, p, (unsigned)node->cluster.self_member))
+            room->partitions++;
+        else if (moves)
+            room->moved_bytes +=
+                tree.sum(tree.context, tree_part((struct tree_range){0}, bits, p)).bytes;
+    }
+}
+
+void room_report(struct node *node)
+{
+    const struct store *store = node->replica.store;
+    struct room room = {.known = true};
+
+    if (!store)
+        return;
+    room.free_bytes = MIN(store_room_bytes(store), ROOM_UNLIMITED);
+    if (node->replica.open && node->cluster.layout && node->cluster.self_member >= 0) {
+        count_partitions(node, &room);
+        room.own_bytes = store_own_bytes(store) - MIN(store_own_bytes(store), room.moved_bytes);
+    }
+    if (!room_is_news(&node->room, &room))
+        return;
+    node->room = room;
+    note_tell(node->env.effects, MACHINE_CONTROL, &(struct note){.kind = NOTE_ROOM},
+              bytes_of(&room, sizeof(room)), (struct after){0});
+}

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps new partitions away from members whose disks are full. Placement counts weights and zones
+ * only. Afterwards, each copy that a full member would have to fetch stays with its old owner, or
+ * goes to the member that has the fewest partitions for its weight. */
+#pragma once
+
+#include "ring/layout.h"
+
+/* Both layouts have the same members at the same indexes, by which `full` is given. A full member
+ * keeps a new partition only if the zones allow no other owner. Returns a new reference. */
+struct layout *diversion_layout(const struct layout *from, struct layout *to, const bool *full);

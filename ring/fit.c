@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ring/fit.h"
+
+/* Partitions of one member. */
+struct share {
+    unsigned owned;    /* for which reads ask it */
+    unsigned fetches;  /* in this plan */
+    unsigned incoming; /* that it fetches in the change under way */
+    unsigned begun;    /* both */
+};
+
+/* A node that is catching up lacks some of its data, so it would make partitions look small. */
+static uint64_t partition_bytes(const struct plan_input *input)
+{
+    struct room sum = {0};
+
+    for (unsigned i = 0; i < input->node_count; i++) {
+        const struct plan_node *node = &input->nodes[i];
+
+        if (!node->catching_up && epoch_has_member(input->epoch, node->id))
+            room_add(&sum, &node->room);
+    }
+    return MAX(sum.own_bytes / MAX(sum.partitions, 1U), UINT64_C(1));
+}
+
+static struct share share_of(const struct epoch *epoch, const struct layout *to, unsigned member)
+{
+    const struct layout *now = epoch_read_layout(epoch);
+    const int index = layout_find(now, to->members[member].id); /* not of a new node */
+    struct share share = {0};
+
+    for (unsigned p = 0; p < to->parameters.partitions; p++) {
+        const bool owned = index >= 0 && layout_owns(now, p, (unsigned)index);
+        const bool incoming = index >= 0 && !owned && layout_owns(epoch->to, p, (unsigned)index);
+        const bool fetches = !owned && layout_owns(to, p, member);
+
+        share.owned += owned;
+        share.fetches += fetches;
+        share.incoming += incoming;
+        share.begun += fetches && incoming;
+    }
+    return share;
+}
+
+static struct fit fit_of(const struct plan_node *node, struct share share, uint64_t size)
+{
+    const struct room *room = &node->room;
+    const uint64_t fetched =
+        MIN(room->moved_bytes * share.begun / MAX(share.incoming, 1U), share.begun * size);
+    struct fit fit = {.need_bytes = share.fetches * size - fetched,
+                      .room_bytes = room->free_bytes + room->moved_bytes - fetched};
+
+    if (share.fetches > 0 && node->catching_up)
+        fit.need_bytes += share.owned * size - MIN(share.owned * size, room->own_bytes);
+    /* The sizes are estimates, so a full member may lack the last records of any partition. */
+    if (share.fetches > 0)
+        fit.need_bytes = MAX(fit.need_bytes, UINT64_C(1));
+    fit.tight = fit.need_bytes > room->free_bytes;
+    return fit;
+}
+
+void fit_measure(const struct plan_input *input, const struct layout *to, struct fit *ret_fits)
+{
+    const uint64_t size = partition_bytes(input);
+
+    for (unsigned i = 0; i < to->member_count; i++) {
+        const struct plan_node *node = plan_running(input, to->members[i].id);
+
+        ret_fits[i] = (struct fit){.room_bytes = ROOM_UNLIMITED};
+        if (node && node->room.known && !to->members[i].removed)
+            ret_fits[i] = fit_of(node, share_of(input->epoch, to, i), size);
+    }
+}

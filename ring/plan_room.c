@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ring/plan_room.h"
+
+#include "proto/memory.h"
+#include "ring/diversion.h"
+#include "ring/fit.h"
+#include "ring/table.h"
+
+#include <stdio.h>
+
+enum { ROUNDS_MAX = 8, SIZE_TEXT_SIZE = 24 };
+
+/* The layouts that a set of changes leads to. The arrays have the layouts' indexes. */
+struct move {
+    struct table *table;
+    struct layout *from;
+    struct layout *placed; /* by weights and zones alone */
+    struct layout *to;     /* with the partitions of full members diverted */
+    bool full[LAYOUT_MEMBERS_MAX];
+    struct fit fits[LAYOUT_MEMBERS_MAX];
+};
+
+static const struct table_row *row_of(const struct move *move, unsigned member)
+{
+    return &move->table->rows[table_find(move->table, move->from->members[member].id)];
+}
+
+static void move_divert(struct move *move, const struct plan_input *input)
+{
+    layout_free(move->to);
+    move->to = diversion_layout(move->from, move->placed, move->full);
+    fit_measure(input, move->to, move->fits);
+}
+
+/* With `full` as the table has it. */
+static void move_init(struct move *move, const struct plan_input *input,
+                      const struct changes *changes)
+{
+    const struct epoch *epoch = input->epoch;
+    const struct layouts_known known = {{epoch_read_layout(epoch), epoch->to}};
+    const enum table_column now = epoch->stage == EPOCH_SWITCHING ? TABLE_TO : TABLE_FROM;
+
+    move->table = table_new(epoch, changes);
+    move->from = table_layout(move->table, now, known, epoch->to->version + 1);
+    move->placed = table_layout(move->table, TABLE_GOAL, known, epoch->to->version + 2);
+    for (unsigned i = 0; i < move->from->member_count; i++)
+        move->full[i] = row_of(move, i)->goal.full;
+    move_divert(move, input);
+}
+
+static void move_fini(struct move *move)
+{
+    mem_free(move->table);
+    layout_free(move->from);
+    layout_free(move->placed);
+    layout_free(move->to);
+}
+
+static bool move_fits(const struct move *move)
+{
+    for (unsigned i = 0; i < move->to->member_count; i++)
+        if (fit_lack(&move->fits[i]) > 0)
+            return false;
+    return true;
+}
+
+/* --- full members ---------------------------------------------------------------------------- */
+
+/* A member whose version knows no marks for full members. NULL: there is none. */
+static const struct layout_member *find_unaware(const struct move *move,
+                                                const struct plan_input *input)
+{
+    for (unsigned i = 0; i < move->from->member_count; i++) {
+        const struct layout_member *member = &move->from->members[i];
+        const struct plan_node *node = plan_running(input, member->id);
+        const int index = layout_find(input->epoch->from, member->id);
+
+        if (!member->removed &&
+            !(node ? node->room.known : index >= 0 && input->reports_room[index]))
+            return member;
+    }
+    return NULL;
+}
+
+static bool has_marks(const struct plan_input *input)
+{
+    for (unsigned i = 0; i < input->wanted->count; i++)
+        if (input->wanted->at[i].kind == CHANGE_FULL)
+            return true;
+    return epoch_has_full(input->epoch);
+}
+
+static bool is_named(const struct plan_command *command, const char *name)
+{
+    for (unsigned i = 0; i < command->count; i++)
+        if (strcmp(command->targets[i].name, name) == 0)
+            return true;
+    return false;
+}
+
+/* Diverted partitions would stay where they are, and the command would seem to have worked. */
+static bool lowers_weight(const struct move *move, const struct plan_command *command)
+{
+    for (unsigned i = 0; command->verb == PLAN_WEIGHT && i < move->from->member_count; i++) {
+        const struct layout_member *member = &move->placed->members[i];
+
+        if (member->weight > 0 && member->weight < move->from->members[i].weight &&
+            is_named(command, member->name))
+            return true;
+    }
+    return false;
+}
+
+/* The others get more, and may then be too full themselves. A node that the command names is never
+ * marked: the operator has asked for its share. */
+static void mark_full(struct move *move, const struct plan_input *input,
+                      const struct plan_command *command)
+{
+    for (unsigned round = 0; round < ROUNDS_MAX; round++) {
+        bool marked = false;
+
+        for (unsigned i = 0; i < move->from->member_count; i++) {
+            if (move->full[i] || !move->fits[i].tight ||
+                is_named(command, move->from->members[i].name))
+                continue;
+            marked = move->full[i] = true;
+        }
+        if (!marked)
+            return;
+        move_divert(move, input);
+    }
+}
+
+static void unmark_all(struct move *move, const struct plan_input *input)
+{
+    memset(move->full, 0, sizeof(move->full));
+    move_divert(move, input);
+}
+
+static void choose_marks(struct move *move, const struct plan_input *input,
+                         const struct plan_command *command)
+{
+    bool fits_unmarked;
+
+    unmark_all(move, input);
+    if (lowers_weight(move, command))
+        return;
+    fits_unmarked = move_fits(move);
+    mark_full(move, input, command);
+    if (fits_unmarked && !move_fits(move))
+        unmark_all(move, input);
+}
+
+/* A mark is repeated, as the change that has it may end before this one begins. */
+static void want_marks(struct plan *plan, const struct move *move, const struct changes *all)
+{
+    for (unsigned i = 0; i < move->from->member_count; i++) {
+        if (move->full[i] || row_of(move, i)->goal.full) {
+            changes_add(&plan->changes, &(struct change){.rev = changes_next_rev(all),
+                                                         .kind = CHANGE_FULL,
+                                                         .id = move->from->members[i].id,
+                                                         .value = move->full[i]});
+        }
+    }
+}
+
+/* Whether a repeated command has reason to plan again: a disk has filled meanwhile. */
+static bool has_filled(const struct move *move, const struct plan_command *command)
+{
+    for (unsigned i = 0; i < move->from->member_count; i++) {
+        if (move->fits[i].tight && !move->full[i] &&
+            !is_named(command, move->from->members[i].name))
+            return true;
+    }
+    return false;
+}
+
+/* --- refusing -------------------------------------------------------------------------------- */
+
+static const char *size_text(uint64_t bytes, char text[static SIZE_TEXT_SIZE])
+{
+    static const char *const units[] = {"KiB", "MiB", "GiB", "TiB"};
+    double value = (double)bytes / 1024;
+    unsigned unit = 0;
+
+    for (; value >= 1024 && unit + 1 < ARRAY_SIZE(units); unit++)
+        value /= 1024;
+    (void)snprintf(text, SIZE_TEXT_SIZE, "%.1f %s", value, units[unit]);
+    return text;
+}
+
+static const char *remedy_for(const struct plan_command *command, const char *name)
+{
+    if (command->verb == PLAN_REPLACE)
+        return "use a larger disk";
+    if (command->verb != PLAN_ZONE && is_named(command, name))
+        return "give it a lower weight or a larger disk";
+    if (command->verb == PLAN_REMOVE && command->lost)
+        return "add a node first, or use `shoal replace`";
+    return "make room there, or add a node";
+}
+
+/* Only what this command adds counts. So a move that is stuck never blocks a command that helps. */
+static void describe_lack(const struct move *move, const struct plan_input *input,
+                          const struct plan_command *command, char *ret_risk)
+{
+    CLEANUP(move_fini) struct move before = {0};
+    char need[SIZE_TEXT_SIZE], room[SIZE_TEXT_SIZE], others[2 * SIZE_TEXT_SIZE] = "";
+    unsigned count = 0, worst = 0;
+
+    move_init(&before, input, input->wanted);
+    for (unsigned i = 0; i < move->to->member_count; i++) {
+        const int index = layout_find(before.to, move->to->members[i].id);
+        const uint64_t lack = fit_lack(&move->fits[i]);
+
+        if (lack <= (index < 0 ? 0 : fit_lack(&before.fits[index])))
+            continue;
+        if (count++ == 0 || lack > fit_lack(&move->fits[worst]))
+            worst = i;
+    }
+    if (count == 0)
+        return;
+    if (count > 1)
+        (void)snprintf(others, sizeof(others), ", and %u more lack room", count - 1);
+    (void)snprintf(ret_risk, PLAN_TEXT_SIZE, "%s must fetch %s but has room for %s%s: %s",
+                   move->to->members[worst].name, size_text(move->fits[worst].need_bytes, need),
+                   size_text(move->fits[worst].room_bytes, room), others,
+                   remedy_for(command, move->to->members[worst].name));
+}
+
+/* An older node could not read the epoch. */
+static void check_newcomers(struct plan *plan, const struct plan_input *input)
+{
+    for (unsigned i = 0; i < plan->changes.count && has_marks(input); i++) {
+        const struct change *change = &plan->changes.at[i];
+
+        if ((change->kind == CHANGE_ADD || change->kind == CHANGE_REPLACE) &&
+            !plan_running(input, change->kind == CHANGE_ADD ? change->id : change->value)
+                 ->room.known) {
+            (void)snprintf(plan->refusal, PLAN_TEXT_SIZE,
+                           "%s runs a version that cannot join a change with full members: upgrade "
+                           "it, or wait until the change is complete",
+                           change->name);
+        }
+    }
+}
+
+void plan_place(struct plan *plan, const struct plan_input *input,
+                const struct plan_command *command, char ret_risk[static PLAN_TEXT_SIZE])
+{
+    const bool cancels = command->verb == PLAN_CANCEL || command->verb == PLAN_FINISH_CANCEL;
+    CLEANUP(changes_fini) struct changes all = {0};
+    CLEANUP(move_fini) struct move move = {0};
+
+    check_newcomers(plan, input);
+    changes_join(&all, input->wanted);
+    changes_join(&all, &plan->changes);
+    move_init(&move, input, &all);
+    if (command->verb != PLAN_HOLD && !find_unaware(&move, input) &&
+        (plan->changes.count > 0 || has_filled(&move, command))) {
+        choose_marks(&move, input, command);
+        want_marks(plan, &move, &all);
+    }
+    /* A cancel is the way out of any change, so it is never refused. */
+    if (!cancels && !move_fits(&move))
+        describe_lack(&move, input, command, ret_risk);
+    for (unsigned i = 0; i < move.to->member_count; i++) {
+        plan->loads[i].need_bytes = move.fits[i].need_bytes;
+        plan->loads[i].room_bytes = move.fits[i].room_bytes;
+        plan->loads[i].full = move.full[i];
+    }
+    plan->from = TAKE(move.from);
+    plan->to = TAKE(move.to);
+}

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ring/room.h"
+
+enum { STEPS = 128, STEP_MIN = 4096 };
+
+void room_add(struct room *sum, const struct room *part)
+{
+    sum->free_bytes += part->free_bytes;
+    sum->own_bytes += part->own_bytes;
+    sum->moved_bytes += part->moved_bytes;
+    sum->partitions += part->partitions;
+}
+
+static bool is_far(uint64_t before, uint64_t now)
+{
+    return (before == 0) != (now == 0) ||
+           MAX(before, now) - MIN(before, now) > MAX(before / STEPS, (uint64_t)STEP_MIN);
+}
+
+bool room_is_news(const struct room *before, const struct room *now)
+{
+    return before->known != now->known || before->partitions != now->partitions ||
+           is_far(before->free_bytes, now->free_bytes) ||
+           is_far(before->own_bytes, now->own_bytes) ||
+           is_far(before->moved_bytes, now->moved_bytes);
+}
+
+void room_encode(const struct room *room, struct buffer *buffer)
+{
+    if (!room->known)
+        return;
+    buffer_append_u64(buffer, room->free_bytes);
+    buffer_append_u64(buffer, room->own_bytes);
+    buffer_append_u64(buffer, room->moved_bytes);
+    buffer_append_u32(buffer, room->partitions);
+}
+
+struct room room_read(struct reader *reader)
+{
+    struct room room = {.known = reader->rest.size > 0};
+
+    if (!room.known)
+        return room;
+    room.free_bytes = reader_u64(reader);
+    room.own_bytes = reader_u64(reader);
+    room.moved_bytes = reader_u64(reader);
+    room.partitions = reader_u32(reader);
+    return room;
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a node stores, and how much more its disk can take. Announcements carry it, and plans check
+ * against it that a move fits. PROTOCOL.md, "Room". */
+#pragma once
+
+#include "proto/bytes.h"
+
+/* For a disk of unknown size. The rooms of all loops can be added without an overflow. */
+#define ROOM_UNLIMITED (UINT64_C(1) << 56)
+
+struct room {
+    uint64_t free_bytes;  /* that it can fetch before copying stops */
+    uint64_t own_bytes;   /* in the partitions for which reads ask it */
+    uint64_t moved_bytes; /* in other partitions: it is fetching them, or handing them over */
+    unsigned partitions;  /* that hold `own_bytes` */
+    bool known;           /* false: its version does not report its room */
+};
+
+void room_add(struct room *sum, const struct room *part);
+/* Whether the difference is large enough to report. */
+bool room_is_news(const struct room *before, const struct room *now);
+
+void room_encode(const struct room *room, struct buffer *buffer);
+/* The room is not `known` if the reader is at its end. */
+struct room room_read(struct reader *reader);
