@@ -109,6 +109,23 @@ bool disk_read(const struct disk *disk, uint64_t id, uint64_t offset, uint64_t s
     return true;
 }
 
+uint64_t disk_bytes(const struct disk *disk)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < disk->file_count; i++)
+        bytes += disk->files[i].seen.size;
+    return bytes;
+}
+
+uint64_t disk_growth(const struct disk *disk, uint64_t id, uint64_t offset, uint64_t size)
+{
+    const struct disk_file *file = find(disk, id);
+    const uint64_t before = file ? file->seen.size : disk->stale.size * (id < STORE_CHECKPOINT);
+
+    return offset + size - MIN(offset + size, before);
+}
+
 void disk_unlink(struct disk *disk, uint64_t id)
 {
     struct disk_file *file = find(disk, id);

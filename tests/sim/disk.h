@@ -53,6 +53,9 @@ void disk_write(struct disk *disk, uint64_t id, uint64_t offset, struct bytes by
  * is no such file. */
 MUST_CHECK bool disk_read(const struct disk *disk, uint64_t id, uint64_t offset, uint64_t size,
                           struct bytes *ret_bytes);
+uint64_t disk_bytes(const struct disk *disk); /* of all files but the small ones */
+/* By how much such a write would make the file larger. */
+uint64_t disk_growth(const struct disk *disk, uint64_t id, uint64_t offset, uint64_t size);
 void disk_unlink(struct disk *disk, uint64_t id); /* for good */
 void disk_replace(struct disk *disk, enum node_file file, struct bytes bytes);
 struct bytes disk_small(const struct disk *disk, enum node_file file); /* data NULL: none */

@@ -15,6 +15,33 @@ static uint64_t soon(struct driver *driver, uint32_t us_max)
     return driver->heap->now_us + 1 + prng_below(&driver->prng, (uint64_t)us_max + 1);
 }
 
+/* Never 0, which means that the disk was not filled. */
+static uint64_t file_bytes(const struct machine *machine)
+{
+    uint64_t bytes = 1;
+
+    for (unsigned i = 0; i < machine->loops; i++)
+        bytes += disk_bytes(&machine->parts[MACHINE_LOOP + i].disk);
+    return bytes;
+}
+
+static uint64_t free_bytes_of(const struct machine *machine)
+{
+    const uint64_t room = machine->knobs.free_bytes + machine->knobs.filled_bytes;
+
+    if (machine->knobs.filled_bytes == 0)
+        return machine->knobs.free_bytes;
+    return room - MIN(room, file_bytes(machine));
+}
+
+void driver_fill(struct driver *driver, unsigned index, uint64_t free_bytes)
+{
+    struct machine *machine = &driver->machines[index];
+
+    machine->knobs.free_bytes = free_bytes;
+    machine->knobs.filled_bytes = free_bytes < DRIVER_SPACE ? file_bytes(machine) : 0;
+}
+
 void driver_hold(struct driver_part *part, const struct effect *effect, struct bytes bytes)
 {
     if (part->disk_failed)
@@ -190,12 +217,14 @@ static void write_some(struct driver *driver, struct driver_part *part,
 }
 
 /* The write did not happen, or not wholly; none after it did. */
-static void fail_write(struct driver *driver, struct driver_part *part)
+static void fail_write(struct driver *driver, struct driver_part *part, int error)
 {
     struct driver_write *write = part->writes;
-    struct event event = {.kind = EVENT_WRITE_FAILED, .write = write->write, .error = EIO};
+    struct event event = {.kind = EVENT_WRITE_FAILED, .write = write->write, .error = error};
     size_t size = prng_below(&driver->prng, write->bytes.size + 1);
 
+    if (error == ENOSPC)
+        size = MIN(size, (size_t)free_bytes_of(part->machine));
     write_some(driver, part, write, size);
     drop_writes(part);
     driver_step(driver, part, &event);
@@ -223,19 +252,31 @@ static void write_one(struct driver *driver, struct driver_part *part)
     mem_free(write);
 }
 
+/* With which the oldest write fails; 0: it succeeds. */
+static int write_error(struct driver *driver, const struct driver_part *part)
+{
+    const struct driver_write *write = part->writes;
+
+    if (part->machine->knobs.filled_bytes > 0 &&
+        disk_growth(&part->disk, write->file, write->offset, write->bytes.size) >
+            free_bytes_of(part->machine))
+        return ENOSPC;
+    return prng_chance(&driver->prng, part->machine->knobs.write_fails_per_million) ? EIO : 0;
+}
+
 /* The disk is done with all that waits, up to a write that fails. */
 static void on_write(struct driver *driver, struct driver_part *part)
 {
     struct event event = {.kind = EVENT_WRITTEN};
     uint32_t life = part->machine->life;
-    bool failed = false;
+    int error = 0;
     unsigned count = 0;
 
     assert(part->writing);
     part->writing = false;
-    while (part->writes && !failed) {
-        failed = prng_chance(&driver->prng, part->machine->knobs.write_fails_per_million);
-        if (failed)
+    while (part->writes && error == 0) {
+        error = write_error(driver, part);
+        if (error != 0)
             continue;
         write_one(driver, part);
         count++;
@@ -245,8 +286,8 @@ static void on_write(struct driver *driver, struct driver_part *part)
         event.write = part->written;
         driver_step(driver, part, &event);
     }
-    if (failed && part->machine->life == life)
-        fail_write(driver, part);
+    if (error != 0 && part->machine->life == life)
+        fail_write(driver, part, error);
 }
 
 static void on_sync(struct driver *driver, struct driver_part *part)
@@ -332,7 +373,7 @@ void driver_disk_end(struct driver *driver, struct driver_part *part)
 void driver_space(struct driver *driver, struct driver_part *part)
 {
     struct event space = {.kind = EVENT_DISK_SPACE,
-                          .free_bytes = part->machine->knobs.free_bytes,
+                          .free_bytes = free_bytes_of(part->machine),
                           .total_bytes = DRIVER_SPACE};
 
     driver_step(driver, part, &space);

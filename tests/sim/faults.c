@@ -274,16 +274,25 @@ static void hurt_disk(struct faults *faults, uint32_t fault, unsigned index)
     }
 }
 
-/* To any of the floors. */
+uint64_t faults_draw_floor(struct faults *faults)
+{
+    static const uint64_t left[] = {FAULTS_NO_COPIES, DRIVER_SPACE / 100 * 8,
+                                    DRIVER_SPACE / 100 * 4, 1 << 16};
+
+    return left[prng_below(&faults->prng, ARRAY_SIZE(left))];
+}
+
+/* To any of the floors; or so that a few more records stop the copying, or find no space at all. */
 static void fill_disks(struct faults *faults)
 {
-    static const uint64_t left[] = {DRIVER_SPACE / 100 * 8, DRIVER_SPACE / 100 * 4, 1 << 16};
-
     for (unsigned i = 0; i < faults->driver->nodes; i++) {
-        struct driver_machine_knobs *knobs = &faults->driver->machines[i].knobs;
+        const uint64_t few = between(faults, 0, 1 << 14);
+        const uint64_t floor = faults_draw_floor(faults);
+        const uint64_t left[] = {floor, floor, DRIVER_SPACE / 8 + few,
+                                 few >> between(faults, 0, 14)};
 
         if (prng_chance(&faults->prng, 500000))
-            knobs->free_bytes = left[prng_below(&faults->prng, ARRAY_SIZE(left))];
+            driver_fill(faults->driver, i, left[prng_below(&faults->prng, ARRAY_SIZE(left))]);
     }
 }
 
@@ -372,7 +381,7 @@ static void relent(struct faults *faults, uint32_t fault, unsigned index)
     else if (fault & (FAULT_SLOW_DISK | FAULT_BAD_DISK | FAULT_REPLACE))
         faults->driver->machines[index].knobs = healthy;
     for (unsigned i = 0; i < faults->driver->nodes && fault == FAULT_FULL; i++)
-        faults->driver->machines[i].knobs.free_bytes = healthy.free_bytes;
+        driver_fill(faults->driver, i, DRIVER_SPACE);
 }
 
 void faults_event(struct faults *faults, const struct heap_event *event)

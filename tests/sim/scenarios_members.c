@@ -160,9 +160,10 @@ const struct scenario scenarios_members[] = {
 
     /* The owners' disks are full, so the fallback still has its hint when it becomes an owner. */
     {"members_own_hint", .nodes = 4,
-     .script = "A put 3; ABC kill; wait 200; D sloppy_put 1; ABC free_kib 64; D cut B; ABC start;"
-               "A weight C 0; wait 1000; A try_get_with_context; heal; D switching; wait 1000;"
-               "ABC kill; ABC free_kib 1000000; ABC start;"},
+     .script =
+         "A put 3; ABC kill; wait 200; D sloppy_put 1; ABC free_kib 64; D cut B; ABC start;"
+         "A force_weight C 0; wait 1000; A try_get_with_context; heal; D switching; wait 1000;"
+         "ABC kill; ABC free_kib 1000000; ABC start;"},
     /* A get must not take its context for purged while a former owner has the write. */
     {"members_context_not_handed_over", .nodes = 4, .loops = 1,
      .script =
@@ -172,6 +173,23 @@ const struct scenario scenarios_members[] = {
     {"members_context_while_leaving", .nodes = 4,
      .script = "A put; A delete; purged; A drain C; C switching; A stable; C removed; ABD "
                "get_with_context;"},
+
+    /* --- full disks: with 110,000 KiB free, a node takes puts and no copies --- */
+
+    {"members_no_room", .nodes = 4, .loops = 1,
+     .script = "A put 3; D free_kib 110000; wait 100; A cannot_drain C; C burn; A lose C;"
+               "wait 6000; D no_keys; A put; E start; A add E; members ABDE; E get 3;"},
+    {"members_full_during_move", .nodes = 4, .loops = 1,
+     .script = "A put 3; D cut ABC; A drain C; D copying; D free_kib 40000; heal; wait 6000;"
+               "D no_keys; D not_ready; D free_kib 1000000; members ABD;"},
+    /* D has fetched the key. It must erase it although one of the old owners will never answer. */
+    {"members_room_after_loss", .nodes = 4, .loops = 1,
+     .script = "A put 3; C burn; DE cut B; A lose C; D copying; wait 3000; E start; A add E;"
+               "A weight D 0; wait 500; D heal B; wait 6000; D no_keys; E not_ready; heal;"},
+    /* A cannot finish its recovery before it has handed some partitions over. */
+    {"members_full_while_recovering", .nodes = 3,
+     .script = "A put 3; A free_kib 40000; A wipe; D start; B add D; B copying; B stable; B get;"
+               "A free_kib 1000000;"},
 
     /* --- the rules for replacing --- */
 

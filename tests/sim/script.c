@@ -81,6 +81,8 @@ static bool treat(const struct step *step)
         subject(step)->knobs.free_bytes = (uint64_t)step->command.number << 10;
     else if (how == STALL)
         subject(step)->knobs.sync_us_max = step->command.number * 1000;
+    if (how == FREE)
+        driver_tell_space(step->driver, step->node);
     if (how == START || how == JOIN || how == WIPE || how == RESTORE)
         start(step);
     return true;
@@ -211,6 +213,14 @@ static bool is_not_ready(const struct step *step)
     return !(control->announcements.own.flags & ANNOUNCES_READY);
 }
 
+static bool has_no_keys(const struct step *step)
+{
+    struct store_status status;
+
+    store_status(subject(step)->parts[MACHINE_LOOP].node->replica.store, &status);
+    return status.keys == 0;
+}
+
 static bool wants_change(const struct step *step)
 {
     return subject(step)->parts[MACHINE_CONTROL].control->wanted.count > 0;
@@ -309,8 +319,8 @@ static const struct verb {
     {"resume", treat, RESUME},
     {"sync_ms", treat, STALL},
     {"no_room_for_hints", treat, NO_HINTS}, /* from the next start on */
-    {"free_kib", treat, FREE},              /* likewise */
-    {"cut", set_paths, NO_STREAMS},         /* no data passes, but gossip and epochs do */
+    {"free_kib", treat, FREE},
+    {"cut", set_paths, NO_STREAMS}, /* no data passes, but gossip and epochs do */
     {"split", set_paths, NOTHING},
     {"heal", set_paths, OPEN},
     {"add", ask, RPC_ADD}, /* the subject takes the command */
@@ -318,8 +328,10 @@ static const struct verb {
     {"lose", ask, RPC_REMOVE | LOST},
     {"replace", ask, RPC_REPLACE | LOST},
     {"weight", ask, RPC_WEIGHT},
+    {"force_weight", ask, RPC_WEIGHT | LOST},
     {"cancel", ask, RPC_CANCEL},
     {"cannot_add", ask, RPC_ADD | REFUSED},
+    {"cannot_drain", ask, RPC_REMOVE | REFUSED},
     {"cannot_cancel", ask, RPC_CANCEL | REFUSED},
     {"put", request, RPC_PUT}, /* to two owners, or as many as the number says */
     {"sloppy_put", request, RPC_PUT | SLOPPY},
@@ -340,6 +352,7 @@ static const struct verb {
     {"copying", await_stage, EPOCH_COPYING},
     {"switching", await_stage, EPOCH_SWITCHING},
     {"not_ready", is_not_ready, 0}, /* for the next stage */
+    {"no_keys", has_no_keys, 0},    /* in its first loop */
     {"wants", await_wish, 0},
     {"removed", await_removal, 0},
     {"purged", await_purge, 0},
