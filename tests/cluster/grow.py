@@ -143,9 +143,9 @@ def test_a_command_that_waits_fails_if_its_change_is_cancelled(cluster):
                    'weight a=7': 'a has weight 100', 'zone a=east': "a is in zone 'zone-a'"}
     with ThreadPoolExecutor(len(differences) + 1) as pool:
         def begin(words):
-            before = first.log().count('change-wanted')
+            before = first.status()['epoch']['wanted']
             waiting = pool.submit(command, first, f'{words} --wait', code=2)
-            wait_until(f'{words} is accepted', lambda: first.log().count('change-wanted') > before)
+            wait_until(f'{words} is accepted', lambda: first.status()['epoch']['wanted'] > before)
             return waiting
         said = {words: begin(words) for words in differences}
         partly = begin('weight a=100 c=9 --json')
