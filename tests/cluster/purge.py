@@ -136,12 +136,13 @@ def test_an_expired_sibling_goes_and_the_other_stays(cluster):
 
 
 def test_tombstones_of_a_released_version_are_purged(cluster):
-    nodes = released.unpacked(cluster)
-    for node in nodes:
-        node.settings.update(FAST)
-    released.start(nodes)
-    wait_purged(nodes, 1)
-    released.check_values(nodes[2], {'r': 'all'})
+    for release in released.RELEASES:
+        nodes = released.unpacked(cluster, release)
+        for node in nodes:
+            node.settings.update(FAST)
+        released.start(nodes)
+        wait_purged(nodes, 1)
+        released.check_values(nodes[2], {'r': 'all'}, release)
 
 
 def test_expiry_alone_ends_a_full_disk(cluster):
