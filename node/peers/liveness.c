@@ -9,7 +9,6 @@
 
 enum {
     TICK_MS = 50,
-    TICK_LATE_MS = 100,      /* a tick that comes later was held up */
     SILENCE_MS = 1000,       /* no byte for so long while a request is outstanding: believed down */
     LINK_SILENCE_MS = 10000, /* then it is dialled again: TCP may wait much longer to repeat */
     CALL_AGE_MS = 70000,     /* longer than any request lives */
@@ -164,6 +163,7 @@ void peers_tick(struct peers *peers)
         heard |= peer_usable(peer);
     }
     check_alone(peers, heard);
+    peers->clocks = member_clocks_now(peers);
     links_check_hellos(peers);
 }
 

@@ -23,6 +23,14 @@ struct peer_wall {
     bool differs; /* so much that an operator should act */
 };
 
+/* Lower bounds on the other members' wall clocks, as Unix times. They cover the members that answer
+ * or, while none does, those that have answered in this run. 0: none has. UINT64_MAX: this node is
+ * the only member. */
+struct member_clocks {
+    uint64_t earliest_ms, latest_ms;
+    bool some_away; /* a member does not answer */
+};
+
 /* One of the two links that this loop dials to a peer, and the calls that are under way on it. */
 struct lane {
     struct peer *peer;
@@ -57,6 +65,7 @@ struct peer {
     uint64_t orphaned_awake_ms; /* when the interactive link was last missing */
     struct remote_clock clock;
     struct peer_wall wall;
+    uint64_t told_wall_ms, told_awake_ms; /* the Unix time that it told last (0: none), and when */
 };
 
 enum call_kind {
@@ -146,6 +155,7 @@ struct peers {
     bool reached;            /* some other node, since this one started */
     bool alone;              /* for a while no peer was usable, of two or more */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
+    struct member_clocks clocks;     /* at the last tick */
     struct peer siblings[LOOPS_MAX]; /* this loop too: it may have hints for itself */
 };
 

@@ -18,6 +18,8 @@ struct link {
     struct address address;
 };
 
+enum { TICK_LATE_MS = 100 }; /* a tick that comes later was held up */
+
 /* peers.c, siblings.c */
 void peers_queue(struct peers *peers, struct arrival arrival);
 void siblings_init(struct peers *peers);
@@ -48,3 +50,4 @@ void hello_remember(struct peers *peers, const struct message *hello);
 /* clocks.c. `answer`: a hello or pong, to a message that was sent at `asked_ms`. */
 void peer_clock_sample(struct peers *peers, struct peer *peer, const struct message *answer,
                        uint64_t asked_ms);
+struct member_clocks member_clocks_now(const struct peers *peers);

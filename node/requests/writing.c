@@ -33,6 +33,8 @@ static bool change(struct requests *requests, struct request *request,
 {
     size_t bytes_before = object_value_bytes(object);
     unsigned count_before = object->version_count;
+    /* Another member's clock must agree, so that one wrong clock destroys no sibling. */
+    const uint64_t wall_ms = MIN(requests->env->wall_ms, requests->peers->clocks.latest_ms);
 
     request_change(requests, request, record, object, ret_mint);
     if (request->was_applied && !request->options.retry && !request_mints(request)) {
@@ -42,8 +44,7 @@ static bool change(struct requests *requests, struct request *request,
             "a delete with this 'request_id' was applied before; give each write its own id");
         return false;
     }
-    (void)object_expire(object,
-                        requests->env->wall_ms - MIN(requests->env->wall_ms, (uint64_t)EXPIRED_MS));
+    (void)object_expire(object, wall_ms - MIN(wall_ms, (uint64_t)EXPIRED_MS));
     if (!object_fits(object)) {
         fail_local(requests, request, RPC_TOO_LARGE,
                    "what is known of the key would pass the limits of an object; resolve its "
