@@ -2,22 +2,13 @@
 #include "proto/object.h"
 
 #include "proto/memory.h"
+#include "proto/object_private.h"
 
 enum { KEPT_MAX = 64 }; /* entries of which object_clear keeps the memory */
-
-static struct id_set dead_of(struct object *object)
-{
-    return (struct id_set){&object->dead, &object->dead_count, &object->dead_capacity};
-}
 
 static struct id_set marked_of(struct context *context)
 {
     return (struct id_set){&context->marked, &context->marked_count, &context->marked_capacity};
-}
-
-static struct ids dead_ids(const struct object *object)
-{
-    return (struct ids){object->dead, object->dead_count};
 }
 
 static struct ids marked_ids(const struct context *context)
@@ -134,8 +125,11 @@ static bool object_covers(const struct object *object, const struct object *othe
             return false;
         while (j < other->version_count && dot_compare(other->versions[j].dot, dot) < 0)
             j++;
-        if (j < other->version_count && dot_compare(other->versions[j].dot, dot) == 0)
+        if (j < other->version_count && dot_compare(other->versions[j].dot, dot) == 0) {
+            if (emptied_beside(&other->versions[j], &object->versions[i]))
+                return false;
             continue;
+        }
         if (covers_next(&other->clock, &cursor, dot))
             return false;
     }
@@ -171,6 +165,8 @@ static void join_versions(struct object *object, const struct object *other)
                         : dot_compare(object->versions[i].dot, other->versions[j].dot);
         const struct version *version = order <= 0 ? &object->versions[i] : &other->versions[j];
 
+        if (order == 0 && emptied_beside(&other->versions[j], version))
+            version = &other->versions[j];
         i += order <= 0;
         j += order >= 0;
         /* One side has it live, the other does not: gone there if its clock covers it. */
@@ -335,13 +331,6 @@ void object_bury(struct object *object, const struct request_id *id)
     object_check(object);
 }
 
-static bool version_visible(const struct version *version, uint64_t wall_ms)
-{
-    if (version->flags & VERSION_DELETED)
-        return false;
-    return version->expires_ms == 0 || version->expires_ms > wall_ms;
-}
-
 /* It is a first attempt, and a retry of its write was replaced. A retry is never outdated: its
  * client was still waiting, and it may have replaced writes that are newer than its rivals. */
 static bool version_outdated(const struct object *object, const struct version *version)
@@ -472,15 +461,8 @@ void context_clear(struct context *context)
 
 void context_mark(struct context *context, const struct request_id *id, enum attempt attempt)
 {
-    struct request_id mark = *id;
+    const struct request_id mark = attempt == ATTEMPT_FIRST ? trace_of(id, &context->clock) : *id;
 
-    if (attempt == ATTEMPT_FIRST) {
-        uint64_t writes = 0; /* orders the traces of a key without a wall clock */
-
-        for (unsigned i = 0; i < context->clock.count; i++)
-            writes += context->clock.at[i].counter;
-        mark = request_id_trace(id, writes);
-    }
     id_set_add(marked_of(context), &mark);
     id_set_cut(marked_of(context), REQUEST_IDS_MAX);
 }

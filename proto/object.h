@@ -29,7 +29,7 @@ enum {
 
 enum version_flag {
     VERSION_RETRY = 1 << 0,   /* by a retry, or a fallback: superseded, its id is a dead id */
-    VERSION_DELETED = 1 << 1, /* the empty version that a last-write-wins delete puts */
+    VERSION_DELETED = 1 << 1, /* empty: a last-write-wins delete, or such a put that has expired */
     VERSION_LWW = 1 << 2,     /* it has a `stamp` */
     VERSION_NAMED = 1 << 3,   /* its write can be repeated; its id has a name and a variant */
 };
@@ -75,7 +75,7 @@ bool object_within_limits(const struct object *object); /* else it must not be e
 
 /* DVVSet join: what is live on both sides or unknown to the other's clock stays; dead ids unite,
  * drop their versions, and only then are cut to the greatest. A dot names one value, so equal dots
- * are not compared further.
+ * differ only if one side has emptied the expired value. The empty version stays.
  *
  * Commutative and idempotent, and joining either side again changes nothing. Associative as long as
  * no dead id was cut. After a cut the clock and the dead ids still do not depend on the order; a
@@ -100,6 +100,15 @@ void object_delete(struct object *object, const struct context *context);
 /* Drops versions that expired, as a delete of just those dots. Last writes stay, since what they
  * hide may be on its way here from others. False: nothing was dropped. */
 bool object_expire(struct object *object, uint64_t wall_ms);
+/* Turns the last writes that expired into deletes with the same dot, id and timestamp, so they
+ * still hide what they hid. False: none has expired. */
+bool object_expire_last_writes(struct object *object, uint64_t wall_ms);
+/* Both of these, for a copy that others may still have whole. A dropped first attempt leaves its
+ * trace, as in a delete. False: no value has expired. */
+bool object_reclaim(struct object *object, uint64_t wall_ms);
+/* `object` includes `other`. If `other` still has the value of an emptied last write, this makes
+ * `object` newer also for nodes that compare only dots and dead ids. True: `object` has changed. */
+bool object_supersede_unemptied(struct object *object, const struct object *other);
 /* R-settle: forgets the dead ids and the actors without a live version. The right to mint under an
  * actor that is gone from the clock ends with it. */
 void object_strip(struct object *object);
@@ -138,7 +147,7 @@ MUST_CHECK bool object_decode(struct object *object, struct bytes bytes);
 struct object_outlook {
     bool deleted;       /* it has no value */
     uint64_t end_ms;    /* all values have expired, and all timestamps have passed */
-    uint64_t expiry_ms; /* object_expire drops the first version */
+    uint64_t expiry_ms; /* the first value expires */
     size_t surplus;     /* bytes that object_strip saves */
 };
 /* Reads the heads of an encoded object, and allocates nothing. False: it is no object. */

@@ -227,8 +227,7 @@ static unsigned add_to_outlook(struct object_outlook *outlook, struct reader *re
         return actor;
     outlook->deleted = false;
     outlook->end_ms = MAX(outlook->end_ms, expires_ms);
-    if (!(flags & VERSION_LWW))
-        outlook->expiry_ms = MIN(outlook->expiry_ms, expires_ms);
+    outlook->expiry_ms = MIN(outlook->expiry_ms, expires_ms);
     return actor;
 }
 

@@ -94,4 +94,8 @@ MUST_CHECK struct purge_findings purge_take(struct purge *purge, unsigned number
 /* Appends to answer->bytes, and sets the other fields. No bytes: refused. */
 void purge_answer(const struct purge *purge, struct bytes question, struct purge_answer *answer);
 
+/* The records that have stayed for the delay, and the Unix time without younger jumps forward. All
+ * zeroes until this run has lasted for the delay. */
+struct purge_cut purge_delayed_cut(const struct purge *purge);
+
 struct purge_status purge_status(const struct purge *purge);

@@ -34,6 +34,11 @@ uint64_t purge_wall_ms(const struct purge *purge)
     return then.sequence ? MIN(purge->wall_ms, then.wall_ms + purge->now_ms - then.now_ms) : 0;
 }
 
+struct purge_cut purge_delayed_cut(const struct purge *purge)
+{
+    return (struct purge_cut){purge_delayed(purge).sequence, purge_wall_ms(purge)};
+}
+
 struct tree_owner purge_self(const struct purge *purge)
 {
     const int member = layout_find(purge->layout, purge->config.id);

@@ -43,13 +43,16 @@ void background_tick(struct background *background, uint64_t gap_ms)
     hint_delivery_tick(background);
     anti_entropy_tick(background, gap_ms);
     purging_tick(background);
+    reclaiming_wake(background);
     scrub(background);
     survey_tick(background);
 }
 
 uint64_t background_wake_ms(const struct background *background)
 {
-    return MIN(MIN(anti_entropy_wake_ms(background), purging_wake_ms(background)),
+    const uint64_t freeing_ms = MIN(purging_wake_ms(background), reclaiming_wake_ms(background));
+
+    return MIN(MIN(anti_entropy_wake_ms(background), freeing_ms),
                MIN(hint_delivery_wake_ms(background), handover_wake_ms(background)));
 }
 
@@ -59,6 +62,8 @@ void background_wake(struct background *background)
     handover_wake(background);
     if (background->env->now_ms >= purging_wake_ms(background))
         purging_wake(background);
+    if (background->env->now_ms >= reclaiming_wake_ms(background))
+        reclaiming_wake(background);
     if (background->env->now_ms >= hint_delivery_wake_ms(background))
         hint_delivery_wake(background);
 }
@@ -84,6 +89,7 @@ void background_fini(struct background *background)
     handover_fini(background);
     map_free_values(&background->redirects);
     purging_fini(background);
+    reclaiming_fini(background);
     survey_fini(background);
     mem_free(background->partners);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Work that no client waits for: delivering hints, comparing with other owners, handing over former
- * partitions, purging, scrubbing the log and surveying the copies. The pure machines in repair/
- * decide what to do and how fast. This module owns the reads and calls that carry it out.
- * node/node.c and receive_peer.c call it. */
+ * partitions, purging, reclaiming expired values, scrubbing the log and surveying the copies. The
+ * pure machines in repair/ decide what to do and how fast. This module owns the reads and calls
+ * that carry it out. node/node.c and receive_peer.c call it. */
 #pragma once
 
 #include "node/replica/replica.h"
@@ -48,6 +48,12 @@ struct handover {
     bool done; /* the store has nothing of partitions that this loop does not own */
 };
 
+struct reclaiming {
+    struct reclaim_batch *batch; /* NULL: none is under way */
+    uint64_t next_ms;            /* the next one does not begin earlier */
+    bool more;                   /* the search has not ended */
+};
+
 struct background {
     struct env *env;
     const struct cluster *cluster;
@@ -68,6 +74,7 @@ struct background {
     struct purge *purge; /* NULL until the node serves */
     struct strip_batch *strips;
     uint64_t purged_ms; /* its last tick */
+    struct reclaiming reclaiming;
 };
 
 void background_init(struct background *background, struct replica *replica,

@@ -6,6 +6,7 @@ background_lib = static_library('background',
   'hint_delivery.c',
   'hint_redirect.c',
   'purging.c',
+  'reclaiming.c',
   'survey.c',
   dependencies: [replica_dep])
 background_dep = declare_dependency(link_with: background_lib, dependencies: [replica_dep])

@@ -36,5 +36,9 @@ uint64_t purging_wake_ms(const struct background *background);
 void purging_wake(struct background *background);
 void purging_fini(struct background *background);
 
+uint64_t reclaiming_wake_ms(const struct background *background);
+void reclaiming_wake(struct background *background);
+void reclaiming_fini(struct background *background);
+
 void survey_tick(struct background *background);
 void survey_fini(struct background *background);

@@ -7,7 +7,6 @@
 #include <inttypes.h>
 
 enum {
-    EPOCH_MS = 60000,
     EPOCH_MS_MIN = 1000,  /* of a stable epoch, however many keys wait */
     LINKING_MS = 5000,    /* a new node may have died: it must not block its own removal */
     HOLD_CHECK_MS = 1000, /* the wall clock may jump */
@@ -172,7 +171,7 @@ static bool has_lasted(struct control *control, uint64_t ms)
 static bool epoch_may_end(struct control *control)
 {
     const struct epoch *epoch = control->epoch;
-    uint32_t length_ms = control->config.epoch_ms ? control->config.epoch_ms : EPOCH_MS;
+    uint32_t length_ms = control->config.epoch_ms;
 
     assert(control->wall_ms >= epoch->held_until_ms);
     if (epoch->stage == EPOCH_COPYING)

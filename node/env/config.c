@@ -37,6 +37,7 @@ static void set_defaults(struct node_config *config)
     DEFAULT(client_bytes_max, UINT64_C(8) << 20);
     DEFAULT(read_repair_per_million, READ_REPAIR_DEFAULT);
     DEFAULT(purge_delay_ms, TIMEOUT_MS_MAX);
+    DEFAULT(epoch_ms, EPOCH_MS_DEFAULT);
     DEFAULT(loops, 1);
     DEFAULT(loop_port_step, 1);
 #undef DEFAULT

@@ -11,6 +11,7 @@ enum {
     NODE_EXPECT_MAX = LAYOUT_MEMBERS_MAX,
     NODE_ADVERTISE_SIZE_MAX = 256,
     NODE_BUCKETS_MAX = 64,
+    EPOCH_MS_DEFAULT = 60000,
 };
 
 /* Advice for a store that lacks a part. It never says to delete the rest: that may be the last
@@ -46,7 +47,7 @@ struct node_config {
     bool has_seeds;
     bool join;               /* it asks to be added to a cluster that has formed */
     uint32_t purge_delay_ms; /* 0: TIMEOUT_MS_MAX */
-    uint32_t epoch_ms;       /* length of a stable epoch; 0: 60,000 */
+    uint32_t epoch_ms;       /* length of a stable epoch; 0: EPOCH_MS_DEFAULT */
 
     struct bytes auth_file; /* content of client_auth_file; data NULL: clients need no token */
 

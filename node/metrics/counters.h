@@ -30,7 +30,7 @@ struct counters {
     uint64_t evidence; /* times this store was seen to be older than it should be */
     uint64_t fallback_reads, fallback_writes; /* fallbacks asked, by this coordinator */
     uint64_t hints_stored, hints_refused, hints_redirected;
-    uint64_t purged, stripped; /* keys */
+    uint64_t purged, stripped, reclaimed; /* keys */
     uint64_t repair_records, repair_failures, repair_tree_bytes, repair_record_bytes,
         handover_records;
     uint64_t slow;

@@ -247,6 +247,8 @@ static void purge_text(const struct metrics *m, struct buffer *text)
         {"shoal_stripped_keys_total", EXPOSITION_COUNTER,
          "Live keys that lost old clock entries, retry ids or expired siblings.",
          m->counters.stripped},
+        {"shoal_reclaimed_records_total", EXPOSITION_COUNTER,
+         "Records and hints that gave up expired values before a purge.", m->counters.reclaimed},
     };
 
     numbers_text(text, numbers, ARRAY_SIZE(numbers));

@@ -157,6 +157,10 @@ MUST_CHECK int replica_erase(struct replica *replica, const struct tree_item *it
 /* R-settle: writes an own record again without old clock entries, ids and expired siblings. */
 MUST_CHECK int replica_strip(struct replica *replica, const struct store_record *found,
                              uint64_t wall_ms);
+/* Writes a record or a hint again without the values that had expired by `wall_ms`.
+ * STORE_E_ABSENT: it has none. */
+MUST_CHECK int replica_reclaim(struct replica *replica, const struct store_record *found,
+                               uint64_t wall_ms);
 /* Stores that the keys of records below this sequence may be purged from now on. */
 void replica_note_purge_mark(struct replica *replica, uint64_t mark);
 bool replica_locked(const struct replica *replica, const struct store_key *key);

@@ -49,12 +49,36 @@ int replica_strip(struct replica *replica, const struct store_record *found, uin
     /* In this order: the clock must cover an expired sibling until all owners have dropped it. */
     object_strip(object);
     (void)object_expire(object, wall_ms);
+    (void)object_expire_last_writes(object, wall_ms);
     if (clock_counter(&object->clock, record.mint) == 0)
         record.mint = (struct actor){0}; /* R-actor: it would count from 1 again */
     buffer_clear(&replica->env->scratch);
     object_encode(object, &replica->env->scratch);
     record.object = buffer_bytes(&replica->env->scratch);
     record.essential = replica_makes_room(object);
+    return replica_write(replica, &record);
+}
+
+int replica_reclaim(struct replica *replica, const struct store_record *found, uint64_t wall_ms)
+{
+    struct object *object = &replica->local;
+    struct store_record record = *found;
+
+    /* A former owner erases records without their locks, so this one may be gone by now. */
+    if (store_size(replica->store, &found->key) == 0)
+        return STORE_E_ABSENT;
+    if (!object_decode(object, found->object))
+        return STORE_E_UNREADABLE;
+    if (!object_reclaim(object, wall_ms)) {
+        store_note_unexpired(replica->store, found);
+        return STORE_E_ABSENT;
+    }
+    buffer_clear(&replica->env->scratch);
+    object_encode(object, &replica->env->scratch);
+    record.object = buffer_bytes(&replica->env->scratch);
+    if (!store_has_room_to_reclaim(replica->store, record.object.size))
+        return STORE_E_FULL;
+    record.essential = true; /* even with live siblings, it takes the place of a larger one */
     return replica_write(replica, &record);
 }
 
@@ -220,6 +244,8 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     changed |= order == OBJECT_OLDER || order == OBJECT_CONCURRENT;
     if (order == OBJECT_CONCURRENT)
         object_join(local, incoming);
+    if (order == OBJECT_CONCURRENT || order == OBJECT_NEWER)
+        changed |= object_supersede_unemptied(local, incoming);
     merged = order == OBJECT_OLDER ? incoming : local;
     if (merge->target != 0 && !has_target(&record, merge->target)) {
         /* While a partition moves, it can have more owners than a hint can name. */

@@ -34,16 +34,20 @@ void store_census_reset(struct store_census *census)
 
 void store_census_describe(struct entry *entry, struct bytes object)
 {
+    const bool hint = entry->flags & ENTRY_HINT;
     struct object_outlook outlook;
     uint64_t due_ms;
 
     entry->flags &= ENTRY_HINT | ENTRY_SUSPECT | ENTRY_UNREADABLE;
     entry->due_s = NEVER;
-    if ((entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE)) || !object_outlook(object, &outlook))
+    if (hint) /* it is not purged, but its values expire */
+        entry->flags |= ENTRY_ENDS;
+    if ((entry->flags & ENTRY_UNREADABLE) || !object_outlook(object, &outlook) ||
+        (hint && outlook.deleted))
         return;
     if (outlook.deleted)
         entry->flags |= ENTRY_DELETED;
-    else if (outlook.surplus * STRIP_GAIN >= object.size)
+    else if (!hint && outlook.surplus * STRIP_GAIN >= object.size)
         entry->flags |= ENTRY_SURPLUS;
     due_ms = MIN(outlook.expiry_ms, outlook.end_ms);
     if (outlook.end_ms - due_ms <= TOGETHER_MS) {
@@ -60,7 +64,7 @@ static enum purge_kind kind_of(const struct entry *entry)
     if (entry->flags & ENTRY_SUSPECT)
         return PURGE_SUSPECT;
     if (!(entry->flags & (ENTRY_DELETED | ENTRY_SURPLUS | ENTRY_DUE)) ||
-        (entry->flags & ENTRY_UNREADABLE))
+        (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT)))
         return PURGE_KINDS;
     if ((entry->flags & ENTRY_ENDS) && (entry->flags & (ENTRY_DELETED | ENTRY_DUE)))
         return PURGE_ERASE;
@@ -87,6 +91,7 @@ static void resize_ranges(struct store_census *census, unsigned bits)
         struct census_range *to = &ranges[i >> (finer - bits)];
 
         to->due_s = MIN(to->due_s, from->due_s);
+        to->expired |= from->expired;
         for (unsigned kind = 0; kind < PURGE_KINDS; kind++)
             to->waiting[kind] |= from->waiting[kind];
     }
@@ -121,6 +126,11 @@ void store_census_count(struct store *store, const struct entry *entry, bool add
         census->waiting[kind] += one;
         range->waiting[kind] |= added;
     }
+    if (census_has_expired(entry)) {
+        assert(added || census->expired.count > 0);
+        census->expired.count += one;
+        range->expired |= added;
+    }
     if (added && entry->due_s != NEVER && !(entry->flags & (ENTRY_DELETED | ENTRY_DUE))) {
         range->due_s = MIN(range->due_s, entry->due_s);
         census->due_s = MIN(census->due_s, entry->due_s);
@@ -142,7 +152,8 @@ static void judge_range(struct store *store, uint64_t number)
     uint32_t due_s = NEVER;
 
     assert(census->ranges[number].due_s <= census->wall_s);
-    for (struct entry *entry; (entry = store_tree_next(store, &cursor, tree_last(range)));) {
+    for (struct entry *entry; (entry = store_index_next(&store->index, &cursor)) &&
+                              entry->position <= tree_last(range);) {
         const bool due = entry->due_s <= census->wall_s;
 
         census->visited++;

@@ -13,6 +13,18 @@ struct store;
 struct census_range {
     uint32_t due_s; /* no entry becomes ENTRY_DUE earlier */
     bool waiting[PURGE_KINDS];
+    bool expired; /* census_has_expired holds for some entry */
+};
+
+/* The search for expired values (expired.c). A pass over the ring takes those of some segments. */
+struct census_expired {
+    uint64_t count; /* entries */
+    bool running;
+    uint64_t next;                        /* position */
+    uint64_t first_segment, last_segment; /* of this pass */
+    uint64_t later_segment;               /* the oldest that waits for the next; 0: none does */
+    uint64_t visited;                     /* entries */
+    uint64_t rests_until_ms;
 };
 
 struct census_shard {
@@ -31,7 +43,15 @@ struct store_census {
     uint64_t left;    /* ranges; 0: no pass is under way */
     uint64_t visited; /* entries */
     uint64_t rests_until_ms;
+    struct census_expired expired;
 };
+
+/* The record can be read, and has the bytes of an expired value. */
+static inline bool census_has_expired(const struct entry *entry)
+{
+    return (entry->flags & (ENTRY_DUE | ENTRY_DELETED | ENTRY_UNREADABLE | ENTRY_SUSPECT)) ==
+           ENTRY_DUE;
+}
 
 void store_census_reset(struct store_census *census);
 void store_census_fini(struct store_census *census);

@@ -30,7 +30,7 @@ enum entry_flag {
     ENTRY_UNREADABLE = 1 << 2, /* the newest record is known to be damaged */
     ENTRY_DELETED = 1 << 3,    /* a tombstone */
     ENTRY_SURPLUS = 1 << 4,    /* it has clock entries or retry ids that are worth stripping */
-    ENTRY_ENDS = 1 << 5,       /* at `due_s` the whole key can go, not only some siblings */
+    ENTRY_ENDS = 1 << 5,       /* at `due_s` the whole key can go; of a hint: `due_s` is known */
     ENTRY_DUE = 1 << 6,        /* `due_s` has passed */
     ENTRY_SUSPECT = 1 << 7,    /* PURGE_SUSPECT: nobody may read it */
 };

@@ -74,6 +74,8 @@ static uint64_t get64(const uint8_t *at)
 static struct entry decode_entry(const uint8_t *at)
 {
     uint64_t word = get64(at + 8);
+    /* Older versions did not note when a hint expires. Due at once, it is read and judged. */
+    const bool undated = (word >> 56 & (ENTRY_HINT | ENTRY_ENDS)) == ENTRY_HINT;
 
     return (struct entry){
         .position = get64(at),
@@ -83,7 +85,7 @@ static struct entry decode_entry(const uint8_t *at)
         .segment = get32(at + 20),
         .offset = get32(at + 24),
         .size = get32(at + 28),
-        .due_s = get32(at + 32),
+        .due_s = undated ? 0 : get32(at + 32),
         .hash = get64(at + 36),
     };
 }

@@ -181,6 +181,15 @@ struct purge_source store_purge_source(struct store *store);
 void store_acquit(struct store *store, const struct tree_item *item);
 /* The Unix time, now and then: the store notes which values have expired, some in each call. */
 void store_expire(struct store *store, uint64_t wall_ms);
+/* Continues the search for records and hints with a value that had expired by the cut. It visits
+ * about `*work` entries at most, and subtracts those that it visited. Only a nameless key and the
+ * record's size (as the object's) are filled in. False: no work is left, or the search rests. */
+bool store_next_expired(struct store *store, struct purge_cut cut, unsigned *work,
+                        struct store_record *ret_record);
+/* That search has found this record, but none of its values has expired. */
+void store_note_unexpired(struct store *store, const struct store_record *record);
+/* Whether a smaller copy of a record, with an object of this size, fits without a stall. */
+bool store_has_room_to_reclaim(const struct store *store, uint64_t size);
 
 /* Lets the scrub read up to `bytes_max` more of the log, unless it rests or waits for the disk.
  * Returns how many bytes it asked for. */

@@ -16,6 +16,7 @@ cluster_tests = {
   'config': 'settings come from where they should',
   'disk': 'disks that fail, fill up or hang are survived',
   'damage': 'damaged files are noticed and made good',
+  'expiry': 'expired values give their room back',
   'fast_paths': 'io_uring and AES are used where they can be',
   'dashboard': 'the dashboard shows what happens',
   'foreign_clients': 'clients of others need no help',

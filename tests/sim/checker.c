@@ -219,7 +219,8 @@ static void check_gone(struct checker *checker, unsigned key, const struct objec
             dot.counter = counter;
             value = ledger_dot_find(&checker->ledger, key, dot);
             if (value == 0 || checker_dot_lives(object, dot) ||
-                ledger_may_be_gone(&checker->ledger, value) || checker_live(checker, object, value))
+                ledger_may_be_replaced(&checker->ledger, value) ||
+                checker_expired(checker, value) || checker_live(checker, object, value))
                 continue;
             checker_broken(checker, 3, (int)key,
                            "%s: value %u is covered and not there, though nobody replaced it",
@@ -234,8 +235,10 @@ static void check_mint(struct checker *checker, unsigned key, unsigned value,
                        const struct version *version)
 {
     const struct op *put = &checker->ledger.ops[checker->ledger.values[value].op];
-    const struct mint mint = {
-        .dot = version->dot, .id = version->request_id, .at_us = *checker->now_us};
+    const struct mint mint = {.dot = version->dot,
+                              .id = version->request_id,
+                              .at_us = *checker->now_us,
+                              .expires_ms = version->expires_ms};
 
     ledger_add_mint(&checker->ledger, key, value, &mint);
     if (mint.at_us > put->timeout_us) {
@@ -254,8 +257,13 @@ void checker_object(struct checker *checker, unsigned key, const struct object *
         unsigned value = ledger_value_find(&checker->ledger, version->value);
         unsigned named = ledger_dot_find(&checker->ledger, key, version->dot);
 
-        if (value == 0 && version->flags & VERSION_DELETED)
-            continue; /* a last-write-wins delete */
+        if (value == 0 && version->flags & VERSION_DELETED) {
+            /* A last-write-wins delete, or such a put that was emptied. */
+            if (named != 0 && !checker_expired(checker, named))
+                checker_broken(checker, 3, (int)key, "%s: value %u is emptied before it expired",
+                               where, named);
+            continue;
+        }
         if (value == 0) {
             checker_broken(checker, 4, (int)key, "%s: a value that nobody put", where);
             return;

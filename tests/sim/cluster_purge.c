@@ -27,11 +27,19 @@ bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
 
 void cluster_on_step(void *context, const struct driver_part *part)
 {
-    uint64_t *horizons = ((struct sim_cluster *)context)->checker.horizons;
+    struct checker *checker = &((struct sim_cluster *)context)->checker;
+    const struct layout *layout = part->node->cluster.layout;
     const unsigned machine = part->machine->index;
+    unsigned others = 0;
 
-    if (machine < DRIVER_NODES)
-        horizons[machine] = MAX(horizons[machine], part->node->replica.horizon.epoch);
+    if (machine >= DRIVER_NODES)
+        return;
+    checker->horizons[machine] = MAX(checker->horizons[machine], part->node->replica.horizon.epoch);
+    checker->ahead_ms[machine] = MAX(checker->ahead_ms[machine], part->machine->skew_ms);
+    for (unsigned i = 0; layout && i < layout->member_count && others == 0; i++)
+        others +=
+            !layout->members[i].removed && layout->members[i].id != part->node->env.config.node_id;
+    checker->sole_member |= layout && others == 0;
 }
 
 void cluster_on_appended(void *context, const struct driver_part *part,

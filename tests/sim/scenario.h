@@ -18,8 +18,8 @@ struct scenario {
     unsigned loops;     /* of each node; 0: drawn from the seed */
 };
 
-extern const struct scenario scenarios_basic[], scenarios_library[], scenarios_members[],
-    scenarios_operations[], scenarios_purge[], scenarios_repair[];
+extern const struct scenario scenarios_basic[], scenarios_expiry[], scenarios_library[],
+    scenarios_members[], scenarios_operations[], scenarios_purge[], scenarios_repair[];
 
 bool script_run(struct sim_cluster *cluster, const char *script);
 

@@ -69,6 +69,37 @@ static void test_2_a_deleted_value_that_is_back(void **state)
     expect_broken(world, 2);
 }
 
+/* The value expires in a second. Then `clocks` machines are a minute ahead, and it is reclaimed. */
+static void reclaim_early(struct world *world, uint8_t flags, unsigned clocks)
+{
+    CLEANUP(object_fini) struct object object = {0};
+
+    (void)mint(world, &object, begin(world, OP_PUT, NULL), actor);
+    object.versions[0].expires_ms = 1000;
+    object.versions[0].flags = flags;
+    checker_object(&world->checker, world->key, &object, "in a test");
+    for (unsigned i = 0; i < LEDGER_NODES; i++)
+        world->checker.ahead_ms[i] = i < clocks ? 60000 : 0;
+    assert_true(object_reclaim(&object, 60000));
+    checker_object(&world->checker, world->key++, &object, "in a test");
+}
+
+static void test_3_a_value_that_one_wrong_clock_drops(void **state)
+{
+    reclaim_early(*state, 0, 2);
+    expect_kept(*state);
+    reclaim_early(*state, 0, 1);
+    expect_broken(*state, 3);
+}
+
+static void test_3_a_last_write_that_one_wrong_clock_empties(void **state)
+{
+    reclaim_early(*state, VERSION_LWW, 2);
+    expect_kept(*state);
+    reclaim_early(*state, VERSION_LWW, 1);
+    expect_broken(*state, 3);
+}
+
 /* A put that was repeated, and done twice; returns its operation. */
 static unsigned put_twice(struct world *world, struct object *first, struct object *second)
 {
@@ -495,6 +526,8 @@ int main(void)
         TEST(test_3_a_value_that_was_replaced_under_its_other_dot),
         TEST(test_3_a_value_of_which_no_attempt_was_replaced),
         TEST(test_3_what_was_replaced_shows_beside_what_replaced_it),
+        TEST(test_3_a_value_that_one_wrong_clock_drops),
+        TEST(test_3_a_last_write_that_one_wrong_clock_empties),
         TEST(test_4_a_dot_that_names_two_values),
         TEST(test_4_a_value_that_nobody_put),
         TEST(test_5_a_context_that_claims_the_unseen),

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Frees the bytes of expired values when purging cannot, because that needs every member. Each loop
+ * writes its own records and hints again as if these values had been deleted (DESIGN.md,
+ * "Reclaiming expired values"). It sends nothing: the other copies follow as after any write. */
+#include "node/background/private.h"
+#include "proto/memory.h"
+
+enum {
+    SEARCH_WORK = 32768,      /* entries of the index that are visited for one batch */
+    VISITED_PER_RECORD = 512, /* so many cost as much as moving a record (budget.h) */
+    PURGE_EPOCHS_MAX = 5,     /* that a purge takes beside its delay, if nothing hinders it */
+};
+
+struct reclaim_batch {
+    struct purge_cut cut;
+    unsigned waiting;
+    struct replica_op ops[];
+};
+
+static bool disk_is_short(const struct background *background)
+{
+    return store_floor(background->replica->store) != STORE_FLOOR_NONE;
+}
+
+/* A value must have expired by this node's clock and by the clocks of other members. A purge erases
+ * a key without reading or writing it. So it gets its time, unless the room is needed now. */
+static struct purge_cut reclaim_cut(const struct background *background)
+{
+    const struct node_config *config = &background->env->config;
+    const struct member_clocks *others = &background->peers->clocks;
+    const uint64_t purge_ms =
+        config->purge_delay_ms + (uint64_t)PURGE_EPOCHS_MAX * config->epoch_ms;
+    struct purge_cut cut = purge_delayed_cut(background->purge);
+
+    cut.wall_ms = MIN(cut.wall_ms, others->earliest_ms);
+    if (!others->some_away && !disk_is_short(background))
+        cut.wall_ms -= MIN(cut.wall_ms, purge_ms);
+    return cut;
+}
+
+static void reclaim_run(void *owner, struct replica_op *op, int outcome,
+                        const struct store_record *found)
+{
+    struct background *background = owner;
+    struct reclaim_batch *batch = background->reclaiming.batch;
+
+    assert(op->exclusive && batch->waiting > 0);
+    /* The key may have been written since the search. */
+    if (outcome == 0 && background_works(background) && found->sequence < batch->cut.sequence) {
+        background->env->counters.reclaimed +=
+            replica_reclaim(background->replica, found, batch->cut.wall_ms) == 0;
+    }
+    if (--batch->waiting == 0)
+        reclaiming_fini(background);
+}
+
+static void add_to_batch(struct background *background, struct purge_cut cut, unsigned records_max,
+                         const struct store_key *key)
+{
+    struct reclaim_batch **batch = &background->reclaiming.batch;
+    struct replica_op *op;
+
+    if (!*batch) {
+        *batch = mem_alloc(sizeof(**batch) + records_max * sizeof(*op));
+        (*batch)->cut = cut;
+    }
+    assert((*batch)->waiting < records_max);
+    op = &(*batch)->ops[(*batch)->waiting++];
+    *op = (struct replica_op){
+        .key = *key, .exclusive = true, .run = reclaim_run, .owner = background};
+    replica_begin(background->replica, op);
+}
+
+static bool may_begin_batch(const struct background *background)
+{
+    return background->purge && background_works(background) && !background->reclaiming.batch;
+}
+
+uint64_t reclaiming_wake_ms(const struct background *background)
+{
+    return background->reclaiming.more && may_begin_batch(background)
+               ? background->reclaiming.next_ms
+               : UINT64_MAX;
+}
+
+void reclaiming_wake(struct background *background)
+{
+    struct reclaiming *reclaiming = &background->reclaiming;
+    struct env *env = background->env;
+    const unsigned records_max = budget_records(&env->budget);
+    unsigned records = 0, work = SEARCH_WORK, pause_ms;
+    struct store_record record;
+    struct purge_cut cut;
+    uint64_t bytes = 0;
+
+    if (!may_begin_batch(background) || env->now_ms < reclaiming->next_ms)
+        return;
+    cut = reclaim_cut(background);
+    while (records < records_max && bytes < budget_bytes(&env->budget) &&
+           store_next_expired(background->replica->store, cut, &work, &record)) {
+        add_to_batch(background, cut, records_max, &record.key);
+        records++;
+        bytes += record.object.size;
+    }
+    reclaiming->more = records > 0 || work == 0;
+    if (work == SEARCH_WORK)
+        return;
+    pause_ms = budget_spend(&env->budget, env->now_ms,
+                            records + (SEARCH_WORK - work) / VISITED_PER_RECORD, bytes);
+    /* On a short disk, clients wait for this room. */
+    reclaiming->next_ms = env->now_ms + (disk_is_short(background) ? 1 : MAX(pause_ms, 1U));
+}
+
+void reclaiming_fini(struct background *background)
+{
+    mem_free(TAKE(background->reclaiming.batch));
+}

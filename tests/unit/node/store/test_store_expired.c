@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The store finds the records and hints that have expired values, as fast as its room allows. */
+#include "node/store/live.h"
+#include "tests/sim/store_rig.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEGMENT = 1 << 16, NOW_MS = 1000000, HOUR_MS = 3600000, DISK = 100 * SEGMENT };
+
+static struct rig rig;
+
+static int start(void **state)
+{
+    (void)state;
+    rig_init(&rig, SEGMENT);
+    rig_open(&rig);
+    return 0;
+}
+
+static int stop(void **state)
+{
+    (void)state;
+    rig_fini(&rig);
+    return 0;
+}
+
+static void put(enum store_space space, unsigned key, unsigned count, struct version *versions)
+{
+    struct dot dot = {{1, 1}, 9};
+    const struct object object = {
+        .clock = {.count = 1, .at = &dot}, .version_count = count, .versions = versions};
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    char name[16];
+    struct store_record record = {.key = rig_key(&rig, space, key, name),
+                                  .target_count = space == STORE_HINT};
+    uint64_t write;
+
+    for (unsigned i = 0; i < count; i++)
+        versions[i].dot = (struct dot){dot.actor, i + 1};
+    object_encode(&object, &bytes);
+    record.object = buffer_bytes(&bytes);
+    record.targets[0] = 7;
+    assert_int_equal(store_put(rig.store, &record, &write), 0);
+}
+
+struct found {
+    unsigned count, hints;
+    uint32_t first_segment, last_segment;
+    struct store_key key; /* the last */
+};
+
+static struct found one_pass(struct purge_cut cut)
+{
+    struct found found = {.first_segment = UINT32_MAX};
+
+    rig_pass(&rig, 1000);
+    store_expire(rig.store, cut.wall_ms);
+    do {
+        struct store_record record;
+        unsigned work = 3;
+
+        if (!store_next_expired(rig.store, cut, &work, &record))
+            continue;
+        found.count++;
+        found.hints += record.key.space == STORE_HINT;
+        found.key = record.key;
+        found.first_segment =
+            MIN(found.first_segment, store_state_find(rig.store, &found.key)->segment);
+        found.last_segment =
+            MAX(found.last_segment, store_state_find(rig.store, &found.key)->segment);
+    } while (rig.store->census.expired.running);
+    return found;
+}
+
+static struct found expired_by(uint64_t wall_ms)
+{
+    return one_pass((struct purge_cut){UINT64_MAX, wall_ms});
+}
+
+static void reopen(bool clean)
+{
+    static const uint8_t large[SEGMENT / 8]; /* a short log gets no checkpoint */
+
+    put(STORE_OWN, 99, 1, &(struct version){.value = bytes_of(large, sizeof(large))});
+    rig_settle(&rig, 10);
+    if (clean)
+        rig_stop(&rig);
+    rig_end(&rig, RIG_KILL);
+    rig_open(&rig);
+    assert_int_equal(rig_status(&rig).from_checkpoint, clean);
+}
+
+static void test_the_index_knows_the_expired_records_and_hints(void **state)
+{
+    const struct version expires = {.expires_ms = NOW_MS + 1};
+    const struct version last_write = {.expires_ms = NOW_MS + 1, .flags = VERSION_LWW, .stamp = 1};
+    const uint64_t before = rig_status(&rig).next_sequence;
+
+    (void)state;
+    for (unsigned key = 0; key < 20; key += 10) {
+        const enum store_space space = key == 0 ? STORE_OWN : STORE_HINT;
+
+        put(space, key, 1, &(struct version){0});
+        put(space, key + 1, 0, NULL);
+        put(space, key + 2, 1, (struct version[]){expires});
+        put(space, key + 3, 2, (struct version[]){expires, {.expires_ms = 0}});
+        put(space, key + 4, 2, (struct version[]){last_write, {.expires_ms = 0}});
+        put(space, key + 5, 1, &(struct version){.expires_ms = NOW_MS + HOUR_MS});
+    }
+    for (unsigned run = 0; run < 3; run++) { /* as written, from the log, from a checkpoint */
+        assert_int_equal(expired_by(NOW_MS).count, 0);
+        assert_int_equal(expired_by(NOW_MS + 1000).count, 6);
+        assert_int_equal(expired_by(NOW_MS + HOUR_MS).hints, 4);
+        assert_int_equal(rig_status(&rig).dead_keys, 3); /* hints are not purged */
+        assert_int_equal(one_pass((struct purge_cut){before, NOW_MS + HOUR_MS}).count, 0);
+        reopen(run > 0);
+    }
+}
+
+static void test_hints_from_an_older_checkpoint_are_read_once(void **state)
+{
+    char name[16];
+    const struct store_key key = rig_key(&rig, STORE_HINT, 0, name);
+    struct entry *entry;
+
+    (void)state;
+    put(STORE_HINT, 0, 1, &(struct version){.expires_ms = NOW_MS + HOUR_MS});
+    entry = store_state_find(rig.store, &key);
+    entry->flags = ENTRY_HINT;
+    entry->due_s = UINT32_MAX;
+    reopen(true);
+    assert_int_equal(expired_by(NOW_MS).count, 1);
+    assert_int_equal(rig_read(&rig, &key), 0);
+    store_note_unexpired(rig.store,
+                         &(struct store_record){.key = key, .object = buffer_bytes(&rig.read)});
+    assert_int_equal(expired_by(NOW_MS).count, 0);
+    assert_int_equal(expired_by(NOW_MS + HOUR_MS).count, 1);
+}
+
+static void test_a_short_disk_is_searched_segment_by_segment(void **state)
+{
+    enum { KEYS = 300 };
+    static const uint8_t value[1000];
+    unsigned total = 0;
+
+    (void)state;
+    for (unsigned key = 0; key < KEYS; key++) {
+        put(STORE_OWN, key, 1,
+            &(struct version){.expires_ms = NOW_MS, .value = bytes_of(value, sizeof(value))});
+        rig_settle(&rig, 10);
+    }
+    store_set_space(rig.store, DISK, DISK);
+    assert_int_equal(expired_by(NOW_MS).count, KEYS);
+    store_set_space(rig.store, 0, DISK);
+    assert_int_equal(expired_by(NOW_MS).count, 0);
+    store_set_space(rig.store, SEGMENT / 2, DISK);
+    for (uint32_t former = 0; total < KEYS;) {
+        const struct found found = expired_by(NOW_MS);
+
+        assert_true(found.count > 0 && found.first_segment > former);
+        assert_int_equal(found.first_segment, found.last_segment);
+        former = found.last_segment;
+        total += found.count;
+    }
+    assert_int_equal(total, KEYS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_the_index_knows_the_expired_records_and_hints, start,
+                                        stop),
+        cmocka_unit_test_setup_teardown(test_hints_from_an_older_checkpoint_are_read_once, start,
+                                        stop),
+        cmocka_unit_test_setup_teardown(test_a_short_disk_is_searched_segment_by_segment, start,
+                                        stop),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

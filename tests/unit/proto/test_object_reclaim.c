@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One copy of an object gives up its expired values, and the other copies follow. */
+#include "tests/unit/proto/object_steps.h"
+
+enum { EXPIRES_MS = 1000, NAMED_LWW = VERSION_NAMED | VERSION_LWW };
+
+static struct request_id named(unsigned number)
+{
+    const struct request_id id = id_of(number);
+
+    return request_id_derive(&id, (uint8_t[HASH_KEY_SIZE]){0}, 0);
+}
+
+static void put_expiring(struct object *object, struct actor actor, uint8_t flags, uint64_t stamp)
+{
+    put_version(object, NULL, actor,
+                (struct version){.request_id = named(1),
+                                 .flags = flags,
+                                 .stamp = stamp,
+                                 .expires_ms = EXPIRES_MS,
+                                 .value = bytes_of_string("expiring")});
+}
+
+/* How a node compares that does not know emptied versions. */
+static enum object_order compare_dots(const struct object *a, const struct object *b)
+{
+    CLEANUP(object_fini) struct object left = {0}, right = {0};
+
+    object_join(&left, a);
+    object_join(&right, b);
+    for (unsigned i = 0; i < left.version_count; i++)
+        left.versions[i].flags &= (uint8_t)~VERSION_DELETED;
+    for (unsigned i = 0; i < right.version_count; i++)
+        right.versions[i].flags &= (uint8_t)~VERSION_DELETED;
+    return object_compare(&left, &right);
+}
+
+static void test_no_join_brings_the_bytes_back(void **state)
+{
+    static const uint8_t kinds[] = {0, VERSION_NAMED, VERSION_NAMED | VERSION_RETRY, NAMED_LWW};
+
+    (void)state;
+    for (unsigned i = 0; i < ARRAY_SIZE(kinds); i++) {
+        CLEANUP(object_fini) struct object whole = {0}, reclaimed = {0};
+        const struct request_id id = named(1);
+
+        put_expiring(&whole, actor_a, kinds[i], kinds[i] & VERSION_LWW ? 5 : 0);
+        put(&whole, NULL, actor_b, "stays");
+        object_join(&reclaimed, &whole);
+        assert_false(object_reclaim(&reclaimed, EXPIRES_MS - 1));
+        assert_true(objects_equal(&reclaimed, &whole));
+        assert_true(object_reclaim(&reclaimed, EXPIRES_MS));
+        assert_false(object_reclaim(&reclaimed, UINT64_MAX));
+        assert_int_equal(object_value_bytes(&reclaimed), strlen("stays"));
+        assert_int_equal(object_compare(&reclaimed, &whole), OBJECT_NEWER);
+        assert_int_equal(compare_dots(&reclaimed, &whole), OBJECT_NEWER);
+        /* A late retry must still find that the put was applied. */
+        assert_int_equal(object_attempts(&reclaimed, &id) != 0, kinds[i] != 0);
+
+        put(&whole, NULL, actor_c, "later");
+        object_join(&whole, &reclaimed);
+        object_join(&reclaimed, &whole);
+        assert_int_equal(object_value_bytes(&whole), strlen("stayslater"));
+        assert_true(objects_equal(&reclaimed, &whole));
+    }
+}
+
+static void test_an_emptied_last_write_hides_older_ones_only(void **state)
+{
+    (void)state;
+    for (uint64_t stamp = 4; stamp <= 6; stamp++) {
+        CLEANUP(object_fini) struct object object = {0}, rival = {0};
+        const struct version *shown[SHOWN_MAX];
+
+        put_expiring(&object, actor_b, VERSION_LWW, 5);
+        assert_true(object_reclaim(&object, EXPIRES_MS));
+        put_version(&rival, NULL, actor_a,
+                    (struct version){.request_id = id_of(2), .flags = VERSION_LWW, .stamp = stamp});
+        object_join(&object, &rival);
+        assert_int_equal(object_shown(&object, EXPIRES_MS, true, shown), stamp > 5);
+    }
+}
+
+static void test_a_second_use_of_an_id_outlives_the_first(void **state)
+{
+    CLEANUP(object_fini) struct object object = {0};
+
+    (void)state;
+    put_expiring(&object, actor_a, VERSION_NAMED, 0);
+    put_expiring(&object, actor_a, VERSION_NAMED, 0);
+    object.versions[1].expires_ms = 0;
+    assert_true(object_reclaim(&object, EXPIRES_MS));
+    assert_string_equal(live(&object), "expiring");
+}
+
+/* In a join, an older node keeps its own bytes and takes the dead ids of the emptied copy. */
+static void test_an_older_node_that_kept_the_value_is_superseded_again(void **state)
+{
+    CLEANUP(object_fini) struct object older = {0}, emptied = {0};
+
+    (void)state;
+    put_expiring(&older, actor_a, NAMED_LWW, 5);
+    object_join(&emptied, &older);
+    assert_true(object_reclaim(&emptied, EXPIRES_MS));
+    for (unsigned round = 0; round < 2 * REQUEST_TRACES_MAX; round++) {
+        assert_false(object_supersede_unemptied(&emptied, &older));
+        for (unsigned i = 0; i < emptied.dead_count; i++)
+            object_bury(&older, &emptied.dead[i]);
+        assert_int_equal(compare_dots(&emptied, &older), OBJECT_EQUAL);
+        assert_int_equal(object_compare(&emptied, &older), OBJECT_NEWER);
+        assert_true(object_supersede_unemptied(&emptied, &older));
+        assert_int_equal(compare_dots(&emptied, &older), OBJECT_NEWER);
+    }
+}
+
+static void test_emptying_displaces_no_trace_of_a_write(void **state)
+{
+    CLEANUP(object_fini) struct object whole = {0}, emptied = {0};
+
+    (void)state;
+    put_expiring(&whole, actor_a, NAMED_LWW, 5);
+    for (unsigned i = 0; i < REQUEST_TRACES_MAX; i++) {
+        const struct request_id id = named(2 + i), trace = request_id_trace(&id, 1);
+
+        object_bury(&whole, &trace);
+    }
+    object_join(&emptied, &whole);
+    assert_true(object_reclaim(&emptied, EXPIRES_MS));
+    assert_memory_equal(emptied.dead, whole.dead, REQUEST_TRACES_MAX * sizeof(*whole.dead));
+    assert_false(object_supersede_unemptied(&emptied, &whole));
+    object_join(&whole, &emptied);
+    assert_true(objects_equal(&emptied, &whole));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_no_join_brings_the_bytes_back),
+        cmocka_unit_test(test_an_emptied_last_write_hides_older_ones_only),
+        cmocka_unit_test(test_a_second_use_of_an_id_outlives_the_first),
+        cmocka_unit_test(test_an_older_node_that_kept_the_value_is_superseded_again),
+        cmocka_unit_test(test_emptying_displaces_no_trace_of_a_write),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
