@@ -4,11 +4,13 @@
 #include "proto/client/tool/change_view.h"
 #include "proto/client/tool/lines.h"
 #include "proto/client/tool/tool.h"
+#include "proto/client/tool/wait.h"
 #include "proto/pack.h"
 
 #include <stdlib.h>
 
 enum { WEIGHT_MAX = 1000, HOLD_S_MAX = 7 * 86400 };
+enum { NEWS_WAIT_S = 10, NEWS_POLL_US = 100000, NEWS_QUIET_US = 1000000 };
 
 static bool complain(const char *expected, const char *word)
 {
@@ -119,6 +121,48 @@ static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
     return TOOL_OK;
 }
 
+/* Whether the refusal may only mean that gossip has not yet told the member of a node that was just
+ * started or stopped. Members of all versions say so in these words (ring/plan.c). */
+static bool may_lack_news(enum shoal_method method, const struct shoal_reply *reply)
+{
+    if (!reply->failed || (method != SHOAL_ADD && method != SHOAL_REPLACE))
+        return false;
+    return strstr(reply->message, "no new node called") ||
+           strstr(reply->message, "If it has just crashed");
+}
+
+/* As tool_call, but it repeats such a refused request for some seconds. */
+static enum exit_code call_patiently(struct tool *tool, struct shoal_request *request,
+                                     struct shoal_reply *ret_reply)
+{
+    const uint64_t begun_us = shoal_now_us();
+    bool told = tool->arguments.json;
+
+    request->options = tool->arguments.options;
+    for (;;) {
+        const int r = shoal_call(tool->shoal, request, ret_reply);
+        const uint64_t waited_us = shoal_now_us() - begun_us;
+
+        if (r)
+            return tool_refused(r);
+        if (!may_lack_news(request->method, ret_reply) ||
+            waited_us >= NEWS_WAIT_S * UINT64_C(1000000))
+            break;
+        if (!told && waited_us >= NEWS_QUIET_US) {
+            (void)fprintf(stderr, "shoal: waiting up to %d s for nodes that start or stop\n",
+                          NEWS_WAIT_S);
+            told = true;
+        }
+        shoal_reply_fini(ret_reply);
+        wait_readable(-1, NEWS_POLL_US);
+    }
+    if (!ret_reply->failed)
+        return TOOL_OK;
+    (void)tool_failed(tool, ret_reply);
+    shoal_reply_fini(ret_reply);
+    return TOOL_ERROR;
+}
+
 enum exit_code tool_change(struct tool *tool)
 {
     const struct arguments *arguments = &tool->arguments;
@@ -140,7 +184,7 @@ enum exit_code tool_change(struct tool *tool)
         return TOOL_ERROR;
     }
     request.value = shoal_view(parameter.data, parameter.size);
-    if (tool_call(tool, &request, &reply) != TOOL_OK)
+    if (call_patiently(tool, &request, &reply) != TOOL_OK)
         return TOOL_ERROR;
     code = show(tool, &reply, goal, asked);
     shoal_reply_fini(&reply);

@@ -127,9 +127,10 @@ const struct command_text help_commands[] = {
          "the next node. It waits for members that are down or run an older version, and\n"
          "names them. Needs an admin token where nodes ask for tokens.\n"
          "Exit code 0: begun, or with --wait done; 2: error, or not done in --seconds.\n"},
-    [COMMAND_ADD] = {"add", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX, "makes running nodes members",
-                     "Start each node first, with an empty data_dir, the cluster's key and a "
-                     "seed.\n" CHANGE_MORE},
+    [COMMAND_ADD] =
+        {"add", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX, "makes running nodes members",
+         "Start each node first, with an empty data_dir, the cluster's key and a seed.\n"
+         "The command waits up to 10 s for nodes that were just started.\n" CHANGE_MORE},
     [COMMAND_REMOVE] =
         {"remove", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX,
          "moves the data off members, then removes them",
