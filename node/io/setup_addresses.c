@@ -10,7 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A second apart. A cluster's DNS may remember for 30 s that a name does not exist. */
+/* A second apart. A cluster's DNS may remember for 30 s that a name does not exist. A start that
+ * waits so long stays below the start limit of deploy/shoald.service, so systemd repeats it. */
 enum { RESOLVE_TRIES = 60 };
 
 /* The resolver may not be up yet, or may not know the name of a new container yet. */
@@ -19,14 +20,30 @@ static bool may_resolve_later(int error)
     return error == EAI_AGAIN || error == EAI_NONAME || error == EAI_NODATA;
 }
 
+/* `found` is the result of net_resolve. NULL: there is nothing to wait for. */
+static const char *why_not_yet(const char *setting, int found, const struct address *address)
+{
+    if (may_resolve_later(found))
+        return gai_strerror(found);
+    /* DHCP, a VPN or the check for duplicate IPv6 addresses may finish after the node's start. */
+    if (found > 0 && strstr(setting, "listen_") && net_is_missing(address))
+        return "this machine has no such address";
+    return NULL;
+}
+
+/* If an address is still missing after the last try, opening its port reports that. */
 static int resolve(const struct setup *setup, const char *setting, const char *text,
                    struct address *ret_address, char *ret_error)
 {
     int found = net_resolve(text, ret_address, 1);
 
-    for (unsigned i = 1; i < RESOLVE_TRIES && may_resolve_later(found) && !setup->dry_run; i++) {
+    for (unsigned i = 1; i < RESOLVE_TRIES && !setup->dry_run; i++) {
+        const char *why = why_not_yet(setting, found, ret_address);
+
+        if (!why)
+            break;
         log_write(LOG_WARNING, "unresolved setting=%s value=%s reason=\"%s\" tries_left=%u",
-                  setting, text, gai_strerror(found), RESOLVE_TRIES - i);
+                  setting, text, why, RESOLVE_TRIES - i);
         (void)sleep(1);
         found = net_resolve(text, ret_address, 1);
     }

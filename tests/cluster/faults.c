@@ -33,6 +33,8 @@ static struct controls {
     int64_t reads_failed; /* so far */
     int64_t lookups_fail; /* so many of the next lookups of pod.test; then it is 127.0.0.1 */
     int64_t write_ms;     /* each pwrite takes so much longer */
+    int64_t suspended_s;  /* added to CLOCK_BOOTTIME, but not to CLOCK_MONOTONIC or TCP's timers */
+    int64_t missing_ip;   /* not 0: no socket can be bound to this IPv4 address */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -99,6 +101,19 @@ int connect(int fd, const struct sockaddr *addr, socklen_t len)
         return -1;
     }
     return (int)syscall(SYS_connect, fd, addr, len);
+}
+
+int bind(int fd, const struct sockaddr *addr, socklen_t len)
+{
+    struct sockaddr_in at = {0};
+
+    memcpy(&at, addr, len < sizeof(at) ? len : sizeof(at));
+    if (controls && at.sin_family == AF_INET && at.sin_addr.s_addr != 0 &&
+        ntohl(at.sin_addr.s_addr) == __atomic_load_n(&controls->missing_ip, __ATOMIC_RELAXED)) {
+        errno = EADDRNOTAVAIL;
+        return -1;
+    }
+    return (int)syscall(SYS_bind, fd, addr, len);
 }
 
 /* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
@@ -169,5 +184,7 @@ int clock_gettime(clockid_t clock, struct timespec *time)
 
     if (r == 0 && clock == CLOCK_REALTIME && controls)
         time->tv_sec += __atomic_load_n(&controls->clock_s, __ATOMIC_RELAXED);
+    if (r == 0 && clock == CLOCK_BOOTTIME && controls)
+        time->tv_sec += __atomic_load_n(&controls->suspended_s, __ATOMIC_RELAXED);
     return r;
 }

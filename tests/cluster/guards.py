@@ -48,6 +48,32 @@ def test_a_node_waits_for_its_own_name_to_resolve(cluster):
     assert 'unresolved setting=advertise_node value=pod.test' in node.log()
 
 
+def test_a_node_waits_for_each_address_that_it_listens_on(cluster):
+    waiting = []
+    for setting in 'listen_node', 'listen_client', 'listen_admin':
+        node = cluster.add('a', **{setting: f'127.0.0.2:{free_port()}'})
+        faults = Faults(node)
+        faults.missing_ip = 0x7f000002
+        waiting.append((node.start(), faults, setting))
+    for node, faults, setting in waiting:
+        line = f'setting={setting} value={node.settings[setting]} reason="this machine has no such address"'
+        wait_until(f'it waits for {setting}', lambda: line in node.log())
+        faults.missing_ip = 0
+    for node, _, _ in waiting:
+        wait_until('it serves', lambda: ' serving layout=' in node.log())
+
+
+def test_systemd_never_gives_up_a_node_that_waits_for_its_address(cluster):
+    node = cluster.add('a')
+    Faults(node).missing_ip = 0x7f000001
+    node.start()
+    seconds = int(wait_until('it waits', lambda: re.search(r'tries_left=(\d+)', node.log()))[1])
+    node.kill()
+    unit = dict(re.findall(r'^(\w+)=(.*)', (ROOT / 'deploy/shoald.service').read_text(), re.M))
+    assert unit['Restart'] == 'on-failure'
+    assert (int(unit['StartLimitBurst']) - 1) * seconds > int(unit['StartLimitIntervalSec'])
+
+
 def test_a_restored_token_works_at_once_on_open_connections(cluster):
     node, tokens = with_tokens(cluster)
     with tokens.connect(serving(node.start()), 'shop') as shop, Client(node.client_port) as stranger:

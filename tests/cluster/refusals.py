@@ -456,10 +456,6 @@ def test_an_address_that_is_taken_or_open_to_all_is_refused(cluster):
     assert result.returncode == 1 and 'client_open' in result.stderr, result
     result = shoald('--config', other.write_config(), '--advertise-node', f'[::]:{free_port()}')
     assert result.returncode == 1 and 'advertise_node' in result.stderr, result
-    for port in ('client', 'node', 'admin'):  # of TEST-NET-1, which nobody has
-        result = shoald('--config', other.write_config(), '--client-open', f'--listen-{port}',
-                        '192.0.2.1:7401')
-        assert 'this machine has no such address' in result.stderr, result
 
 
 if __name__ == '__main__':

@@ -180,6 +180,18 @@ int net_listen(const struct address *address, int type)
     return fd;
 }
 
+bool net_is_missing(const struct address *address)
+{
+    struct address any_port = *address;
+    int fd;
+
+    any_port.port = 0;
+    fd = net_listen(&any_port, SOCK_DGRAM);
+    if (fd >= 0)
+        (void)close(fd);
+    return fd == -EADDRNOTAVAIL;
+}
+
 void net_tune(int fd)
 {
     const int on = 1, idle = KEEPALIVE_IDLE_S, interval = KEEPALIVE_INTERVAL_S,

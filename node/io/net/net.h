@@ -27,6 +27,9 @@ struct address net_from_socket(const struct sockaddr_storage *socket);
 /* A bound, non-blocking socket (`type` SOCK_STREAM: listening); its descriptor or -errno. */
 MUST_CHECK int net_listen(const struct address *address, int type);
 
+/* Whether a socket cannot be bound to this address because no interface has it now. */
+bool net_is_missing(const struct address *address);
+
 /* Sets what every TCP connection here has: no delay, keep-alive. */
 void net_tune(int fd);
 
