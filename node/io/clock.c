@@ -21,7 +21,14 @@ static uint64_t read_us(clockid_t id)
 
 uint64_t clock_us(void)
 {
-    return read_us(CLOCK_MONOTONIC);
+    return read_us(CLOCK_BOOTTIME);
+}
+
+uint64_t clock_suspended_ms(void)
+{
+    const uint64_t awake_us = read_us(CLOCK_MONOTONIC), all_us = clock_us();
+
+    return (MAX(all_us, awake_us) - awake_us) / 1000;
 }
 
 uint64_t clock_wall_ms(void)

@@ -8,7 +8,10 @@
 
 enum { BOOT_ID_SIZE = 64 };
 
-uint64_t clock_us(void);      /* monotonic, stands still while the machine sleeps */
+/* Monotonic. It goes on while the machine is suspended, as the timeouts of clients do. */
+uint64_t clock_us(void);
+/* How long the machine was suspended since its boot. The timers of libev and of TCP omit that. */
+uint64_t clock_suspended_ms(void);
 uint64_t clock_wall_ms(void); /* Unix time */
 uint64_t clock_wall_us(void);
 

@@ -475,7 +475,8 @@ SHOAL_MUST_CHECK int shoal_write_after(struct shoal *shoal, uint64_t timestamp_u
 
 const char *shoal_outcome_text(int outcome); /* of any int above: a phrase, never NULL */
 const char *shoal_version(void);             /* of the library: "0.1.0" */
-/* The clock that latencies are measured with: microseconds, monotonic. */
+/* The clock of timeouts and latencies: microseconds, monotonic. It counts the time in which the
+ * machine is suspended. */
 uint64_t shoal_now_us(void);
 
 #ifdef __cplusplus

@@ -1,9 +1,12 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """A node that hangs: its process is stopped in its tracks, its connections stay open."""
+import signal
+import subprocess
 import time
 
-from cluster import QUICK, Refused, run, wait_delivered, wait_until, wait_whole
+from cluster import QUICK, SHOAL, SLOW_S, Refused, environment, run, wait_delivered, wait_until, wait_whole
+from faults import Faults
 
 BUCKET = 'pause'
 KEYS = [f'k{i}' for i in range(200)]
@@ -102,6 +105,43 @@ def test_writes_that_timed_out_while_their_node_was_paused_are_not_applied(clust
         assert (error.code, error.details['may_apply']) == ('timeout', False), error
     for key in writes:
         assert other.call('get', BUCKET, key)['values'] == [b'new']
+
+
+def test_writes_that_timed_out_while_their_machine_was_suspended_are_not_applied(cluster):
+    node = cluster.add('a')
+    faults = Faults(node)
+    wait_until('it serves', node.start().serves)
+    node.call('put', BUCKET, 'k', b'new')
+    with node.connect() as plain, node.connect() as timed:
+        plain.call('ping')
+        deadline_ms = timed.call('ping', {'clock': True})['clock_ms'] + 50_000
+        node.pause()
+        plain.send('delete', BUCKET, 'k', {'timeout_ms': 50_000})
+        timed.send('delete', BUCKET, 'k', {'timeout_ms': 50_000, 'deadline_ms': deadline_ms})
+        faults.suspended_s = 3600
+        node.resume()
+        for client, code in (plain, 'timeout'), (timed, 'not_ready'):
+            error = client.receive()[1]
+            assert isinstance(error, Refused) and error.code == code, error
+    assert node.call('get', BUCKET, 'k')['values'] == [b'new']
+
+
+def test_a_request_of_libshoal_times_out_while_the_machine_of_its_program_is_suspended(cluster):
+    node, program = cluster.add('a'), cluster.add('program')
+    faults = Faults(program)
+    wait_until('it serves', node.start().serves)
+    node.pause()
+    command = [SHOAL, 'put', BUCKET, 'k', 'late', '--lww', '--timeout-ms', '60000', '--node', node.address]
+    with subprocess.Popen(command, env={**environment(), **program.variables}, text=True,
+                          stderr=subprocess.PIPE) as tool:
+        wait_until('it has dialled', node.unread)
+        tool.send_signal(signal.SIGSTOP)
+        faults.suspended_s = 3600
+        tool.send_signal(signal.SIGCONT)
+        node.resume()
+        said = tool.communicate(timeout=SLOW_S)[1]
+    assert tool.returncode == 2, said
+    assert node.call('get', BUCKET, 'k', {'lww': True})['values'] == []
 
 
 if __name__ == '__main__':

@@ -19,6 +19,9 @@ void driver_carry_out(struct driver *driver, struct driver_part *part, const str
 void driver_push(struct driver *driver, struct driver_part *part, uint32_t kind, uint64_t at_us,
                  void *data);
 
+/* driver_clock.c */
+uint64_t driver_clock_us(const struct driver *driver, const struct machine *machine);
+
 /* driver_keys.c */
 const uint8_t *driver_primary_key(const struct driver *driver, const struct machine *machine);
 void driver_feed_keys(struct driver *driver, struct driver_part *part);

@@ -37,7 +37,7 @@ static void end_process(struct driver *driver, struct machine *machine)
     machine->inbox_end = &machine->inbox;
     machine->running = false;
     machine->life++;
-    machine->frozen_until_us = 0;
+    machine->frozen_until_us = machine->suspended_us = machine->paused_us = 0;
     machine->disturbed_us = driver->heap->now_us;
 }
 

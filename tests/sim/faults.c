@@ -305,13 +305,22 @@ static void move(struct faults *faults, unsigned index)
         faults->moves[i] |= i == index || !driver_running(faults->driver, i);
 }
 
+/* The process is stopped, or the whole machine is suspended. */
+static void freeze(struct faults *faults, unsigned index, uint64_t until_us)
+{
+    if (prng_chance(&faults->prng, 500000))
+        driver_freeze(faults->driver, index, until_us);
+    else
+        driver_halt(faults->driver, index, until_us, DRIVER_SUSPENDED);
+}
+
 static void put_to_sleep(struct faults *faults, const struct machine *machine)
 {
     if (faults->wakes_us > now_us(faults) || !machine->running ||
         driver_frozen(faults->driver, machine))
         return;
     faults->wakes_us = now_us(faults) + between(faults, 60 * SECOND_US, 300 * SECOND_US);
-    driver_freeze(faults->driver, machine->index, faults->wakes_us);
+    freeze(faults, machine->index, faults->wakes_us);
 }
 
 /* Requests, answers or both. */
@@ -337,7 +346,7 @@ static void happen(struct faults *faults, uint32_t fault)
         hurt_process(faults, fault, index);
     } else if (fault == FAULT_FREEZE) {
         if (machine->running)
-            driver_freeze(faults->driver, index, until_us);
+            freeze(faults, index, until_us);
     } else if (fault == FAULT_BREAK) {
         driver_break_links(faults->driver, index);
     } else if (fault & (FAULT_SPLIT | FAULT_ONE_WAY)) {

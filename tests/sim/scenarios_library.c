@@ -118,6 +118,18 @@ static bool late_delete(struct sim_cluster *cluster)
     return delete_then_put(cluster, until_us);
 }
 
+/* The same while the owner's machine is suspended, so that its monotonic clock stands still. */
+static bool suspended_delete(struct sim_cluster *cluster)
+{
+    uint64_t until_us;
+
+    if (!warm_up(cluster, library_order(RPC_GET)))
+        return false;
+    until_us = cluster->heap.now_us + 120 * SECOND_US;
+    driver_halt(&cluster->driver, cluster->first_owner[KEY], until_us, DRIVER_SUSPENDED);
+    return delete_then_put(cluster, until_us);
+}
+
 static bool cut_delete(struct sim_cluster *cluster)
 {
     if (!warm_up(cluster, library_order(RPC_GET)))
@@ -170,6 +182,7 @@ const struct scenario scenarios_library[] = {
     {.name = "library_full_disk", .run = full_disk},
     {.name = "library_cut_off", .run = node_cut_off},
     {.name = "library_late_delete", .run = late_delete},
+    {.name = "library_suspended_delete", .run = suspended_delete},
     {.name = "library_cut_delete", .run = cut_delete},
     {.name = "library_late_lww", .run = late_lww},
     {.name = "library_silent_owners", .run = silent_owners},

@@ -17,6 +17,27 @@ static bool long_pause(struct sim_cluster *cluster)
            get(cluster, paused, value);
 }
 
+/* No clock tells a paused virtual machine that a write in its socket is late. A delete with a
+ * context then removes only what its client had read, and the node rejoins. */
+static bool paused_machine(struct sim_cluster *cluster)
+{
+    const unsigned paused = cluster->first_owner[KEY], other = (paused + 1) % SCENARIO_NODES;
+    const uint64_t until_us = cluster->heap.now_us + 120 * SECOND_US;
+    struct workload_order late = order_of(paused, RPC_DELETE);
+    unsigned value = put(cluster, paused);
+
+    if (value == 0 || !get(cluster, paused, value))
+        return false;
+    late.token = &cluster->workload.clients[0].tokens[KEY];
+    late.client = 1; /* it gives up at its timeout */
+    driver_halt(&cluster->driver, paused, until_us, DRIVER_PAUSED);
+    if (!cluster_call(cluster, &late) || !rest(cluster, 10 * SECOND_US))
+        return false;
+    value = put(cluster, other);
+    return value != 0 && cluster_run(cluster, until_us + 10 * SECOND_US) &&
+           get(cluster, paused, value) && get(cluster, other, value);
+}
+
 /* An lww put through each node in turn. It reaches all owners, so the next one must win whatever
  * the clocks say. */
 static bool last_writes_win(struct sim_cluster *cluster)
@@ -151,6 +172,7 @@ static bool cloned_cluster(struct sim_cluster *cluster)
 
 const struct scenario scenarios_operations[] = {
     {.name = "long_pause", .run = long_pause},
+    {.name = "paused_machine", .run = paused_machine},
     {.name = "clock_jump", .run = clock_jump},
     {.name = "changed_addresses", .run = changed_addresses},
     {.name = "key_rotation", .run = key_rotation},

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/net/client_port.h"
 
+#include "node/io/clock.h"
 #include "node/io/log.h"
 #include "node/io/net/net.h"
 #include "proto/rpc.h"
@@ -186,7 +187,8 @@ int client_port_init(struct client_port *clients, const struct address *address,
 
     *clients = (struct client_port){.feed = feed,
                                     .connections_max = options->connections_max,
-                                    .surplus_max = options->surplus_max};
+                                    .surplus_max = options->surplus_max,
+                                    .suspended_ms = clock_suspended_ms()};
     clients->strangers = (struct stranger){&clients->strangers, &clients->strangers};
     r = listener_init(&clients->listener, "client", address, batch->loop);
     if (r < 0)
@@ -209,7 +211,8 @@ void client_port_stop(struct client_port *clients)
     listener_stop(&clients->listener);
 }
 
-static void note_stall(struct connection *connection, uint64_t stall_ms)
+/* The machine was suspended for `suspended_ms` of the stall, which TCP's ages do not count. */
+static void note_stall(struct connection *connection, uint64_t stall_ms, uint64_t suspended_ms)
 {
     struct client_connection *client =
         CONTAINER_OF(connection, struct client_connection, connection);
@@ -217,23 +220,25 @@ static void note_stall(struct connection *connection, uint64_t stall_ms)
     client->stall_ms = client->stale_bytes ? MAX(client->stall_ms, stall_ms) : stall_ms;
     client->stale_bytes = connection->input.kept.size + net_unread(connection->fd);
     if (client->stale_bytes)
-        client->last_age_ms = net_silent_ms(connection->fd);
+        client->last_age_ms = MIN(net_silent_ms(connection->fd), client->stall_ms) + suspended_ms;
 }
 
 void client_port_awake(struct client_port *clients, uint64_t now_ms)
 {
     const struct connections *set = &clients->connections;
     uint64_t gap_ms = clients->awake_ms ? now_ms - clients->awake_ms : 0;
+    const uint64_t before_ms = clients->suspended_ms;
 
     clients->awake_ms = now_ms;
     if (gap_ms < STALL_MS)
         return;
+    clients->suspended_ms = clock_suspended_ms();
     listener_accept_waiting(&clients->listener);
     for (uint32_t i = 0; i < set->slot_count; i++) {
         struct connection *connection = set->slots[i].connection;
 
         if (connection && connection->state == CONNECTION_OPEN)
-            note_stall(connection, gap_ms);
+            note_stall(connection, gap_ms, MAX(clients->suspended_ms, before_ms) - before_ms);
     }
 }
 

@@ -27,7 +27,8 @@ struct client_port {
     struct listener listener;
     struct feed *feed;
     unsigned connections_max, surplus_max;
-    uint64_t awake_ms; /* of the last client_port_awake */
+    uint64_t awake_ms;     /* of the last client_port_awake */
+    uint64_t suspended_ms; /* clock_suspended_ms at the last stall */
 };
 
 /* Binds and listens; accepts from client_port_start on. After a failure client_port_fini is not

@@ -50,7 +50,7 @@ static uint64_t read_us(clockid_t clock)
 
 uint64_t shoal_now_us(void)
 {
-    return read_us(CLOCK_MONOTONIC);
+    return read_us(CLOCK_BOOTTIME);
 }
 
 static int start(struct shoal *shoal, const struct client_config *machine)
