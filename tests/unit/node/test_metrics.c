@@ -356,6 +356,8 @@ static void test_a_slow_request_names_who_held_it_up_before_the_others_were_aske
     node_rig_release(&f->rig);
     assert_non_null(strstr(f->rig.machines[0].slow_line, " held_up_by=alpha held_up_ms=600 "));
     f->rig.machines[0].frozen = true; /* it is the first that delta hands its puts to */
+    /* So beta believes it down in time, and does not wait just as long for it. */
+    assert_string_equal(code(f, node_rig_put(&f->rig, 1, key, text("v"), NULL)), "");
     assert_string_equal(code(f, node_rig_put(&f->rig, 3, key, text("v"), NULL)), "no answer");
     node_rig_run(&f->rig, 2500);
     assert_non_null(strstr(f->rig.machines[3].slow_line, " stage=forwarded held_up_by=alpha "));
