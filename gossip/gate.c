@@ -17,6 +17,8 @@ enum {
 struct stranger {
     struct address address; /* where this node knocks */
     bool is_seed;
+    bool is_self;      /* a knock at this address came back to this node */
+    uint64_t called;   /* the member that the last knock was meant for; 0: any process */
     uint32_t sequence; /* of the knocks, and so of the answers */
     uint64_t used_ms;
     uint64_t knocked_ms; /* in reaction to a datagram; 0: never */
@@ -132,6 +134,7 @@ static struct stranger *knock_paced(struct gate *gate, const struct address *add
 {
     struct stranger *stranger = stranger_at(gate, address);
 
+    stranger->called = 0;
     if (stranger->knocked_ms == 0 || gate->now_ms >= stranger->knocked_ms + pause_ms) {
         stranger->knocked_ms = MAX(gate->now_ms, 1);
         buffer_clear(&stranger->held);
@@ -146,6 +149,43 @@ void gate_knock_at_seed(struct gate *gate, const struct address *seed)
 
     stranger->is_seed = true;
     knock(gate, stranger);
+}
+
+void gate_ask_seed(struct gate *gate, const struct address *seed, uint64_t now_ms,
+                   const struct gossip_effects *effects)
+{
+    gate->now_ms = now_ms;
+    gate->gossip->effects = effects;
+    if (!gossip_is_silent(gate->gossip))
+        gate_knock_at_seed(gate, seed);
+    gate->gossip->effects = NULL;
+}
+
+void gate_call_member(struct gate *gate, uint64_t id, const struct address *address,
+                      uint64_t now_ms, const struct gossip_effects *effects)
+{
+    struct stranger *stranger = stranger_at(gate, address);
+    /* The process there has spoken first, and waits to be admitted whoever it is. */
+    bool calls = stranger->knocked_ms != 0 && now_ms < stranger->knocked_ms + KNOCK_BACK_PAUSE_MS;
+
+    if (calls || gossip_is_silent(gate->gossip) || gate_addresses_hold(gate->banned, address))
+        return;
+    stranger->called = id;
+    gate->now_ms = now_ms;
+    gate->gossip->effects = effects;
+    knock(gate, stranger);
+    gate->gossip->effects = NULL;
+}
+
+uint64_t gate_answerer(const struct gate *gate, const struct address *address)
+{
+    for (unsigned i = 0; i < gate->count; i++) {
+        const struct stranger *stranger = gate->strangers[i];
+
+        if (address_equal(&stranger->address, address))
+            return stranger->is_self ? gate->gossip->config.self_id : stranger->id;
+    }
+    return 0;
 }
 
 static void report(const struct gate *gate, const struct gate_refusal *refusal)
@@ -167,9 +207,12 @@ static void report_twin(const struct gate *gate, const struct address *twin,
 static void on_knock(struct gate *gate, const struct datagram *datagram, const struct address *from)
 {
     bool same_identity = datagram->from == gate->gossip->config.self_id;
+    struct stranger *asked = same_identity ? stranger_with(gate, datagram->sequence) : NULL;
 
-    if (same_identity && stranger_with(gate, datagram->sequence) != NULL)
-        return; /* this node's own knock: it has more than one address */
+    if (asked != NULL) { /* this node's own knock: it has more than one address */
+        asked->is_self = true;
+        return;
+    }
     push_pull_send_table(gate->gossip, datagram, from);
     if (same_identity)
         report_twin(gate, from, from, false);
@@ -276,12 +319,20 @@ static bool waits_for_seeds(const struct gate *gate, const struct view *view)
            (unsigned)__builtin_popcount(known) < gossip->seeds_count;
 }
 
+static bool is_other_member(const struct gate *gate, const struct stranger *stranger, uint64_t id)
+{
+    return stranger->called != 0 && !stranger->is_seed && id != stranger->called &&
+           !forget_is_stray(gate->gossip, id, GOSSIP_DEAD);
+}
+
 /* True: the stranger is admitted now. */
 static bool on_view(struct gate *gate, struct stranger *stranger, const struct datagram *part,
                     const struct address *source)
 {
     const struct record *conflict = find_conflict(gate->gossip, part);
 
+    if (is_other_member(gate, stranger, part->from))
+        return false;
     if (part->from == gate->gossip->config.self_id) {
         on_twin(gate, stranger);
         return false;

@@ -42,5 +42,15 @@ struct gate;
 struct gate *gate_new(struct gossip *gossip, const struct gate_addresses *banned);
 void gate_free(struct gate *gate);
 
+/* Knocks at a seed now, besides what gossip does by itself. */
+void gate_ask_seed(struct gate *gate, const struct address *seed, uint64_t now_ms,
+                   const struct gossip_effects *effects);
+/* The id of the admitted process at this address, or this node's own; 0: none has answered. */
+uint64_t gate_answerer(const struct gate *gate, const struct address *address);
+/* Knocks at the address that the member `id` had. Another member that answers there is not admitted
+ * for that: it may be a copy. */
+void gate_call_member(struct gate *gate, uint64_t id, const struct address *address,
+                      uint64_t now_ms, const struct gossip_effects *effects);
+
 void gate_step(struct gate *gate, const struct gossip_event *event,
                const struct gate_effects *effects);

@@ -137,7 +137,7 @@ static void pack_answer(struct node *node, const struct client *client,
     case RPC_LAYOUT:
     case RPC_LOCATE:
     case RPC_REPAIR:
-        if (!node->cluster.layout) {
+        if (!node->env.cluster_id[0]) { /* it has no layout, or has given that up */
             buffer_clear(answer);
             rpc_error_encode(answer, request->id, RPC_NOT_READY,
                              "this node knows no layout yet; try again or ask another node",

@@ -27,6 +27,8 @@ static void take_state(struct node *node, const struct note *note, struct bytes 
     if (!(note->flags & (NOTE_TWIN | NOTE_OUT)) || node->cluster.is_out)
         return;
     cluster_leave(&node->cluster, note->flags & NOTE_TWIN);
+    if (note->flags & NOTE_GAVE_WAY) /* clients stay with the first cluster that they are told of */
+        node->env.cluster_id[0] = '\0';
     node->progress = (struct epoch_progress){0};
     if (node->env.phase == NODE_SERVING)
         node->env.phase = NODE_JOINING;

@@ -19,6 +19,7 @@ enum announcement_flag {
     ANNOUNCES_ALL = 1 << 3,       /* it knows that every member has announced the epoch */
     ANNOUNCES_YOU = 1 << 4,       /* the receiver is a member in the epoch */
     ANNOUNCES_OLD_STORE = 1 << 5, /* it has just kept a store from an old backup */
+    ANNOUNCES_NAMESAKE = 1 << 6,  /* a member in the epoch has the receiver's name */
 };
 
 struct announcement {
@@ -76,7 +77,7 @@ bool agreement_need(const struct agreement *agreement, unsigned turn,
 void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch);
 void agreement_got_changes(struct agreement *agreement, const struct changes *changes);
 
-/* Without ANNOUNCES_YOU, which the caller adds for each member, ANNOUNCES_OLD_STORE and `room`. */
+/* The caller adds ANNOUNCES_YOU, ANNOUNCES_NAMESAKE, ANNOUNCES_OLD_STORE and `room`. */
 struct announcement agreement_announcement(const struct agreement *agreement);
 
 bool agreement_stays(const struct agreement *agreement,

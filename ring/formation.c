@@ -307,6 +307,10 @@ static void compute(struct formation *f, const struct formation_input *input,
         wait_for_records(f, input, count, &missing);
         return;
     }
+    if (input->doubt) {
+        (void)snprintf(f->why, sizeof(f->why), "%s", input->doubt);
+        return;
+    }
     if (layout_new(input->parameters, 1, NULL, 0, members, count, &layout) != 0) {
         (void)conflict(f, "no layout can be made: every expected node has weight 0");
         return;

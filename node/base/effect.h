@@ -119,7 +119,8 @@ enum event_kind {
                          */
     EVENT_SYNC_FAILED,  /* write, error: everything after the last EVENT_SYNCED is in doubt */
     EVENT_DISK_READ,    /* from = token, bytes, error (0 or errno; short = end of file), took_us */
-    EVENT_SEEDS,        /* bytes = array of struct address: what the seeds resolve to now */
+    EVENT_SEEDS,        /* bytes = array of struct address: what the seeds resolve to now;
+                           error = how many names have no address */
     EVENT_DISK_SPACE,   /* free_bytes, total_bytes of the store's file system */
     EVENT_KEYS,         /* bytes = the cluster's keys now, the primary first: they changed */
     EVENT_TOKENS,   /* bytes = content of client_auth_file now; with error: why it is unusable */

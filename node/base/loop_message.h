@@ -69,6 +69,7 @@ enum note_flag {
     NOTE_HANDED_OVER = 1 << 12, /* it holds no hints, and no partitions that it does not own */
     NOTE_PURGE_MANY = 1 << 13,  /* many keys wait to be purged: stable epochs should be short */
     NOTE_PURGE_NONE = 1 << 14,  /* none waits: this loop needs no further stable epoch */
+    NOTE_GAVE_WAY = 1 << 15,    /* with NOTE_OUT: its cluster was formed by mistake */
 };
 
 struct note {

@@ -73,10 +73,21 @@ void announcements_ask(struct announcements *announcements, uint64_t peer, uint6
 
 /* --- announcements --------------------------------------------------------------------------- */
 
+/* What the epoch says of the receiver: enum announcement_flag. */
+static unsigned flags_for(const struct announcements *announcements, uint64_t peer)
+{
+    const struct epoch *epoch = announcements->epoch;
+    const char *name = announcements->name_of(announcements->context, peer);
+    const int namesake = epoch && name ? layout_find_name(epoch->from, name) : -1;
+
+    if (epoch && epoch_has_member(epoch, peer))
+        return ANNOUNCES_YOU;
+    return namesake >= 0 && !epoch->from->members[namesake].removed ? ANNOUNCES_NAMESAKE : 0;
+}
+
 static void announce(const struct announcements *announcements, const struct contact *contact)
 {
     const struct announcement *own = &announcements->own;
-    bool member = announcements->epoch && epoch_has_member(announcements->epoch, contact->id);
     CLEANUP(buffer_fini) struct buffer message = {0};
     const uint64_t numbers[] = {announcements->run, contact->challenge, announcements->sequence,
                                 contact->run,       contact->echo,      contact->sequence,
@@ -87,7 +98,7 @@ static void announce(const struct announcements *announcements, const struct con
     buffer_append_u8(&message, KIND_ANNOUNCE);
     for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
         buffer_append_u64(&message, numbers[i]);
-    buffer_append_u8(&message, (uint8_t)(own->flags | (member ? ANNOUNCES_YOU : 0)));
+    buffer_append_u8(&message, (uint8_t)(own->flags | flags_for(announcements, contact->id)));
     buffer_append_u8(&message, contact->acknowledged < announcements->sequence);
     room_encode(&own->room, &message);
     announcements->send(announcements->context, contact->id, buffer_bytes(&message));

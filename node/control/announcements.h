@@ -16,6 +16,7 @@ struct announcements {
     uint64_t run; /* differs from that of every other start; not 0 */
     void *context;
     void (*send)(void *context, uint64_t peer, struct bytes message);
+    const char *(*name_of)(void *context, uint64_t peer); /* NULL: unknown */
 
     struct announcement own;
     struct epoch *epoch; /* the one in `own` */

@@ -41,6 +41,32 @@ static void append_epoch(struct buffer *file, const struct control *control)
     changes_encode(&control->wanted, file);
 }
 
+static void append_members(struct buffer *file, const struct control *control)
+{
+    buffer_append_u8(file, control->on_probation);
+    buffer_append_u16(file, (uint16_t)control->address_count);
+    for (unsigned i = 0; i < control->address_count; i++) {
+        buffer_append_u64(file, control->addresses[i].id);
+        append_address(file, &control->addresses[i].address);
+    }
+}
+
+static void read_members(struct reader *reader, struct control *control)
+{
+    unsigned count;
+
+    control->on_probation = reader_u8(reader);
+    count = reader_u16(reader);
+    reader->failed |= count > ARRAY_SIZE(control->addresses);
+    for (unsigned i = 0; i < count && !reader->failed; i++) {
+        control->addresses[i].id = reader_u64(reader);
+        control->addresses[i].address = read_address(reader);
+    }
+    /* At a new address this node may be a copy, and these would lead it to the original cluster. */
+    if (!reader->failed && !control_has_moved(control))
+        control->address_count = count;
+}
+
 void control_persist(struct control *control)
 {
     bool moving = control_has_moved(control);
@@ -60,15 +86,18 @@ void control_persist(struct control *control)
     buffer_append_u8(&file, (uint8_t)control->banned.count);
     for (unsigned i = 0; i < control->banned.count; i++)
         append_address(&file, &control->banned.at[i]);
-    if (control->epoch)
+    if (control->epoch) {
         append_epoch(&file, control);
+        (void)control_note_addresses(control);
+        append_members(&file, control);
+    }
     small_file_replace(control->effects, NODE_FILE_CLUSTER, &file);
 }
 
 struct cluster_file {
     uint64_t incarnation;
     bool formed, cut;
-    struct bytes layout, epoch, wanted; /* encoded */
+    struct bytes layout, epoch, wanted; /* encoded; `wanted` with all that follows it */
     uint64_t removed_in, store_accepted_in, first_store_id;
     struct address served_at;
     struct gate_addresses banned;
@@ -194,6 +223,8 @@ static bool load_cluster(struct control *control, struct bytes bytes, char *ret_
     wanted = (struct reader){.rest = file.wanted};
     if (file.epoch.size > 0)
         changes_read(&wanted, &control->wanted);
+    if (wanted.rest.size > 0) /* older versions end here */
+        read_members(&wanted, control);
     if (file.cut || wanted.failed || (file.layout.size && !control->epoch)) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "the layout in the file \"cluster\" was written by another version of "

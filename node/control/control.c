@@ -66,7 +66,8 @@ void control_tell_state(struct control *control)
     const struct note note = {.kind = NOTE_STATE,
                               .flags = (control->phase == SERVING ? NOTE_SERVING : 0) |
                                        (control->has_twin ? NOTE_TWIN : 0) |
-                                       (control->is_out ? NOTE_OUT : 0)};
+                                       (control->is_out ? NOTE_OUT : 0) |
+                                       (control->gave_way ? NOTE_OUT | NOTE_GAVE_WAY : 0)};
 
     assert(control->phase != SERVING || control->epoch);
     control_tell_all(control, &note, bytes_of_string(control->forming));
@@ -255,6 +256,7 @@ static void take_loop_note(struct control *control, const struct event *event)
         break;
     case NOTE_REFUSED:
         control_refused(control, &note.address, bytes);
+        control_doubt_address(control, &note.address);
         break;
     case NOTE_EPOCH_FACTS:
         loop->epoch = note.epoch;
@@ -302,10 +304,14 @@ static void tick_control(struct control *control)
         control_gossip(control, &event);
     if (control->epochs_ms <= control->now_ms)
         control_run_epochs(control);
+    control_call_absent(control);
     if (control->now_ms < control->tick_ms + TICK_MS)
         return;
     control->tick_ms = control->now_ms;
+    control_ask_seeds(control);
+    control_check_claims(control);
     control_form(control);
+    control_end_probation(control);
     control_tell_unseen(control);
     control_settle(control);
     check_stop(control);
@@ -348,6 +354,7 @@ void control_step(struct control *control, const struct event *event, struct eff
         break;
     case EVENT_SEEDS:
         take_seeds(control, event->bytes);
+        control->seeds_resolved = event->error == 0;
         break;
     case EVENT_KEYS:
         control_keys(control, event->bytes);
@@ -374,6 +381,8 @@ uint64_t control_wake_ms(const struct control *control)
     if (!control->gossip || control->has_twin || control->phase == STOPPED)
         return wake;
     wake = MIN(wake, control->epochs_ms);
+    if (control->calls)
+        wake = MIN(wake, control->call_ms);
     return MIN(wake, gossip_wake_ms(control->gossip));
 }
 

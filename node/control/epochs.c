@@ -268,7 +268,7 @@ void control_run_epochs(struct control *control)
     }
     agreement_step(agreement);
     control_commit(control);
-    if (control->formed && !control->is_out)
+    if (control->formed && !control->is_out && !control->gave_way)
         own = agreement_announcement(agreement);
     own.room = control_room(control, control->config.node_id);
     if (control->store_accepted_in && own.number <= control->store_accepted_in + 1)

@@ -26,6 +26,11 @@ struct loop_facts {
     struct room room;
 };
 
+struct member_address {
+    uint64_t id;
+    struct address address;
+};
+
 struct control {
     struct node_config config;
     struct cluster_keys keys;
@@ -49,6 +54,22 @@ struct control {
     uint64_t refused_ms;    /* the loops are told of no refusal before */
     unsigned seed_count;
     struct address seeds[GOSSIP_SEEDS_MAX];
+    bool seeds_resolved; /* each name under `seed` has an address */
+
+    /* founding.c; the first is kept in the cluster file */
+    bool on_probation; /* it has formed a cluster, and has not served in it for a minute yet */
+    bool gave_way;     /* to the cluster that it had lost: it serves no more in this run */
+    char claimant[NODE_NAME_SIZE_MAX + 1]; /* a member of that cluster; "": none was met */
+    uint64_t ask_seeds_ms, serving_since_ms;
+
+    /* addresses.c; the first two are kept in the cluster file */
+    unsigned address_count;
+    struct member_address addresses[LAYOUT_MEMBERS_MAX]; /* the last known of the other members */
+    bool calls;                                          /* some of them are absent */
+    unsigned call_next;                                  /* index in `addresses` */
+    uint64_t call_ms;
+    struct address refused_at; /* where a link was last refused: it counts as absent for a while */
+    uint64_t refused_until_ms;
 
     /* What the cluster file holds of epochs. */
     struct epoch *epoch;         /* NULL: none yet */
@@ -93,6 +114,19 @@ bool control_is_stray(const struct control *control, uint64_t id); /* the layout
  * started; else NULL. Such a member is probably down. */
 const struct layout_member *control_unseen(const struct control *control, unsigned index);
 
+/* addresses.c */
+bool control_note_addresses(struct control *control); /* true: the cluster file is outdated */
+void control_call_absent(struct control *control);
+void control_doubt_address(struct control *control, const struct address *address);
+
+/* founding.c */
+void control_ask_seeds(struct control *control);
+/* Why this node must not form a cluster yet; NULL: it may. The result may lie in `text`. */
+const char *control_founding_doubt(const struct control *control,
+                                   char text[static FORMATION_WHY_SIZE]);
+void control_check_claims(struct control *control);
+void control_end_probation(struct control *control); /* when that is due */
+
 /* cluster_file.c */
 bool control_load(struct control *control, const struct bytes *states, char *ret_error);
 void control_persist(struct control *control);
@@ -120,6 +154,7 @@ void control_finish_cancel(struct control *control);
 /* members.c */
 /* The record of a node that is alive or suspect; else NULL. */
 const struct member_meta *control_running(const struct control *control, uint64_t id);
+struct gossip_effects control_gossip_effects(struct control *control);
 void control_start_gossip(struct control *control);
 void control_gossip(struct control *control, const struct gossip_event *event);
 void control_leave(struct control *control);

@@ -160,6 +160,7 @@ static void set_serving(struct control *control)
     if (control->phase != JOINING)
         return;
     control->phase = SERVING;
+    control->serving_since_ms = control->now_ms;
     effects_log(control->effects, LOG_INFO, "serving layout=%016" PRIx64, control->layout->digest);
     if (!control->formed) {
         control->formed = true;
@@ -204,9 +205,10 @@ void control_form(struct control *control)
                                     .self_id = control->config.node_id,
                                     .layout = control->layout,
                                     .formed = control->formed};
+    char text[FORMATION_WHY_SIZE];
     const char *doubt;
 
-    if (control->has_twin || control->is_out || control->phase != JOINING)
+    if (control->has_twin || control->is_out || control->gave_way || control->phase != JOINING)
         return;
     doubt = control_identity_doubt(control);
     if (!control->epoch && control->agreement.epoch)
@@ -220,14 +222,17 @@ void control_form(struct control *control)
     members = mem_alloc(gossip_count(control->gossip) * sizeof(*members));
     input.members = members;
     input.member_count = list_members(control, members);
+    input.doubt = control->layout ? NULL : control_founding_doubt(control, text);
     formation_init(&formation, &input);
     if (formation.state == FORMATION_WAITING) {
         (void)strncat(formation.why, why_alone(control),
                       sizeof(formation.why) - strlen(formation.why) - 1);
     }
     note_forming(control, formation.why, formation.state == FORMATION_CONFLICT);
-    if (formation.layout)
+    if (formation.layout) {
+        control->on_probation = true;
         adopt(control, formation.layout);
+    }
     if (formation.state == FORMATION_SERVING)
         set_serving(control);
 }
@@ -379,6 +384,11 @@ static void gossip_brings(void *context, uint64_t from, struct bytes message)
     control_epochs_due(control, control->now_ms);
 }
 
+static const char *name_of(void *context, uint64_t peer)
+{
+    return control_name_of(context, peer);
+}
+
 static void send_message(void *context, uint64_t peer, struct bytes message)
 {
     struct control *control = context;
@@ -410,7 +420,7 @@ static void gossip_forgets(void *context, uint64_t id)
     control_tell_all(control, &(struct note){.kind = NOTE_FORGET, .id = id}, bytes_of(NULL, 0));
 }
 
-static struct gossip_effects gossip_effects(struct control *control)
+struct gossip_effects control_gossip_effects(struct control *control)
 {
     return (struct gossip_effects){.context = control,
                                    .send = gossip_sends,
@@ -448,7 +458,7 @@ static void refuse_datagram(struct control *control, const struct gossip_event *
 
 void control_gossip(struct control *control, const struct gossip_event *event)
 {
-    const struct gate_effects effects = {gossip_effects(control), control_gate_refused};
+    const struct gate_effects effects = {control_gossip_effects(control), control_gate_refused};
     struct gossip_counters before, after;
 
     if (!control->gossip || control->has_twin || control->phase == STOPPED)
@@ -490,7 +500,8 @@ void control_start_gossip(struct control *control)
     control->announcements = (struct announcements){.agreement = &control->agreement,
                                                     .prng = {prng_next(&control->prng)},
                                                     .context = control,
-                                                    .send = send_message};
+                                                    .send = send_message,
+                                                    .name_of = name_of};
     control->announcements.run = prng_next(&control->prng) | 1;
     control->gossip_started_ms = control->now_ms;
     gossip_set_seeds(control->gossip, control->seeds, control->seed_count);
@@ -500,7 +511,7 @@ void control_start_gossip(struct control *control)
 
 void control_leave(struct control *control)
 {
-    struct gossip_effects effects = gossip_effects(control);
+    struct gossip_effects effects = control_gossip_effects(control);
 
     assert(control->phase == ENDING);
     if (control->gossip && !control->has_twin)

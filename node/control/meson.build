@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 control_lib = static_library('control',
+  'addresses.c',
   'announcements.c',
   'cluster_file.c',
   'command_rpc.c',
   'commands.c',
   'control.c',
   'epochs.c',
+  'founding.c',
   'identity.c',
   'keys.c',
   'members.c',

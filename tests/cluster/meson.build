@@ -20,6 +20,7 @@ cluster_tests = {
   'fast_paths': 'io_uring and AES are used where they can be',
   'dashboard': 'the dashboard shows what happens',
   'foreign_clients': 'clients of others need no help',
+  'founding': 'nodes find their cluster, and form no second one',
   'grow': 'members change under load',
   'guards': 'mistakes do not widen access',
   'hostile': 'what no client sends does no harm',

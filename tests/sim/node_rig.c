@@ -551,7 +551,7 @@ void node_rig_start(struct node_rig *rig, unsigned index)
     struct event space = {
         .kind = EVENT_DISK_SPACE, .free_bytes = SPACE_BYTES, .total_bytes = SPACE_BYTES};
     struct event from_seeds = {.kind = EVENT_SEEDS,
-                               .bytes = bytes_of(seeds, rig->count * sizeof(seeds[0]))};
+                               .bytes = bytes_of(seeds, config.expect_count * sizeof(seeds[0]))};
     struct event client = {.kind = EVENT_CLIENT_OPEN, .from = NODE_RIG_CLIENT};
     char error[NODE_ERROR_SIZE];
     int r;

@@ -48,6 +48,7 @@ static void done(struct job *job)
     if (resolver->count > 0) {
         feed_event(resolver->feed,
                    (struct event){.kind = EVENT_SEEDS,
+                                  .error = (int)resolver->failed,
                                   .bytes = bytes_of(resolver->addresses,
                                                     resolver->count * sizeof(struct address))});
     }

@@ -88,6 +88,8 @@ static void test_a_node_that_lost_all_learns_its_layout(void **state)
     struct fixture *f = *state;
 
     form(f, 3, 3);
+    node_rig_kill(&f->rig, 1);
+    f->rig.cut[0][2] = true; /* or that member would call it back */
     start_empty(f, 0, true);
     assert_true(node_serving(f->rig.machines[0].node));
     f->rig.cut[1][2] = true;
