@@ -1,58 +1,69 @@
 # SPDX-License-Identifier: Apache-2.0
 """The client for asyncio."""
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
-from typing import Self, Unpack
+import weakref
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any, Self, Unpack, cast
 
+from ._base import BaseClient
+from ._bucket import AsyncBucket, Codec
 from ._cluster import Cluster
-from ._layout import split_address
-from ._request import Request, check_options
-from ._types import (Data, DeleteOptions, Entry, GetOptions, ListOptions, Page, PutOptions, Read,
-                     UpdateOptions, Written)
+from ._engine import closed_error
+from ._loop import Driver
+from ._request import Request
+from ._system import new_request_id
+from ._types import (BucketOptions, Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions,
+                     Read, UpdateOptions, Written)
 from ._update import Update
 
 
-def parse_nodes(nodes: str | Iterable[str]) -> list[str]:
-    listed = nodes.split(',') if isinstance(nodes, str) else nodes
-    addresses = [address.strip() for address in listed if address.strip()]
-    if not addresses:
-        raise ValueError('name at least one node, as HOST:PORT')
-    for address in addresses:
-        split_address(address)
-    return addresses
+class _Drivers:
+    """One for each event loop. The loop keeps it alive, and takes it along when it ends."""
+
+    def __init__(self) -> None:
+        self.by_loop: weakref.WeakValueDictionary[int, Driver] = weakref.WeakValueDictionary()
+        self.closed_in: asyncio.AbstractEventLoop | None = None
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return _Drivers, ()
+
+    def __del__(self) -> None:
+        self.close()
+
+    def close(self) -> None:
+        for driver in self._all():
+            driver.close()
+
+    def add(self, cluster: Cluster, loop: asyncio.AbstractEventLoop) -> Driver:
+        for driver in self._all():
+            if driver.loop.is_closed():
+                driver.close()
+        driver = self.by_loop[id(loop)] = Driver(cluster, loop)
+        return driver
+
+    def _all(self) -> list[Driver]:
+        return [driver for reference in self.by_loop.valuerefs() if (driver := reference())]
 
 
-class AsyncClient:
-    """A client for the tasks of one event loop. It connects when it is first used.
-
-    `nodes` are some nodes of the cluster, as a list or as 'host:port,host:port'. With `cluster_id`
-    it accepts only that cluster, otherwise that of the first node that answers."""
-
-    def __init__(self, nodes: str | Iterable[str], *, token: str | None = None,
-                 cluster_id: str | None = None, timeout_ms: int = 5000) -> None:
-        token = token and token.removeprefix('\ufeff').strip()  # as it is read from a file
-        self._cluster = Cluster(parse_nodes(nodes), token, cluster_id)
-        self._timeout_ms = timeout_ms
-        self._loop: asyncio.AbstractEventLoop | None = None
-
-    @property
-    def cluster_id(self) -> str | None:
-        """None until a node has told it."""
-        return self._cluster.id
+class AsyncClient(BaseClient):
+    """A client for asyncio. It connects when it is first used, and again in each new event loop.
+    The arguments are those of Client."""
 
     async def get(self, bucket: Data, key: Data, **options: Unpack[GetOptions]) -> Read:
         """Reads all values of a key."""
-        return await self._request((bucket, key), options, GetOptions).get()
+        return cast(Read, await self._run(self._request('get', options).get(bucket, key)))
 
     async def put(self, bucket: Data, key: Data, value: Data,
                   **options: Unpack[PutOptions]) -> Written:
         """Stores a value. It replaces what `context` covers, with `overwrite` what is there now,
         and otherwise nothing."""
-        return await self._request((bucket, key), options, PutOptions).put(value)
+        request = self._request('put', options).put(bucket, key, value, new_request_id())
+        return cast(Written, await self._run(request))
 
     async def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
         """Removes what `context` covers, or without one what is there now."""
-        return await self._request((bucket, key), options, DeleteOptions).delete()
+        request = self._request('delete', options).delete(bucket, key, new_request_id())
+        return cast(Written, await self._run(request))
 
     async def update(self, bucket: Data, key: Data,
                      merge: Callable[[list[bytes]], Data | Awaitable[Data]],
@@ -74,13 +85,27 @@ class AsyncClient:
         """Yields the keys of a bucket, or of all buckets, unsorted. It fetches a page at a time."""
         cursor: bytes | None = b''
         while cursor is not None:
-            entries, cursor = await self._page(bucket, prefix, values, options, cursor)
+            request = self._request('list', options).page(bucket, prefix, values, cursor)
+            entries, cursor = await self._run(request)
             for entry in entries:
                 yield entry
 
+    async def ping(self, *, timeout_ms: int | None = None) -> bool:
+        """Returns True if a node of the cluster answers, and raises otherwise."""
+        return cast(bool, await self._run(self._request('ping', {'timeout_ms': timeout_ms}).ping()))
+
+    def bucket(self, name: Data, *, codec: Codec | None = None,
+               **defaults: Unpack[BucketOptions]) -> AsyncBucket:
+        """A handle for one bucket, with default options and with values that `codec` converts."""
+        return AsyncBucket(self, name, codec, defaults)
+
     async def close(self) -> None:
         """Requests that are under way fail with the code 'closed'."""
-        await self._cluster.close()
+        self._notice_fork()
+        loop = self._drivers.closed_in = asyncio.get_running_loop()
+        if driver := self._drivers.by_loop.pop(id(loop), None):
+            driver.close_now()
+        self._drivers.close()
 
     async def __aenter__(self) -> Self:
         return self
@@ -88,14 +113,24 @@ class AsyncClient:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def _page(self, bucket: Data | None, prefix: Data, values: bool, options: ListOptions,
-                    cursor: bytes) -> Page:
-        return await self._request(None, options, ListOptions).page(bucket, prefix, values, cursor)
+    def _start(self, cluster: Cluster) -> None:
+        self._drivers = _Drivers()
+        super()._start(cluster)
 
-    def _request(self, names: tuple[Data, Data] | None, options: Mapping[str, object],
-                 known: type) -> Request:
-        self._loop = self._loop or asyncio.get_running_loop()
-        if self._loop is not asyncio.get_running_loop():
-            raise RuntimeError('this AsyncClient belongs to another event loop')
-        check_options(options, known)
-        return Request(self._cluster, names, {'timeout_ms': self._timeout_ms, **options})
+    async def _run(self, request: Request) -> Any:
+        loop, drivers = asyncio.get_running_loop(), self._drivers
+        if drivers.closed_in:
+            if drivers.closed_in is not loop:
+                raise RuntimeError('this AsyncClient was closed in another event loop')
+            request.finish(closed_error())
+        else:
+            driver = drivers.by_loop.get(id(loop)) or drivers.add(self._cluster, loop)
+        try:
+            if not request.done:
+                await driver.submit(request)
+        finally:
+            if not request.done:
+                driver.cancel(request)
+            if self._on_request:
+                self._report(request)
+        return self._result(request)

@@ -1,210 +1,169 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The nodes of one cluster: connects to them, verifies them, and picks one for each attempt."""
-import asyncio
-import contextlib
-import os
-import random
-from collections.abc import Collection, Coroutine
-from time import monotonic
-from typing import Any
+"""What a client knows about its cluster: the layout, the nodes' addresses, and which nodes fail.
 
-from ._connection import Answer, Connection
-from ._errors import MALFORMED, ShoalError, Unauthorized, error_of
+All threads of a client share this. It has no lock, because a signal handler or a destructor may use
+the client in the middle of a call. So its containers are replaced, never changed; a lost update
+costs at most one more attempt, lookup or layout."""
+import ipaddress
+import logging
+import math
+import weakref
+from collections.abc import Iterable
+
+from ._errors import ShoalError, error_of
 from ._layout import Layout, split_address
 
-_CONNECT_S = 3
-_DIALS_MAX = 3  # while no node is ready; as many more every half second, as some may be silent
+log = logging.getLogger('shoal')
+log.addHandler(logging.NullHandler())
+
 _BACKOFF_S = (0.1, 0.2, 0.4, 0.8, 1.6)
 _SHUN_S = 5
 _REFRESH_S, _REFRESH_SOON_S = 30, 0.25
-_REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,024
 
 
 class Node:
+    """One numeric address."""
+
+    def __init__(self, address: str, label: str) -> None:
+        self.address = address
+        self.label = label  # for messages: with the name that led here
+        self.failures = 0  # since it last answered
+        self.failed_at = self.retry_at = -math.inf
+        self.shunned_until = [0.0, 0.0]  # for reads, for writes
+
+
+class Host:
+    """An address as the user or the layout gives it. A name stands for any number of nodes."""
+
     def __init__(self, address: str) -> None:
         self.address = address
-        self.connection: Connection | None = None
-        self.dialling = False
-        self.failures = 0  # since it last answered
-        self.failed_at = self.retry_at = 0.0
-        self.shunned_until = [0.0, 0.0]  # for reads, for writes
+        self.name, self.port = split_address(address)
+        self.nodes: tuple[Node, ...] = ()
+        self.lookup_begun: float | None = None  # while one is under way
+        try:
+            ipaddress.ip_address(self.name)
+            self.looked_up_at = math.inf
+        except ValueError:
+            self.looked_up_at = -math.inf
 
 
 class Cluster:
     def __init__(self, seeds: list[str], token: str | None, cluster_id: str | None) -> None:
-        self.id = cluster_id
+        self.seeds, self.token = seeds, token
+        self._ids = {'id': cluster_id} if cluster_id else {}  # so that setdefault picks one winner
+        self.layout: Layout | None = None
+        self.lww_buckets: set[bytes] = set()
         self.timestamp_us = 0  # that the next lww write must exceed
-        self.slots = asyncio.Semaphore(_REQUESTS_MAX)
-        self._seeds = set(seeds)
-        self._token = token
-        self._nodes = {address: Node(address) for address in seeds}
-        self._layout: Layout | None = None
-        self._refreshed_at = 0.0
-        self._layout_doubted = False
-        self._failure = error_of('unreachable', 'none has answered')
-        self._changed = asyncio.Event()
-        self._tasks: set[asyncio.Task[None]] = set()
-        self._closed = False
+        self.failure = error_of('unreachable', 'none has answered')
+        self.silent_since = -math.inf  # when a connection last fell silent
+        self.refresh_at = math.inf
+        self.links: weakref.WeakSet[object] = weakref.WeakSet()  # of all threads, to count them
+        self.version = object()  # replaced whenever the nodes may have changed
+        self._refreshed_at = -math.inf
+        self._nodes: weakref.WeakValueDictionary[str, Node] = weakref.WeakValueDictionary()
+        self.hosts = {address: self._new_host(address) for address in seeds}
 
-    async def close(self) -> None:
-        self._closed = True
-        self._notify()
-        for node in self._nodes.values():
-            if node.connection:
-                node.connection.close('was disconnected: the client is closed')
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(asyncio.sleep(0), *self._tasks, return_exceptions=True)
+    def __reduce__(self) -> tuple[object, ...]:
+        return Cluster, (self.seeds, self.token, self.id)
 
-    async def pick(self, bucket: bytes, key: bytes, writes: bool, refused_by: Collection[str],
-                   until: float) -> Connection:
-        """Raises if all nodes outside `refused_by` fail, or none is ready by `until`."""
-        begun = monotonic()
-        while not self._closed:
-            self._refresh_if_due()
-            if connection := self._ready(bucket, key, writes, refused_by):
-                return connection
-            nodes = [node for node in self._nodes.values() if node.address not in refused_by]
-            if refused_by:
-                hopeless = all(node.failures for node in nodes)
-            else:
-                hopeless = all(node.failures > 1 and node.failed_at > begun for node in nodes)
-            if hopeless or monotonic() >= until:
-                raise error_of(
-                    'unauthorized' if self._failure.code == 'unauthorized' else 'unreachable',
-                    f'no node can be used: {self._failure.message}')
-            nodes.sort(key=lambda node: (not node.dialling, bool(node.connection), node.retry_at))
-            for node in nodes[:_DIALS_MAX * int(1 + 2 * (monotonic() - begun))]:
-                self._dial(node)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(min(_BACKOFF_S[0], until - monotonic())):
-                    await self._changed.wait()
-        raise error_of('closed', 'the client is closed')
+    @property
+    def id(self) -> str | None:
+        return self._ids.get('id')
 
-    def shun(self, address: str, reads_too: bool) -> None:
-        """For a while, requests prefer other nodes."""
-        self._layout_doubted = True  # the node may have been removed
-        if node := self._nodes.get(address):
-            node.shunned_until[True] = monotonic() + _SHUN_S
-            if reads_too:
-                node.shunned_until[False] = node.shunned_until[True]
+    def for_child(self) -> 'Cluster':
+        """For a forked process, in which the parent's lookups never end."""
+        cluster = Cluster(self.seeds, self.token, self.id)
+        cluster.timestamp_us = self.timestamp_us
+        for address, host in self.hosts.items():
+            cluster.hosts[address] = cluster._new_host(address)
+            cluster.hosts[address].nodes = tuple(cluster._node(n.address, host) for n in host.nodes)
+        return cluster
 
-    def saw_layout(self, digest: object) -> None:
-        if self._layout and digest != self._layout.digest:
-            self._layout_doubted = True
+    def nodes(self) -> list[Node]:
+        return list({node: None for host in self.hosts.values() for node in host.nodes})
 
-    def _ready(self, bucket: bytes, key: bytes, writes: bool,
-               refused_by: Collection[str]) -> Connection | None:
-        now = monotonic()
-        owners = self._layout.owners(bucket, key) if self._layout else []
-        if not writes:
-            random.shuffle(owners)
-        for addresses in owners, self._nodes.keys():
-            nodes = [self._nodes[each] for each in addresses if each and each not in refused_by]
-            for node in sorted(nodes, key=lambda node: max(node.shunned_until[writes], now)):
-                if node.connection and node.connection.responsive:
-                    return node.connection
-                if addresses is owners:
-                    self._dial(node)
-        return None
-
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-
-    def _notify(self) -> None:
-        self._changed.set()
-        self._changed.clear()
-
-    def _dial(self, node: Node) -> None:
-        if not node.connection and not node.dialling and monotonic() >= node.retry_at:
-            node.dialling = True
-            self._spawn(self._connect(node))
-
-    async def _connect(self, node: Node) -> None:
-        connection = None
-        try:
-            async with asyncio.timeout(_CONNECT_S):
-                _, connection = await asyncio.get_running_loop().create_connection(
-                    lambda: Connection(node.address), *split_address(node.address),
-                    happy_eyeballs_delay=0.25)
-                await self._greet(connection)
-            if connection.responsive:
-                connection.on_lost = lambda error: self._failed(node, error)
-                node.connection, node.failures = connection, 0
-        except ShoalError as error:
-            self._failed(node, error)
-        except OSError as error:
-            reason = os.strerror(error.errno) if (error.errno or 0) > 0 else str(error)
-            self._failed(node, error_of('unreachable', f'{node.address}: {reason or "timed out"}'))
-        except MALFORMED:
-            self._failed(node, error_of('unreachable', f'{node.address} is no node of Shoal'))
-        finally:
-            if connection and not node.connection:
-                connection.close('was not accepted')
-            node.dialling = False
-            self._notify()
-
-    def _failed(self, node: Node, error: ShoalError) -> None:
-        node.connection = None
-        node.failed_at = monotonic()
-        node.retry_at = node.failed_at + _BACKOFF_S[min(node.failures, len(_BACKOFF_S) - 1)]
-        node.failures += 1
-        self._failure = error
-        self._layout_doubted = True  # the node may have a new address
-
-    async def _greet(self, connection: Connection) -> None:
-        """Verifies the cluster before it shows the token (PROTOCOL.md, "One cluster")."""
-        try:
-            hello = await connection.hello()
-        except Unauthorized as error:
-            if not self._token:
-                raise
-            hello = error.details
-        if 'cluster_id' in hello:
-            self._verify(connection, hello['cluster_id'])
-        if self._token:
-            await connection.hello(token=self._token)
-        if 'cluster_id' not in hello or not self._layout:
-            layout = await connection.call('layout')
-            self._verify(connection, hello.get('cluster_id', f'{layout["digest"]:016x}'))
-            self._adopt(layout)
-
-    def _verify(self, connection: Connection, cluster_id: str | None) -> None:
+    def verify(self, node: Node, cluster_id: str | None) -> None:
         if not cluster_id:
-            raise error_of('unreachable', f'{connection.address} has not joined a cluster yet')
-        self.id = self.id or cluster_id
-        if cluster_id != self.id:
-            raise error_of('unreachable', f'{connection.address} belongs to another cluster: '
+            raise error_of('unreachable', f'{node.label} has not joined a cluster yet')
+        if cluster_id != self._ids.setdefault('id', cluster_id):
+            raise error_of('unreachable', f'{node.label} belongs to another cluster: '
                                           f'{cluster_id}, not {self.id}')
 
-    def _refresh_if_due(self) -> None:
-        age = monotonic() - self._refreshed_at
-        if age < (_REFRESH_SOON_S if self._layout_doubted else _REFRESH_S):
-            return
-        if connections := [node.connection for node in self._nodes.values() if node.connection]:
-            self._refreshed_at = monotonic()
-            self._spawn(self._refresh(random.choice(connections)))
+    def connected(self, node: Node) -> None:
+        failures, node.failures, node.retry_at = node.failures, 0, -math.inf
+        log.log(logging.INFO if failures else logging.DEBUG, 'connected to %s', node.label)
 
-    async def _refresh(self, connection: Connection) -> None:
-        try:
-            self._adopt(await connection.call('layout'))
-        except (ShoalError, *MALFORMED):
-            self._layout_doubted = True
+    def failed(self, node: Node, error: ShoalError, now: float) -> None:
+        node.failed_at = now
+        node.retry_at = now + _BACKOFF_S[min(node.failures, len(_BACKOFF_S) - 1)]
+        node.failures += 1
+        self.failure = error
+        self.doubt_layout()  # the node may have a new address
+        log.log(logging.WARNING if node.failures == 1 else logging.DEBUG, '%s', error.message)
 
-    def _adopt(self, answer: Answer) -> None:
-        layout = Layout(answer)
-        if self._layout and layout.version < self._layout.version:
+    def failing_since(self) -> float:
+        """Every node has failed twice and every name was looked up, the last time not before this."""
+        return min([*(node.failed_at if node.failures > 1 else -math.inf for node in self.nodes()),
+                    *(host.looked_up_at if host.lookup_begun is None else -math.inf
+                      for host in self.hosts.values())])
+
+    def no_node(self) -> ShoalError:
+        """The error of a request that found no node."""
+        code = 'unauthorized' if self.failure.code == 'unauthorized' else 'unreachable'
+        slow = [host.name for host in self.hosts.values()
+                if host.lookup_begun is not None and not host.nodes]
+        reason = f'the lookup of {slow[0]} has not ended' if slow else self.failure.message
+        return error_of(code, f'no node can be used: {reason}')
+
+    def shun(self, node: Node, reads_too: bool, now: float) -> None:
+        """For a while, requests prefer other nodes."""
+        self.doubt_layout()  # the node may have been removed
+        node.shunned_until[True] = now + _SHUN_S
+        if reads_too:
+            node.shunned_until[False] = now + _SHUN_S
+
+    def looked_up(self, host: Host, found: Iterable[str] | str, now: float) -> None:
+        """`found` are IP addresses, or the reason for a failure; then the old ones stay in use."""
+        if isinstance(found, str):
+            self.failure = error_of('unreachable', f'{host.name} cannot be looked up: {found}')
+            first = host.looked_up_at == -math.inf
+            log.log(logging.WARNING if first else logging.DEBUG, '%s', self.failure.message)
+        else:
+            host.nodes = tuple(self._node(f'[{ip}]:{host.port}' if ':' in ip else f'{ip}:{host.port}',
+                                          host) for ip in dict.fromkeys(found))
+            self.version = object()
+        host.looked_up_at, host.lookup_begun = now, None
+
+    def doubt_layout(self) -> None:
+        self.refresh_at = self._refreshed_at + _REFRESH_SOON_S
+
+    def asks_for_layout(self, now: float) -> None:
+        self._refreshed_at = now
+        self.doubt_layout()  # until the answer has come
+
+    def adopt(self, layout: Layout, now: float) -> None:
+        if self.layout and layout.version < self.layout.version:
             return
         complete = '' not in layout.addresses
-        for address in self._nodes.keys() - layout.addresses - self._seeds:
-            node = self._nodes[address]
-            # A node that has just started knows few addresses: keep the others until they fail.
-            if (complete or node.failures) and not node.dialling:
-                del self._nodes[address]
-                if node.connection:
-                    node.connection.close('left the cluster')
-        for address in layout.addresses - self._nodes.keys() - {''}:
-            self._nodes[address] = Node(address)
-        self._layout, self._layout_doubted, self._refreshed_at = layout, not complete, monotonic()
+        # A node that has just started knows few addresses: keep the others until they fail.
+        hosts = {address: host for address, host in self.hosts.items()
+                 if address in layout.addresses or address in self.seeds
+                 or not (complete or all(node.failures for node in host.nodes))}
+        for address in layout.addresses - hosts.keys() - {''}:
+            try:
+                hosts[address] = self._new_host(address)
+            except ValueError as error:
+                log.debug('the layout has an unusable address: %s', error)
+        self.hosts, self.layout, self.version = hosts, layout, object()
+        self._refreshed_at = now
+        self.refresh_at = now + (_REFRESH_S if complete else _REFRESH_SOON_S)
+
+    def _new_host(self, address: str) -> Host:
+        host = Host(address)
+        if host.looked_up_at == math.inf:
+            host.nodes = (self._node(address, host),)
+        return host
+
+    def _node(self, address: str, host: Host) -> Node:
+        label = address if address == host.address else f'{host.address} ({address})'
+        return self._nodes.setdefault(address, Node(address, label))

@@ -66,6 +66,9 @@ class Layout:
         if max(self._owners) >= len(self._members):
             raise ValueError('an owner is no member of the layout')
         self.addresses = {address for loops in self._members for address in loops}
+        # In a small cluster all keys have the same owners, so a read needs no hash.
+        small = len(self._members) == self._count == len(self.addresses)
+        self.owners_of_all = sorted(self.addresses) if small else None
 
     def owners(self, bucket: bytes, key: bytes) -> list[str]:
         """Their addresses, the best for writes first."""

@@ -1,201 +1,234 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One get, put, delete or page of a listing, from its first attempt to its result."""
-import asyncio
-import contextlib
+"""One request: the calls that it consists of, and the rules for repeating them. It does no I/O."""
 import math
-import os
-from collections.abc import AsyncIterator, Mapping
-from time import monotonic, time_ns
-from typing import Any
+from collections.abc import Generator
+from typing import Any, TypeVar
 
-from ._cluster import Cluster
-from ._connection import Answer, Connection
-from ._errors import MALFORMED, ShoalError, error_of
-from ._types import Data, Entry, Page, Read, ReadOptions, Written
+from ._cluster import Cluster, Node
+from ._errors import ShoalError, error_of
+from ._link import Link
+from ._options import Options, split_options, to_bytes
+from ._types import Answer, Data, Entry, Page, Read, Written
 
 _ATTEMPTS_MAX = 8
 _REFUSALS_MAX = 3
 _PAUSE_S = 0.01  # before the second attempt; doubles
-_GRACE_S = 0.5  # after the deadline, for the node's own answer
 
-_WRITES = {'put', 'delete'}
 _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
 # Another node may not have these troubles. Not `overloaded`: overload must not create load.
 _CANNOT_WRITE = {'disk_full', 'disk_failed', 'memory_full', 'clock_skew'}
 _CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'}
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
-
-def to_bytes(name: str, data: Data, least: int, most: int) -> bytes:
-    if not isinstance(data, (bytes, bytearray, memoryview, str)):
-        raise TypeError(f'{name} must be bytes or str, not {type(data).__name__}')
-    encoded = data.encode() if isinstance(data, str) else bytes(data)
-    if not least <= len(encoded) <= most:
-        raise error_of('too_large' if name == 'value' else 'bad_request',
-                       f'{name} has {len(encoded)} bytes; it must have {least} to {most}')
-    return encoded
-
-
-def check_options(options: Mapping[str, object], known: type) -> None:
-    for name, value in options.items():
-        if name not in known.__annotations__:
-            raise TypeError(f'unknown option {name!r}; known: {", ".join(known.__annotations__)}')
-        kind = known.__annotations__[name]
-        if not isinstance(value, kind if isinstance(kind, type) else (int, str)):
-            raise TypeError(f'option {name!r} cannot be {type(value).__name__}')
-
-
-def split_options(options: Mapping[str, object]) -> tuple[dict[str, Any], dict[str, Any]]:
-    """The options of a read, and those of the write that follows it."""
-    return ({name: options[name] for name in options.keys() & ReadOptions.__annotations__},
-            {name: options[name] for name in options.keys() - {'r', 'pr', 'overwrite'}})
+T = TypeVar('T')
+Call = tuple[str, tuple[bytes | None, ...], Options]  # method, parameters, options
+# Yields calls, and gets the answer or the final error of each. None waits until a node is ready.
+Plan = Generator[Call | None, Answer, T]
 
 
 class Request:
-    def __init__(self, cluster: Cluster, names: tuple[Data, Data] | None,
-                 options: dict[str, Any]) -> None:
-        """`names` are bucket and key; a listing has none."""
-        self._cluster = cluster
-        if names:
-            self._key = to_bytes('bucket', names[0], 1, 255), to_bytes('key', names[1], 1, 1024)
-        else:
-            self._key = b'', os.urandom(8)  # any node can list
-        self._options = options
-        if not 1 <= options['timeout_ms'] <= 60000:
+    """One of the methods `get` to `ping` gives it its plan. An Engine then carries that out."""
+    plan: Plan[Any]
+    call: Call | None = None
+    done = False
+    outcome: Any = None  # the result, or a ShoalError
+    waiter: Any = None  # belongs to the driver
+    node: Node | None = None  # that was asked last
+    # About the present call:
+    writes = False
+    attempts = 0
+    failure: ShoalError | None = None
+    resume_at = 0.0
+    waiting_since = math.inf  # for a link
+
+    _key: tuple[bytes, bytes] | None = None
+    _owners: list[str] | None = None
+    _share = 1.0  # of the time that is left, for the present call
+
+    def __init__(self, cluster: Cluster, method: str, options: Options, timeout_ms: int,
+                 now: float) -> None:
+        self._timeout_ms = timeout_ms = options.get('timeout_ms', timeout_ms)
+        if not 1 <= timeout_ms <= 60000:
             raise error_of('bad_request', 'timeout_ms must be 1 to 60000')
-        if 'context' in options:
+        if 'context' in options:  # nodes refuse a context of no bytes
             options['context'] = to_bytes('context', options['context'], 0, 1 << 19) or None
-        self._submitted = monotonic()
-        self._deadline: float = self._submitted + options['timeout_ms'] / 1000
+        self.method, self.submitted, self.deadline = method, now, now + timeout_ms / 1000
+        self.may_apply = self._retry = bool(options.get('retry'))
+        self.refusals: dict[Node, ShoalError] = {}
+        self._cluster, self._options = cluster, options
         # Fixed now: a repeated attempt must not overtake writes that were submitted later.
         self._after_us = cluster.timestamp_us
-        self._may_apply = False
 
-    async def get(self) -> Read:
-        async with self._under_way():
-            answer = await self._call('get', self._options, *self._key)
-            return Read(list(answer['values']), answer['context'] or b'')
+    def get(self, bucket: Data, key: Data) -> 'Request':
+        self.call = 'get', self._set_key(bucket, key), self._options
+        self.plan = self._get(self.call)
+        return self
 
-    async def put(self, value: Data) -> Written:
-        value = to_bytes('value', value, 0, 8 << 20)
+    def put(self, bucket: Data, key: Data, value: Data, request_id: bytes) -> 'Request':
+        self.plan = self._put(self._set_key(bucket, key), to_bytes('value', value, 0, 8 << 20))
         if self._options.get('overwrite') and 'context' in self._options:
             raise error_of('bad_request', 'overwrite and context exclude each other')
-        async with self._under_way():
-            if self._options.get('overwrite') and not await self._is_lww():
-                await self._read_context(overwrite=True)
-            return await self._write('put', value)
+        self._options.setdefault('request_id', request_id)
+        return self
 
-    async def delete(self) -> Written:
-        async with self._under_way():
-            if 'context' not in self._options and not await self._is_lww():
-                await self._read_context(overwrite=False)
-            if 'context' in self._options and not self._options['context']:
-                return Written(0, b'')  # nothing was read, so nothing may be removed
-            return await self._write('delete')
+    def delete(self, bucket: Data, key: Data, request_id: bytes) -> 'Request':
+        self.plan = self._delete(self._set_key(bucket, key))
+        self._options.setdefault('request_id', request_id)
+        return self
 
-    async def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes) -> Page:
-        name = None if bucket is None else to_bytes('bucket', bucket, 1, 255)
-        options = {**self._options, 'prefix': to_bytes('prefix', prefix, 0, 1024),
-                   'return_body': values, 'cursor': cursor}
-        async with self._under_way():
-            answer = await self._call('list', options, name)
-            return [Entry(each['bucket'], each['key'], [v['value'] for v in each.get('values', ())])
-                    for each in answer['entries']], answer['cursor']
+    def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes) -> 'Request':
+        self._options.update(prefix=to_bytes('prefix', prefix, 0, 1024), cursor=cursor,
+                             return_body=bool(values or self._options.get('return_body')))
+        self.plan = self._page(None if bucket is None else to_bytes('bucket', bucket, 1, 255))
+        return self
 
-    @contextlib.asynccontextmanager
-    async def _under_way(self) -> AsyncIterator[None]:
-        try:
-            try:
-                async with asyncio.timeout(self._left() + _GRACE_S), self._cluster.slots:
-                    yield
-            except TimeoutError:
-                raise self._timeout() from None
-            except MALFORMED as error:
-                raise error_of('malformed', 'the answer is not what the protocol says') from error
-        except ShoalError as error:
-            error.may_apply = self._may_apply
-            raise
+    def ping(self) -> 'Request':
+        self.plan = self._ping()
+        return self
 
-    def _left(self) -> float:
-        return self._deadline - monotonic()
+    def owners(self) -> list[str]:
+        """The addresses to prefer, the best for writes first."""
+        if self._owners is None:
+            if not (layout := self._cluster.layout):
+                return []
+            if layout.owners_of_all and self.method == 'get':
+                return layout.owners_of_all
+            self._owners = layout.owners(*self._key) if self._key else sorted(layout.addresses)
+        return self._owners
 
-    def _timeout(self) -> ShoalError:
-        return error_of('timeout', f'no answer within {self._options["timeout_ms"]} ms')
+    def begin(self, call: Call | None) -> None:
+        self.call = call
+        self.writes = call is None or call[0] in ('put', 'delete')
+        if self.failure:
+            self.failure, self.refusals = None, {}
+        self.attempts = 0
 
-    async def _is_lww(self) -> bool:
+    def attempt(self, link: Link, now: float) -> tuple[str, tuple[object, ...]]:
+        """The method and the parameters to send."""
+        assert self.call
+        self.node = link.node
+        method, params, options = self.call
+        options = {**options, 'timeout_ms': math.ceil((self.deadline - now) * self._share * 1000)}
+        if self.writes:
+            self._retry, self.may_apply = self.may_apply, True
+            options.update(link.time_options(self.submitted, self.deadline, self._after_us))
+            options['retry'] = self._retry
+        return method, (*params, options)
+
+    def refused(self, error: ShoalError) -> None:
+        """Notes what the error of an attempt says about the write."""
+        if self.writes and error.details.get('may_apply') is False and error.code != 'unknown':
+            self.may_apply = self._retry
+
+    def repeats(self, node: Node, error: ShoalError, now: float) -> bool:
+        """Whether the call is made again, from `resume_at` on."""
+        self.failure, self._owners = error, None
+        self.attempts += 1
+        if error.code in _TRANSIENT:
+            self.resume_at = now + _PAUSE_S * 2 ** (self.attempts - 1)
+        elif error.code in _CANNOT_WRITE or error.code in _CANNOT_SERVE:
+            self.refusals[node] = error
+        else:
+            return False
+        self._cluster.shun(node, error.code not in _CANNOT_WRITE, now)
+        return (self.attempts < _ATTEMPTS_MAX and len(self.refusals) <= _REFUSALS_MAX
+                and max(now, self.resume_at) < self.deadline)
+
+    def gives_up(self, now: float, failing_since: float) -> ShoalError | None:
+        """For a call that waits for a link. After a refusal it waits only briefly."""
+        since = self.waiting_since
+        if not self.refusals:
+            return self._cluster.no_node() if failing_since > since or now >= self.deadline else None
+        if now >= since + min((self.deadline - since) / 4, 1) or all(
+                node.failures or node in self.refusals for node in self._cluster.nodes()):
+            return next(reversed(self.refusals.values()))
+        return None
+
+    def read(self, answer: Answer) -> Read:
+        context, explain = answer['context'] or b'', answer.get('explain')
+        if self._options.get('head'):
+            return Read([], context, sizes=list(answer['sizes']), explain=explain)
+        return Read(list(answer['values']), context, explain=explain)
+
+    def timeout(self) -> ShoalError:
+        return error_of('timeout', f'no answer within {self._timeout_ms} ms')
+
+    def finish(self, outcome: object) -> None:
+        if isinstance(outcome, ShoalError):
+            outcome.may_apply = self.may_apply
+        self.done, self.outcome, self.call = True, outcome, None
+        self.plan.close()
+
+    def _set_key(self, bucket: Data, key: Data) -> tuple[bytes, bytes]:
+        self._key = to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
+        return self._key
+
+    def _get(self, call: Call) -> Plan[Read]:
+        return self.read((yield call))
+
+    def _put(self, key: tuple[bytes, bytes], value: bytes) -> Plan[Written]:
+        if self._options.get('overwrite') and not (yield from self._is_lww(key)):
+            # An overwrite goes on with whatever can be read.
+            read, self._options = split_options(self._options)
+            read['notfound_ok'] = True
+            for options in read, {**read, 'r': 1, 'pr': 0}:
+                try:
+                    seen = yield from self._read_first(key, options)
+                    self._options['context'] = seen['context'] or None
+                    break
+                except ShoalError as error:
+                    if error.code not in _READ_INCOMPLETE:
+                        raise
+        return (yield from self._write('put', (*key, value)))
+
+    def _delete(self, key: tuple[bytes, bytes]) -> Plan[Written]:
+        if 'context' not in self._options and not (yield from self._is_lww(key)):
+            read, self._options = split_options(self._options)
+            read['explain'] = self._options.get('explain', False)
+            seen = yield from self._read_first(key, read)
+            if not seen['context']:
+                return Written(0, b'', values=[] if self._options.get('return_body') else None,
+                               explain=seen.get('explain'))
+            self._options['context'] = seen['context']
+        elif self._options.get('context', True) is None:
+            return (yield from self._delete_nothing(key))
+        return (yield from self._write('delete', key))
+
+    def _delete_nothing(self, key: tuple[bytes, bytes]) -> Plan[Written]:
+        """A context of no bytes covers no value. A read tells what the key has."""
+        body = bool(self._options.get('return_body'))
+        read = {**split_options(self._options)[0], 'head': not body, 'notfound_ok': True,
+                'explain': self._options.get('explain', False)}
+        seen = yield 'get', key, read
+        return Written(len(seen['values' if body else 'sizes']), b'', values=seen.get('values'),
+                       explain=seen.get('explain'))
+
+    def _page(self, bucket: bytes | None) -> Plan[Page]:
+        answer = yield 'list', (bucket,), self._options
+        return [Entry(each['bucket'], each['key'], [v['value'] for v in each.get('values', ())])
+                for each in answer['entries']], answer['cursor']
+
+    def _ping(self) -> Plan[bool]:
+        yield 'ping', (), self._options
+        return True
+
+    def _is_lww(self, key: tuple[bytes, bytes]) -> Plan[bool]:
         if 'lww' in self._options:
             return bool(self._options['lww'])
-        connection = await self._cluster.pick(*self._key, True, (), self._deadline)
-        return self._key[0] in connection.lww_buckets
+        yield None
+        return key[0] in self._cluster.lww_buckets
 
-    async def _read_context(self, overwrite: bool) -> None:
-        """Fixes what the write replaces, so that a late attempt removes nothing newer. An
-        overwrite goes on with whatever can be read; a delete needs its quorum."""
-        read, self._options = split_options(self._options)
-        read.update(head=True, notfound_ok=overwrite)
-        for options in read, {**read, 'r': 1, 'pr': 0}:
-            try:
-                self._options['context'] = (await self._call('get', options, *self._key))['context']
-                return
-            except ShoalError as error:
-                if not overwrite or error.code not in _READ_INCOMPLETE:
-                    raise
+    def _read_first(self, key: tuple[bytes, bytes], options: Options) -> Plan[Answer]:
+        """Fixes what a write replaces, so that a late attempt removes nothing newer."""
+        self._share = 0.5  # the write needs time too
+        return (yield 'get', key, {'notfound_ok': False, **options, 'head': True})
 
-    async def _write(self, method: str, *value: bytes) -> Written:
-        request_id = (time_ns() // 1_000_000).to_bytes(6, 'big') + os.urandom(10)
-        answer = await self._call(method, {**self._options, 'request_id': request_id},
-                                  *self._key, *value)
+    def _write(self, method: str, params: tuple[bytes, ...]) -> Plan[Written]:
+        self._share = 1
+        answer = yield method, params, self._options
         stamp, known = answer.get('timestamp_us'), self._cluster.timestamp_us
         # A node answers below `after_us` if that came from a clock that was far ahead.
         if stamp and (stamp > known or known == self._after_us):
             self._cluster.timestamp_us = stamp
-        return Written(answer['siblings'], answer['context'] or b'')
-
-    async def _call(self, method: str, options: dict[str, Any], *params: bytes | None) -> Answer:
-        refusals: dict[str, ShoalError] = {}
-        for attempt in range(_ATTEMPTS_MAX):
-            connection = await self._pick(method in _WRITES, refusals)
-            try:
-                return await self._attempt(connection, method, options, *params)
-            except ShoalError as error:
-                failure = error
-            if failure.code not in _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE:
-                break
-            self._cluster.shun(connection.address, reads_too=failure.code not in _CANNOT_WRITE)
-            if failure.code in _TRANSIENT:
-                await asyncio.sleep(min(_PAUSE_S * 2 ** attempt, self._left()))
-            else:
-                refusals[connection.address] = failure
-            if len(refusals) > _REFUSALS_MAX or self._left() <= 0:
-                break
-        raise failure
-
-    async def _pick(self, writes: bool, refusals: dict[str, ShoalError]) -> Connection:
-        """After a refusal, waits only briefly for another node; then the refusal is final."""
-        until = monotonic() + min(self._left() / 4, 1) if refusals else self._deadline
-        try:
-            return await self._cluster.pick(*self._key, writes, refusals, until)
-        except ShoalError as error:
-            raise next(reversed(refusals.values()), error) from None
-
-    async def _attempt(self, connection: Connection, method: str, options: dict[str, Any],
-                       *params: bytes | None) -> Answer:
-        writes, retry = method in _WRITES, self._may_apply
-        if writes:
-            times = await connection.time_options(self._submitted, self._deadline, self._after_us)
-            options = {**options, **times, 'retry': retry}
-        # The read before a write leaves half of the time to the write.
-        timeout_ms = math.ceil(self._left() * (500 if 'head' in options else 1000))
-        if timeout_ms <= 0:
-            raise self._timeout()
-        self._may_apply = writes
-        try:
-            answer = await connection.call(method, *params, {**options, 'timeout_ms': timeout_ms})
-        except ShoalError as error:
-            if error.details.get('may_apply') is False and error.code != 'unknown':
-                self._may_apply = retry
-            if error.code == 'not_ready':  # perhaps its clock has jumped past the deadline
-                connection.doubt_clock()
-            raise
-        self._cluster.saw_layout(answer['layout'])
-        return answer
+        return Written(answer['siblings'], answer['context'] or b'', values=answer.get('values'),
+                       explain=answer.get('explain'))

@@ -1,103 +1,43 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The blocking client: an AsyncClient on a thread of its own."""
-import asyncio
-import functools
-import os
-import threading
+"""The blocking client."""
 import time
-import weakref
-from collections.abc import Callable, Coroutine, Iterable, Iterator
-from typing import Any, Self, TypeVar, Unpack
+from collections.abc import Callable, Iterator
+from typing import Any, Self, Unpack, cast
 
-from ._async import AsyncClient, parse_nodes
-from ._errors import error_of
-from ._types import (Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions, Read,
-                     UpdateOptions, Written)
+from ._base import BaseClient
+from ._bucket import Bucket, Codec
+from ._cluster import Cluster
+from ._pool import Pool
+from ._request import Request
+from ._system import new_request_id
+from ._types import (BucketOptions, Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions,
+                     Read, UpdateOptions, Written)
 from ._update import Update
 
-T = TypeVar('T')
-Call = Callable[[AsyncClient], Coroutine[Any, Any, T]]
 
-
-class _Runner:
-    """The thread and the event loop of a client in one process. They start with the first call."""
-
-    def __init__(self, client: AsyncClient) -> None:
-        self.client = client
-        self._lock = threading.Lock()
-        self._loop: asyncio.AbstractEventLoop | None = None
-        self._thread = threading.Thread(target=self._serve, name='shoal', daemon=True)
-        self._stopped = False
-
-    def run(self, call: Call[T]) -> T:
-        with self._lock:
-            if self._stopped:
-                raise error_of('closed', 'the client is closed')
-            if not self._loop:
-                self._loop = asyncio.new_event_loop()
-                self._thread.start()
-            future = asyncio.run_coroutine_threadsafe(call(self.client), self._loop)
-        try:
-            return future.result()
-        finally:
-            future.cancel()  # after KeyboardInterrupt, no further attempt is made
-
-    def stop(self) -> None:
-        with self._lock:
-            if self._loop and not self._stopped:
-                self._loop.call_soon_threadsafe(self._loop.stop)
-            self._stopped = True
-
-    def join(self) -> None:
-        if self._loop:
-            self._thread.join()
-
-    def _serve(self) -> None:
-        assert self._loop
-        self._loop.run_forever()
-        self._loop.run_until_complete(self.client.close())
-        if requests := asyncio.all_tasks(self._loop):
-            self._loop.run_until_complete(asyncio.wait(requests))
-        self._loop.close()
-
-
-def _stop(runners: dict[int, _Runner]) -> None:
-    if runner := runners.get(os.getpid()):
-        runner.stop()
-
-
-class Client:
+class Client(BaseClient):
     """A client that any number of threads may share. It connects when it is first used, and again
-    in a forked process. The arguments are those of AsyncClient."""
+    in a forked process.
 
-    def __init__(self, nodes: str | Iterable[str], *, token: str | None = None,
-                 cluster_id: str | None = None, timeout_ms: int = 5000) -> None:
-        self._nodes = parse_nodes(nodes)
-        self._token = token
-        self._cluster_id = cluster_id
-        self._timeout_ms = timeout_ms
-        # By process id: a forked process must leave its parent's lock and sockets alone.
-        self._runners: dict[int, _Runner] = {}
-        weakref.finalize(self, _stop, self._runners).atexit = False
-
-    @property
-    def cluster_id(self) -> str | None:
-        """None until a node has told it."""
-        told = (runner.client.cluster_id for runner in list(self._runners.values()))
-        return next(filter(None, told), self._cluster_id)
+    `nodes` are some nodes of the cluster, as a list or as 'host:port,host:port'. With `cluster_id`
+    it accepts only that cluster, otherwise that of the first node that answers. The defaults of
+    `nodes` and `token` come from SHOAL_NODES and SHOAL_TOKEN_FILE."""
 
     def get(self, bucket: Data, key: Data, **options: Unpack[GetOptions]) -> Read:
         """Reads all values of a key."""
-        return self._runner().run(lambda client: client.get(bucket, key, **options))
+        read: Read = self._run(self._request('get', options).get(bucket, key))
+        return read
 
     def put(self, bucket: Data, key: Data, value: Data, **options: Unpack[PutOptions]) -> Written:
         """Stores a value. It replaces what `context` covers, with `overwrite` what is there now,
         and otherwise nothing."""
-        return self._runner().run(lambda client: client.put(bucket, key, value, **options))
+        request = self._request('put', options).put(bucket, key, value, new_request_id())
+        return cast(Written, self._run(request))
 
     def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
         """Removes what `context` covers, or without one what is there now."""
-        return self._runner().run(lambda client: client.delete(bucket, key, **options))
+        request = self._request('delete', options).delete(bucket, key, new_request_id())
+        return cast(Written, self._run(request))
 
     def update(self, bucket: Data, key: Data, merge: Callable[[list[bytes]], Data],
                **options: Unpack[UpdateOptions]) -> Written:
@@ -116,16 +56,22 @@ class Client:
         """Yields the keys of a bucket, or of all buckets, unsorted. It fetches a page at a time."""
         cursor: bytes | None = b''
         while cursor is not None:
-            entries, cursor = self._runner().run(functools.partial(
-                AsyncClient._page, bucket=bucket, prefix=prefix, values=values, options=options,
-                cursor=cursor))
+            entries, cursor = self._run(self._request('list', options).page(bucket, prefix, values, cursor))
             yield from entries
+
+    def ping(self, *, timeout_ms: int | None = None) -> bool:
+        """Returns True if a node of the cluster answers, and raises otherwise."""
+        return cast(bool, self._run(self._request('ping', {'timeout_ms': timeout_ms}).ping()))
+
+    def bucket(self, name: Data, *, codec: Codec | None = None,
+               **defaults: Unpack[BucketOptions]) -> Bucket:
+        """A handle for one bucket, with default options and with values that `codec` converts."""
+        return Bucket(self, name, codec, defaults)
 
     def close(self) -> None:
         """Requests that are under way fail with the code 'closed'."""
-        runner = self._runner()
-        runner.stop()
-        runner.join()
+        self._notice_fork()
+        self._pool.close()
 
     def __enter__(self) -> Self:
         return self
@@ -133,9 +79,14 @@ class Client:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _runner(self) -> _Runner:
-        if runner := self._runners.get(os.getpid()):
-            return runner
-        client = AsyncClient(self._nodes, token=self._token, cluster_id=self.cluster_id,
-                             timeout_ms=self._timeout_ms)
-        return self._runners.setdefault(os.getpid(), _Runner(client))
+    def _start(self, cluster: Cluster) -> None:
+        self._pool = Pool(cluster)
+        super()._start(cluster)
+
+    def _run(self, request: Request) -> Any:
+        try:
+            self._pool.run(request)
+        finally:
+            if self._on_request:
+                self._report(request)
+        return self._result(request)

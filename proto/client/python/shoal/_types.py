@@ -1,49 +1,69 @@
 # SPDX-License-Identifier: Apache-2.0
 """Arguments and results of requests."""
-from dataclasses import dataclass
-from typing import Literal, TypedDict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Any, Literal, TypedDict
+from uuid import UUID
 
 Data = bytes | bytearray | memoryview | str
 Quorum = int | Literal['one', 'quorum', 'all']
+Answer = dict[str, Any]
+Explanation = list[dict[str, Any]]
 
 
 class ReadOptions(TypedDict, total=False):
-    n: int
-    r: Quorum
-    pr: Quorum
-    sloppy: bool
-    lww: bool
-    timeout_ms: int
+    n: int | None
+    r: Quorum | None
+    pr: Quorum | None
+    sloppy: bool | None
+    lww: bool | None
+    explain: bool | None
+    timeout_ms: int | None
 
 
 class WriteOptions(ReadOptions, total=False):
-    w: Quorum
-    pw: Quorum
-    dw: Quorum
+    w: Quorum | None
+    pw: Quorum | None
+    dw: Quorum | None
+    return_body: bool | None
 
 
 class GetOptions(ReadOptions, total=False):
-    context: bytes
-    notfound_ok: bool
+    context: bytes | None
+    notfound_ok: bool | None
+    head: bool | None
 
 
 class UpdateOptions(WriteOptions, total=False):
-    ttl_ms: int
+    ttl_ms: int | timedelta | None
+    ttl: timedelta | None
 
 
-class PutOptions(UpdateOptions, total=False):
+class RepeatOptions(TypedDict, total=False):
+    request_id: bytes | UUID | None
+    retry: bool | None
+
+
+class PutOptions(UpdateOptions, RepeatOptions, total=False):
+    context: bytes | None
+    overwrite: bool | None
+
+
+class DeleteOptions(WriteOptions, RepeatOptions, total=False):
     context: bytes
-    overwrite: bool
 
 
-class DeleteOptions(WriteOptions, total=False):
-    context: bytes
+class BucketOptions(UpdateOptions, total=False):
+    notfound_ok: bool | None
+    overwrite: bool | None
 
 
 class ListOptions(TypedDict, total=False):
-    r: Quorum
-    limit: int
-    timeout_ms: int
+    r: Quorum | None
+    limit: int | None
+    return_body: bool | None
+    timeout_ms: int | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +83,13 @@ class Read:
     with `context` replaces exactly these."""
     values: list[bytes]
     context: bytes
+    # With `head`, in place of the values.
+    sizes: list[int] | None = field(default=None, kw_only=True, repr=False)
+    explain: Explanation | None = field(default=None, kw_only=True, repr=False)
+
+    @property
+    def siblings(self) -> int:
+        return len(self.sizes or self.values)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,3 +98,19 @@ class Written:
     the key has values that this writer has not read."""
     siblings: int
     context: bytes
+    # With `return_body`.
+    values: list[bytes] | None = field(default=None, kw_only=True, repr=False)
+    explain: Explanation | None = field(default=None, kw_only=True, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """A request that has ended. `node` is the address that was asked last, if any was. `outcome` is
+    'ok', the code of the error, or 'cancelled'."""
+    method: str
+    node: str | None
+    duration_ms: float
+    outcome: str
+
+
+Hook = Callable[[Report], object]

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from typing import Self
 
 from ._errors import ShoalError
-from ._request import check_options, split_options
-from ._types import UpdateOptions, Written
+from ._options import check_options, split_options
+from ._types import Written
 
 _ROUNDS = 8
 
@@ -16,8 +16,7 @@ class Update:
     done: Written
 
     def __init__(self, options: Mapping[str, object]) -> None:
-        check_options(options, UpdateOptions)
-        self.read, self.write = split_options(options)
+        self.read, self.write = split_options(check_options('update', options))
         self._stored = False
 
     def pauses(self) -> Iterator[float]:

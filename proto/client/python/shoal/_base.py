@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What both clients share: their settings, and how a request is made and reported."""
+import os
+from collections.abc import Iterable, Mapping
+from typing import Any, Self
+
+from ._cluster import Cluster, log
+from ._errors import ShoalError
+from ._options import check_options
+from ._request import Request
+from ._settings import clean_token, default_nodes, default_token, parse_nodes, parse_url
+from ._system import now
+from ._types import Hook, Report
+
+
+class BaseClient:
+    def __init__(self, nodes: str | Iterable[str] | None = None, *, token: str | None = None,
+                 cluster_id: str | None = None, timeout_ms: int | None = 5000,
+                 on_request: Hook | None = None) -> None:
+        seeds = default_nodes() if nodes is None else parse_nodes(nodes)
+        token = default_token(required=nodes is None) if token is None else clean_token(token)
+        self._timeout_ms = 5000 if timeout_ms is None else timeout_ms
+        self._on_request = on_request
+        self._start(Cluster(seeds, token, cluster_id))
+
+    @classmethod
+    def from_url(cls, url: str, *, token: str | None = None, cluster_id: str | None = None,
+                 timeout_ms: int | None = None, on_request: Hook | None = None) -> Self:
+        """Takes 'shoal://token@host1,host2:7401?timeout_ms=500'. The arguments win over the URL."""
+        nodes, given = parse_url(url)
+        return cls(nodes, token=given.get('token') if token is None else token,
+                   cluster_id=cluster_id or given.get('cluster_id'), on_request=on_request,
+                   timeout_ms=given.get('timeout_ms') if timeout_ms is None else timeout_ms)
+
+    @property
+    def cluster_id(self) -> str | None:
+        """None until a node has told it."""
+        return self._cluster.id
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        self.__dict__.update(state)
+        self._start(self._cluster)
+
+    def _start(self, cluster: Cluster) -> None:
+        """Begins without connections, in a new client or a new process."""
+        self._cluster = cluster
+        self._pid = os.getpid()
+
+    def _notice_fork(self) -> None:
+        if self._pid != os.getpid():
+            self._start(self._cluster.for_child())
+
+    def _request(self, method: str, options: Mapping[str, object]) -> Request:
+        self._notice_fork()
+        checked = check_options(method, options) if options else {}
+        return Request(self._cluster, method, checked, self._timeout_ms, now())
+
+    def _report(self, request: Request) -> None:
+        assert self._on_request
+        outcome = request.outcome
+        code = outcome.code if isinstance(outcome, ShoalError) else 'ok' if outcome else 'cancelled'
+        try:
+            self._on_request(Report(request.method, request.node.address if request.node else None,
+                                    (now() - request.submitted) * 1000, code))
+        except Exception:
+            log.exception('on_request failed')
+
+    @staticmethod
+    def _result(request: Request) -> Any:
+        outcome, request.outcome = request.outcome, None
+        if isinstance(outcome, ShoalError):
+            raise outcome
+        return outcome

@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Handles for one bucket, with default options and decoded values."""
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
+
+from ._options import KNOWN, Options, check_options, to_bytes
+from ._types import (Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions, Read,
+                     UpdateOptions, Written)
+
+if TYPE_CHECKING:
+    from ._async import AsyncClient
+    from ._sync import Client
+
+
+class Codec(Protocol):
+    """The modules json and pickle are codecs."""
+
+    def dumps(self, value: Any, /) -> Data: ...
+    def loads(self, data: bytes, /) -> Any: ...
+
+
+class DecodedRead(Read):
+    values: list[Any]
+
+
+class DecodedWritten(Written):
+    values: list[Any] | None
+
+
+class DecodedEntry(Entry):
+    values: list[Any]
+
+
+class _Handle:
+    def __init__(self, name: Data, codec: Codec | None, defaults: Mapping[str, object]) -> None:
+        if codec is not None and not (hasattr(codec, 'dumps') and hasattr(codec, 'loads')):
+            raise TypeError('a codec needs the functions dumps and loads')
+        self.name = to_bytes('bucket', name, 1, 255)
+        self._codec = codec
+        self._defaults = check_options('bucket', defaults)
+
+    def _options(self, method: str, given: Mapping[str, object]) -> Options:
+        """Adds the defaults that make sense for this call."""
+        checked = check_options(method, given)
+        defaults = {name: value for name, value in self._defaults.items() if name in KNOWN[method]}
+        if 'context' in checked:
+            defaults.pop('overwrite', None)
+        if method == 'list':
+            defaults.pop('return_body', None)
+        overwrites = checked.get('overwrite', defaults.get('overwrite'))
+        if (method == 'put' and not overwrites) or (method == 'delete' and 'context' in checked):
+            defaults.pop('r', None)  # a node refuses them where nothing is read
+            defaults.pop('pr', None)
+        return defaults | checked
+
+    def _encode(self, value: Any) -> Data:
+        return self._codec.dumps(value) if self._codec else cast(Data, value)
+
+    def _decode(self, values: list[bytes]) -> list[Any]:
+        return [self._codec.loads(value) for value in values] if self._codec else values
+
+    def _read(self, read: Read) -> DecodedRead:
+        return DecodedRead(self._decode(read.values), read.context, sizes=read.sizes, explain=read.explain)
+
+    def _written(self, done: Written) -> DecodedWritten:
+        return DecodedWritten(done.siblings, done.context, explain=done.explain,
+                              values=done.values and self._decode(done.values))
+
+    def _entry(self, entry: Entry) -> DecodedEntry:
+        return DecodedEntry(entry.bucket, entry.key, self._decode(entry.values))
+
+
+class Bucket(_Handle):
+    """Has the methods of Client, without their first argument."""
+
+    def __init__(self, client: 'Client', name: Data, codec: Codec | None,
+                 defaults: Mapping[str, object]) -> None:
+        super().__init__(name, codec, defaults)
+        self._client = client
+
+    def get(self, key: Data, **options: Unpack[GetOptions]) -> DecodedRead:
+        return self._read(self._client.get(self.name, key, **self._options('get', options)))
+
+    def put(self, key: Data, value: Any, **options: Unpack[PutOptions]) -> DecodedWritten:
+        return self._written(
+            self._client.put(self.name, key, self._encode(value), **self._options('put', options)))
+
+    def delete(self, key: Data, **options: Unpack[DeleteOptions]) -> DecodedWritten:
+        return self._written(self._client.delete(self.name, key, **self._options('delete', options)))
+
+    def update(self, key: Data, merge: Callable[[list[Any]], Any],
+               **options: Unpack[UpdateOptions]) -> DecodedWritten:
+        return self._written(self._client.update(
+            self.name, key, lambda values: self._encode(merge(self._decode(values))),
+            **self._options('update', options)))
+
+    def list(self, *, prefix: Data = b'', values: bool = False,
+             **options: Unpack[ListOptions]) -> Iterator[DecodedEntry]:
+        return map(self._entry, self._client.list(self.name, prefix=prefix, values=values,
+                                                  **self._options('list', options)))
+
+
+class AsyncBucket(_Handle):
+    """Has the methods of AsyncClient, without their first argument."""
+
+    def __init__(self, client: 'AsyncClient', name: Data, codec: Codec | None,
+                 defaults: Mapping[str, object]) -> None:
+        super().__init__(name, codec, defaults)
+        self._client = client
+
+    async def get(self, key: Data, **options: Unpack[GetOptions]) -> DecodedRead:
+        return self._read(await self._client.get(self.name, key, **self._options('get', options)))
+
+    async def put(self, key: Data, value: Any, **options: Unpack[PutOptions]) -> DecodedWritten:
+        return self._written(
+            await self._client.put(self.name, key, self._encode(value), **self._options('put', options)))
+
+    async def delete(self, key: Data, **options: Unpack[DeleteOptions]) -> DecodedWritten:
+        return self._written(await self._client.delete(self.name, key, **self._options('delete', options)))
+
+    async def update(self, key: Data, merge: Callable[[list[Any]], Any],
+                     **options: Unpack[UpdateOptions]) -> DecodedWritten:
+        async def encoded(values: list[bytes]) -> Data:
+            merged = merge(self._decode(values))
+            return self._encode(await merged if isinstance(merged, Awaitable) else merged)
+
+        return self._written(
+            await self._client.update(self.name, key, encoded, **self._options('update', options)))
+
+    async def list(self, *, prefix: Data = b'', values: bool = False,
+                   **options: Unpack[ListOptions]) -> AsyncIterator[DecodedEntry]:
+        async for entry in self._client.list(self.name, prefix=prefix, values=values,
+                                             **self._options('list', options)):
+            yield self._entry(entry)

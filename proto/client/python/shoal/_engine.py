@@ -1,0 +1,261 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The core of both clients. It takes requests, received bytes and the time, and decides what is sent
+where, what is repeated, and when a request ends. It does no I/O, and one thread uses it at a time.
+
+After each event a driver carries out `router.changed` and `router.lookups`, hands over `finished`,
+and arranges for `wake` to be called at `wake_at`."""
+import heapq
+import itertools
+import math
+from collections import deque
+from functools import partial
+
+from ._cluster import Cluster, log
+from ._errors import MALFORMED, ShoalError, error_of
+from ._link import Link
+from ._request import Request
+from ._router import TICK_S, Router
+from ._types import Answer
+
+_REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,024
+_GRACE_S = 0.5  # after the deadline, for the node's own answer
+
+
+def closed_error() -> ShoalError:
+    return error_of('closed', 'the client is closed')
+
+
+def next_in_line(queue: deque[Request], now: float) -> Request | None:
+    """Takes the oldest request, but the newest once the oldest has used half of its time. Under
+    overload, requests would otherwise begin too late to succeed. Threads may share the queue."""
+    try:
+        while True:
+            request = queue.popleft()
+            if not request.done and queue and now > (request.submitted + request.deadline) / 2:
+                queue.appendleft(request)
+                request = queue.pop()
+            if not request.done:
+                return request
+    except IndexError:
+        return None
+
+
+class Engine:
+    def __init__(self, cluster: Cluster) -> None:
+        self.router = Router(cluster)
+        self.finished: list[Request] = []
+        self._cluster = cluster
+        self._active: set[Request] = set()
+        self._waiting: list[Request] = []  # active, but for a link or the end of a pause
+        self._queue: deque[Request] = deque()  # not active yet
+        self._expiries: list[tuple[float, int, Request]] = []  # a heap of the queue
+        self._serials = itertools.count()
+        self._due_at = math.inf
+
+    @property
+    def wake_at(self) -> float:
+        return min(self._due_at, self.router.tick_at)
+
+    def submit(self, request: Request, now: float) -> None:
+        self.router.now = now
+        if len(self._active) < _REQUESTS_MAX:
+            self._activate(request)
+            self._settle()
+        else:
+            self._queue.append(request)
+            heapq.heappush(self._expiries, (request.deadline, next(self._serials), request))
+            self._due_at = min(self._due_at, request.deadline)
+
+    def shortcut(self, request: Request, now: float) -> tuple[Link, bytes] | None:
+        """Spares a blocking driver the events of a get, if the engine has nothing else to do. The
+        driver sends these bytes, and passes the reply to `end_shortcut`."""
+        router = self.router
+        router.now = now
+        if now >= router.tick_at or now >= self._cluster.refresh_at or now >= request.deadline:
+            return None
+        link = router.pick(request.owners(), False, ())
+        if not link or link.calls or router.changed or router.lookups:
+            return None
+        return link, link.encode(*request.attempt(link, now))
+
+    def end_shortcut(self, request: Request, link: Link, data: bytes, now: float) -> None:
+        """Unless `data` is the whole result, the request goes on as if it had been submitted."""
+        try:
+            answer = link.sole_result(data, now)
+            if self._cluster.layout and answer['layout'] == self._cluster.layout.digest:
+                request.outcome, request.done = request.read(answer), True
+                return
+        except MALFORMED:
+            pass
+        self._active.add(request)
+        request.begin(next(request.plan))
+        link.expect(partial(self._answered, request, link))
+        self._due_at = min(self._due_at, request.deadline + _GRACE_S)
+        self.router.tick_at = min(self.router.tick_at, self.router.now + TICK_S)
+        if data:
+            self.received(link, data, now)
+
+    def cancel(self, request: Request, now: float) -> None:
+        """No further attempt is made."""
+        self.router.now = now
+        self._finish(request, None)
+        self._settle()
+
+    def received(self, link: Link, data: bytes, now: float) -> None:
+        self.router.now = now
+        if fault := link.feed(data, now):
+            self.router.fail(link, fault)
+        self._settle()
+
+    def lost(self, link: Link, reason: str, now: float) -> None:
+        self.router.now = now
+        self.router.fail(link, reason)
+        self._settle()
+
+    def wake(self, now: float) -> None:
+        self.router.now, self._due_at = now, math.inf
+        while self._expiries and self._expiries[0][0] <= now:
+            request = heapq.heappop(self._expiries)[2]
+            if request not in self._active:
+                self._finish(request, request.timeout())
+        if self._expiries:
+            self._due_at = self._expiries[0][0]
+        if now >= self.router.tick_at:
+            self.router.tick(searching=bool(self._waiting))
+        self.router.news = True
+        self._settle()
+        for request in list(self._active):
+            if now >= request.deadline + _GRACE_S:
+                self._finish(request, request.timeout())
+            else:
+                self._due_at = min(self._due_at, request.deadline + _GRACE_S)
+        self._settle()
+
+    def close(self) -> None:
+        """Fails all requests, and closes all links. The engine may be used again."""
+        for request in *self._active, *self._queue:
+            self._finish(request, closed_error())
+        self._queue, self._expiries, self._waiting = deque(), [], []
+        self.router.close()
+
+    def _settle(self) -> None:
+        router = self.router
+        if router.news:
+            router.news = False
+            if self._waiting:
+                self._resume_waiting()
+        while self._queue and len(self._active) < _REQUESTS_MAX:
+            if request := next_in_line(self._queue, router.now):
+                self._activate(request)
+            if not self._queue:
+                self._expiries.clear()
+
+    def _activate(self, request: Request) -> None:
+        self._active.add(request)
+        self._due_at = min(self._due_at, request.deadline + _GRACE_S)
+        if self.router.now >= request.deadline:
+            self._finish(request, request.timeout())
+        else:
+            self._advance(request, None)
+
+    def _finish(self, request: Request, outcome: object) -> None:
+        if not request.done:
+            request.finish(outcome)
+            self._active.discard(request)
+            self.finished.append(request)
+
+    def _advance(self, request: Request, answer: Answer | ShoalError | None) -> None:
+        """Gives the outcome of a call to the request's plan, and begins its next call."""
+        plan = request.plan
+        try:
+            if isinstance(answer, ShoalError):
+                request.begin(plan.throw(answer))
+            else:
+                request.begin(next(plan) if answer is None else plan.send(answer))
+        except StopIteration as end:
+            self._finish(request, end.value)
+        except ShoalError as error:
+            self._finish(request, error.with_traceback(None))
+        except MALFORMED as cause:
+            malformed = error_of('malformed', 'the answer is not what the protocol says')
+            malformed.__cause__ = cause
+            self._finish(request, malformed)
+        else:
+            self._dispatch(request)
+
+    def _dispatch(self, request: Request) -> None:
+        if not self._try_link(request):
+            self._waiting.append(request)
+            self._due_at = self.router.now
+
+    def _resume_waiting(self) -> None:
+        now, failing_since = self.router.now, self._cluster.failing_since()
+        waiting, self._waiting = self._waiting, []
+        for request in waiting:
+            if request.done or self._try_link(request):
+                continue
+            if now >= request.resume_at and (error := request.gives_up(now, failing_since)):
+                request.waiting_since = math.inf
+                self._advance(request, error)
+            else:
+                self._waiting.append(request)
+                due_at = request.resume_at if now < request.resume_at else request.deadline
+                self._due_at = min(self._due_at, due_at)
+        if any(now >= request.resume_at for request in self._waiting):
+            self._due_at = min(self._due_at, self.router.search())
+
+    def _try_link(self, request: Request) -> bool:
+        """False: the request has to wait."""
+        router, now = self.router, self.router.now
+        if now < request.resume_at:
+            return False
+        link = router.pick(request.owners(), request.writes, request.refusals)
+        if not link:
+            request.waiting_since = min(request.waiting_since, now)
+            return False
+        request.waiting_since = math.inf
+        if now >= self._cluster.refresh_at:
+            router.refresh(link)
+        if not request.call:
+            self._advance(request, {})
+        elif request.writes and link.needs_clock(request.deadline, now):
+            router.ask_clock(link, partial(self._clock_told, request, link))
+        else:
+            self._send(request, link)
+        return True
+
+    def _clock_told(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
+        if request.done:
+            return
+        if isinstance(answer, ShoalError):
+            self._failed(request, link, answer)
+        else:
+            self._send(request, link)
+
+    def _send(self, request: Request, link: Link) -> None:
+        if self.router.now >= request.deadline:
+            self._advance(request, request.failure or request.timeout())
+            return
+        method, params = request.attempt(link, self.router.now)
+        self.router.call(link, method, params, partial(self._answered, request, link))
+
+    def _answered(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
+        if request.done:
+            return
+        if isinstance(answer, ShoalError):
+            request.refused(answer)
+            self._failed(request, link, answer)
+            return
+        layout = self._cluster.layout
+        if layout and answer.get('layout', layout.digest) != layout.digest:
+            self._cluster.doubt_layout()
+        self._advance(request, answer)
+
+    def _failed(self, request: Request, link: Link, error: ShoalError) -> None:
+        if error.code == 'not_ready':  # perhaps its clock has jumped past the deadline
+            link.doubt_clock()
+        if request.repeats(link.node, error, self.router.now):
+            log.debug('repeating a %s that failed at %s: %s', request.method, link.node.label, error)
+            self._dispatch(request)
+        else:
+            self._advance(request, error)

@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One MessagePack-RPC connection without its socket, and what the node has told about its clock."""
+import math
+from collections.abc import Callable
+
+import msgpack
+
+from ._cluster import Node
+from ._errors import MALFORMED, ShoalError, error_of
+from ._types import Answer
+
+Callback = Callable[[Answer | ShoalError], None]
+
+_CLOCK_AGE_MAX_S = 10
+_CLOCK_ERROR_MAX_S = 0.25
+_ANSWER_BYTES_MAX = 64 << 20
+_ANSWER_VALUES_MAX = 1 << 17
+
+
+class Link:
+    def __init__(self, node: Node, now: float) -> None:
+        self.node = node
+        self.opened_at = self.heard_at = now
+        self.verified = False  # the node belongs to the cluster, and has accepted the token
+        self.lost = False
+        self.silent_ticks = 0
+        self.output = bytearray()
+        self.calls: dict[int, Callback] = {}
+        self.clock_waiters: list[Callback] = []
+        self._pack: Callable[[object], bytes] = msgpack.Packer().pack
+        self._unpacker = msgpack.Unpacker(
+            read_size=1 << 14, max_buffer_size=_ANSWER_BYTES_MAX, max_array_len=_ANSWER_VALUES_MAX,
+            max_map_len=_ANSWER_VALUES_MAX, unicode_errors='replace')
+        self._partial_bytes = 0
+        self._msgid = 0
+        # The node's clock showed _clock_ms at some moment between _asked and _answered.
+        self._clock_ms: int | None = None
+        self._asked = self._answered = 0.0
+
+    def call(self, method: str, params: object, callback: Callback) -> None:
+        self.output += self.encode(method, params)
+        self.expect(callback)
+
+    def encode(self, method: str, params: object) -> bytes:
+        self._msgid = msgid = (self._msgid + 1) & 0xffffffff
+        return self._pack((0, msgid, method, params))
+
+    def expect(self, callback: Callback) -> None:
+        """For the answer to the call that was encoded last."""
+        self.calls[self._msgid] = callback
+
+    def sole_result(self, data: bytes, now: float) -> Answer:
+        """Raises unless the data is exactly the result of the call that was encoded last."""
+        result: Answer
+        kind, msgid, error, result = msgpack.unpackb(data)
+        if kind != 1 or msgid != self._msgid or error:
+            raise ValueError(error)
+        self.heard_at = now
+        return result
+
+    def feed(self, data: bytes, now: float) -> str | None:
+        """Passes complete answers to their callbacks. Returns what is wrong with the data."""
+        self.heard_at, self.silent_ticks = now, 0
+        self._partial_bytes += len(data)
+        try:
+            self._unpacker.feed(data)
+            for kind, msgid, error, result in self._unpacker:
+                if kind != 1 or not (error or isinstance(result, dict)):
+                    raise ValueError(kind)
+                self._partial_bytes = 0
+                answer = error_of(error[0], error[1], dict(error[2] or ())) if error else result
+                self.calls.pop(msgid)(answer)
+        except (msgpack.UnpackException, *MALFORMED):
+            return 'answered something that is not MessagePack-RPC'
+        if self._partial_bytes > _ANSWER_BYTES_MAX:
+            return 'sent an answer of more than 64 MiB'
+        return None
+
+    def note_clock(self, answer: Answer, asked: float) -> None:
+        if isinstance(clock_ms := answer.get('clock_ms'), int):
+            self._clock_ms, self._asked, self._answered = clock_ms, asked, self.heard_at
+
+    def doubt_clock(self) -> None:
+        self._asked -= _CLOCK_AGE_MAX_S
+
+    def needs_clock(self, deadline: float, now: float) -> bool:
+        return self._clock_ms is not None and (
+            now > self._asked + _CLOCK_AGE_MAX_S
+            or self._answered - self._asked > min((deadline - now) / 4, _CLOCK_ERROR_MAX_S))
+
+    def time_options(self, submitted: float, deadline: float, after_us: int) -> Answer:
+        """The times of a write, on the node's clock. An older node takes none."""
+        if self._clock_ms is None:
+            return {}
+        deadline_ms = self._clock_ms + math.floor((deadline - self._answered) * 1000)
+        sent_ms = self._clock_ms + math.ceil((submitted - self._asked) * 1000) + 1
+        return {'deadline_ms': max(deadline_ms, 1), 'sent_ms': max(sent_ms, 1), 'after_us': after_us}

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Checks a caller's arguments, and gives them the form that the protocol wants."""
+from collections.abc import Mapping
+from datetime import timedelta
+from typing import Any
+from uuid import UUID
+
+from ._errors import error_of
+from ._types import (BucketOptions, Data, DeleteOptions, GetOptions, ListOptions, PutOptions,
+                     ReadOptions, UpdateOptions)
+
+Options = dict[str, Any]
+
+KNOWN = {
+    'get': GetOptions.__annotations__.keys(), 'put': PutOptions.__annotations__.keys(),
+    'delete': DeleteOptions.__annotations__.keys(), 'update': UpdateOptions.__annotations__.keys(),
+    'list': ListOptions.__annotations__.keys(), 'bucket': BucketOptions.__annotations__.keys(),
+    'ping': {'timeout_ms': int}.keys(),
+}
+_KINDS: dict[str, type | tuple[type, ...]] = {
+    **dict.fromkeys(['n', 'limit', 'timeout_ms'], int),
+    **dict.fromkeys(['r', 'pr', 'w', 'pw', 'dw'], (int, str)),
+    'context': bytes, 'request_id': (bytes, UUID), 'ttl_ms': (int, timedelta), 'ttl': timedelta,
+}  # all others are bool
+_FOR_THE_READ = ReadOptions.__annotations__.keys() - {'explain'}
+
+
+def to_bytes(name: str, data: Data, least: int, most: int) -> bytes:
+    if isinstance(data, str):
+        encoded = data.encode()
+    elif isinstance(data, (bytes, bytearray, memoryview)):
+        encoded = bytes(data)
+    else:
+        raise TypeError(f'{name} must be bytes or str, not {type(data).__name__}')
+    if not least <= len(encoded) <= most:
+        raise error_of('too_large' if name == 'value' else 'bad_request',
+                       f'{name} has {len(encoded)} bytes; it must have {least} to {most}')
+    return encoded
+
+
+def check_options(method: str, options: Mapping[str, object]) -> Options:
+    """Returns a copy without the options that are None."""
+    checked: Options = {}
+    for name, value in options.items():
+        if name not in KNOWN[method]:
+            raise TypeError(f'unknown option {name!r}; known: {", ".join(KNOWN[method])}')
+        # A delete that has lost its context would remove values that nobody has read.
+        if value is None and (method, name) != ('delete', 'context'):
+            continue
+        if not isinstance(value, _KINDS.get(name, bool)):
+            raise TypeError(f'option {name!r} cannot be {type(value).__name__}')
+        if isinstance(value, int) and not -1 << 63 <= value < 1 << 63:
+            raise error_of('bad_request', f'option {name!r} is out of range')
+        if isinstance(value, timedelta):
+            name, value = 'ttl_ms', _milliseconds(value)
+        elif isinstance(value, UUID):
+            value = value.bytes
+        if name in checked:
+            raise TypeError('ttl and ttl_ms exclude each other')
+        checked[name] = value
+    return checked
+
+
+def _milliseconds(ttl: timedelta) -> int:
+    """Never 0, which means for ever."""
+    if ttl <= timedelta(0):
+        raise error_of('bad_request', f'the ttl must be positive, not {ttl.total_seconds()} s')
+    return -(-ttl // timedelta(milliseconds=1))
+
+
+def split_options(options: Options) -> tuple[Options, Options]:
+    """The options of a read, and those of the write that follows it."""
+    return ({name: options[name] for name in options.keys() & _FOR_THE_READ},
+            {name: options[name] for name in options.keys() - {'r', 'pr', 'overwrite'}})

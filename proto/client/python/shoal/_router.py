@@ -1,0 +1,219 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Keeps at most one link to each node: opens, verifies and watches them, and picks one for each
+attempt. It does no I/O. A driver carries out what it finds in `changed` and `lookups`."""
+import math
+from collections.abc import Collection, Generator
+from functools import partial
+
+from ._cluster import Cluster, Host, Node
+from ._errors import MALFORMED, ShoalError, Unauthorized, error_of
+from ._layout import Layout
+from ._link import Callback, Link
+from ._types import Answer
+
+# Silence is counted in ticks, not in time, so that a blocked process is not blamed on the node.
+TICK_S = 0.25
+_PING_TICKS, _DOUBT_TICKS, _SILENT_TICKS_MAX, _GREETING_TICKS_MAX = 2, 3, 5, 12
+_GREETING_ABANDONED_S = 8  # a node closes a connection that shows no token for 10 s
+_DIALS_MAX = 3  # while no link is ready; as many more with each tick, as some may be silent
+_READS_IN_A_ROW = 32  # for one owner, so that they share a system call and warm caches
+_LINKS_ENOUGH = 256  # of the whole client; beyond it, any link is used before an owner is dialled
+_NAME_AGE_MAX_S, _NAME_FAILING_AGE_MAX_S = 30, 1.5
+
+Greeting = Generator[tuple[str, Answer], Answer, None]
+
+
+class Router:
+    def __init__(self, cluster: Cluster) -> None:
+        self.now = 0.0  # of the present event
+        self.tick_at = math.inf
+        self.changed: dict[Link, None] = {}  # links that are new, have output, or are lost
+        self.lookups: list[Host] = []
+        self.news = False  # a link was verified or lost, so waiting requests should look again
+        self._cluster = cluster
+        self._version = cluster.version
+        self._links: dict[Node, Link] = {}
+        self._reads = id(self) >> 4 & 0xffff  # counted to spread them over the owners
+        self._dials_max = _DIALS_MAX
+
+    def pick(self, owners: list[str], writes: bool, refused_by: Collection[Node]) -> Link | None:
+        """The best link that is ready. It dials better owners for later requests."""
+        cluster, now = self._cluster, self.now
+        if self._version is not cluster.version:
+            self._close_strays()
+        if owners and not writes:
+            self._reads += 1
+            first = self._reads // _READS_IN_A_ROW % len(owners)
+            owners = owners[first:] + owners[:first]
+        shunned = []
+        for address in owners:
+            if not (host := cluster.hosts.get(address)):
+                continue
+            if now - host.looked_up_at > _NAME_FAILING_AGE_MAX_S:
+                self._renew(host)
+            for node in host.nodes:
+                if node.shunned_until[writes] > now:
+                    shunned.append(node)
+                elif node not in refused_by and (link := self._ready(node, dial=True)):
+                    return link
+        for nodes in shunned, self._links:
+            for node in sorted(nodes, key=lambda node: max(node.shunned_until[writes], now)):
+                if node not in refused_by and (link := self._ready(node, dial=nodes is shunned)):
+                    return link
+        return None
+
+    def search(self) -> float:
+        """Dials and looks up more while requests wait for a link. Returns when to call it again."""
+        now, links = self.now, self._links
+        nodes = [node for node in self._cluster.nodes() if not (node in links and links[node].verified)]
+        nodes.sort(key=lambda node: (node not in links, node.retry_at))
+        for node in nodes[:self._dials_max]:
+            self._dial(node)
+        hosts = sorted(self._cluster.hosts.values(),
+                       key=lambda host: (host.lookup_begun is None, host.looked_up_at))
+        wait = 0.05
+        for host in hosts[:self._dials_max]:
+            if now - host.looked_up_at > TICK_S:
+                self._look_up(host)
+            if (begun := host.lookup_begun) is not None:  # no event tells that it has ended
+                wait = min(wait, 0.001 + (now - begun) / 4)
+        self.tick_at = min(self.tick_at, now + TICK_S)
+        return now + wait
+
+    def call(self, link: Link, method: str, params: object, callback: Callback) -> None:
+        link.call(method, params, callback)
+        self.changed[link] = None
+        if self.tick_at == math.inf:
+            self.tick_at = self.now + TICK_S
+
+    def refresh(self, link: Link) -> None:
+        def answered(answer: Answer | ShoalError) -> None:
+            if not isinstance(answer, ShoalError):
+                self._cluster.adopt(Layout(answer), self.now)
+
+        self._cluster.asks_for_layout(self.now)
+        self.call(link, 'layout', (), answered)
+
+    def ask_clock(self, link: Link, callback: Callback) -> None:
+        """All writes that wait for a node's clock share one question."""
+        def answered(asked: float, answer: Answer | ShoalError) -> None:
+            waiters, link.clock_waiters = link.clock_waiters, []
+            if not isinstance(answer, ShoalError):
+                link.note_clock(answer, asked)
+            for waiter in waiters:  # each needs an error of its own, for its `may_apply`
+                waiter(error_of(*answer.args) if isinstance(answer, ShoalError) else answer)
+
+        if not link.clock_waiters:
+            self.call(link, 'ping', ({'clock': True},), partial(answered, self.now))
+        link.clock_waiters.append(callback)
+
+    def tick(self, searching: bool) -> None:
+        """Pings a node that owes answers and is silent; gives it up a second later."""
+        owing = [link for link in self._links.values() if link.calls]
+        self.tick_at = self.now + TICK_S if owing or searching else math.inf
+        self._dials_max = self._dials_max + _DIALS_MAX if searching else _DIALS_MAX
+        for link in owing:
+            link.silent_ticks += 1
+            if link.silent_ticks > (_SILENT_TICKS_MAX if link.verified else _GREETING_TICKS_MAX):
+                self.fail(link, 'did not answer')
+            elif link.verified and link.silent_ticks == _PING_TICKS:
+                self.call(link, 'ping', (), lambda _: None)
+            elif link.verified and link.silent_ticks == _DOUBT_TICKS:
+                self._cluster.silent_since = self.now - _PING_TICKS * TICK_S
+
+    def fail(self, link: Link, reason: str) -> None:
+        self._fail(link, error_of('unreachable', f'{link.node.label} {reason}'))
+
+    def close(self) -> None:
+        """Closes all links, and forgets their calls."""
+        for link in list(self._links.values()):
+            self._close(link)
+
+    def _ready(self, node: Node, dial: bool) -> Link | None:
+        link = self._links.get(node)
+        if link and link.verified and link.silent_ticks < _PING_TICKS:
+            if link.calls or link.heard_at > self._cluster.silent_since:
+                return link
+            # What has silently dropped one idle connection may have dropped them all.
+            self._close(link)
+        if dial and len(self._cluster.links) < _LINKS_ENOUGH:
+            self._dial(node)
+        return None
+
+    def _renew(self, host: Host) -> None:
+        if self.now - host.looked_up_at > _NAME_AGE_MAX_S or all(n.failures for n in host.nodes):
+            self._look_up(host)
+
+    def _look_up(self, host: Host) -> None:
+        if host.lookup_begun is None and host not in self.lookups:
+            self.lookups.append(host)
+
+    def _close_strays(self) -> None:
+        """Closes idle links to addresses that the layout and the names no longer have."""
+        self._version = self._cluster.version
+        for node in self._links.keys() - self._cluster.nodes():
+            if not self._links[node].calls:
+                self._close(self._links[node])
+
+    def _close(self, link: Link) -> None:
+        link.lost = self.news = True
+        self.changed[link] = None
+        self._cluster.links.discard(link)
+        del self._links[link.node]
+
+    def _fail(self, link: Link, error: ShoalError) -> None:
+        if link.lost:
+            return
+        self._close(link)
+        # A blocking client that is idle leaves its greetings unfinished; that is not the node's fault.
+        abandoned = not link.verified and self.now - link.opened_at > _GREETING_ABANDONED_S
+        # The links of many threads fail together, and count as one failure.
+        if link.opened_at >= link.node.failed_at and not abandoned:
+            self._cluster.failed(link.node, error, self.now)
+        calls, link.calls = link.calls, {}
+        for callback in calls.values():
+            callback(error_of('unreachable', error.message))
+
+    def _dial(self, node: Node) -> None:
+        if node not in self._links and self.now >= node.retry_at:
+            link = self._links[node] = Link(node, self.now)
+            self._cluster.links.add(link)
+            self._greet(link, self._greeting(link), None)
+
+    def _greet(self, link: Link, greeting: Greeting, answer: Answer | ShoalError | None) -> None:
+        try:
+            if isinstance(answer, ShoalError):
+                method, options = greeting.throw(answer)
+            else:
+                method, options = next(greeting) if answer is None else greeting.send(answer)
+        except StopIteration:
+            link.verified = self.news = True
+            self._cluster.connected(link.node)
+        except ShoalError as error:
+            self._fail(link, error_of(*error.args))  # without the traceback, which holds the link
+        except MALFORMED:
+            self.fail(link, 'is no node of Shoal')
+        else:
+            self.call(link, method, (options,), partial(self._greet, link, greeting))
+
+    def _greeting(self, link: Link) -> Greeting:
+        """Verifies the cluster before it shows the token (PROTOCOL.md, "One cluster")."""
+        cluster, asked = self._cluster, self.now
+        try:
+            first = hello = yield 'hello', {}
+        except Unauthorized as error:
+            if not cluster.token:
+                raise
+            first = error.details
+        if 'cluster_id' in first:
+            cluster.verify(link.node, first['cluster_id'])
+        if cluster.token:
+            asked = self.now
+            hello = yield 'hello', {'token': cluster.token}
+        link.note_clock(hello, asked)
+        lww = {name.encode() for name, each in hello['defaults']['buckets'].items() if each.get('lww')}
+        if 'cluster_id' not in first or not cluster.layout:
+            layout = Layout((yield 'layout', {}))
+            cluster.verify(link.node, first.get('cluster_id', f'{layout.digest:016x}'))
+            cluster.adopt(layout, self.now)
+        cluster.lww_buckets = lww
