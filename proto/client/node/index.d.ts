@@ -5,12 +5,32 @@
 export type Data = string | Uint8Array;
 export type Quorum = number | 'one' | 'quorum' | 'all';
 
+/** A request that has ended. */
+export interface Report {
+  method: string;
+  /** The address that was asked last, if any was. */
+  node: string | undefined;
+  durationMs: number;
+  /** 'ok', or the code of the error. */
+  outcome: string;
+}
+
+/** `console` is one. */
+export interface Logger {
+  warn(message: string): void;
+  info(message: string): void;
+}
+
 export interface ClientOptions {
+  /** Default: from the file that SHOAL_TOKEN_FILE names. */
   token?: string;
   /** Accept only this cluster. Default: that of the first node that answers. */
   clusterId?: string;
   /** For each request. Default: 5000. */
   timeoutMs?: number;
+  onRequest?: (report: Report) => unknown;
+  /** Is told when a node fails, and when it is back. */
+  logger?: Logger;
 }
 
 export interface ReadOptions {
@@ -19,6 +39,7 @@ export interface ReadOptions {
   pr?: Quorum;
   sloppy?: boolean;
   lww?: boolean;
+  explain?: boolean;
   timeoutMs?: number;
 }
 
@@ -26,31 +47,54 @@ export interface WriteOptions extends ReadOptions {
   w?: Quorum;
   pw?: Quorum;
   dw?: Quorum;
+  returnBody?: boolean;
 }
 
 export interface GetOptions extends ReadOptions {
   /** Answer nothing older than this. */
   context?: Uint8Array;
   notfoundOk?: boolean;
+  /** Sizes in place of values. */
+  head?: boolean;
 }
 
 export interface UpdateOptions extends WriteOptions {
   ttlMs?: number;
 }
 
-export interface PutOptions extends UpdateOptions {
+export interface RepeatOptions {
+  /** 16 bytes or a UUID, which should begin with the time, as a UUIDv7 does. */
+  requestId?: Uint8Array | string;
+  /** The write may have been done under this `requestId` already. */
+  retry?: boolean;
+}
+
+export interface PutOptions extends UpdateOptions, RepeatOptions {
   context?: Uint8Array;
   overwrite?: boolean;
 }
 
-export interface DeleteOptions extends WriteOptions {
+export interface DeleteOptions extends WriteOptions, RepeatOptions {
+  /** If the property is there, it must not be undefined. */
   context?: Uint8Array;
+}
+
+export interface BucketOptions extends UpdateOptions {
+  notfoundOk?: boolean;
+  overwrite?: boolean;
+}
+
+export interface Codec<Value> {
+  encode(value: Value): Data;
+  decode(bytes: Buffer): Value;
 }
 
 export interface ListOptions {
   prefix?: Data;
   /** Fetch the values too. */
   values?: boolean;
+  /** The protocol's name for `values`. */
+  returnBody?: boolean;
   r?: Quorum;
   /** Keys in a page. Default and maximum: 1000. */
   limit?: number;
@@ -58,31 +102,58 @@ export interface ListOptions {
   timeoutMs?: number;
 }
 
-export interface Entry {
+export interface Entry<Value = Buffer> {
   bucket: Buffer;
   key: Buffer;
   /** Empty without the option `values`. */
-  values: Buffer[];
+  values: Value[];
 }
 
-export interface Read {
+/** What became of one node of the key's preference list. */
+export interface Explanation {
+  node: string;
+  role: 'owner' | 'fallback';
+  verdict: string;
+  us: number;
+}
+
+export interface Read<Value = Buffer> {
   /** None if the key was not found, several if they are siblings. */
-  values: Buffer[];
+  values: Value[];
   /** A put or delete with it replaces exactly these values. */
   context: Buffer;
+  /** With `head`, in place of the values. */
+  siblings?: number;
+  sizes?: number[];
+  explain?: Explanation[];
 }
 
-export interface Written {
+export interface Written<Value = Buffer> {
   /** The number of values that the key has now. */
   siblings: number;
   /** After a put, empty if the key has values that this writer has not read. */
   context: Buffer;
+  /** With `returnBody`. */
+  values?: Value[];
+  explain?: Explanation[];
+}
+
+/** Has the methods of Client, without their first argument. */
+export interface Bucket<Value = Buffer, Input = Value> {
+  get(key: Data, options?: GetOptions): Promise<Read<Value>>;
+  put(key: Data, value: Input, options?: PutOptions): Promise<Written<Value>>;
+  delete(key: Data, options?: DeleteOptions): Promise<Written<Value>>;
+  update(key: Data, merge: (values: Value[]) => Input | Promise<Input>,
+    options?: UpdateOptions): Promise<Written<Value>>;
+  list(options?: ListOptions): AsyncGenerator<Entry<Value>, void>;
 }
 
 /** Connects when it is first used. An idle client does not keep the process alive. */
 export class Client {
-  /** `nodes` are some nodes of the cluster, as a list or as 'host:port,host:port'. */
-  constructor(nodes: string | readonly string[], options?: ClientOptions);
+  /** `nodes` are some nodes of the cluster, as a list or as 'host:port,host:port'. Default: SHOAL_NODES. */
+  constructor(nodes?: string | readonly string[] | null, options?: ClientOptions);
+  /** Takes 'shoal://token@host1,host2:7401?timeout_ms=500'. The options win over the URL. */
+  static fromUrl(url: string | URL, options?: ClientOptions): Client;
   /** Undefined until a node has told it. */
   readonly clusterId: string | undefined;
   /** Reads all values of a key. */
@@ -99,6 +170,11 @@ export class Client {
     options?: UpdateOptions): Promise<Written>;
   /** Yields the keys of a bucket, or with `null` of all buckets, unsorted. */
   list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
+  /** Resolves if a node of the cluster answers, and rejects otherwise. */
+  ping(options?: { timeoutMs?: number }): Promise<true>;
+  /** A handle for one bucket, with default options and with values that `codec` converts. */
+  bucket<Value = any>(name: Data, options: BucketOptions & { codec: Codec<Value> | JSON }): Bucket<Value>;
+  bucket(name: Data, options?: BucketOptions): Bucket<Buffer, Data>;
   /** Requests that are under way fail with the code 'closed'. */
   close(): void;
 }

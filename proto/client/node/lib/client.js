@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The package's entry point; index.d.ts describes it.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Bucket } from './bucket.js';
 import { Cluster } from './cluster.js';
 import { ShoalError } from './errors.js';
-import { splitAddress } from './layout.js';
-import { protocolOptions, splitOptions, toBytes } from './options.js';
+import { given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Request } from './request.js';
+import { defaultNodes, defaultToken, parseNodes, parseUrl } from './settings.js';
 
 export {
   BadRequest, ContextExpired, Full, Overloaded, ShoalError, Timeout, TooLarge, TooManySiblings,
@@ -13,6 +14,7 @@ export {
 } from './errors.js';
 
 /** @import { Client as Api, ClientOptions, Data } from '../index.js' */
+/** @import { Options } from './options.js' */
 
 const UPDATE_ROUNDS = 8;
 
@@ -20,16 +22,32 @@ const UPDATE_ROUNDS = 8;
 export class Client {
   #cluster;
   #timeoutMs;
+  #onRequest;
 
-  /** @param {string | readonly string[]} nodes @param {ClientOptions} options */
-  constructor(nodes, options = {}) {
-    const listed = typeof nodes === 'string' ? nodes.split(',') : nodes ?? [];
-    const seeds = listed.map((address) => address.trim()).filter(Boolean);
-    if (seeds.length === 0) throw new TypeError('name at least one node, as HOST:PORT');
-    seeds.forEach(splitAddress);
+  /** @param {string | readonly string[] | null} [nodes] @param {ClientOptions} [options] */
+  constructor(nodes, options) {
+    const named = nodes !== undefined && nodes !== null;
+    const seeds = named ? parseNodes(nodes) : defaultNodes();
     const checked = protocolOptions('client', options);
-    this.#cluster = new Cluster(seeds, checked.token?.trim(), checked.cluster_id);
+    let token = checked.token?.trim();
+    let warning;
+    try {
+      token ??= defaultToken();
+    } catch (error) {
+      // A program that names its nodes may share the variable with the tool, and need no token.
+      if (!named) throw error;
+      warning = /** @type {Error} */ (error).message;
+    }
+    this.#cluster = new Cluster(seeds, token, checked.cluster_id, checked.logger);
     this.#timeoutMs = checked.timeout_ms ?? 5000;
+    this.#onRequest = checked.on_request;
+    if (warning) this.#cluster.log('warn', warning);
+  }
+
+  /** @param {string | URL} url @param {ClientOptions} [options] */
+  static fromUrl(url, options) {
+    const parsed = parseUrl(url);
+    return new this(parsed.nodes, { ...parsed.options, ...given(options) });
   }
 
   get clusterId() {
@@ -37,29 +55,33 @@ export class Client {
   }
 
   /** @type {Api['get']} */
-  async get(bucket, key, options = {}) {
-    return this.#request(bucket, key, protocolOptions('get', options)).get();
+  get(bucket, key, options) {
+    try { // as an async function would, without its cost
+      return this.#request([bucket, key], protocolOptions('get', options)).get();
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /** @type {Api['put']} */
-  async put(bucket, key, value, options = {}) {
-    return this.#request(bucket, key, protocolOptions('put', options)).put(value);
+  async put(bucket, key, value, options) {
+    return this.#request([bucket, key], protocolOptions('put', options)).put(value);
   }
 
   /** @type {Api['delete']} */
-  async delete(bucket, key, options = {}) {
-    return this.#request(bucket, key, protocolOptions('delete', options)).delete();
+  async delete(bucket, key, options) {
+    return this.#request([bucket, key], protocolOptions('delete', options)).delete();
   }
 
   /** @type {Api['update']} */
-  async update(bucket, key, merge, options = {}) {
+  async update(bucket, key, merge, options) {
     const [read, write] = splitOptions(protocolOptions('update', options));
     for (let round = 1; ; round++) {
       try {
-        const seen = await this.#request(bucket, key, read).get();
+        const seen = await this.#request([bucket, key], { ...read }).get();
         const value = await merge(seen.values);
         const context = seen.context.length > 0 ? seen.context : null;
-        const done = await this.#request(bucket, key, { ...write, context }).put(value);
+        const done = await this.#request([bucket, key], { ...write, context }).put(value);
         if (done.siblings <= 1 || round === UPDATE_ROUNDS) return done;
       } catch (error) {
         if (error instanceof ShoalError && round > 1) error.mayApply = true;
@@ -70,23 +92,33 @@ export class Client {
   }
 
   /** @type {Api['list']} */
-  async* list(bucket, options = {}) {
+  async* list(bucket, options) {
     const name = bucket === null ? null : toBytes('bucket', bucket, 1, 255);
-    const { values = false, ...checked } = protocolOptions('list', options);
-    const sent = { timeout_ms: this.#timeoutMs, ...checked, return_body: values };
+    const { values, ...sent } = protocolOptions('list', options);
+    sent.return_body = values ?? sent.return_body ?? false;
     for (let cursor = Buffer.alloc(0); cursor !== null;) {
-      const page = await new Request(this.#cluster, null, { ...sent, cursor }).page(name);
+      const page = await this.#request(null, { ...sent, cursor }).page(name);
       cursor = page.cursor;
       yield* page.entries;
     }
+  }
+
+  /** @type {Api['ping']} */
+  async ping(options) {
+    return this.#request(null, protocolOptions('ping', options)).ping();
+  }
+
+  /** @param {Data} name @param {Options} [options] @returns {import('../index.js').Bucket<any>} */
+  bucket(name, options) {
+    return new Bucket(this, name, options);
   }
 
   close() {
     this.#cluster.close();
   }
 
-  /** @param {Data} bucket @param {Data} key @param {import('./options.js').Options} options */
-  #request(bucket, key, options) {
-    return new Request(this.#cluster, [bucket, key], { timeout_ms: this.#timeoutMs, ...options });
+  /** @param {[Data, Data]?} names @param {Options} options */
+  #request(names, options) {
+    return new Request(this.#cluster, names, options, this.#timeoutMs, this.#onRequest);
   }
 }

@@ -1,47 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 // The nodes of one cluster: connects to them, verifies them, and picks one for each attempt.
-import { randomInt } from 'node:crypto';
+import { debuglog } from 'node:util';
+import { now } from './clock.js';
 import { Connection } from './connection.js';
 import { ShoalError, Unauthorized, errorOf } from './errors.js';
+import { Host, Node } from './hosts.js';
 import { Layout } from './layout.js';
-import { Slots } from './slots.js';
+import { Schedule } from './schedule.js';
 
-const DIALS_MAX = 3; // while no node is ready; as many more every 500 ms, as some may be silent
+const DIALS_MAX = 3; // while no node is ready; as many more every SEARCH_MS, as some may be silent
+const SEARCH_MS = 250;
 const BACKOFF_MS = [100, 200, 400, 800, 1600];
+const READS_IN_A_ROW = 32; // for one owner, so that they share a system call
 const SHUN_MS = 5000;
 const REFRESH_MS = 30_000;
 const REFRESH_SOON_MS = 250;
-const REQUESTS_MAX = 512; // under way; a node stops reading from a connection at 1,024
+const NAME_AGE_MAX_MS = 30_000;
+const NAME_FAILING_AGE_MAX_MS = 1500;
 
+const debug = debuglog('shoal');
+
+/** @import { Logger } from '../index.js' */
 /** @typedef {'read' | 'write'} Use */
-
-class Node {
-  /** @type {Connection | undefined} */
-  connection;
-  /** A connection that is not verified yet. @type {Connection | undefined} */
-  dialling;
-  failures = 0; // since it last answered
-  failedAt = 0;
-  retryAt = 0;
-  shunnedUntil = { read: 0, write: 0 };
-
-  /** @param {string} address */
-  constructor(address) {
-    this.address = address;
-  }
-
-  /** @param {string} reason */
-  close(reason) {
-    (this.connection ?? this.dialling)?.close(reason);
-  }
-}
+/** @typedef {{has(node: Node): boolean, size: number} | undefined} Refusers */
+/** @typedef {[Buffer, Buffer] | null} Key */
 
 export class Cluster {
   timestampUs = 0; // that the next lww write must exceed
-  slots = new Slots(REQUESTS_MAX);
+  schedule = new Schedule();
   #seeds;
   #token;
-  #nodes;
+  /** @type {Map<string, Host>} */
+  #hosts = new Map();
+  /** By numeric address. @type {Map<string, Node>} */
+  #nodes = new Map();
   /** @type {Layout | undefined} */
   #layout;
   #refreshedAt = 0;
@@ -50,83 +42,128 @@ export class Cluster {
   /** @type {Set<() => void>} */
   #waiters = new Set();
   #closed = false;
+  #reads = Math.floor(Math.random() * 2 ** 20); // counted to spread them over the owners
+  #pickedAt = 0;
 
-  /** @param {string[]} seeds @param {string} [token] @param {string} [id] */
-  constructor(seeds, token, id) {
+  /** @param {string[]} seeds @param {string} [token] @param {string} [id] @param {Logger} [logger] */
+  constructor(seeds, token, id, logger) {
     this.id = id;
+    this.logger = logger;
     this.#seeds = new Set(seeds);
     this.#token = token;
-    this.#nodes = new Map(seeds.map((address) => [address, new Node(address)]));
+    for (const address of seeds) this.#addHost(address);
   }
 
   close() {
     this.#closed = true;
     for (const node of this.#nodes.values()) node.close('was disconnected: the client is closed');
-    for (const wake of this.#waiters) wake();
+    this.#notify();
+  }
+
+  /** @param {keyof Logger} level @param {string} message */
+  log(level, message) {
+    debug('%s', message);
+    try {
+      this.logger?.[level](`shoal: ${message}`);
+    } catch (error) {
+      debug('the logger failed: %s', error);
+    }
   }
 
   /**
-   * Throws if all nodes outside `refusedBy` fail, or none is ready by `until`.
-   * @param {[Buffer, Buffer]} key @param {Use} use @param {string[]} refusedBy
-   * @param {number} until
+   * The best connection that is ready. It dials better owners for later requests.
+   * @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} time
    */
-  async pick(key, use, refusedBy, until) {
-    const begun = performance.now();
-    while (!this.#closed) {
-      this.#refreshIfDue();
-      const connection = this.#ready(key, use, refusedBy);
-      if (connection) return connection;
-      const nodes = this.#eligible(this.#nodes.keys(), refusedBy);
-      const hopeless = nodes.every(({ failures, failedAt }) =>
-        refusedBy.length > 0 ? failures > 0 : failures > 1 && failedAt > begun);
-      if (hopeless || performance.now() >= until) {
-        throw errorOf(this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable',
-          `no node can be used: ${this.#failure.message}`);
+  ready(key, use, refusedBy, time) {
+    if (this.#closed) return undefined;
+    this.#pickedAt = time;
+    this.#refreshIfDue(time);
+    const owners = this.#layout?.owners(key, use === 'read') ?? [];
+    const first = use === 'read' ? Math.floor(this.#reads++ / READS_IN_A_ROW) : 0;
+    const shunned = [];
+    for (let i = 0; i < owners.length; i++) {
+      const host = this.#hosts.get(owners[(first + i) % owners.length]);
+      if (!host) continue;
+      if (time - host.lookedUpAt > NAME_FAILING_AGE_MAX_MS) this.#renew(host, time);
+      for (const node of host.nodes) {
+        if (refusedBy?.has(node)) continue;
+        if (node.shunnedUntil[use] > time) shunned.push(node);
+        else if (node.connection?.responsive) return node.connection;
+        else this.#dial(node);
       }
-      nodes.filter((node) => !node.connection)
-        .sort((a, b) => Number(!a.dialling) - Number(!b.dialling) || a.retryAt - b.retryAt)
-        .slice(0, DIALS_MAX * Math.floor(1 + (performance.now() - begun) / 500))
-        .forEach((node) => this.#dial(node));
-      await this.#change(Math.min(BACKOFF_MS[0], until - performance.now()));
     }
-    throw errorOf('closed', 'the client is closed');
-  }
-
-  /** For a while, requests prefer other nodes. @param {string} address @param {Use[]} uses */
-  shun(address, uses) {
-    this.#layoutDoubted = true; // the node may have been removed
-    const node = this.#nodes.get(address);
-    if (node) for (const use of uses) node.shunnedUntil[use] = performance.now() + SHUN_MS;
-  }
-
-  /** @param {bigint} digest */
-  sawLayout(digest) {
-    this.#layoutDoubted ||= digest !== this.#layout?.digest;
-  }
-
-  /** @param {Iterable<string>} addresses @param {string[]} refusedBy */
-  #eligible(addresses, refusedBy) {
-    return [...addresses].filter((address) => !refusedBy.includes(address))
-      .map((address) => this.#nodes.get(address)).filter((node) => node !== undefined);
-  }
-
-  /** @param {[Buffer, Buffer]} key @param {Use} use @param {string[]} refusedBy */
-  #ready(key, use, refusedBy) {
-    const now = performance.now();
-    const owners = this.#layout?.owners(...key) ?? [];
-    if (use === 'read') owners.push(...owners.splice(0, Math.random() * owners.length));
-    for (const addresses of [owners, this.#nodes.keys()]) {
-      const nodes = this.#eligible(addresses, refusedBy)
-        .sort((a, b) => Math.max(a.shunnedUntil[use], now) - Math.max(b.shunnedUntil[use], now));
+    for (const nodes of [shunned, [...this.#nodes.values()]]) {
+      nodes.sort((a, b) => Math.max(a.shunnedUntil[use], time) - Math.max(b.shunnedUntil[use], time));
       for (const node of nodes) {
-        if (node.connection?.responsive) return node.connection;
-        if (addresses === owners) this.#dial(node);
+        if (node.connection?.responsive && !refusedBy?.has(node)) return node.connection;
+        if (nodes === shunned) this.#dial(node);
       }
     }
     return undefined;
   }
 
-  /** Waits until a dial has ended, at most so long. @param {number} ms @returns {Promise<void>} */
+  /**
+   * Waits for a connection. Throws if all nodes outside `refusedBy` fail, or none is ready by `until`.
+   * @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} until
+   */
+  async pick(key, use, refusedBy, until) {
+    const begun = now();
+    for (let time = begun; !this.#closed; time = now()) {
+      const connection = this.ready(key, use, refusedBy, time);
+      if (connection) return connection;
+      const nodes = [...this.#nodes.values()].filter((node) => !refusedBy?.has(node));
+      const hosts = [...this.#hosts.values()];
+      const hopeless = refusedBy?.size ? nodes.every(({ failures }) => failures > 0)
+        : nodes.every(({ failures, failedAt }) => failures > 1 && failedAt > begun) &&
+          hosts.every(({ lookingUp, lookedUpAt }) => !lookingUp && lookedUpAt > begun);
+      if (hopeless || time >= until) throw this.#noNode();
+      const count = DIALS_MAX * Math.floor(1 + (time - begun) / SEARCH_MS);
+      nodes.filter((node) => !node.connection)
+        .sort((a, b) => Number(!a.dialling) - Number(!b.dialling) || a.retryAt - b.retryAt)
+        .slice(0, count).forEach((node) => this.#dial(node));
+      hosts.filter((host) => time - host.lookedUpAt > SEARCH_MS)
+        .sort((a, b) => Number(b.lookingUp) - Number(a.lookingUp) || a.lookedUpAt - b.lookedUpAt || 0)
+        .slice(0, count).forEach((host) => this.#lookUp(host));
+      await this.#change(Math.min(BACKOFF_MS[0], Math.ceil(until - time)));
+    }
+    throw errorOf('closed', 'the client is closed');
+  }
+
+  /** For a while, requests prefer other nodes. @param {Node} node @param {Use[]} uses */
+  shun(node, uses) {
+    this.#layoutDoubted = true; // the node may have been removed
+    for (const use of uses) node.shunnedUntil[use] = now() + SHUN_MS;
+  }
+
+  /** @param {bigint | number | undefined} digest */
+  sawLayout(digest) {
+    if (digest !== undefined) this.#layoutDoubted ||= BigInt(digest) !== this.#layout?.digest;
+  }
+
+  /**
+   * A connection has been silent since then. What has silently dropped it may have dropped all that
+   * are idle, and a request must not wait for each in turn.
+   * @param {number} since
+   */
+  sawSilence(since) {
+    for (const node of this.#nodes.values()) {
+      if (node.connection?.idleSince(since)) node.close('was idle');
+    }
+  }
+
+  /** Whether the client has had no work for this long. @param {number} ms */
+  idleFor(ms) {
+    return this.schedule.idle && now() - this.#pickedAt > ms;
+  }
+
+  #noNode() {
+    const slow = [...this.#hosts.values()].find((host) => host.lookingUp && host.nodes.length === 0);
+    const reason = slow ? `the lookup of ${slow.name} has not ended` : this.#failure.message;
+    return errorOf(this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable',
+      `no node can be used: ${reason}`);
+  }
+
+  /** Waits until a dial or a lookup has ended. @param {number} ms @returns {Promise<void>} */
   #change(ms) {
     return new Promise((resolve) => {
       const wake = () => {
@@ -139,32 +176,88 @@ export class Cluster {
     });
   }
 
+  #notify() {
+    for (const wake of this.#waiters) wake();
+  }
+
+  /** @param {string} address */
+  #addHost(address) {
+    const host = new Host(address);
+    this.#hosts.set(address, host);
+    if (host.numeric) host.nodes = [this.#node(address, host)];
+  }
+
+  /** @param {string} address @param {Host} host */
+  #node(address, host) {
+    const node = this.#nodes.get(address) ??
+      new Node(address, host.numeric ? address : `${host.address} (${address})`);
+    this.#nodes.set(address, node);
+    return node;
+  }
+
+  /** Forgets the nodes that neither the layout nor a name has; busy ones at a later call. */
+  #dropStrays() {
+    const known = new Set([...this.#hosts.values()].flatMap((host) => host.nodes));
+    for (const [address, node] of this.#nodes) {
+      if (known.has(node) || node.dialling || node.connection?.idleSince(Infinity) === false) continue;
+      this.#nodes.delete(address);
+      node.close('left the cluster');
+    }
+  }
+
+  /** @param {Host} host @param {number} time */
+  #renew(host, time) {
+    if (time - host.lookedUpAt > NAME_AGE_MAX_MS || host.nodes.every((node) => node.failures > 0)) {
+      this.#lookUp(host);
+    }
+  }
+
+  /** Never rejects. The old addresses stay in use meanwhile, and after a failure. @param {Host} host */
+  async #lookUp(host) {
+    if (host.lookingUp) return;
+    host.lookingUp = true;
+    try {
+      host.nodes = [...new Set(await host.lookUp())].map((address) => this.#node(address, host));
+      this.#dropStrays();
+    } catch (error) {
+      const { code, message } = /** @type {NodeJS.ErrnoException} */ (error);
+      this.#failure = errorOf('unreachable', `${host.name} cannot be looked up: ${code ?? message}`);
+      if (host.lookedUpAt === -Infinity) this.log('warn', this.#failure.message);
+    }
+    host.lookingUp = false;
+    host.lookedUpAt = now();
+    this.#notify();
+  }
+
   /** Never rejects. @param {Node} node */
   async #dial(node) {
-    if (node.connection || node.dialling || performance.now() < node.retryAt) return;
+    if (node.connection || node.dialling || now() < node.retryAt) return;
+    /** @type {Connection | undefined} */
+    let connection;
     try {
-      node.dialling = new Connection(node.address);
-      await this.#greet(node.dialling);
-      if (!node.dialling.responsive) throw errorOf('unreachable', `${node.address} broke off`);
-      node.connection = node.dialling;
-      node.connection.onLost = (error) => this.#failed(node, error);
-      node.failures = 0;
+      connection = node.dialling = new Connection(node, this);
+      await this.#greet(connection);
+      if (!connection.responsive) throw errorOf('unreachable', `${node.label} broke off`);
+      connection.onLost = (error) => node.connection === connection && this.#failed(node, error);
+      if (node.failures > 0) this.log('info', `connected to ${node.label}`);
+      [node.connection, node.dialling, node.failures] = [connection, undefined, 0];
     } catch (error) {
-      node.close('was not accepted');
-      this.#failed(node, error instanceof ShoalError
-        ? error : errorOf('unreachable', `${node.address} is no node of Shoal`));
+      if (node.dialling === connection) { // else the client itself has closed it
+        this.#failed(node, error instanceof ShoalError
+          ? error : errorOf('unreachable', `${node.label} is no node of Shoal`));
+      }
     }
-    node.dialling = undefined;
-    for (const wake of this.#waiters) wake();
+    this.#notify();
   }
 
   /** @param {Node} node @param {ShoalError} error */
   #failed(node, error) {
-    node.connection = undefined;
-    node.failedAt = performance.now();
+    node.close('was not accepted');
+    node.failedAt = now();
     node.retryAt = node.failedAt + BACKOFF_MS[Math.min(node.failures++, BACKOFF_MS.length - 1)];
     this.#failure = error;
     this.#layoutDoubted = true; // the node may have a new address
+    if (node.failures === 1) this.log('warn', error.message);
   }
 
   /**
@@ -176,31 +269,31 @@ export class Cluster {
       if (error.code === 'unauthorized' && this.#token) return error.details;
       throw error;
     });
-    if (id !== undefined) this.#verify(connection, id);
+    if (id !== undefined) this.#verify(connection.node, id);
     if (this.#token) await connection.hello({ token: this.#token });
     if (id === undefined || !this.#layout) {
-      const layout = new Layout(await connection.call('layout'));
-      this.#verify(connection, id ?? layout.digest.toString(16).padStart(16, '0'));
+      const layout = new Layout(await connection.call('layout', []));
+      this.#verify(connection.node, id ?? layout.digest.toString(16).padStart(16, '0'));
       this.#adopt(layout);
     }
   }
 
-  /** @param {Connection} connection @param {string | null} id */
-  #verify({ address }, id) {
-    if (!id) throw errorOf('unreachable', `${address} has not joined a cluster yet`);
+  /** @param {Node} node @param {string | null} id */
+  #verify({ label }, id) {
+    if (!id) throw errorOf('unreachable', `${label} has not joined a cluster yet`);
     this.id ||= id;
     if (id !== this.id) {
-      throw errorOf('unreachable', `${address} belongs to another cluster: ${id}, not ${this.id}`);
+      throw errorOf('unreachable', `${label} belongs to another cluster: ${id}, not ${this.id}`);
     }
   }
 
-  #refreshIfDue() {
-    const now = performance.now();
-    if (now - this.#refreshedAt < (this.#layoutDoubted ? REFRESH_SOON_MS : REFRESH_MS)) return;
+  /** @param {number} time */
+  #refreshIfDue(time) {
+    if (time - this.#refreshedAt < (this.#layoutDoubted ? REFRESH_SOON_MS : REFRESH_MS)) return;
     const connections = [...this.#nodes.values()].flatMap((node) => node.connection ?? []);
     if (connections.length === 0) return;
-    this.#refreshedAt = now;
-    connections[randomInt(connections.length)].call('layout')
+    this.#refreshedAt = time;
+    connections[Math.floor(Math.random() * connections.length)].call('layout', [])
       .then((answer) => this.#adopt(new Layout(answer)))
       .catch(() => { this.#layoutDoubted = true; });
   }
@@ -209,18 +302,21 @@ export class Cluster {
   #adopt(layout) {
     if (this.#layout && layout.version < this.#layout.version) return;
     const complete = !layout.addresses.has('');
-    for (const [address, node] of this.#nodes) {
+    for (const [address, host] of this.#hosts) {
       if (layout.addresses.has(address) || this.#seeds.has(address)) continue;
       // A node that has just started knows few addresses: keep the others until they fail.
-      if (!complete && node.failures === 0) continue;
-      this.#nodes.delete(address);
-      node.close('left the cluster');
+      if (complete || host.nodes.every((node) => node.failures > 0)) this.#hosts.delete(address);
     }
     for (const address of layout.addresses) {
-      if (address && !this.#nodes.has(address)) this.#nodes.set(address, new Node(address));
+      try {
+        if (address && !this.#hosts.has(address)) this.#addHost(address);
+      } catch (error) {
+        debug('the layout has an unusable address: %s', error);
+      }
     }
+    this.#dropStrays();
     this.#layout = layout;
     this.#layoutDoubted = !complete;
-    this.#refreshedAt = performance.now();
+    this.#refreshedAt = now();
   }
 }

@@ -1,39 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 // One pipelined MessagePack-RPC connection, and what the node has told about itself on it.
 import { connect } from 'node:net';
-import { Decoder, Encoder } from '@msgpack/msgpack';
+import { setImmediate } from 'node:timers';
+import { now } from './clock.js';
 import { errorOf } from './errors.js';
 import { Framer } from './framer.js';
 import { splitAddress } from './layout.js';
+import { Output, decode } from './msgpack.js';
+import { Slots } from './slots.js';
 
+/** @import { Cluster } from './cluster.js' */
 /** @import { ShoalError } from './errors.js' */
+/** @import { Node } from './hosts.js' */
 /** @typedef {Record<string, any>} Answer */
+/** @typedef {{resolve(answer: Answer): void, reject(error: ShoalError): void}} Caller */
 
 // Silence is counted in ticks, not in time, so that a blocked event loop is not blamed on the node.
 const TICK_MS = 250;
+const PING_TICKS = 2;
+const DOUBT_TICKS = 3;
 const SILENT_TICKS_MAX = 5;
 const GREETING_TICKS_MAX = 12;
 const CLOCK_AGE_MAX_MS = 10_000;
 const WRITE_BYTES = 64 << 10;
-
-const encoder = new Encoder();
-const decoder = new Decoder({ useBigInt64: true });
 
 export class Connection {
   /** Set once the node is verified. @type {((error: ShoalError) => void) | undefined} */
   onLost;
   /** @type {Set<string>} */
   lwwBuckets = new Set();
-  /** @type {Map<number, {resolve(answer: Answer): void, reject(error: ShoalError): void}>} */
-  #calls = new Map();
-  /** @type {Uint8Array[]} */
-  #unsent = [];
+  /** @type {Slots<Caller>} */
+  #calls = new Slots();
+  #output = new Output();
+  #flushing = false;
+  #cluster;
   #socket;
   #timer;
   #framer = new Framer();
-  #msgid = 0;
   #lost = '';
   #silentTicks = 0;
+  #heardAt = 0;
   /**
    * The node's clock showed `ms` at some moment between `asked` and `answered`.
    * @type {{ms: number, asked: number, answered: number} | undefined}
@@ -42,10 +48,11 @@ export class Connection {
   /** @type {Promise<unknown> | undefined} */
   #clockQuestion;
 
-  /** @param {string} address */
-  constructor(address) {
-    this.address = address;
-    this.#socket = connect({ ...splitAddress(address), noDelay: true, autoSelectFamily: true })
+  /** @param {Node} node @param {Cluster} cluster */
+  constructor(node, cluster) {
+    this.node = node;
+    this.#cluster = cluster;
+    this.#socket = connect({ ...splitAddress(node.address), noDelay: true })
       .on('data', (chunk) => this.#receive(chunk))
       .on('error', (/** @type {NodeJS.ErrnoException} */ { code }) => this.close(`failed: ${code}`))
       .on('close', () => this.close('closed the connection'))
@@ -54,18 +61,25 @@ export class Connection {
   }
 
   get responsive() {
-    return !this.#lost && this.#silentTicks < 2;
+    return !this.#lost && this.#silentTicks < PING_TICKS;
+  }
+
+  /** @param {number} time */
+  idleSince(time) {
+    return this.#calls.size === 0 && this.#heardAt < time;
   }
 
   /** @param {string} method @param {unknown[]} params @returns {Promise<Answer>} */
-  call(method, ...params) {
-    return new Promise((resolve, reject) => {
-      if (this.#lost) throw errorOf('unreachable', this.#lost);
-      this.#msgid = (this.#msgid + 1) >>> 0;
-      const request = encoder.encode([0, this.#msgid, method, params]);
-      if (this.#unsent.push(request) === 1) process.nextTick(() => this.#flush());
-      this.#calls.set(this.#msgid, { resolve, reject });
-    });
+  call(method, params) {
+    return new Promise((resolve, reject) => this.send(method, params, { resolve, reject }));
+  }
+
+  /** @param {string} method @param {unknown[]} params @param {Caller} caller */
+  send(method, params, caller) {
+    if (this.#lost) return caller.reject(errorOf('unreachable', this.#lost));
+    this.#output.write([0, this.#calls.add(caller), method, params]);
+    if (!this.#flushing) setImmediate(() => this.#flush());
+    this.#flushing = true;
   }
 
   /** @param {{token?: string}} options */
@@ -82,9 +96,9 @@ export class Connection {
    */
   async timeOptions(submitted, deadline, afterUs) {
     if (!this.#clock) return {};
-    const now = performance.now();
-    const vague = this.#clock.answered - this.#clock.asked > Math.min((deadline - now) / 4, TICK_MS);
-    if (vague || now > this.#clock.asked + CLOCK_AGE_MAX_MS) {
+    const time = now();
+    const vague = this.#clock.answered - this.#clock.asked > Math.min((deadline - time) / 4, TICK_MS);
+    if (vague || time > this.#clock.asked + CLOCK_AGE_MAX_MS) {
       this.#clockQuestion ??= this.#sampleClock('ping', { clock: true })
         .finally(() => { this.#clockQuestion = undefined; });
       // Each write needs an error of its own, for its `mayApply`.
@@ -105,58 +119,62 @@ export class Connection {
   /** @param {string} reason */
   close(reason) {
     if (this.#lost) return;
-    this.#lost = `${this.address} ${reason}`;
+    this.#lost = `${this.node.label} ${reason}`;
     this.#socket.destroy();
     clearInterval(this.#timer);
-    for (const call of this.#calls.values()) call.reject(errorOf('unreachable', this.#lost));
-    this.#calls.clear();
+    for (const call of this.#calls.all()) call.reject(errorOf('unreachable', this.#lost));
+    this.#calls = new Slots();
     this.onLost?.(errorOf('unreachable', this.#lost));
   }
 
   /** @param {string} method @param {object} options */
   async #sampleClock(method, options) {
-    const asked = performance.now();
-    const answer = await this.call(method, options);
+    const asked = now();
+    const answer = await this.call(method, [options]);
     if ('clock_ms' in answer) {
-      this.#clock = { ms: Number(answer.clock_ms), asked, answered: performance.now() };
+      this.#clock = { ms: Number(answer.clock_ms), asked, answered: now() };
     }
     return answer;
   }
 
   /** Writes small requests together, and large ones in pieces: their progress is no silence. */
   async #flush() {
-    while (this.#unsent.length > 0 && !this.#lost) {
-      const count = this.#unsent.length;
-      const bytes = Buffer.concat(this.#unsent);
+    while (this.#output.size > 0 && !this.#lost) {
+      const bytes = this.#output.take();
       for (let at = 0; at < bytes.length && !this.#lost; at += WRITE_BYTES) {
         await new Promise((done) => this.#socket.write(bytes.subarray(at, at + WRITE_BYTES), done));
         if (at > 0) this.#silentTicks = 0;
       }
-      this.#unsent.splice(0, count);
     }
+    this.#flushing = false;
   }
 
   /** Pings a node that owes answers and is silent; gives it up a second later. */
   #tick() {
     if (this.#calls.size === 0) return;
-    if (++this.#silentTicks > (this.onLost ? SILENT_TICKS_MAX : GREETING_TICKS_MAX)) {
+    if (this.#socket.connecting && this.#cluster.idleFor(TICK_MS)) {
+      this.node.close('is not needed'); // until it is connected, it keeps the process alive
+    } else if (++this.#silentTicks > (this.onLost ? SILENT_TICKS_MAX : GREETING_TICKS_MAX)) {
       this.close('did not answer');
-    } else if (this.#silentTicks === 2 && this.onLost) {
-      this.call('ping').catch(() => {}); // any answer will do
+    } else if (this.#silentTicks === PING_TICKS && this.onLost) {
+      this.call('ping', []).catch(() => {}); // any answer will do
+    } else if (this.#silentTicks === DOUBT_TICKS && this.onLost) {
+      this.#cluster.sawSilence(now() - PING_TICKS * TICK_MS);
     }
   }
 
   /** @param {Buffer} chunk */
   #receive(chunk) {
     this.#silentTicks = 0;
+    this.#heardAt = now();
     try {
       for (const message of this.#framer.feed(chunk)) {
-        const [kind, msgid, error, result] = /** @type {any[]} */ (decoder.decode(message));
-        const call = this.#calls.get(msgid);
-        if (kind !== 1 || !call) throw new RangeError('no answer to a request');
-        if (error) call.reject(errorOf(error[0], error[1], error[2]));
+        const [kind, msgid, error, result] = decode(message);
+        const failure = error && errorOf(error[0], error[1], error[2]);
+        const call = kind === 1 && this.#calls.take(msgid);
+        if (!call) throw new RangeError('no answer to a request');
+        if (failure) call.reject(failure);
         else call.resolve(result);
-        this.#calls.delete(msgid);
       }
     } catch {
       this.close('answered something that is not MessagePack-RPC');

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cuts a stream into MessagePack messages. The streaming decoder of @msgpack/msgpack copies an
-// incomplete value again for each chunk, which takes quadratic time, and has no limit for a message.
+// Cuts a stream into MessagePack messages, in linear time, and refuses those that are too large.
 
 const BYTES_MAX = 64 << 20;
 const VALUES_MAX = 1 << 17;
@@ -25,7 +24,9 @@ export class Framer {
     this.#append(chunk);
     while (this.#scan()) {
       yield this.#buffer.subarray(this.#start, this.#next);
-      [this.#start, this.#values, this.#valuesSeen] = [this.#next, 1, 0];
+      this.#start = this.#next;
+      this.#values = 1;
+      this.#valuesSeen = 0;
     }
   }
 
@@ -44,31 +45,32 @@ export class Framer {
 
   /** Whether the current message is complete. */
   #scan() {
-    for (; this.#valuesSeen < this.#values; this.#valuesSeen++) {
-      if (this.#next >= this.#end || !this.#skipValue()) return false;
-      if (this.#next - this.#start > BYTES_MAX || this.#values > VALUES_MAX) {
-        throw new RangeError('the message is too large');
+    const buffer = this.#buffer, end = this.#end;
+    let next = this.#next, values = this.#values, seen = this.#valuesSeen;
+    for (; seen < values && next < end; seen++) {
+      const type = buffer[next];
+      if (type < 0xc0 || type >= 0xe0) {
+        next += type >= 0xa0 && type < 0xc0 ? 1 + type - 0xa0 : 1; // fixstr
+        if (type >= 0x80 && type < 0x90) values += 2 * (type - 0x80); // fixmap
+        else if (type >= 0x90 && type < 0xa0) values += type - 0x90; // fixarray
+        continue;
       }
+      const size = HEADER_SIZES[type - 0xc0];
+      if (size === 0) throw new RangeError('unexpected type');
+      if (next + size > end) break;
+      const sized = type >= 0xd9 || (type >= 0xc4 && type <= 0xc6);
+      const length = sized ? buffer.readUIntBE(next + 1, size - 1) : 0;
+      next += size;
+      if (type >= 0xde) values += 2 * length; // map
+      else if (type >= 0xdc) values += length; // array
+      else next += length; // str, bin
     }
-    return this.#next <= this.#end;
-  }
-
-  /** False: its header is incomplete. */
-  #skipValue() {
-    const at = this.#next;
-    const type = this.#buffer[at];
-    const size = type >= 0xc0 && type < 0xe0 ? HEADER_SIZES[type - 0xc0] : 1;
-    if (size === 0) throw new RangeError('unexpected type');
-    if (at + size > this.#end) return false;
-    const length = () => this.#buffer.readUIntBE(at + 1, size - 1);
-    this.#next += size;
-    if (type < 0x80 || type >= 0xe0) return true; // fixint
-    if (type < 0x90) this.#values += 2 * (type - 0x80); // fixmap
-    else if (type < 0xa0) this.#values += type - 0x90; // fixarray
-    else if (type < 0xc0) this.#next += type - 0xa0; // fixstr
-    else if (type >= 0xde) this.#values += 2 * length(); // map
-    else if (type >= 0xdc) this.#values += length(); // array
-    else if (type >= 0xd9 || (type >= 0xc4 && type <= 0xc6)) this.#next += length(); // str, bin
-    return true;
+    if (next - this.#start > BYTES_MAX || values > VALUES_MAX) {
+      throw new RangeError('the message is too large');
+    }
+    this.#next = next;
+    this.#values = values;
+    this.#valuesSeen = seen;
+    return seen === values && next <= end;
   }
 }

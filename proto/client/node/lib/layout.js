@@ -11,37 +11,46 @@ export function splitAddress(address) {
   return { host: match[1] ?? match[2], port };
 }
 
-/** @param {BigUint64Array} v @param {number} count */
-function sipRounds(v, count) {
-  for (let i = 0; i < count; i++) {
-    v[0] += v[1];
-    v[1] = (v[1] << 13n | v[1] >> 51n) ^ v[0];
-    v[2] += v[3];
-    v[3] = (v[3] << 16n | v[3] >> 48n) ^ v[2];
-    v[0] = (v[0] << 32n | v[0] >> 32n) + v[3];
-    v[3] = (v[3] << 21n | v[3] >> 43n) ^ v[0];
-    v[2] += v[1];
-    v[1] = (v[1] << 17n | v[1] >> 47n) ^ v[2];
-    v[2] = v[2] << 32n | v[2] >> 32n;
-  }
-}
+// What is hashed: a length, a bucket and a key, padded to words of 8 bytes.
+const input = Buffer.alloc(1 + 255 + 1024 + 8);
+const words = new DataView(input.buffer, input.byteOffset, input.length);
 
-/** SipHash-2-4, which node:crypto does not offer. @param {Buffer} seed @param {Buffer} data */
-function siphash(seed, data) {
-  const [low, high] = [seed.readBigUInt64LE(0), seed.readBigUInt64LE(8)];
-  const v = BigUint64Array.of(low ^ 0x736f6d6570736575n, high ^ 0x646f72616e646f6dn,
-    low ^ 0x6c7967656e657261n, high ^ 0x7465646279746573n);
-  const padded = Buffer.concat([data], (data.length | 7) + 1);
-  padded[padded.length - 1] = data.length;
-  for (let at = 0; at < padded.length; at += 8) {
-    const word = padded.readBigUInt64LE(at);
-    v[3] ^= word;
-    sipRounds(v, 2);
-    v[0] ^= word;
+/**
+ * The upper 32 bits of SipHash-2-4, which node:crypto does not offer. BigInts are slow, so each of
+ * the words a, b, c and d is a high and a low half.
+ * @param {number[]} seed @param {Buffer} bucket @param {Buffer} key
+ */
+function position(seed, bucket, key) {
+  const size = 1 + bucket.length + key.length;
+  const end = (size | 7) + 1;
+  input[0] = bucket.length;
+  input.set(bucket, 1);
+  input.set(key, 1 + bucket.length);
+  for (let at = size; at < end; at++) input[at] = 0;
+  input[end - 1] = size;
+  let al = seed[0] ^ 0x70736575, ah = seed[1] ^ 0x736f6d65, bl = seed[2] ^ 0x6e646f6d;
+  let bh = seed[3] ^ 0x646f7261, cl = seed[0] ^ 0x6e657261, ch = seed[1] ^ 0x6c796765;
+  let dl = seed[2] ^ 0x79746573, dh = seed[3] ^ 0x74656462, t;
+  for (let at = 0; at <= end; at += 8) {
+    const low = at < end ? words.getInt32(at, true) : 0;
+    const high = at < end ? words.getInt32(at + 4, true) : 0;
+    dl ^= low; dh ^= high;
+    if (at === end) cl ^= 0xff;
+    for (let rounds = at < end ? 2 : 4; rounds > 0; rounds--) {
+      al = al + bl | 0; ah = ah + bh + Number(al >>> 0 < bl >>> 0) | 0; // a += b
+      t = bh; bh = (t << 13 | bl >>> 19) ^ ah; bl = (bl << 13 | t >>> 19) ^ al; // b = rotl(b, 13) ^ a
+      t = ah; ah = al; al = t; // a = rotl(a, 32)
+      cl = cl + dl | 0; ch = ch + dh + Number(cl >>> 0 < dl >>> 0) | 0;
+      t = dh; dh = (t << 16 | dl >>> 16) ^ ch; dl = (dl << 16 | t >>> 16) ^ cl;
+      al = al + dl | 0; ah = ah + dh + Number(al >>> 0 < dl >>> 0) | 0;
+      t = dh; dh = (t << 21 | dl >>> 11) ^ ah; dl = (dl << 21 | t >>> 11) ^ al;
+      cl = cl + bl | 0; ch = ch + bh + Number(cl >>> 0 < bl >>> 0) | 0;
+      t = bh; bh = (t << 17 | bl >>> 15) ^ ch; bl = (bl << 17 | t >>> 15) ^ cl;
+      t = ch; ch = cl; cl = t;
+    }
+    al ^= low; ah ^= high;
   }
-  v[2] ^= 0xffn;
-  sipRounds(v, 4);
-  return v[0] ^ v[1] ^ v[2] ^ v[3];
+  return (ah ^ bh ^ ch ^ dh) >>> 0;
 }
 
 /** @param {{address: string, ports?: number[]}} member */
@@ -59,6 +68,7 @@ export class Layout {
   #count;
   /** @type {number[]} */
   #owners;
+  #all;
 
   /** @param {import('./connection.js').Answer} answer */
   constructor(answer) {
@@ -66,20 +76,26 @@ export class Layout {
     this.version = Number(answer.version);
     this.digest = BigInt(answer.digest);
     this.#members = answer.members.map(loopAddresses);
-    this.#seed = Buffer.from(answer.seed);
-    this.#partitions = BigInt(answer.partitions);
+    this.#seed = [0, 4, 8, 12].map((at) => Buffer.from(answer.seed).readInt32LE(at));
+    this.#partitions = Number(answer.partitions);
     this.#count = Number(answer.owner_count);
     this.#owners = Array.from({ length: owners.length / 2 }, (_, i) => owners.readUInt16BE(2 * i));
-    if (this.#seed.length !== 16 || this.#owners.some((index) => index >= this.#members.length)) {
+    if (answer.seed.length !== 16 || this.#owners.some((index) => index >= this.#members.length)) {
       throw new RangeError('the layout is malformed');
     }
     this.addresses = new Set(this.#members.flat());
+    this.#all = [...this.addresses];
   }
 
-  /** Their addresses, the best for writes first. @param {Buffer} bucket @param {Buffer} key */
-  owners(bucket, key) {
-    const position = siphash(this.#seed, Buffer.concat([Buffer.of(bucket.length), bucket, key]));
-    const partition = Number(position * this.#partitions >> 64n);
+  /**
+   * Their addresses, the best for writes first. Without a key, those of all nodes.
+   * @param {[Buffer, Buffer]?} key @param {boolean} anyOrder
+   */
+  owners(key, anyOrder) {
+    // In a small cluster all keys have the same owners.
+    const small = this.#all.length === this.#count && this.#members.length === this.#count;
+    if (!key || (anyOrder && small)) return this.#all;
+    const partition = Math.floor(position(this.#seed, key[0], key[1]) * this.#partitions / 2 ** 32);
     return this.#owners.slice(partition * this.#count, (partition + 1) * this.#count)
       .map((index) => this.#members[index][partition % this.#members[index].length]);
   }

@@ -5,16 +5,20 @@ import { errorOf } from './errors.js';
 
 /** @typedef {Record<string, any>} Options */
 
-const READ = ['n', 'r', 'pr', 'sloppy', 'lww', 'timeoutMs'];
-const WRITE = [...READ, 'w', 'pw', 'dw'];
-const KNOWN = {
-  client: ['token', 'clusterId', 'timeoutMs'],
-  get: [...READ, 'context', 'notfoundOk'],
-  put: [...WRITE, 'context', 'overwrite', 'ttlMs'],
-  delete: [...WRITE, 'context'],
-  list: ['prefix', 'values', 'r', 'limit', 'timeoutMs'],
+const READ = ['n', 'r', 'pr', 'sloppy', 'lww', 'explain', 'timeoutMs'];
+const WRITE = [...READ, 'w', 'pw', 'dw', 'returnBody'];
+export const KNOWN = {
+  client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger'],
+  get: [...READ, 'context', 'notfoundOk', 'head'],
+  put: [...WRITE, 'context', 'overwrite', 'ttlMs', 'requestId', 'retry'],
+  delete: [...WRITE, 'context', 'requestId', 'retry'],
+  list: ['prefix', 'values', 'returnBody', 'r', 'limit', 'timeoutMs'],
   update: [...WRITE, 'ttlMs'],
+  ping: ['timeoutMs'],
+  bucket: [...WRITE, 'notfoundOk', 'overwrite', 'ttlMs'],
 };
+const PROTOCOL_NAMES = Object.fromEntries(Object.values(KNOWN).flat()
+  .map((name) => [name, name.replace(/[A-Z]/, (letter) => `_${letter.toLowerCase()}`)]));
 
 /**
  * A copy, so that all attempts send the same bytes.
@@ -24,32 +28,58 @@ export function toBytes(name, data, least, most) {
   if (typeof data !== 'string' && !isUint8Array(data)) {
     throw new TypeError(`${name} must be a string or a Uint8Array, not ${typeof data}`);
   }
-  const size = Buffer.byteLength(data);
-  if (size < least || size > most) {
+  const bytes = Buffer.from(data);
+  if (bytes.length < least || bytes.length > most) {
     throw errorOf(name === 'value' ? 'too_large' : 'bad_request',
-      `${name} has ${size} bytes; it must have ${least} to ${most}`);
+      `${name} has ${bytes.length} bytes; it must have ${least} to ${most}`);
   }
-  return Buffer.from(data);
+  return bytes;
 }
 
-/** @param {keyof KNOWN} method @param {Options} options */
+/** Without those that are undefined or null. @param {Options?} [options] @returns {Options} */
+export function given(options) {
+  return Object.fromEntries(
+    Object.entries(options ?? {}).filter(([, value]) => value !== undefined && value !== null));
+}
+
+/** @param {string} name @param {any} value */
+function protocolValue(name, value) {
+  switch (name) {
+  case 'context':
+    if (!isUint8Array(value)) throw new TypeError("option 'context' must be a Uint8Array");
+    return value.length > 0 ? toBytes(name, value, 1, 1 << 19) : null; // nodes refuse no bytes
+  case 'prefix':
+    return toBytes(name, value, 0, 1024);
+  case 'requestId':
+    if (isUint8Array(value)) return toBytes(name, value, 16, 16);
+    if (/^[\da-f]{8}(-[\da-f]{4}){4}[\da-f]{8}$/i.test(value)) {
+      return Buffer.from(value.replaceAll('-', ''), 'hex');
+    }
+    throw new TypeError("option 'requestId' must be 16 bytes or a UUID");
+  case 'onRequest':
+    if (typeof value === 'function') return value;
+    break;
+  case 'logger':
+    if (typeof value.warn === 'function' && typeof value.info === 'function') return value;
+    throw new TypeError("option 'logger' needs the methods warn and info");
+  default:
+    if (['string', 'number', 'boolean'].includes(typeof value)) return value;
+  }
+  throw new TypeError(`option '${name}' cannot be ${typeof value}`);
+}
+
+/** @param {keyof KNOWN} method @param {Options?} [options] */
 export function protocolOptions(method, options) {
   /** @type {Options} */
   const result = {};
+  if (options === undefined || options === null) return result;
   for (const [name, value] of Object.entries(options)) {
     if (!KNOWN[method].includes(name)) {
       throw new TypeError(`unknown option '${name}'; known: ${KNOWN[method].join(', ')}`);
     }
-    if (name === 'context') {
-      // Not even undefined: a delete that lost its context would remove values that nobody read.
-      if (!isUint8Array(value)) throw new TypeError("option 'context' must be a Uint8Array");
-      result.context = value.length > 0 ? toBytes(name, value, 1, 1 << 19) : null;
-    } else if (name === 'prefix') {
-      result.prefix = toBytes(name, value ?? '', 0, 1024);
-    } else if (['string', 'number', 'boolean'].includes(typeof value)) {
-      result[name.replace(/[A-Z]/, (letter) => `_${letter.toLowerCase()}`)] = value;
-    } else if (value !== undefined) {
-      throw new TypeError(`option '${name}' cannot be ${value === null ? value : typeof value}`);
+    // A delete that has lost its context would remove values that nobody has read.
+    if ((value !== undefined && value !== null) || (method === 'delete' && name === 'context')) {
+      result[PROTOCOL_NAMES[name]] = protocolValue(name, value);
     }
   }
   return result;
@@ -59,5 +89,9 @@ export function protocolOptions(method, options) {
 export function splitOptions(options) {
   const without = (/** @type {string[]} */ ...names) =>
     Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name)));
-  return [without('w', 'pw', 'dw', 'ttl_ms', 'overwrite'), without('r', 'pr', 'overwrite')];
+  return [
+    without('w', 'pw', 'dw', 'ttl_ms', 'overwrite', 'context', 'return_body', 'request_id', 'retry',
+      'explain'),
+    without('r', 'pr', 'overwrite'),
+  ];
 }

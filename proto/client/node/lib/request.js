@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // One get, put, delete or page of a listing, from its first attempt to its result.
-import { randomBytes, randomFillSync } from 'node:crypto';
+import { randomFillSync } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { now } from './clock.js';
 import { asShoalError, errorOf } from './errors.js';
 import { splitOptions, toBytes } from './options.js';
 
-/** @import { Data } from '../index.js' */
-/** @import { Cluster, Use } from './cluster.js' */
-/** @import { Connection } from './connection.js' */
+/** @import { ClientOptions, Data, Read, Written } from '../index.js' */
+/** @import { Cluster, Key, Use } from './cluster.js' */
+/** @import { Answer, Connection } from './connection.js' */
 /** @import { ShoalError } from './errors.js' */
+/** @import { Node } from './hosts.js' */
 /** @import { Options } from './options.js' */
 
 const ATTEMPTS_MAX = 8;
 const REFUSALS_MAX = 3;
 const PAUSE_MS = 10; // before the second attempt; doubles
-const GRACE_MS = 500; // after the deadline, for the node's own answer
 
-const WRITES = ['put', 'delete'];
 const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
 // Another node may not have these troubles. Not `overloaded`: overload must not create load.
 const CANNOT_WRITE = ['disk_full', 'disk_failed', 'memory_full', 'clock_skew'];
@@ -24,50 +24,80 @@ const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
 
-/** So that a small result does not keep a large receive buffer alive. @param {Buffer?} bytes */
-function copy(bytes) {
-  return Buffer.from(bytes ?? '');
-}
-
 /** @param {{bucket: Buffer, key: Buffer, values?: {value: Buffer}[]}} entry */
 function entryOf({ bucket, key, values = [] }) {
-  return { bucket: copy(bucket), key: copy(key), values: values.map(({ value }) => copy(value)) };
+  return { bucket, key, values: values.map(({ value }) => value) };
+}
+
+/** @param {unknown} values */
+function arrayOf(values) {
+  if (!Array.isArray(values)) throw new TypeError('no array');
+  return values;
+}
+
+/** Adds what only some options ask for. @template T @param {T} result @param {Answer} answer */
+function explained(result, { explain }) {
+  return explain ? { ...result, explain } : result;
+}
+
+/** @param {Answer} answer @returns {Read} */
+function readOf(answer) {
+  const context = answer.context ?? Buffer.alloc(0);
+  return explained(answer.sizes
+    ? { values: [], context, siblings: answer.sizes.length, sizes: answer.sizes.map(Number) }
+    : { values: arrayOf(answer.values), context }, answer);
+}
+
+/** @param {Answer} answer @returns {Written} */
+function writtenOf(answer) {
+  const done = { siblings: Number(answer.siblings), context: answer.context ?? Buffer.alloc(0) };
+  return explained(answer.values ? { ...done, values: answer.values } : done, answer);
 }
 
 export class Request {
+  submitted = now();
+  done = false;
+  slot = -1; // in the schedule, once it is under way
   #cluster;
-  /** @type {[Buffer, Buffer]} */
+  /** @type {Key} */
   #key;
   #options;
-  #submitted = performance.now();
-  #deadline;
+  #timeoutMs;
+  #onRequest;
   #afterUs;
-  #mayApply = false;
+  #mayApply;
+  #method = '';
+  /** That was asked last. @type {Node | undefined} */
+  #node;
+  /** Of the first attempt of a get. @type {Connection | undefined} */
+  #connection;
+  /** @type {{work?(): Promise<any>, resolve(result: any): void, reject(error: Error): void} | undefined} */
+  #task;
 
   /**
-   * `names` are bucket and key; a listing has none.
+   * `names` are bucket and key; a listing and a ping have none.
    * @param {Cluster} cluster @param {[Data, Data]?} names @param {Options} options
+   * @param {number} defaultTimeoutMs @param {ClientOptions['onRequest']} onRequest
    */
-  constructor(cluster, names, options) {
-    const timeoutMs = options.timeout_ms;
+  constructor(cluster, names, options, defaultTimeoutMs, onRequest) {
+    const timeoutMs = options.timeout_ms ?? defaultTimeoutMs;
     if (!(typeof timeoutMs === 'number' && timeoutMs >= 1 && timeoutMs <= 60_000)) {
       throw errorOf('bad_request', 'timeoutMs must be a number from 1 to 60000');
     }
+    this.deadline = this.submitted + timeoutMs;
     this.#cluster = cluster;
-    this.#key = names
-      ? [toBytes('bucket', names[0], 1, 255), toBytes('key', names[1], 1, 1024)]
-      : [Buffer.alloc(0), randomBytes(8)]; // any node can list
+    this.#key = names && [toBytes('bucket', names[0], 1, 255), toBytes('key', names[1], 1, 1024)];
     this.#options = options;
-    this.#deadline = this.#submitted + timeoutMs;
+    this.#timeoutMs = timeoutMs;
+    this.#onRequest = onRequest;
+    this.#mayApply = Boolean(options.retry);
     // Fixed now: a repeated attempt must not overtake writes that were submitted later.
     this.#afterUs = cluster.timestampUs;
   }
 
+  /** @returns {Promise<Read>} */
   get() {
-    return this.#run(async () => {
-      const { values, context } = await this.#call('get', this.#options, this.#key);
-      return { values: values.map(copy), context: copy(context) };
-    });
+    return this.#run('get');
   }
 
   /** @param {Data} data */
@@ -76,61 +106,115 @@ export class Request {
     if (this.#options.overwrite && 'context' in this.#options) {
       throw errorOf('bad_request', 'overwrite and context exclude each other');
     }
-    return this.#run(async () => {
+    return this.#run('put', async () => {
       if (this.#options.overwrite === true && !await this.#isLww()) await this.#readContext(true);
       return this.#write('put', [value]);
     });
   }
 
   delete() {
-    return this.#run(async () => {
-      if (!('context' in this.#options) && !await this.#isLww()) await this.#readContext(false);
-      // Nothing was read, so nothing may be removed.
-      if (this.#options.context === null) return { siblings: 0, context: copy(null) };
+    return this.#run('delete', async () => {
+      if (this.#options.context === null) return this.#deleteNothing();
+      if (!('context' in this.#options) && !await this.#isLww()) {
+        const seen = await this.#readContext(false);
+        const values = this.#options.return_body ? [] : undefined;
+        if (this.#options.context === null) return writtenOf({ ...seen, siblings: 0, values });
+      }
       return this.#write('delete', []);
     });
   }
 
   /** @param {Buffer?} bucket */
   page(bucket) {
-    return this.#run(async () => {
+    return this.#run('list', async () => {
       const { entries, cursor } = await this.#call('list', this.#options, [bucket]);
       if (cursor === undefined) throw errorOf('malformed', 'a page has no cursor');
       return { entries: entries.map(entryOf), cursor };
     });
   }
 
-  /**
-   * Work that loses the race against the timer sends nothing more: #attempt checks the deadline.
-   * @template T @param {() => Promise<T>} work @returns {Promise<T>}
-   */
-  async #run(work) {
-    const slot = this.#cluster.slots.acquire();
-    let timer;
+  /** @returns {Promise<true>} */
+  ping() {
+    return this.#run('ping', () => this.#call('ping', this.#options, []).then(() => true));
+  }
+
+  /** The schedule calls this when it is the request's turn. */
+  start() {
+    if (this.#task?.work) return this.#await(this.#task.work());
+    // A get whose first attempt succeeds needs no promises, which would double its cost.
+    const time = now();
+    this.#connection = this.#cluster.ready(this.#key, 'read', undefined, time);
+    if (!this.#connection || !this.#key || time >= this.deadline) {
+      return this.#await(this.#call('get', this.#options, []).then(readOf));
+    }
+    this.#node = this.#connection.node;
+    this.#options.timeout_ms = Math.ceil(this.deadline - time);
+    this.#connection.send('get', [this.#key[0], this.#key[1], this.#options], this);
+  }
+
+  /** Takes the answer to the first attempt of a get. @param {Answer} answer */
+  resolve(answer) {
     try {
-      return await new Promise((resolve, reject) => {
-        timer = setTimeout(() => reject(this.#timeout()), this.#left() + GRACE_MS);
-        slot.then(work).then(resolve, reject);
-      });
+      this.#cluster.sawLayout(answer.layout);
+      this.#end(readOf(answer));
     } catch (error) {
-      throw Object.assign(asShoalError(error), { mayApply: this.#mayApply });
-    } finally {
-      clearTimeout(timer);
-      slot.then(() => this.#cluster.slots.release());
+      this.#end(null, asShoalError(error));
     }
   }
 
-  #left() {
-    return Math.max(this.#deadline - performance.now(), 0);
+  /** Takes the error of the first attempt of a get. @param {ShoalError} error */
+  reject(error) {
+    const [connection, refusals] = [/** @type {Connection} */ (this.#connection), new Map()];
+    this.#await(this.#beforeRepeat(connection, error, 1, refusals)
+      .then(() => this.#call('get', this.#options, [], 1, 2, refusals)).then(readOf));
+  }
+
+  /** Its work sends nothing more, because #call checks the deadline. */
+  expire() {
+    if (!this.done) this.#end(null, this.#timeout());
+  }
+
+  /** @template T @param {string} method @param {() => Promise<T>} [work] @returns {Promise<T>} */
+  #run(method, work) {
+    this.#method = method;
+    return new Promise((resolve, reject) => {
+      this.#task = { work, resolve, reject };
+      this.#cluster.schedule.add(this);
+    });
+  }
+
+  /** @param {Promise<unknown>} work */
+  #await(work) {
+    work.then((result) => this.#end(result), (error) => this.#end(null, asShoalError(error)));
+  }
+
+  /** @param {unknown} result @param {ShoalError} [error] */
+  #end(result, error) {
+    if (this.done) return;
+    this.done = true;
+    if (error) this.#task?.reject(Object.assign(error, { mayApply: this.#mayApply }));
+    else this.#task?.resolve(result);
+    this.#task = undefined;
+    this.#cluster.schedule.remove(this);
+    if (this.#onRequest) this.#report(error?.code ?? 'ok');
+  }
+
+  /** Never rejects. @param {string} outcome */
+  async #report(outcome) {
+    try {
+      await this.#onRequest?.(
+        { method: this.#method, node: this.#node?.address, durationMs: now() - this.submitted, outcome });
+    } catch (error) {
+      this.#cluster.log('warn', `onRequest failed: ${error}`);
+    }
   }
 
   #timeout() {
-    return errorOf('timeout', `no answer within ${this.#options.timeout_ms} ms`);
+    return errorOf('timeout', `no answer within ${this.#timeoutMs} ms`);
   }
 
   async #isLww() {
-    return this.#options.lww ??
-      (await this.#pick('write', new Map())).lwwBuckets.has(this.#key[0].toString());
+    return this.#options.lww ?? (await this.#pick('write')).lwwBuckets.has(String(this.#key?.[0]));
   }
 
   /**
@@ -142,86 +226,100 @@ export class Request {
     const [read, write] = splitOptions(this.#options);
     this.#options = write;
     for (const quorum of [{}, { r: 1, pr: 0 }]) {
-      const options = { ...read, ...quorum, head: true, notfound_ok: overwrite };
+      const options = { ...read, ...quorum, head: true, notfound_ok: overwrite, explain: !!write.explain };
       try {
-        write.context = (await this.#call('get', options, this.#key)).context ?? null;
-        return;
+        const seen = await this.#call('get', options, [], 0.5); // the write needs time too
+        write.context = seen.context?.length > 0 ? seen.context : null;
+        return seen;
       } catch (error) {
         if (!overwrite || !READ_INCOMPLETE.includes(asShoalError(error).code)) throw error;
       }
     }
   }
 
+  /** A context of no bytes covers no value. A read tells what the key has. */
+  async #deleteNothing() {
+    const { return_body: body, explain = false } = this.#options;
+    const options = { ...splitOptions(this.#options)[0], head: !body, notfound_ok: true, explain };
+    const seen = await this.#call('get', options, []);
+    return writtenOf({ ...seen, siblings: (seen.values ?? seen.sizes).length, context: null });
+  }
+
   /** @param {string} method @param {Buffer[]} value */
   async #write(method, value) {
-    const id = randomFillSync(Buffer.allocUnsafe(16));
-    id.writeUIntBE(Date.now(), 0, 6);
-    const answer = await this.#call(method, { ...this.#options, request_id: id },
-      [...this.#key, ...value]);
+    if (!this.#options.request_id) {
+      this.#options.request_id = randomFillSync(Buffer.allocUnsafe(16));
+      this.#options.request_id.writeUIntBE(Date.now(), 0, 6);
+    }
+    const answer = await this.#call(method, this.#options, value);
     const [stamp, known] = [Number(answer.timestamp_us ?? 0), this.#cluster.timestampUs];
     // A node answers below `after_us` if that came from a clock that was far ahead.
     if (stamp && (stamp > known || known === this.#afterUs)) this.#cluster.timestampUs = stamp;
-    return { siblings: Number(answer.siblings), context: copy(answer.context) };
+    return writtenOf(answer);
   }
 
-  /** @param {string} method @param {Options} options @param {(Buffer | null)[]} params */
-  async #call(method, options, params) {
-    /** @type {Map<string, ShoalError>} */
-    const refusals = new Map();
-    for (let attempt = 1; ; attempt++) {
-      const connection = await this.#pick(WRITES.includes(method) ? 'write' : 'read', refusals);
+  /**
+   * Makes the attempts of one call. `params` follow the key. The node gets `share` of the time left.
+   * @param {string} method @param {Options} options @param {(Buffer | null)[]} params
+   * @param {Map<Node, ShoalError>} [refusals]
+   */
+  async #call(method, options, params, share = 1, attempt = 1, refusals = undefined) {
+    const writes = method === 'put' || method === 'delete';
+    const use = writes ? 'write' : 'read';
+    for (; ; attempt++) {
+      const connection = this.#cluster.ready(this.#key, use, refusals, now()) ??
+        await this.#pick(use, refusals);
+      const sent = Object.assign({}, options);
+      const retry = this.#mayApply;
       try {
-        return await this.#attempt(connection, method, options, params);
+        if (writes) {
+          const times = await connection.timeOptions(this.submitted, this.deadline, this.#afterUs);
+          Object.assign(sent, times, { retry });
+        }
+        sent.timeout_ms = Math.ceil((this.deadline - now()) * share);
+        if (sent.timeout_ms <= 0 || this.done) throw this.#timeout();
+        this.#mayApply ||= writes;
+        this.#node = connection.node;
+        const answer = await connection.call(method,
+          this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent]);
+        this.#cluster.sawLayout(answer.layout);
+        return answer;
       } catch (cause) {
         const error = asShoalError(cause);
-        if (!REPEATABLE.includes(error.code)) throw error;
-        this.#cluster.shun(connection.address,
-          CANNOT_WRITE.includes(error.code) ? ['write'] : ['read', 'write']);
-        if (!TRANSIENT.includes(error.code)) refusals.set(connection.address, error);
-        else await sleep(Math.min(PAUSE_MS << (attempt - 1), this.#left()));
-        if (attempt === ATTEMPTS_MAX || refusals.size > REFUSALS_MAX || !this.#left()) throw error;
+        if (error.details.may_apply === false && error.code !== 'unknown') this.#mayApply = retry;
+        await this.#beforeRepeat(connection, error, attempt, refusals ??= new Map());
       }
     }
   }
 
   /**
-   * After a refusal, waits only briefly for another node; then the refusal is final.
-   * @param {Use} use @param {Map<string, ShoalError>} refusals
+   * Throws the error if it is final.
+   * @param {Connection} connection @param {ShoalError} error @param {number} attempt
+   * @param {Map<Node, ShoalError>} refusals
    */
-  async #pick(use, refusals) {
-    const wait = refusals.size > 0 ? Math.min(this.#left() / 4, 1000) : this.#left();
-    try {
-      return await this.#cluster.pick(this.#key, use, [...refusals.keys()],
-        performance.now() + wait);
-    } catch (error) {
-      throw [...refusals.values()].at(-1) ?? error;
+  async #beforeRepeat(connection, error, attempt, refusals) {
+    if (!REPEATABLE.includes(error.code)) throw error;
+    if (error.code === 'not_ready') connection.doubtClock(); // it may have jumped past the deadline
+    this.#cluster.shun(connection.node, CANNOT_WRITE.includes(error.code) ? ['write'] : ['read', 'write']);
+    const pause = TRANSIENT.includes(error.code) ? PAUSE_MS << (attempt - 1) : 0;
+    if (!pause) refusals.set(connection.node, error);
+    if (attempt === ATTEMPTS_MAX || refusals.size > REFUSALS_MAX || now() + pause >= this.deadline) {
+      throw error;
     }
+    if (pause) await sleep(pause);
   }
 
   /**
-   * @param {Connection} connection @param {string} method @param {Options} options
-   * @param {(Buffer | null)[]} params
+   * After a refusal, waits only briefly for another node; then the refusal is final.
+   * @param {Use} use @param {Map<Node, ShoalError>} [refusals]
    */
-  async #attempt(connection, method, options, params) {
-    const [writes, retry] = [WRITES.includes(method), this.#mayApply];
-    const sent = Object.assign({}, options);
-    if (writes) {
-      const times = await connection.timeOptions(this.#submitted, this.#deadline, this.#afterUs);
-      Object.assign(sent, times, { retry });
-    }
-    // The read before a write leaves half of the time to the write.
-    sent.timeout_ms = Math.ceil(this.#left() / (options.head ? 2 : 1));
-    if (sent.timeout_ms === 0) throw this.#timeout();
-    this.#mayApply = writes;
+  async #pick(use, refusals) {
+    const time = now();
+    const until = refusals?.size ? time + Math.min((this.deadline - time) / 4, 1000) : this.deadline;
     try {
-      const answer = await connection.call(method, ...params, sent);
-      this.#cluster.sawLayout(BigInt(answer.layout));
-      return answer;
+      return await this.#cluster.pick(this.#key, use, refusals, until);
     } catch (error) {
-      const { code, details } = asShoalError(error);
-      if (details.may_apply === false && code !== 'unknown') this.#mayApply = retry;
-      if (code === 'not_ready') connection.doubtClock(); // it may have jumped past the deadline
-      throw error;
+      throw [...refusals?.values() ?? []].at(-1) ?? error;
     }
   }
 }

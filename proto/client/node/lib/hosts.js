@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// The addresses of nodes. Each address of a name is a node of its own, so that it fails on its own.
+import dns from 'node:dns';
+import { isIP } from 'node:net';
+import { splitAddress } from './layout.js';
+
+/** @import { Connection } from './connection.js' */
+
+/** One numeric address. */
+export class Node {
+  /** @type {Connection | undefined} */
+  connection;
+  /** A connection that is not verified yet. @type {Connection | undefined} */
+  dialling;
+  failures = 0; // since it last answered
+  failedAt = 0;
+  retryAt = 0;
+  shunnedUntil = { read: 0, write: 0 };
+
+  /** `label` is for messages. @param {string} address @param {string} label */
+  constructor(address, label) {
+    this.address = address;
+    this.label = label;
+  }
+
+  /** Closes its connection, which does not count as a failure. @param {string} reason */
+  close(reason) {
+    const connection = this.connection ?? this.dialling;
+    this.connection = this.dialling = undefined;
+    connection?.close(reason);
+  }
+}
+
+/** An address as the user or the layout gives it. A name stands for any number of nodes. */
+export class Host {
+  /** @type {Node[]} */
+  nodes = [];
+  lookingUp = false;
+
+  /** @param {string} address */
+  constructor(address) {
+    this.address = address;
+    const { host, port } = splitAddress(address);
+    this.name = host;
+    this.port = port;
+    this.numeric = isIP(this.name) !== 0;
+    this.lookedUpAt = this.numeric ? Infinity : -Infinity;
+  }
+
+  /** @returns {Promise<string[]>} */
+  lookUp() {
+    return new Promise((resolve, reject) => {
+      dns.lookup(this.name, { all: true }, (error, found) => {
+        if (error) return reject(error);
+        resolve(found.map(({ address: ip }) => `${ip.includes(':') ? `[${ip}]` : ip}:${this.port}`));
+      });
+    });
+  }
+}

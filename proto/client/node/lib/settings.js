@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads a client's settings from its arguments, a URL or the environment.
+import { closeSync, openSync, readSync } from 'node:fs';
+import { splitAddress } from './layout.js';
+
+const PORT = 7401;
+const TOKEN_FILE_BYTES_MAX = 1 << 16;
+const URL_FORM = /^shoal:\/\/(?:([^/?#]*)@)?([^/?#@]+)\/?(?:\?([^#@]*))?$/i;
+
+/** @param {string | readonly string[]} nodes */
+export function parseNodes(nodes) {
+  if (typeof nodes === 'string' && nodes.includes('://')) {
+    throw new TypeError('nodes are written HOST:PORT; for a URL, use Client.fromUrl');
+  }
+  const listed = typeof nodes === 'string' ? nodes.split(',') : nodes;
+  const addresses = listed.map((address) => address.trim()).filter(Boolean);
+  if (addresses.length === 0) throw new TypeError('name at least one node, as HOST:PORT');
+  addresses.forEach(splitAddress);
+  return addresses;
+}
+
+/** @param {string} nodes */
+function withPorts(nodes) {
+  return parseNodes(nodes.split(',').map((host) => host.trim()).filter(Boolean)
+    .map((host) => /:[^\]]*$/.test(host) ? host : `${host}:${PORT}`));
+}
+
+/** The nodes, and the options of a client. No message shows the token. @param {string | URL} url */
+export function parseUrl(url) {
+  const match = URL_FORM.exec(String(url).trim());
+  if (!match) {
+    throw new TypeError('a URL is written shoal://[TOKEN@]HOST[:PORT][,HOST[:PORT]...][?NAME=VALUE]');
+  }
+  /** @type {import('../index.js').ClientOptions} */
+  const options = match[1] ? { token: decodeURIComponent(match[1]) } : {};
+  for (const [name, value] of new URLSearchParams(match[3])) {
+    if (name === 'cluster_id') {
+      options.clusterId = value;
+    } else if (name !== 'timeout_ms') {
+      throw new TypeError(`the URL has an unknown setting '${name}'; known: cluster_id, timeout_ms`);
+    } else if (/^\d+$/.test(value)) {
+      options.timeoutMs = Number(value);
+    } else {
+      throw new TypeError(`timeout_ms in the URL must be a number, not '${value}'`);
+    }
+  }
+  return { nodes: withPorts(decodeURIComponent(match[2])), options };
+}
+
+export function defaultNodes() {
+  try {
+    return withPorts(process.env.SHOAL_NODES?.trim() || '127.0.0.1');
+  } catch (error) {
+    throw new TypeError(`SHOAL_NODES: ${/** @type {Error} */ (error).message}`);
+  }
+}
+
+/** @param {string} path */
+function readText(path) {
+  const [file, buffer] = [openSync(path, 'r'), Buffer.alloc(TOKEN_FILE_BYTES_MAX)];
+  try {
+    const size = readSync(file, buffer);
+    if (buffer.readUInt16BE() === 0xfeff) buffer.swap16();
+    return buffer.toString(buffer.readUInt16LE() === 0xfeff ? 'utf16le' : 'utf8', 0, size);
+  } finally {
+    closeSync(file);
+  }
+}
+
+export function defaultToken() {
+  const path = process.env.SHOAL_TOKEN_FILE;
+  if (!path) return undefined;
+  try {
+    const token = readText(path).split(/[\r\n]/).map((line) => line.trim())
+      .find((line) => line && !line.startsWith('#')) ?? '';
+    // Another file may be named by mistake. Its content, such as the cluster key, must not be sent.
+    if (/^[!-~]{1,63}\.[!-~]+$/.test(token)) return token;
+    throw new Error("it holds no token, as 'shoald --make-token NAME' prints it");
+  } catch (error) {
+    throw new TypeError(`SHOAL_TOKEN_FILE: ${path}: ${/** @type {Error} */ (error).message}`);
+  }
+}
