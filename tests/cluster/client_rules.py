@@ -11,6 +11,7 @@ import shutil
 import socket
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from auth import start as start_with_tokens
@@ -20,6 +21,7 @@ from loops import started
 from proxy import WITHHOLD, Proxy
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[2] / 'proto/client'
+LICENCE = (CLIENTS.parents[1] / 'deploy/LICENSE').read_text()
 
 
 def rules_for(client_class):
@@ -40,7 +42,7 @@ def publish(package, directory):
                     ignore=shutil.ignore_patterns('node_modules'))
     execute(directory, 'sh', '-c', 'git init && git add . && '
             'git -c user.name=test -c user.email=test@localhost commit -m test')
-    commands = re.findall(r'^    ((?:git|npm|pip) .*)', (package / 'README.md').read_text(), re.M)
+    commands = re.findall(r'^    ((?:git |npm |pip |d=).*)', (package / 'README.md').read_text(), re.M)
     return [command.replace('URL', directory.as_uri()) for command in commands]
 
 
@@ -61,16 +63,17 @@ def fails(kind, words, call, *arguments, **options):
     raise AssertionError(f'no {kind}: {words}')
 
 
-def behind_proxies(cluster):
-    """Three nodes; the proxies are in the order in which writes of b/k prefer them."""
-    nodes = cluster.add_group('abc', loops=1)
+def behind_proxies(cluster, names='abc'):
+    """The proxies are in the order in which writes of b/k prefer their nodes."""
+    nodes = cluster.add_group(names, loops=1)
     proxies = {node.name: Proxy(node) for node in nodes}
     for node in nodes:
         node.settings['advertise_client'] = proxies[node.name].address
         node.settings['[bucket latest]\nlww'] = 'true'
         node.start()
     wait_whole(nodes)
-    return [proxies[owner['name']] for owner in nodes[0].call('locate', 'b', 'k')['owners']]
+    place = nodes[0].call('locate', 'b', 'k')
+    return [proxies[each['name']] for each in place['owners'] + place['fallbacks']]
 
 
 def adding(word):
@@ -103,6 +106,36 @@ def test_values_contexts_and_mistakes(cluster, connect):
         fails('Unavailable', '127.0.0.1', db.get, 'b', 'k', timeout_ms=300)
         db.close()
         assert not fails('ShoalError', 'closed', db.put, 'b', 'k', 'v').may_apply
+
+
+def test_answers_are_true_and_options_work(cluster, connect):
+    node, = cluster.start('a')
+    with connect(node.address, timeout_ms=30000, token=None, cluster_id=None) as db:
+        nothing = db.get('b', 'k', r=None, context=None, head=None, timeout_ms=None)
+        assert db.delete('b', 'k', return_body=True).values == []
+        db.put('b', 'k', 'holder', ttl_ms=None, overwrite=None, context=None)
+        mine = db.put('b', 'k', 'loser')
+        for context in mine.context, nothing.context:  # neither covers a value
+            assert db.delete('b', 'k', context=context, w=1).siblings == 2
+            done = db.delete('b', 'k', context=context, return_body=True)
+            assert sorted(done.values) == [b'holder', b'loser']
+        head = db.get('b', 'k', head=True, explain=True)
+        assert (head.values, head.siblings, sorted(head.sizes)) == ([], 2, [5, 6])
+        assert [each['node'] for each in head.explain] == ['a']
+        done = db.put('b', 'k', 'one', context=head.context, return_body=True, explain=True)
+        assert done.values == [b'one'] and done.explain[0]['verdict'] == 'written'
+        assert db.update('b', 'k', adding(b'two'), return_body=True).values == [b'one two']
+        assert db.delete('b', 'k', return_body=True, explain=True).explain
+
+        request_id = (time.time_ns() // 1_000_000).to_bytes(6, 'big') + os.urandom(10)
+        db.put('b', 'k', 'once', request_id=request_id, overwrite=True)
+        db.put('b', 'k', 'newer', overwrite=True)
+        db.put('b', 'k', 'once', request_id=request_id, overwrite=True, retry=True)
+        assert db.get('b', 'k').values == [b'newer']
+        fails('BadRequest', 'request', db.put, 'b', 'k', 'v', request_id=b'short')
+        assert db.ping()
+        node.kill()
+        fails('Unavailable', node.address, db.ping)
 
 
 def test_updates_go_on_while_nodes_die_and_freeze(cluster, connect):

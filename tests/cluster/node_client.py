@@ -12,7 +12,8 @@ import subprocess
 import threading
 import types
 
-from client_rules import CLIENTS, examples, execute, publish, rules_for
+from auth import start as start_with_tokens
+from client_rules import CLIENTS, LICENCE, examples, execute, publish, rules_for
 from cluster import SLOW_S, run, slow
 from proxy import spawn
 
@@ -24,7 +25,6 @@ def prepare():
     shutil.rmtree(PACKAGE / 'lib', ignore_errors=True)
     shutil.copytree(CLIENTS / 'node', PACKAGE, dirs_exist_ok=True,
                     ignore=shutil.ignore_patterns('node_modules'))
-    shutil.copy(pathlib.Path(__file__).with_suffix('.mjs'), PACKAGE)
     lock, installed = PACKAGE / 'package-lock.json', PACKAGE / 'node_modules/installed.json'
     if not installed.exists() or installed.read_bytes() != lock.read_bytes():
         execute(PACKAGE, *NPM, 'ci')
@@ -40,7 +40,7 @@ class Client:
 
     def __init__(self, nodes, **options):
         self.process = subprocess.Popen(
-            ['node', PACKAGE / 'node_client.mjs', json.dumps([nodes, camel_case(options)])],
+            ['node', pathlib.Path(__file__).with_suffix('.mjs'), json.dumps([nodes, camel_case(options)])],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.inboxes = {}  # by thread
         spawn(self._receive)
@@ -92,9 +92,9 @@ class Client:
 def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
     (text, output), = examples(PACKAGE, node)
-    clone, from_file, push, from_git = publish(CLIENTS / 'node', cluster.directory / 'repository')
+    from_file, push, from_git = publish(CLIENTS / 'node', cluster.directory / 'repository')
     execute(cluster.directory / 'repository', 'sh', '-c', push)
-    for name, command in ('file', f'{clone} && {from_file}'), ('git', from_git):
+    for name, command in ('file', from_file), ('git', from_git):
         project = cluster.directory / name
         project.mkdir()
         (project / 'package.json').write_text('{}')
@@ -102,6 +102,7 @@ def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
         execute(project, *NPM, 'ci')  # the lock file must lead to the package, too
         said = execute(project, 'node', '--input-type=module', '-e', text)
         assert said == output, said
+        assert (project / 'node_modules/shoal-client/LICENSE').read_text() == LICENCE
     (PACKAGE / 'lib/example.ts').write_text(text)
     execute(PACKAGE, *NPM, 'run', 'check')
 
@@ -142,6 +143,99 @@ for (const hex of ['c1', 'c67fffffff', 'df00ffffff']) {
   throws(() => [...new Framer().feed(Buffer.from(hex, 'hex'))], RangeError);
 }
 """
+
+CODEC = """
+import { deepEqual } from 'node:assert/strict';
+import * as library from '@msgpack/msgpack';
+import { Output, decode } from './lib/msgpack.js';
+
+const sized = (size) => [size, Buffer.alloc(size, size), 'x'.repeat(size), 'é'.repeat(size),
+  Array(size).fill(size), { ...Array(size).fill(1) }, { ['k'.repeat(size)]: 1 }];
+const values = [null, true, false, 0.5, -1, -200, -70000, { aba: 1, aca: 2, é: 3 },
+  ...[0, 15, 16, 24, 25, 31, 32, 127, 128, 255, 256, 65535, 65536].flatMap(sized)];
+const output = new Output();
+for (const value of [...values, 2 ** 32, 2 ** 53 - 1]) output.write(value);
+deepEqual([...library.decodeMulti(output.take())], [...values, 2 ** 32, 2 ** 53 - 1]);
+deepEqual(values.map((value) => decode(Buffer.from(library.encode(value)))), values);
+deepEqual(decode(Buffer.from('cfffffffffffffffff', 'hex')), 2n ** 64n - 1n);
+"""
+
+CONVENIENCES = """
+import { deepEqual, rejects, throws } from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { Client } from 'shoal-client';
+
+const [address, token, file] = process.argv.slice(1);
+const [reports, warnings] = [[], []];
+const db = Client.fromUrl(`shoal://${token}@${address}/?timeout_ms=30000`, {
+  onRequest: (report) => { reports.push(report); throw new Error('of the hook'); },
+  logger: { warn: (message) => warnings.push(message), info() {} },
+  token: undefined,
+});
+deepEqual(await db.ping(), true);
+await rejects(db.get('other', 'k'), { code: 'unauthorized' });
+deepEqual(reports.map(({ method, node, outcome, durationMs }) => [method, node, outcome, durationMs > 0]),
+  [['ping', address, 'ok', true], ['get', address, 'unauthorized', true]]);
+deepEqual(warnings[0], 'shoal: onRequest failed: Error: of the hook');
+
+const carts = db.bucket('carts.x', { codec: JSON, r: 1, w: 1, overwrite: true, ttlMs: 600000 });
+await carts.put('k', ['milk']);
+await carts.put('k', ['tea'], { overwrite: undefined });
+deepEqual((await carts.put('k', ['jam'], { overwrite: false, returnBody: true })).values.sort(),
+  [['jam'], ['tea']]);
+await carts.update('k', (values) => values.flat().sort());
+const { values, context } = await carts.get('k');
+deepEqual(values, [['jam', 'tea']]);
+const done = await carts.put('k', {}, { context });
+for await (const entry of carts.list({ values: true })) deepEqual(entry.values, [{}]);
+await rejects(carts.delete('k', { context: undefined }), TypeError);
+deepEqual((await carts.delete('k', { context: done.context })).siblings, 0);
+await rejects(db.bucket('carts.x', { w: 2 }).put('k', 'v'), { code: 'bad_request' });
+throws(() => db.bucket('carts.x', { tll: 1 }), /tll/);
+
+Object.assign(process.env, { SHOAL_NODES: ` ${address} ,`, SHOAL_TOKEN_FILE: file });
+for (const encoding of ['utf8', 'utf16le']) {
+  writeFileSync(file, `\\ufeff# for the shop\\r\\n${token}\\r\\n`, encoding);
+  await new Client().ping();
+}
+writeFileSync(file, 'f'.repeat(64));
+throws(() => new Client(), /SHOAL_TOKEN_FILE.*holds no token/);
+await rejects(new Client(address).ping(), { code: 'unauthorized' });
+for (const url of ['http://secret@a', 'shoal://secret@', 'shoal://secret@a:0', 'shoal://secret@a?w=1']) {
+  throws(() => Client.fromUrl(url), (error) => error instanceof TypeError && !/secret/.test(error));
+}
+"""
+
+OVERLOAD = """
+import { ok } from 'node:assert/strict';
+import { Schedule } from './lib/schedule.js';
+
+const [schedule, started, time] = [new Schedule(), [], performance.now()];
+const add = (name, submitted) => {
+  const request = { submitted, deadline: submitted + 60000, slot: -1, start: () => started.push(name) };
+  schedule.add(request);
+  return request;
+};
+const active = Array.from({ length: 512 }, () => add('', time));
+for (const [name, age] of [['late', 40000], ['older', 1], ['newest', 0]]) add(name, time - age);
+schedule.remove(active[0]);
+ok(started.at(-1) === 'newest', started.at(-1));
+process.exit();
+"""
+
+
+def test_values_are_encoded_as_a_library_does_it(_):
+    execute(PACKAGE, 'node', '--input-type=module', '-e', CODEC)
+
+
+def test_urls_variables_hooks_and_buckets(cluster):
+    (node,), tokens = start_with_tokens(cluster, 'a')
+    execute(PACKAGE, 'node', '--input-type=module', '-e', CONVENIENCES, node.address, tokens.tokens['app'],
+            cluster.directory / 'token')
+
+
+def test_under_overload_the_newest_request_goes_first(_):
+    execute(PACKAGE, 'node', '--input-type=module', '-e', OVERLOAD)
 
 
 def test_requests_are_pipelined(cluster):

@@ -21,13 +21,15 @@ def spawn(function, *arguments):
 
 
 class Proxy:
-    def __init__(self, node):
+    def __init__(self, node, host='127.0.0.1', port=0):
         self.node = node
         self.requests = []  # (method, params)
         self.faults = {}  # by method: WITHHOLD, an error, or bytes to send back
         self.hidden = ()  # keys that are removed from results
-        self.listener = socket.create_server(('127.0.0.1', 0))
-        self.address = f'127.0.0.1:{self.listener.getsockname()[1]}'
+        self.drops = 0  # increase it, and the connections that are open fall silent
+        self.swallowed = []  # the methods that they got since
+        self.listener = socket.create_server((host, port))
+        self.address = f'{host}:{self.listener.getsockname()[1]}'
         spawn(self._accept)
 
     def heard(self, method):
@@ -41,7 +43,11 @@ class Proxy:
         with contextlib.suppress(OSError), client, \
                 socket.create_connection(('127.0.0.1', self.node.client_port)) as server:
             spawn(self._answers, server, client)
+            drops = self.drops
             for _, msgid, method, params in messages(client):
+                if drops != self.drops:
+                    self.swallowed.append(method)
+                    continue
                 self.requests.append((method, params))
                 fault = self.faults.get(method)
                 if fault is WITHHOLD:
