@@ -63,8 +63,10 @@ class Engine:
             self._settle()
         else:
             self._queue.append(request)
-            heapq.heappush(self._expiries, (request.deadline, next(self._serials), request))
-            self._due_at = min(self._due_at, request.deadline)
+            # Failing thousands of requests takes time. The grace leaves it to those that can succeed.
+            expiry = request.deadline + _GRACE_S
+            heapq.heappush(self._expiries, (expiry, next(self._serials), request))
+            self._due_at = min(self._due_at, expiry)
 
     def shortcut(self, request: Request, now: float) -> tuple[Link, bytes] | None:
         """Spares a blocking driver the events of a get, if the engine has nothing else to do. The
