@@ -20,7 +20,7 @@ from unittest import mock
 
 from auth import start as start_with_tokens
 from client_rules import CLIENTS, LICENCE, adding, examples, execute, fails, publish, rules_for
-from cluster import SLOW_S, free_port, run, slow, wait_until
+from cluster import SLOW_S, free_port, run, shoal as tool, slow, wait_until
 
 PACKAGE = CLIENTS / 'python'
 sys.path.insert(0, str(PACKAGE))
@@ -177,7 +177,7 @@ def test_a_bucket_has_defaults_and_a_codec(cluster):
         assert seen.values == [['jam', 'tea']] and db.get('carts', 'k').values == [b'["jam", "tea"]']
         done = carts.put('k', {}, context=seen.context)
         assert [each.values for each in carts.list(values=True)] == [[{}]]
-        (value,), = (each['values'] for each in node.call('list', 'carts', {'return_body': True})['entries'])
+        value, = json.loads(tool('export', 'carts', '--node', node.address).stdout.splitlines()[1])['values']
         assert abs(value['expires_ms'] / 1000 - time.time() - 86400) < SLOW_S
         assert carts.delete('k', context=done.context).siblings == 0
         carts.put('k', None, ttl_ms=timedelta(microseconds=1))

@@ -28,8 +28,9 @@ export class Schedule {
     if (this.#active.size < REQUESTS_MAX) {
       this.#start(request);
     } else {
-      const timer = setTimeout(() => request.expire(), Math.round(request.deadline - request.submitted));
-      this.#queue.push({ request, timer });
+      // Failing thousands of requests takes time. The grace leaves it to those that can succeed.
+      const ms = Math.round(request.deadline - request.submitted) + GRACE_MS;
+      this.#queue.push({ request, timer: setTimeout(() => request.expire(), ms) });
     }
   }
 
