@@ -175,7 +175,7 @@ static void check_ended(struct node *node)
     effects_add(node->env.effects, &(struct effect){.kind = EFFECT_STOPPED}, bytes_of(NULL, 0));
 }
 
-static void tick_modules(struct node *node)
+static void tick_modules(struct node *node, uint64_t worked_us)
 {
     const uint64_t gap_ms = node->env.now_ms - node->peers.ticked_ms;
 
@@ -190,7 +190,7 @@ static void tick_modules(struct node *node)
     tokens_tick(&node->clients);
     if (node->replica.store) {
         replica_tick(&node->replica);
-        background_tick(&node->background, gap_ms);
+        background_tick(&node->background, gap_ms, worked_us);
     }
     layout_fetch_tick(node);
     receive_peer_held(node);
@@ -241,7 +241,7 @@ static void dispatch(struct node *node, const struct event *event)
         greet_control(node);
         break;
     case EVENT_TICK:
-        tick_modules(node);
+        tick_modules(node, event->worked_us);
         break;
     case EVENT_CLIENT_OPEN:
         clients_opened(&node->clients, event);

@@ -79,7 +79,7 @@ static void ask_control(struct node *node, struct client *client, const struct r
 {
     struct loop_status sum;
 
-    assert(rpc_changes_members(request->method));
+    assert(rpc_is_command(request->method));
     if (node->asks_control) {
         requests_refuse(&node->requests, client->id, request, RPC_OVERLOADED,
                         "another change of members is being planned; try again");
@@ -92,9 +92,9 @@ static void ask_control(struct node *node, struct client *client, const struct r
         node->env.effects, MACHINE_CONTROL,
         &(struct note){.kind = NOTE_COMMAND,
                        .id = client->id,
-                       .keys = sum.keys,
                        .live_bytes = sum.live_bytes,
-                       .repair_rate = budget_rate(&node->env.budget) * node->env.config.loops},
+                       .copy_ms = budget_estimate_ms(&node->env.budget, sum.keys, sum.live_bytes) /
+                                  node->env.config.loops},
         bytes, (struct after){0});
 }
 
@@ -168,6 +168,7 @@ static void pack_answer(struct node *node, const struct client *client,
     case RPC_ZONE:
     case RPC_CANCEL:
     case RPC_HOLD:
+    case RPC_PACE:
         assert(false);
         break;
     }
@@ -217,7 +218,7 @@ void receive_client(struct node *node, const struct event *event)
         requests_refuse(&node->requests, event->from, &decoded, refusal.error, refusal.message);
     else if (decoded.method == RPC_GET || decoded.method == RPC_PUT || decoded.method == RPC_DELETE)
         requests_begin(&node->requests, client, &decoded, event);
-    else if (rpc_changes_members(decoded.method))
+    else if (rpc_is_command(decoded.method))
         ask_control(node, client, &decoded, event->bytes);
     else if (decoded.method == RPC_LIST || decoded.method == RPC_DROP)
         listing_begin(&node->listing, client, &decoded, event->waited_ms);

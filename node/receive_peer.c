@@ -111,7 +111,7 @@ static void on_call_end(struct node *node, const struct arrival *arrival)
             requests_failed(&node->requests, &arrival->call, arrival->outcome);
         break;
     case CALL_EXCHANGE:
-        anti_entropy_answer(&node->background, arrival->peer, reply);
+        anti_entropy_answer(&node->background, arrival->peer, arrival->call.target, reply);
         break;
     case CALL_OFFER:
     case CALL_HANDOVER:

@@ -20,7 +20,7 @@ static const struct method methods[] = {
     [RPC_REPAIR] = {"repair", 0},   [RPC_ADD] = {"add", 1},       [RPC_REMOVE] = {"remove", 1},
     [RPC_REPLACE] = {"replace", 1}, [RPC_WEIGHT] = {"weight", 1}, [RPC_ZONE] = {"zone", 1},
     [RPC_CANCEL] = {"cancel", 0},   [RPC_HOLD] = {"hold", 1},     [RPC_TOP] = {"top", 0},
-    [RPC_LIST] = {"list", 1},       [RPC_DROP] = {"drop", 1},
+    [RPC_LIST] = {"list", 1},       [RPC_DROP] = {"drop", 1},     [RPC_PACE] = {"pace", 1},
 };
 static_assert(ARRAY_SIZE(methods) == RPC_METHOD_LAST + 1, "RPC_METHOD_LAST is the last");
 
@@ -160,7 +160,7 @@ static int decode_parameters(struct reader *reader, unsigned count, struct rpc_r
 {
     int r = 0;
 
-    if (count == 1 && rpc_changes_members(ret_request->method))
+    if (count == 1 && rpc_is_command(ret_request->method))
         return decode_packed(reader, &ret_request->value);
     if (ret_request->method == RPC_LIST && skip_nil(reader)) /* all buckets */
         return 0;
@@ -254,7 +254,7 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
     pack_uint(buffer, request->id);
     pack_str(buffer, method->name);
     pack_array(buffer, method->parameter_count + options);
-    if (method->parameter_count == 1 && rpc_changes_members(request->method))
+    if (method->parameter_count == 1 && rpc_is_command(request->method))
         pack_raw(buffer, request->value);
     else if (request->method == RPC_LIST && request->bucket.size == 0)
         pack_nil(buffer);

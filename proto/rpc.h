@@ -28,13 +28,15 @@ enum rpc_method {
     RPC_ZONE,
     RPC_CANCEL,
     RPC_HOLD,
-    RPC_METHOD_LAST = RPC_HOLD,
+    RPC_PACE,
+    RPC_METHOD_LAST = RPC_PACE,
 };
 
-/* These methods have one parameter at most. It stays packed, in the request's `value`. */
-static inline bool rpc_changes_members(enum rpc_method method)
+/* An operator's commands for the whole cluster. They have one parameter at most, which stays
+ * packed, in the request's `value`. */
+static inline bool rpc_is_command(enum rpc_method method)
 {
-    return method >= RPC_ADD && method <= RPC_HOLD;
+    return method >= RPC_ADD && method <= RPC_PACE;
 }
 
 enum {

@@ -3,65 +3,190 @@
 
 enum {
     SMOOTHING_MS = 100,
-    LIGHT_LOAD = 1000, /* operations per second that leave capacity even on a slow machine */
-    OPERATIONS_PER_RECORD = 20,
+    LOADED = 1000,       /* operations per second */
+    IDLE_MS = 1000,      /* without a request */
+    SHARE_STEP = 100,    /* by which the share may grow in one tick */
+    SLOW_DISK_SHARE = 5, /* so little that any disk keeps up */
+    TIMER_US = 1000,     /* a timer may be so late, and that time is not lost */
+    IDLE_BYTES = 1 << 20,
+    LIMITED_BATCHES = 20, /* in a second, under the operator's limit */
+    COPIES_MIN = 4,       /* batches in a tick; fewer are no run of copying */
+    REACHED_DEFAULT = 700,
 };
 
-void budget_tick(struct budget *budget, uint64_t now_ms, uint64_t operations)
+static const struct pace {
+    const char *name;
+    unsigned records, bytes; /* of a batch */
+    unsigned least, most;    /* share */
+    unsigned steepness;      /* the share falls with this power of the room that requests leave */
+    unsigned delay_us;       /* by which requests may wait longer than usual, on average */
+    unsigned disk_ms;        /* for which the disk may owe a sync; it is asked for one every 100 */
+} paces[PACE_COUNT] = {
+    [PACE_GENTLE] = {"gentle", 16, 16 << 10, 30, 50, 1, 200, 200},
+    [PACE_NORMAL] = {"normal", 64, 128 << 10, 100, 900, 3, 2000, 300},
+    [PACE_FAST] = {"fast", 256, 512 << 10, 400, BUDGET_WHOLE, 1, 20000, 1000},
+};
+
+const char *budget_pace_name(enum budget_pace pace)
 {
-    assert(now_ms >= budget->ticked_ms && operations >= budget->operations);
-    budget->load = (budget->load * SMOOTHING_MS + (operations - budget->operations) * 1000) /
-                   (SMOOTHING_MS + now_ms - budget->ticked_ms);
-    budget->operations = operations;
-    budget->ticked_ms = now_ms;
+    assert(pace < PACE_COUNT);
+    return paces[pace].name;
 }
 
-static bool idle(const struct budget *budget)
+bool budget_pace_of(struct bytes name, enum budget_pace *ret_pace)
 {
-    return budget->load <= BUDGET_IDLE_LOAD;
+    for (unsigned i = 0; i < PACE_COUNT; i++) {
+        if (bytes_equal(name, bytes_of_string(paces[i].name))) {
+            *ret_pace = (enum budget_pace)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* --- measuring --- */
+
+static bool is_serving(const struct budget *budget)
+{
+    return budget->last.now_ms < budget->serving_until_ms;
+}
+
+static unsigned present_share(const struct budget *budget)
+{
+    return budget->share ? budget->share : BUDGET_WHOLE;
+}
+
+/* The room is the idle part of the time that background work has left. A loop that is idle half of
+ * the time may only be waiting for peers on the same processors, so the share falls steeply. */
+static unsigned share_for_room(struct budget *budget, const struct budget_sample *sample)
+{
+    const struct pace *pace = &paces[budget->pace];
+    const uint64_t passed_us = (sample->now_ms - budget->last.now_ms) * 1000;
+    const uint64_t worked_us = sample->worked_us - budget->last.worked_us;
+    uint64_t share = pace->most;
+
+    budget->idle_us = (budget->idle_us + passed_us - MIN(passed_us, worked_us)) / 2;
+    budget->requests_us = (budget->requests_us + worked_us - MIN(worked_us, budget->spent_us)) / 2;
+    if (sample->operations == budget->last.operations)
+        budget->requests_us = 0;
+    for (unsigned i = 0; i < pace->steepness; i++)
+        share = share * (budget->idle_us + 1) / (budget->idle_us + budget->requests_us + 1);
+    return (unsigned)share;
+}
+
+/* This also shows what the loop cannot see itself: a full link, a busy peer, slow reads. The usual
+ * time rises only while background work is too little to be the cause. */
+static bool requests_wait(struct budget *budget, const struct budget_sample *sample)
+{
+    const struct pace *pace = &paces[budget->pace];
+    const uint64_t answered = sample->answered - budget->last.answered;
+    const uint64_t passed_ms = sample->now_ms - budget->last.now_ms;
+    uint64_t mean_us;
+
+    if (answered == 0)
+        return false;
+    mean_us = (sample->waited_us - budget->last.waited_us) / answered;
+    if (mean_us < budget->usual_us || budget->usual_us == 0)
+        budget->usual_us = mean_us;
+    else if (budget->spent_us <= passed_ms * pace->least)
+        budget->usual_us += (mean_us - budget->usual_us) / 8;
+    return mean_us > budget->usual_us + pace->delay_us;
+}
+
+/* The first tick of a run is left out, because the run began within it. */
+static void measure_copying(struct budget *budget, uint64_t passed_ms)
+{
+    const uint64_t reached = budget->spent_us * BUDGET_WHOLE / (passed_ms * present_share(budget));
+
+    budget->copying_ticks = budget->copies >= COPIES_MIN ? budget->copying_ticks + 1 : 0;
+    if (budget->copying_ticks > 1 && budget->bytes_per_s == 0) {
+        const uint64_t before = budget->reached ? budget->reached : reached;
+
+        budget->reached = (unsigned)MAX((before * 7 + reached) / 8, UINT64_C(1));
+    }
+}
+
+void budget_tick(struct budget *budget, const struct budget_sample *sample)
+{
+    const struct pace *pace = &paces[budget->pace];
+    const uint64_t passed_ms = sample->now_ms - budget->last.now_ms;
+    const uint64_t operations = sample->operations - budget->last.operations;
+    unsigned share;
+
+    assert(sample->now_ms >= budget->last.now_ms && sample->worked_us >= budget->last.worked_us);
+    if (budget->last.now_ms == 0)
+        budget->last = *sample;
+    if (budget->last.now_ms == sample->now_ms)
+        return;
+    measure_copying(budget, passed_ms);
+    share = MIN(share_for_room(budget, sample), present_share(budget) + SHARE_STEP);
+    if (requests_wait(budget, sample))
+        share = MIN(share, present_share(budget) / 2);
+    budget->load = (budget->load * SMOOTHING_MS + operations * 1000) / (SMOOTHING_MS + passed_ms);
+    if (operations > 0)
+        budget->serving_until_ms = sample->now_ms + IDLE_MS;
+    budget->last = *sample;
+    budget->spent_us = budget->copies = 0;
+    budget->share = is_serving(budget) ? MAX(share, pace->least) : 0;
+    if (sample->disk_ms > pace->disk_ms) /* else unsynced bytes pile up until puts are refused */
+        budget->share = SLOW_DISK_SHARE;
 }
 
 bool budget_is_loaded(const struct budget *budget)
 {
-    return budget->load >= LIGHT_LOAD;
+    return budget->load >= LOADED;
 }
+
+/* --- spending --- */
 
 unsigned budget_records(const struct budget *budget)
 {
-    return idle(budget) ? BUDGET_RECORDS_MAX : BUDGET_RECORDS_MIN;
+    return budget->share ? paces[budget->pace].records : BUDGET_RECORDS_MAX;
 }
 
 uint64_t budget_bytes(const struct budget *budget)
 {
-    return (uint64_t)budget_records(budget) * BUDGET_RECORD_SIZE;
+    const uint64_t bytes = budget->share ? paces[budget->pace].bytes : IDLE_BYTES;
+
+    return budget->bytes_per_s ? MIN(bytes, budget->bytes_per_s / LIMITED_BATCHES + 1) : bytes;
 }
 
-/* Records per second. Any load that is not light may be all that this machine can do: the rate must
- * not rise when requests slow down. */
-static uint64_t rate(const struct budget *budget)
+static uint64_t cost_us(uint64_t records, uint64_t bytes)
 {
-    assert(!idle(budget));
-    if (budget->load < LIGHT_LOAD)
-        return (uint64_t)BUDGET_RATE_MIN * LIGHT_LOAD / budget->load;
-    return MAX((uint64_t)BUDGET_RATE_MIN, budget->load / OPERATIONS_PER_RECORD);
-}
-
-/* Under heavy load each batch waits behind requests, so the share of the load is rarely reached. */
-uint64_t budget_rate(const struct budget *budget)
-{
-    if (budget_is_loaded(budget))
-        return BUDGET_RATE_MIN;
-    return idle(budget) ? 0 : rate(budget);
+    return records * BUDGET_RECORD_US + bytes / BUDGET_BYTES_PER_US;
 }
 
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes)
 {
-    uint64_t now_us = now_ms * 1000, work = MAX((uint64_t)records, bytes / BUDGET_RECORD_SIZE);
-    uint64_t pause_us = MAX(budget->booked_until_us, now_us) - now_us;
+    const uint64_t now_us = now_ms * 1000, spent_us = cost_us(records, bytes);
+    uint64_t takes_us = budget->share ? spent_us * BUDGET_WHOLE / budget->share : 0;
 
-    if (idle(budget))
+    if (budget->bytes_per_s)
+        takes_us = MAX(takes_us, bytes * 1000000 / budget->bytes_per_s);
+    budget->spent_us += spent_us;
+    if (takes_us == 0)
         return 0;
-    pause_us = MIN(pause_us + work * 1000000 / rate(budget), BUDGET_PAUSE_MS_MAX * UINT64_C(1000));
-    budget->booked_until_us = now_us + pause_us;
-    return (unsigned)(pause_us / 1000);
+    if (budget->booked_until_us + TIMER_US < now_us)
+        budget->booked_until_us = now_us;
+    budget->booked_until_us += takes_us;
+    return (unsigned)((MAX(budget->booked_until_us, now_us) - now_us) / 1000);
+}
+
+/* --- estimating --- */
+
+void budget_note_copy(struct budget *budget)
+{
+    budget->copies++;
+}
+
+uint64_t budget_estimate_ms(const struct budget *budget, uint64_t records, uint64_t bytes)
+{
+    const struct pace *pace = &paces[budget->pace];
+    /* Neither a load that has just ended nor one slow sync says what the next minutes bring. */
+    const bool serves = budget->serving_until_ms == budget->last.now_ms + IDLE_MS;
+    const uint64_t share = serves ? MAX(budget->share, pace->least) : BUDGET_WHOLE;
+    const uint64_t reached = budget->reached ? budget->reached : REACHED_DEFAULT;
+    const uint64_t ms = cost_us(records, bytes) * BUDGET_WHOLE / (share * reached);
+
+    return budget->bytes_per_s ? MAX(ms, bytes * 1000 / budget->bytes_per_s) : ms;
 }

@@ -1,38 +1,72 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How much background work one loop may do: hinted handoff and the exchange share one budget. An
- * idle loop works in large batches without pauses. A loop that serves requests works in small
- * batches, because a request may have to wait for one. Its rate is then a small share of the load,
- * with a guaranteed minimum. Pure. */
+ * How much background work one loop may do. Hints, anti-entropy, handover and purging share one
+ * budget. A loop without requests works in large batches and does not pause. A loop that serves
+ * requests works in small batches, because a request may have to wait for one. They get a share of
+ * its time, which follows what the loop measures. Pure; node/DESIGN.md has the reasons. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/bytes.h"
 
 enum budget_limits {
-    BUDGET_IDLE_LOAD = 100,    /* operations per second up to which a loop counts as idle */
     BUDGET_RECORDS_MAX = 1024, /* in a batch when idle */
-    BUDGET_RECORDS_MIN = 16,   /* in a batch under load */
-    BUDGET_RECORD_SIZE = 1024, /* so many bytes count as one record */
-    BUDGET_RATE_MIN = 1000,    /* records per second under any load */
-    BUDGET_PAUSE_MS_MAX = 1000,
+    BUDGET_RECORD_US = 3,      /* what moving a record is taken to cost the loop, ... */
+    BUDGET_BYTES_PER_US = 700, /* ... and what its bytes add */
+    BUDGET_WHOLE = 1000,       /* shares are thousandths */
 };
 
-struct budget {                     /* all zeroes: idle */
-    uint64_t operations, ticked_ms; /* at the last tick */
-    uint64_t load;                  /* operations per second, smoothed */
-    uint64_t booked_until_us;       /* the batches so far have used up the time until then */
+/* The numbers are on the wire. */
+enum budget_pace { PACE_NORMAL, PACE_GENTLE, PACE_FAST, PACE_COUNT };
+
+/* What a loop has measured. All but `disk_ms` are sums since its start. */
+struct budget_sample {
+    uint64_t now_ms;
+    uint64_t worked_us;  /* the time in which the loop did not wait for events */
+    uint64_t operations; /* requests of clients, and reads and writes of peers for their clients */
+    uint64_t answered, waited_us; /* requests whose time is known, and that time */
+    uint64_t disk_ms;             /* for how long the disk has owed a sync */
 };
 
-/* `operations`: the loop's client requests and its peers' reads and writes since the start, without
- * repair traffic. */
-void budget_tick(struct budget *budget, uint64_t now_ms, uint64_t operations);
+struct budget { /* all zeroes: idle, at the normal pace */
+    enum budget_pace pace;
+    uint64_t bytes_per_s; /* the operator's limit; 0: none */
 
-bool budget_is_loaded(const struct budget *budget); /* a thousand operations a second, or more */
+    struct budget_sample last;
+    uint64_t serving_until_ms;     /* it counts as idle after that */
+    uint64_t load;                 /* operations per second, smoothed */
+    uint64_t idle_us, requests_us; /* of one tick, smoothed */
+    uint64_t usual_us;             /* how long requests wait without background work */
+    unsigned share;                /* of the loop's time; 0: no limit */
+
+    uint64_t spent_us;        /* since the last tick */
+    uint64_t booked_until_us; /* the batches so far have used up the time until then */
+    unsigned copies, copying_ticks;
+    unsigned reached; /* the part of its share that copying has lately used; 0: not measured */
+};
+
+const char *budget_pace_name(enum budget_pace pace);
+MUST_CHECK bool budget_pace_of(struct bytes name, enum budget_pace *ret_pace);
+
+void budget_tick(struct budget *budget, const struct budget_sample *sample);
+
+/* For compaction and the scrub: a thousand operations a second, or more. */
+bool budget_is_loaded(const struct budget *budget);
 
 /* The size of one batch now; never 0. */
 unsigned budget_records(const struct budget *budget);
 uint64_t budget_bytes(const struct budget *budget);
-uint64_t budget_rate(const struct budget *budget); /* records a second to expect; 0: no limit */
 
-/* Books a batch. Returns the milliseconds to pause before the next one; 0 when idle. */
+/* Books a batch. Returns the milliseconds to pause before the next one. */
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes);
+/* The same for records that cross no link: the operator's limit does not count their bytes. */
+static inline unsigned budget_spend_locally(struct budget *budget, uint64_t now_ms,
+                                            unsigned records, uint64_t bytes)
+{
+    return budget_spend(budget, now_ms,
+                        records + (unsigned)(bytes / BUDGET_BYTES_PER_US / BUDGET_RECORD_US), 0);
+}
+
+/* A batch of records was copied from or to another owner. Such times show how fast copying is. */
+void budget_note_copy(struct budget *budget);
+/* How long copying so much would take at the present share and the measured rate. */
+uint64_t budget_estimate_ms(const struct budget *budget, uint64_t records, uint64_t bytes);

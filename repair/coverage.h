@@ -42,6 +42,13 @@ void coverage_begin(struct coverage *coverage);
 void coverage_end(struct coverage *coverage, struct tree_owner other, struct tree_range range,
                   uint64_t begun_ms);
 
+static inline bool coverage_lacks(const struct coverage *coverage, unsigned partition)
+{
+    const struct coverage_partition *own = &coverage->partitions[partition];
+
+    return own->recovering || own->stale || own->uncopied;
+}
+
 /* Of the partition's other owners, the oldest comparison. UINT64_MAX: there is nothing to compare.
  */
 uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition);

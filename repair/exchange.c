@@ -10,8 +10,10 @@ struct query {
 
 void exchange_fini(struct exchange *exchange)
 {
-    buffer_fini(&exchange->ranges);
-    buffer_fini(&exchange->wanted);
+    buffer_fini(&exchange->ranges.waiting);
+    buffer_fini(&exchange->wanted.waiting);
+    for (unsigned i = 0; i < EXCHANGE_QUESTIONS_MAX; i++)
+        buffer_fini(&exchange->asked[i].taken);
 }
 
 bool exchange_record_next(struct reader *reader, struct exchange_record *ret_record)
@@ -66,20 +68,29 @@ bool exchange_take_root(const struct tree_view *view, struct bytes answer,
     return !reader.failed && reader.rest.size == 0;
 }
 
-void exchange_begin(struct exchange *exchange, struct tree_range range, uint32_t salt)
+void exchange_begin(struct exchange *exchange, uint32_t salt)
 {
-    const struct query query = {range, EXCHANGE_ONE_LEVEL};
-
-    assert(range.bits % TREE_LEVEL_BITS == 0);
+    assert(exchange->under_way == 0);
     exchange->salt = salt;
-    buffer_clear(&exchange->wanted);
-    buffer_clear(&exchange->ranges);
-    buffer_append(&exchange->ranges, &query, sizeof(query));
+    buffer_clear(&exchange->wanted.waiting);
+    buffer_clear(&exchange->ranges.waiting);
 }
 
-bool exchange_done(const struct exchange *exchange)
+/* The tree has nodes only for prefixes of whole levels. */
+void exchange_add(struct exchange *exchange, struct tree_range range)
 {
-    return exchange->ranges.size == 0 && exchange->wanted.size == 0;
+    const unsigned bits = -range.bits % TREE_LEVEL_BITS;
+
+    for (unsigned i = 1U << bits; i-- > 0;) {
+        const struct query query = {bits ? tree_part(range, bits, i) : range, EXCHANGE_ONE_LEVEL};
+
+        buffer_append(&exchange->ranges.waiting, &query, sizeof(query));
+    }
+}
+
+bool exchange_has_question(const struct exchange *exchange)
+{
+    return exchange->ranges.waiting.size > 0 || exchange->wanted.waiting.size > 0;
 }
 
 /* The element `depth` below the top of a stack. */
@@ -97,15 +108,31 @@ static void push_all(struct buffer *stack, size_t size, const struct buffer *ele
         buffer_append(stack, peek(elements, size, i), size);
 }
 
-static void ask_ranges(struct exchange *exchange, unsigned records, struct buffer *question)
+static unsigned count_of(const struct exchange_queue *queue, size_t size, unsigned records)
 {
-    const size_t count = exchange->ranges.size / sizeof(struct query);
-    uint64_t work = 0;
+    return (unsigned)MIN(queue->waiting.size / size,
+                         (size_t)(queue->fit ? MIN(queue->fit, records) : records));
+}
+
+static void take_top(struct exchange_asked *asked, struct exchange_queue *queue, size_t bytes)
+{
+    assert(!asked->from && bytes > 0 && bytes <= queue->waiting.size);
+    queue->waiting.size -= bytes;
+    asked->from = queue;
+    buffer_clear(&asked->taken);
+    buffer_append(&asked->taken, queue->waiting.data + queue->waiting.size, bytes);
+}
+
+static void ask_ranges(struct exchange *exchange, struct exchange_asked *asked, unsigned records,
+                       struct buffer *question)
+{
+    const unsigned most = count_of(&exchange->ranges, sizeof(struct query), records);
+    unsigned count = 0;
 
     begin_question(&exchange->view, EXCHANGE_RANGES, question);
     buffer_append_u32(question, exchange->salt);
-    for (exchange->asked = 0; exchange->asked < count && work < records; exchange->asked++) {
-        struct query *query = peek(&exchange->ranges, sizeof(*query), exchange->asked);
+    for (uint64_t work = 0; count < most && work < records; count++) {
+        struct query *query = peek(&exchange->ranges.waiting, sizeof(*query), count);
         const uint64_t mine = tree_sum(&exchange->view, query->range).count;
         uint8_t prefix[8];
 
@@ -118,32 +145,44 @@ static void ask_ranges(struct exchange *exchange, unsigned records, struct buffe
         buffer_append(question, prefix, (query->range.bits + 7) / 8);
         work += 1 + exchange_scan_work(query->range.bits + query->detail * TREE_LEVEL_BITS, mine);
     }
-    assert(exchange->asked > 0);
+    take_top(asked, &exchange->ranges, count * sizeof(struct query));
 }
 
 /* Each with the hash that is here now: a write that was under way has arrived by the next round
  * trip, and is not sent twice. */
-static void ask_records(struct exchange *exchange, unsigned records, struct buffer *question)
+static void ask_records(struct exchange *exchange, struct exchange_asked *asked, unsigned records,
+                        struct buffer *question)
 {
+    const unsigned count = count_of(&exchange->wanted, sizeof(uint64_t), records);
+
     begin_question(&exchange->view, EXCHANGE_RECORDS, question);
-    exchange->asked = (unsigned)MIN(exchange->wanted.size / sizeof(uint64_t), (size_t)records);
-    for (unsigned i = 0; i < exchange->asked; i++) {
-        const uint64_t *position = peek(&exchange->wanted, sizeof(*position), i);
+    for (unsigned i = 0; i < count; i++) {
+        const uint64_t *position = peek(&exchange->wanted.waiting, sizeof(*position), i);
 
         buffer_append_u64(question, *position);
         buffer_append_u64(question,
                           tree_sum(&exchange->view, (struct tree_range){*position, 64}).hash);
     }
-    assert(exchange->asked > 0);
+    take_top(asked, &exchange->wanted, count * sizeof(uint64_t));
 }
 
-void exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question)
+/* Records go first once they fill a batch, so the list of them stays short. */
+unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question)
 {
-    assert(!exchange_done(exchange) && records > 0);
-    if (exchange->wanted.size > 0)
-        ask_records(exchange, records, question);
+    const struct exchange_queue *wanted = &exchange->wanted;
+    const unsigned batch = wanted->fit ? MIN(wanted->fit, records) : 1;
+    unsigned number = 0;
+
+    assert(exchange_has_question(exchange) && records > 0);
+    assert(exchange->under_way < EXCHANGE_QUESTIONS_MAX);
+    while (exchange->asked[number].from)
+        number++;
+    exchange->under_way++;
+    if (exchange->ranges.waiting.size == 0 || wanted->waiting.size >= batch * sizeof(uint64_t))
+        ask_records(exchange, &exchange->asked[number], records, question);
     else
-        ask_ranges(exchange, records, question);
+        ask_ranges(exchange, &exchange->asked[number], records, question);
+    return number;
 }
 
 static void take_list(struct exchange *exchange, struct tree_range range, struct reader *reader,
@@ -184,14 +223,14 @@ static void take_sums(struct exchange *exchange, struct tree_range range, unsign
         ((struct query *)peek(ranges, sizeof(struct query), i))->detail = EXCHANGE_LIST;
 }
 
-static bool take_ranges(struct exchange *exchange, unsigned answered, struct reader *reader)
+static bool take_ranges(struct exchange *exchange, const struct buffer *taken, unsigned answered,
+                        struct reader *reader)
 {
     CLEANUP(buffer_fini) struct buffer ranges = {0};
     CLEANUP(buffer_fini) struct buffer wanted = {0};
 
-    assert(answered * sizeof(struct query) <= exchange->ranges.size);
     for (unsigned i = 0; i < answered && !reader->failed; i++) {
-        const struct query *query = peek(&exchange->ranges, sizeof(*query), i);
+        const struct query *query = peek(taken, sizeof(*query), i);
         const unsigned detail = reader_u8(reader), bits = detail * TREE_LEVEL_BITS;
 
         if (detail > EXCHANGE_TWO_LEVELS || query->range.bits + bits > 64)
@@ -201,26 +240,40 @@ static bool take_ranges(struct exchange *exchange, unsigned answered, struct rea
         else
             take_sums(exchange, query->range, bits, reader, &ranges);
     }
-    exchange->ranges.size -= answered * sizeof(struct query);
-    push_all(&exchange->ranges, sizeof(struct query), &ranges);
-    push_all(&exchange->wanted, sizeof(uint64_t), &wanted);
+    push_all(&exchange->ranges.waiting, sizeof(struct query), &ranges);
+    push_all(&exchange->wanted.waiting, sizeof(uint64_t), &wanted);
     return !reader->failed && reader->rest.size == 0;
 }
 
-bool exchange_take(struct exchange *exchange, struct bytes answer, struct bytes *ret_records)
+/* A question that asks for more than its answer holds keeps the rest from the other questions. */
+static void learn_fit(struct exchange_queue *queue, unsigned asked, unsigned answered,
+                      uint64_t answer_bytes, uint64_t bytes_max)
 {
+    const uint64_t by_count = answered < asked ? answered : MAX(queue->fit, 2 * answered);
+
+    queue->fit = (unsigned)MAX(MIN(by_count, answered * bytes_max / answer_bytes), UINT64_C(1));
+}
+
+bool exchange_take(struct exchange *exchange, unsigned number, struct bytes answer,
+                   uint64_t bytes_max, struct bytes *ret_records)
+{
+    const struct buffer *taken = &exchange->asked[number].taken;
+    struct exchange_queue *queue = TAKE(exchange->asked[number].from);
+    const size_t size = queue == &exchange->ranges ? sizeof(struct query) : sizeof(uint64_t);
     struct reader reader = {.rest = answer};
     const unsigned answered = reader_u16(&reader);
     struct exchange_record record;
 
+    assert(queue && exchange->under_way > 0);
+    exchange->under_way--;
     *ret_records = bytes_of(NULL, 0);
-    if (answered == 0 || answered > exchange->asked)
+    if (answered == 0 || answered * size > taken->size)
         return false;
-    exchange->asked = 0;
+    buffer_append(&queue->waiting, taken->data, taken->size - answered * size);
+    learn_fit(queue, (unsigned)(taken->size / size), answered, answer.size, bytes_max);
     exchange->work = answered;
-    if (exchange->wanted.size == 0)
-        return take_ranges(exchange, answered, &reader);
-    exchange->wanted.size -= answered * sizeof(uint64_t);
+    if (queue == &exchange->ranges)
+        return take_ranges(exchange, taken, answered, &reader);
     *ret_records = reader.rest;
     while (reader.rest.size > 0) {
         if (!exchange_record_next(&reader, &record))

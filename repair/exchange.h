@@ -16,7 +16,8 @@ enum exchange_question {
 };
 
 enum {
-    EXCHANGE_LIST_MAX = 1024, /* items in the list of one range */
+    EXCHANGE_LIST_MAX = 1024,    /* items in the list of one range */
+    EXCHANGE_QUESTIONS_MAX = 32, /* under way */
 };
 
 /* What is asked of a range, and what is answered. */
@@ -52,13 +53,22 @@ static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
 
 /* --- asking (exchange.c) --- */
 
+/* What is asked about: ranges that differ, or positions to fetch. */
+struct exchange_queue {
+    struct buffer waiting; /* a stack: the lowest is on top */
+    unsigned fit;          /* how many are expected to fit into one answer; 0: not known */
+};
+
 struct exchange {
     struct tree_view view;
     uint32_t salt;
-    struct buffer ranges; /* that differ, as a stack: the lowest is on top */
-    struct buffer wanted; /* positions to fetch, the same way */
-    unsigned asked;       /* from the top of one of them */
-    uint64_t work;        /* of the last answer, in records */
+    struct exchange_queue ranges, wanted;
+    struct exchange_asked {
+        struct exchange_queue *from; /* NULL: no question with this number is under way */
+        struct buffer taken;         /* from the top of it */
+    } asked[EXCHANGE_QUESTIONS_MAX];
+    unsigned under_way;
+    uint64_t work; /* of the last answer, in records */
 };
 
 void exchange_fini(struct exchange *exchange);
@@ -72,12 +82,18 @@ struct exchange_root {
 MUST_CHECK bool exchange_take_root(const struct tree_view *view, struct bytes answer,
                                    struct exchange_root *ret_root);
 
-void exchange_begin(struct exchange *exchange, struct tree_range range, uint32_t salt);
-bool exchange_done(const struct exchange *exchange);
-void exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question);
-/* False: the answer is malformed. `ret_records`: for exchange_record_next; may be empty. */
-MUST_CHECK bool exchange_take(struct exchange *exchange, struct bytes answer,
-                              struct bytes *ret_records);
+/* No question may be under way. The ranges to compare are then added, from the last to the first.
+ */
+void exchange_begin(struct exchange *exchange, uint32_t salt);
+void exchange_add(struct exchange *exchange, struct tree_range range);
+bool exchange_has_question(const struct exchange *exchange);
+/* Returns the question's number. Answers may come in any order. */
+unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question);
+/* Ends the question. False: the answer is malformed or empty, and the comparison is incomplete.
+ * `bytes_max`: the size that later answers should have. `ret_records`: for exchange_record_next;
+ * may be empty. */
+MUST_CHECK bool exchange_take(struct exchange *exchange, unsigned number, struct bytes answer,
+                              uint64_t bytes_max, struct bytes *ret_records);
 
 /* --- answering (exchange_answer.c) --- */
 

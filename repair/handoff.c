@@ -37,7 +37,8 @@ void handoff_batch_end(struct handoff_sender *sender, struct budget *budget, boo
                        uint64_t now_ms)
 {
     if (sender->batch > 0) {
-        unsigned pause_ms = budget_spend(budget, now_ms, sender->batch, sender->batch_bytes);
+        unsigned pause_ms =
+            budget_spend(budget, now_ms, HANDOFF_RECORDS * sender->batch, sender->batch_bytes);
 
         pause_until(sender, now_ms + MAX(pause_ms, 1U)); /* requests get a turn between batches */
     }
@@ -85,9 +86,11 @@ struct handoff_credit handoff_grant(struct handoff_receiver *receiver, uint64_t 
                                     struct budget *budget, uint64_t bytes, uint64_t now_ms)
 {
     unsigned senders = count_sender(receiver, sender_period, now_ms);
-    uint64_t all =
-        HANDOFF_BATCHES * budget_bytes(budget) / MAX(bytes, (uint64_t)BUDGET_RECORD_SIZE);
+    uint64_t by_count = MIN(HANDOFF_BATCHES * budget_records(budget), (unsigned)HANDOFF_CREDIT_MAX);
+    uint64_t all_bytes = MIN(HANDOFF_BATCHES * budget_bytes(budget), (uint64_t)HANDOFF_BYTES_MAX);
+    uint64_t all = MIN(by_count, all_bytes / MAX(bytes, UINT64_C(1)));
 
     return (struct handoff_credit){.hints = MAX((uint32_t)(all / senders), 1U),
-                                   .pause_ms = budget_spend(budget, now_ms, 1, bytes)};
+                                   .pause_ms =
+                                       budget_spend(budget, now_ms, HANDOFF_RECORDS, bytes)};
 }

@@ -9,8 +9,10 @@
 #include "repair/budget.h"
 
 enum {
-    HANDOFF_BATCHES = 4, /* under way to one owner from all senders, so that work overlaps syncs */
-    HANDOFF_CREDIT_MAX = HANDOFF_BATCHES * BUDGET_RECORDS_MAX,
+    HANDOFF_BATCHES = 16, /* under way to one owner from all senders, so that work overlaps syncs */
+    HANDOFF_CREDIT_MAX = 4096,
+    HANDOFF_RECORDS =
+        2, /* a hint is a message of its own, and is removed: it costs so many records */
     HANDOFF_CREDIT_MS = 1000,    /* a credit expires so long after its pause */
     HANDOFF_FIRST_MAX = 128,     /* hints under way without a credit: from one sender, ... */
     HANDOFF_SHARED_MAX = 1024,   /* ... and from all nodes together */

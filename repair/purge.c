@@ -361,7 +361,7 @@ static void book(struct purge *purge, unsigned visited)
     for (unsigned i = 0; strips && i < purge->count; i++)
         bytes += (uint64_t)purge->items[i].size * owners;
     purge->next_ms =
-        purge->now_ms + budget_spend(purge->config.budget, purge->now_ms, records, bytes);
+        purge->now_ms + budget_spend_locally(purge->config.budget, purge->now_ms, records, bytes);
 }
 
 static void begin_purge_batch(struct purge *purge, enum purge_kind kind)

@@ -1,48 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "repair/repair.h"
-
 #include "proto/memory.h"
-#include "proto/prng.h"
-#include "repair/coverage.h"
+#include "repair/repair_private.h"
 
 enum {
     RETRY_MS = 300,
     PARTNER_MS = 50,   /* with many partners the interval is this much for each */
     MANY_CHANGES = 64, /* short digests may have missed one: the next pass follows at once */
     FRUITLESS_MS_MAX = 600000,
-};
-
-struct partner {
-    struct tree_owner owner;
-    uint64_t due_ms;        /* of its next turn */
-    uint16_t differing;     /* sixteenths that the pass under way has still to compare */
-    bool again;             /* another pass is wanted after this one */
-    bool demanded, exact;   /* its next pass, and this one, use whole sums */
-    uint64_t work, changed; /* of this pass, in records */
-    uint64_t bytes_more;    /* that it had in each differing sixteenth, on average */
-    uint64_t rest_until_ms; /* after a pass that only failed */
-    bool failed;            /* a record of this pass was not merged */
-    bool up;
-};
-
-enum stage { STAGE_IDLE, STAGE_ROOT, STAGE_ASKED, STAGE_MERGING, STAGE_PAUSED };
-
-struct repair {
-    struct layout owners; /* of both layouts (tree_unite) */
-    struct coverage coverage;
-    struct exchange exchange;
-    struct budget *budget;
-    struct prng prng;
-    struct partner *partners;
-    unsigned partner_count, turn;
-    enum stage stage;
-    unsigned sixteenth;
-    uint64_t now_ms, begun_ms, asked_ms, resume_ms; /* of the turn under way */
-    uint64_t wake_ms, started_ms, demanded_ms, behind_since_ms;
-    enum repair_audit audit;
-    uint64_t audit_ms; /* when it began */
-    unsigned audited;  /* the partitions below this one are done */
-    struct buffer question;
+    QUESTIONS_MIN = 2,           /* under way: one is answered while the other is merged */
+    QUESTIONS_PER_MS = 3,        /* more of them for the round trip */
+    ANSWERS_BYTES_MAX = 4 << 20, /* that the questions under way are expected to bring */
 };
 
 struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
@@ -60,6 +27,7 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
     repair->exchange.view = (struct tree_view){
         .source = config->source, .layout = &repair->owners, .self = config->self};
     repair->budget = config->budget;
+    repair->good_copies = config->good_copies;
     repair->prng.state = config->seed;
     repair->started_ms = now_ms;
     repair->wake_ms = UINT64_MAX;
@@ -73,6 +41,7 @@ void repair_free(struct repair *repair)
     coverage_fini(&repair->coverage);
     exchange_fini(&repair->exchange);
     buffer_fini(&repair->question);
+    buffer_fini(&repair->first);
     mem_free(repair->owners.owners);
     mem_free(repair->partners);
     mem_free(repair);
@@ -171,7 +140,7 @@ static void end_partner_turn(struct repair *repair)
     const uint64_t interval_ms =
         MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * repair->partner_count);
 
-    assert(repair->stage == STAGE_ROOT || repair->stage == STAGE_PAUSED);
+    assert(repair->stage == STAGE_ROOT || repair->stage == STAGE_COMPARING);
     repair->stage = STAGE_IDLE;
     partner->due_ms = repair->now_ms;
     if (partner->differing)
@@ -184,65 +153,110 @@ static void end_partner_turn(struct repair *repair)
 }
 
 /* A partner that keeps this loop waiting gets a third of its time at most. */
-static void give_up_turn(struct repair *repair)
+static void give_up_turn(struct repair *repair, unsigned number)
 {
     struct partner *partner = &repair->partners[repair->turn];
+    const uint64_t waited_ms = repair->now_ms - repair->asked_ms[number];
 
     assert(repair->turn < repair->partner_count);
-    repair->stage = STAGE_IDLE;
+    repair->stage = STAGE_GIVING_UP;
     partner->demanded |= partner->exact;
-    partner->due_ms = repair->now_ms + RETRY_MS +
-                      2 * MIN(repair->now_ms - repair->asked_ms, (uint64_t)REPAIR_INTERVAL_MS);
+    partner->due_ms = repair->now_ms + RETRY_MS + 2 * MIN(waited_ms, (uint64_t)REPAIR_INTERVAL_MS);
+}
+
+static void begin_comparing(struct repair *repair)
+{
+    const unsigned copies = priority_find(repair);
+    const struct partner *partner = &repair->partners[repair->turn];
+    const bool exact = partner->exact || repair->coverage.recovering > 0 ||
+                       repair->coverage.uncopied > 0 || repair->audit == AUDIT_RUNNING;
+
+    repair->stage = STAGE_COMPARING;
+    repair->exchange.view.other = partner->owner;
+    exchange_begin(&repair->exchange, exact ? 0 : (uint32_t)prng_next(&repair->prng));
+    buffer_clear(&repair->first);
+    if (copies != UINT8_MAX) {
+        priority_add(repair, copies);
+        return;
+    }
+    repair->sixteenth = (unsigned)__builtin_ctz(partner->differing);
+    exchange_add(&repair->exchange, sixteenth_of(repair->sixteenth));
 }
 
 static void begin_turn(struct repair *repair)
 {
-    struct partner *partner = &repair->partners[repair->turn];
+    struct partner *partner = &repair->partners[repair->in_line];
 
     assert(repair->stage == STAGE_IDLE);
     assert(partner->up);
+    repair->turn = repair->in_line;
     repair->begun_ms = MAX(repair->now_ms, UINT64_C(1));
-    repair->exchange.view.other = partner->owner;
     coverage_begin(&repair->coverage);
     if (partner->differing) {
-        bool exact = partner->exact || repair->coverage.recovering > 0 ||
-                     repair->coverage.uncopied > 0 || repair->audit == AUDIT_RUNNING;
-
-        repair->stage = STAGE_PAUSED;
-        repair->sixteenth = (unsigned)__builtin_ctz(partner->differing);
-        exchange_begin(&repair->exchange, sixteenth_of(repair->sixteenth),
-                       exact ? 0 : (uint32_t)prng_next(&repair->prng));
+        begin_comparing(repair);
         return;
     }
-    *partner = (struct partner){.owner = partner->owner, .up = true, .exact = partner->demanded};
+    *partner = (struct partner){.owner = partner->owner,
+                                .up = true,
+                                .exact = partner->demanded,
+                                .round_trip_ms = REPAIR_INTERVAL_MS};
     repair->stage = STAGE_ROOT;
+    repair->exchange.view.other = partner->owner;
     exchange_ask_root(&repair->exchange.view, !lacks_data(repair) && !partner->exact,
                       &repair->question);
 }
 
-static void ask_next(struct repair *repair)
+static void end_comparing(struct repair *repair)
 {
-    assert(repair->question.size == 0);
-    if (repair->stage == STAGE_PAUSED && exchange_done(&repair->exchange)) {
+    const struct tree_range *first = (const struct tree_range *)repair->first.data;
+    const struct tree_owner other = repair->exchange.view.other;
+
+    for (size_t i = 0; i < repair->first.size / sizeof(*first); i++)
+        coverage_end(&repair->coverage, other, first[i], repair->begun_ms);
+    if (repair->first.size == 0) {
         repair->partners[repair->turn].differing &= (uint16_t) ~(1U << repair->sixteenth);
-        coverage_end(&repair->coverage, repair->exchange.view.other,
-                     sixteenth_of(repair->sixteenth), repair->begun_ms);
-        end_partner_turn(repair);
+        coverage_end(&repair->coverage, other, sixteenth_of(repair->sixteenth), repair->begun_ms);
     }
+    end_partner_turn(repair);
+}
+
+/* Answers arrive together, and requests wait behind them. So only a long round trip, which requests
+ * have as well, allows many questions. One is asked until the size of answers is known. */
+static bool may_ask(const struct repair *repair)
+{
+    const unsigned open = repair->exchange.under_way + repair->merging;
+
+    if (repair->stage != STAGE_COMPARING || !exchange_has_question(&repair->exchange))
+        return false;
+    if (open == 0 || repair->answer_bytes == 0)
+        return open == 0;
+    return open < EXCHANGE_QUESTIONS_MAX &&
+           (open + 1) * repair->answer_bytes <= ANSWERS_BYTES_MAX &&
+           open < QUESTIONS_MIN + QUESTIONS_PER_MS * repair->partners[repair->turn].round_trip_ms;
+}
+
+static void ask_next(struct repair *repair, struct repair_effects *effects)
+{
+    const bool quiet = repair->exchange.under_way == 0 && repair->merging == 0;
+
+    assert(repair->question.size == 0);
+    if (quiet && repair->stage == STAGE_GIVING_UP)
+        repair->stage = STAGE_IDLE;
+    if (quiet && repair->stage == STAGE_COMPARING && !exchange_has_question(&repair->exchange))
+        end_comparing(repair);
     if (repair->now_ms < repair->resume_ms)
         return;
     for (unsigned i = 0; i < repair->partner_count && repair->stage == STAGE_IDLE; i++) {
-        repair->turn = (repair->turn + 1) % repair->partner_count;
-        if (repair->partners[repair->turn].up &&
-            repair->partners[repair->turn].due_ms <= repair->now_ms)
+        repair->in_line = (repair->in_line + 1) % repair->partner_count;
+        if (partner_is_due(repair, &repair->partners[repair->in_line]))
             begin_turn(repair);
     }
-    if (repair->stage == STAGE_PAUSED) {
-        repair->stage = STAGE_ASKED;
-        exchange_ask(&repair->exchange, budget_records(repair->budget), &repair->question);
+    if (may_ask(repair)) {
+        effects->number =
+            exchange_ask(&repair->exchange, budget_records(repair->budget), &repair->question);
     }
     if (repair->question.size > 0)
-        repair->asked_ms = repair->now_ms;
+        repair->asked_ms[effects->number] = repair->now_ms;
 }
 
 static bool take_root(struct repair *repair, struct bytes answer)
@@ -268,19 +282,29 @@ static bool take_root(struct repair *repair, struct bytes answer)
 static bool take_answer(struct repair *repair, const struct repair_event *event,
                         struct repair_effects *effects)
 {
+    struct partner *partner = &repair->partners[repair->turn];
+    const struct bytes answer = event->kind == REPAIR_ANSWER ? event->bytes : bytes_of(NULL, 0);
     struct bytes records;
     unsigned pause_ms;
 
+    assert(repair->stage != STAGE_IDLE);
+    if (event->kind == REPAIR_ANSWER) {
+        partner->round_trip_ms =
+            MIN(partner->round_trip_ms, repair->now_ms - repair->asked_ms[event->number]);
+    }
     if (repair->stage == STAGE_ROOT)
-        return take_root(repair, event->bytes);
-    assert(repair->stage == STAGE_ASKED);
-    if (!exchange_take(&repair->exchange, event->bytes, &records))
+        return event->kind == REPAIR_ANSWER && take_root(repair, answer);
+    if (!exchange_take(&repair->exchange, event->number, answer, budget_bytes(repair->budget),
+                       &records))
         return false;
     pause_ms =
         budget_spend(repair->budget, repair->now_ms, (unsigned)repair->exchange.work, records.size);
-    repair->resume_ms = repair->now_ms + MAX(pause_ms, event->pause_ms);
-    repair->partners[repair->turn].work += repair->exchange.work + records.size / 1024;
-    repair->stage = records.size > 0 ? STAGE_MERGING : STAGE_PAUSED;
+    repair->resume_ms = MAX(repair->resume_ms, repair->now_ms + MAX(pause_ms, event->pause_ms));
+    partner->work += repair->exchange.work + records.size / 1024;
+    if (records.size > 0) {
+        repair->answer_bytes = MAX((uint64_t)records.size, repair->answer_bytes * 7 / 8);
+        repair->merging++;
+    }
     effects->records = records;
     return true;
 }
@@ -292,17 +316,14 @@ static void take_event(struct repair *repair, const struct repair_event *event,
     case REPAIR_TICK:
         break;
     case REPAIR_ANSWER:
-        if (!take_answer(repair, event, effects))
-            give_up_turn(repair);
-        break;
     case REPAIR_NO_ANSWER:
-        assert(repair->stage == STAGE_ROOT || repair->stage == STAGE_ASKED);
-        give_up_turn(repair);
+        if (!take_answer(repair, event, effects))
+            give_up_turn(repair, event->number);
         break;
     case REPAIR_MERGED:
-        assert(repair->stage == STAGE_MERGING);
+        assert(repair->merging > 0);
         repair->partners[repair->turn].changed += event->changed;
-        repair->stage = STAGE_PAUSED;
+        repair->merging--;
         break;
     case REPAIR_NOT_MERGED:
         repair->coverage.partitions[event->partition].spoiled = true;
@@ -358,7 +379,7 @@ static void follow_audit(struct repair *repair, enum repair_event_kind kind)
 
 static uint64_t next_wake_ms(const struct repair *repair)
 {
-    uint64_t due_ms = repair->stage == STAGE_PAUSED ? 0 : UINT64_MAX;
+    uint64_t due_ms = may_ask(repair) ? 0 : UINT64_MAX;
 
     assert(repair->stage == STAGE_IDLE || repair->partner_count > 0);
     for (unsigned i = 0; repair->stage == STAGE_IDLE && i < repair->partner_count; i++) {
@@ -375,8 +396,8 @@ void repair_step(struct repair *repair, const struct repair_event *event,
     repair->now_ms = event->now_ms;
     buffer_clear(&repair->question);
     take_event(repair, event, ret_effects);
-    if (event->kind <= REPAIR_MERGED)
-        ask_next(repair);
+    if (event->kind <= REPAIR_MERGED && ret_effects->records.size == 0)
+        ask_next(repair, ret_effects);
     follow_audit(repair, event->kind);
     ret_effects->question = buffer_bytes(&repair->question);
     ret_effects->partner = repair->exchange.view.other;

@@ -4,8 +4,9 @@
  * vote. Events in, effects out; node/background/anti_entropy.c moves the bytes.
  *
  * A pass with a partner compares the roots, then each sixteenth of the ring that differs. Partners
- * take turns by sixteenths, and one question is under way at a time: so a record that two partners
- * have is fetched once, and partitions regain their votes in ring order. */
+ * take turns by sixteenths, so a record that two partners have is fetched once. Within a turn
+ * several questions are under way. Partitions that lack data here, and have fewer good copies than
+ * other such partitions, get turns of their own before the rest. */
 #pragma once
 
 #include "repair/budget.h"
@@ -21,15 +22,16 @@ struct repair_config {
     struct tree_owner self;
     struct tree_source source; /* borrowed, like the budget */
     struct budget *budget;
+    const uint8_t *good_copies; /* of each partition, as far as is known; borrowed, too */
     uint64_t seed;
 };
 
 enum repair_event_kind {
     /* These may have effects. */
     REPAIR_TICK = 1,  /* repair_wake_ms is reached */
-    REPAIR_ANSWER,    /* bytes; pause_ms: the partner's budget asks for it */
-    REPAIR_NO_ANSWER, /* the question was refused or lost */
-    REPAIR_MERGED,    /* all records of the last effect; changed: how many brought news */
+    REPAIR_ANSWER,    /* number, bytes; pause_ms: the partner's budget asks for it */
+    REPAIR_NO_ANSWER, /* number: the question was refused or lost */
+    REPAIR_MERGED,    /* all records of one effect; changed: how many brought news */
     /* These have none. */
     REPAIR_NOT_MERGED, /* partition: one of those records could not be read or stored */
     REPAIR_UP,         /* partner: it can be asked, on a new link */
@@ -51,7 +53,7 @@ struct repair_event {
     enum repair_event_kind kind;
     uint64_t now_ms;
     struct tree_owner partner;
-    unsigned partition, changed, pause_ms;
+    unsigned number, partition, changed, pause_ms;
     struct bytes bytes;
 };
 
@@ -60,6 +62,7 @@ struct repair_effects {
     struct bytes question; /* send it to `partner`, then feed ANSWER or NO_ANSWER */
     struct bytes records;  /* merge them (exchange_record_next), then feed MERGED */
     struct tree_owner partner;
+    unsigned number; /* of the question: below EXCHANGE_QUESTIONS_MAX, and not under way */
 };
 
 struct repair_status {

@@ -61,6 +61,12 @@ static inline struct tree_range tree_part(struct tree_range range, unsigned bits
     return (struct tree_range){range.first | index << (64 - range.bits - bits), range.bits + bits};
 }
 
+static inline struct tree_range tree_partition(const struct layout *layout, unsigned partition)
+{
+    return tree_part((struct tree_range){0}, (unsigned)__builtin_ctz(layout->parameters.partitions),
+                     partition);
+}
+
 static inline void tree_sum_add(struct tree_sum *sum, struct tree_sum more)
 {
     sum->hash += more.hash;

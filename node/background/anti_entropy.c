@@ -27,7 +27,8 @@ struct repair_batch {
     } ops[];
 };
 
-static void step_repair(struct background *background, struct repair_event event);
+static void step_repair(struct background *background, struct repair_event event,
+                        struct epoch *asked_in);
 
 static struct repair_batch *repair_batch_new(struct background *background, unsigned count,
                                              uint64_t bytes)
@@ -133,7 +134,9 @@ static void begin_answer(struct background *background, uint64_t link,
                          (struct replica_op){.key = key, .run = append_to_answer},
                          bytes_of(NULL, 0));
     }
-    if (count == 0)
+    if (count > 0)
+        budget_note_copy(&background->env->budget);
+    else
         end_answer(background, batch);
 }
 
@@ -222,7 +225,8 @@ static void end_merge(struct background *background, struct repair_batch *batch)
     background->env->counters.repair_records += changed;
     repair_batch_free(background, batch);
     if (!outdated)
-        step_repair(background, (struct repair_event){.kind = REPAIR_MERGED, .changed = changed});
+        step_repair(background, (struct repair_event){.kind = REPAIR_MERGED, .changed = changed},
+                    NULL);
 }
 
 static void merge_run(void *owner, struct replica_op *op, int outcome,
@@ -257,18 +261,19 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
 }
 
 /* False: there is nothing to wait for. */
-static bool begin_merge(struct background *background, struct bytes records)
+static bool begin_merge(struct background *background, struct epoch *epoch, struct bytes records)
 {
     struct reader reader = {.rest = records};
     struct exchange_record record;
     struct repair_batch *batch;
     unsigned count = 0;
 
-    assert(background->exchange_epoch); /* R-end */
+    assert(epoch); /* the next epoch is not announced before these records are merged */
     while (exchange_record_next(&reader, &record))
         count++;
     batch = repair_batch_new(background, count, records.size);
-    batch->epoch = epoch_ref(background->exchange_epoch);
+    batch->epoch = epoch_ref(epoch);
+    budget_note_copy(&background->env->budget);
     buffer_append(&batch->bytes, records.data, records.size);
     reader = (struct reader){.rest = buffer_bytes(&batch->bytes)};
     while (exchange_record_next(&reader, &record)) {
@@ -306,26 +311,29 @@ static uint64_t exchange_link(const struct peer *peer)
                : 0;
 }
 
-static bool ask_partner(struct background *background, struct tree_owner partner,
-                        struct bytes question)
+static bool ask_partner(struct background *background, const struct repair_effects *effects)
 {
+    const struct tree_owner partner = effects->partner;
     struct peer *peer = background->peers->by_member[partner.member].at[partner.loop];
-    struct message message = {.kind = MESSAGE_EXCHANGE, .payload = question};
+    struct message message = {.kind = MESSAGE_EXCHANGE, .payload = effects->question};
+    struct question *question = &background->questions[effects->number];
 
-    assert(!background->exchange_call);
+    assert(!question->call);
     if (!background_works(background) || !exchange_link(peer) || peer->loops != partner.loops)
         return false;
-    background->env->counters.repair_tree_bytes += question.size;
+    background->env->counters.repair_tree_bytes += effects->question.size;
     cluster_stamp(background->cluster->epoch, &message);
-    epoch_free(background->exchange_epoch);
-    background->exchange_epoch = epoch_ref(background->cluster->epoch);
-    background->exchange_call =
-        peers_call(background->peers, peer, (struct call_for){CALL_EXCHANGE, peer, 0}, &message,
-                   (struct after){0});
-    return background->exchange_call != NULL;
+    question->call =
+        peers_call(background->peers, peer, (struct call_for){CALL_EXCHANGE, peer, effects->number},
+                   &message, (struct after){0});
+    if (question->call)
+        question->epoch = epoch_ref(background->cluster->epoch);
+    return question->call != NULL;
 }
 
-static void step_repair(struct background *background, struct repair_event event)
+/* `asked_in`: for an answer, the epoch of its question. */
+static void step_repair(struct background *background, struct repair_event event,
+                        struct epoch *asked_in)
 {
     assert(background->replica->repair);
     while (event.kind) {
@@ -335,31 +343,31 @@ static void step_repair(struct background *background, struct repair_event event
         repair_step(background->replica->repair, &event, &effects);
         background->env->counters.repair_tree_bytes += event.bytes.size - effects.records.size;
         background->env->counters.repair_record_bytes += effects.records.size;
-        event = (struct repair_event){0};
-        if (effects.records.size > 0 && !begin_merge(background, effects.records))
-            event.kind = REPAIR_MERGED;
-        else if (effects.question.size > 0 &&
-                 !ask_partner(background, effects.partner, effects.question))
-            event.kind = REPAIR_NO_ANSWER;
+        event = (struct repair_event){.number = effects.number};
+        if (effects.records.size > 0)
+            event.kind =
+                begin_merge(background, asked_in, effects.records) ? REPAIR_TICK : REPAIR_MERGED;
+        else if (effects.question.size > 0)
+            event.kind = ask_partner(background, &effects) ? REPAIR_TICK : REPAIR_NO_ANSWER;
     }
-    if (!background->exchange_call)
-        epoch_free(TAKE(background->exchange_epoch));
 }
 
-void anti_entropy_answer(struct background *background, struct peer *peer,
+void anti_entropy_answer(struct background *background, struct peer *peer, unsigned number,
                          const struct message *message)
 {
-    assert(background->exchange_call);
-    background->exchange_call = NULL;
+    CLEANUP(epoch_freep) struct epoch *asked_in = TAKE(background->questions[number].epoch);
+    struct repair_event event = {.kind = REPAIR_NO_ANSWER, .number = number};
+
+    assert(background->questions[number].call);
+    background->questions[number].call = NULL;
     if (message)
         peer_set_behind(peer, message->flags & MESSAGE_BEHIND);
-    if (!message || message->outcome != MESSAGE_DONE) {
-        step_repair(background, (struct repair_event){.kind = REPAIR_NO_ANSWER});
-        return;
+    if (message && message->outcome == MESSAGE_DONE) {
+        event.kind = REPAIR_ANSWER;
+        event.bytes = message->payload;
+        event.pause_ms = message->timeout_ms;
     }
-    step_repair(background, (struct repair_event){.kind = REPAIR_ANSWER,
-                                                  .bytes = message->payload,
-                                                  .pause_ms = message->timeout_ms});
+    step_repair(background, event, asked_in);
 }
 
 /* --- time --- */
@@ -385,11 +393,21 @@ static void follow_partner(struct background *background, struct tree_owner part
     }
 }
 
-void anti_entropy_tick(struct background *background, uint64_t gap_ms)
+static void time_out_question(struct background *background, unsigned number)
 {
-    const struct call *call = background->exchange_call;
+    struct call *call = background->questions[number].call;
 
     assert(!call || call->kind == CALL_EXCHANGE);
+    if (call && (!exchange_link(call->owner) ||
+                 background->peers->awake_ms >=
+                     MAX(call->sent_awake_ms, call->lane->heard_awake_ms) + SILENCE_MS)) {
+        call_abandon(call);
+        anti_entropy_answer(background, NULL, number, NULL);
+    }
+}
+
+void anti_entropy_tick(struct background *background, uint64_t gap_ms)
+{
     if (!background_works(background) || background->cluster->self_member < 0)
         return;
     if (!background->replica->repair)
@@ -405,20 +423,18 @@ void anti_entropy_tick(struct background *background, uint64_t gap_ms)
                 (struct tree_owner){member, loop, background->peers->by_member[member].loops});
         }
     }
-    if (call && (!exchange_link(call->owner) ||
-                 background->peers->awake_ms >=
-                     MAX(call->sent_awake_ms, call->lane->heard_awake_ms) + SILENCE_MS)) {
-        call_abandon(TAKE(background->exchange_call));
-        step_repair(background, (struct repair_event){.kind = REPAIR_NO_ANSWER});
-    }
+    for (unsigned number = 0; number < EXCHANGE_QUESTIONS_MAX; number++)
+        time_out_question(background, number);
     votes_tick(background->replica);
 }
 
 void anti_entropy_restart(struct background *background)
 {
-    if (background->exchange_call)
-        call_abandon(TAKE(background->exchange_call));
-    epoch_free(TAKE(background->exchange_epoch));
+    for (unsigned i = 0; i < EXCHANGE_QUESTIONS_MAX; i++) {
+        if (background->questions[i].call)
+            call_abandon(TAKE(background->questions[i].call));
+        epoch_free(TAKE(background->questions[i].epoch));
+    }
     if (background->replica->repair)
         votes_start(background->replica);
 }
@@ -433,12 +449,13 @@ uint64_t anti_entropy_wake_ms(const struct background *background)
 void anti_entropy_wake(struct background *background)
 {
     if (background->env->now_ms >= anti_entropy_wake_ms(background))
-        step_repair(background, (struct repair_event){.kind = REPAIR_TICK});
+        step_repair(background, (struct repair_event){.kind = REPAIR_TICK}, NULL);
 }
 
 void anti_entropy_fini(struct background *background)
 {
-    epoch_free(background->exchange_epoch);
+    for (unsigned i = 0; i < EXCHANGE_QUESTIONS_MAX; i++)
+        epoch_free(background->questions[i].epoch);
     while (background->batches)
         repair_batch_free(background, background->batches);
 }

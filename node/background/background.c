@@ -2,6 +2,8 @@
 #include "node/background/private.h"
 #include "proto/memory.h"
 
+enum { SCRUB_LOADED_BYTES = 16 << 10 };
+
 void background_init(struct background *background, struct replica *replica,
                      const struct loop_status *loops)
 {
@@ -14,31 +16,52 @@ void background_init(struct background *background, struct replica *replica,
                             .partners = mem_alloc(LAYOUT_MEMBERS_MAX * sizeof(struct partner))};
 }
 
-/* One batch a tick at most, and none while the budget is booked further ahead. */
+/* One read a tick is too little to be worth booking in the budget. */
 static void scrub(struct background *background)
 {
-    uint64_t bytes;
+    const bool loaded = budget_is_loaded(&background->env->budget);
 
-    if (background->env->phase != NODE_SERVING || background->replica->disk_failed ||
-        background->env->now_ms < background->scrub_ms)
-        return;
-    bytes = store_scrub(background->replica->store, budget_bytes(&background->env->budget),
-                        background->env->effects);
-    if (bytes > 0) {
-        background->scrub_ms =
-            background->env->now_ms +
-            budget_spend(&background->env->budget, background->env->now_ms, 1, bytes);
+    if (background->env->phase == NODE_SERVING && !background->replica->disk_failed) {
+        (void)store_scrub(background->replica->store, loaded ? SCRUB_LOADED_BYTES : UINT64_MAX,
+                          background->env->effects);
     }
 }
 
-void background_tick(struct background *background, uint64_t gap_ms)
+static void add_waits(struct budget_sample *sample, const struct histogram *waits)
 {
-    const struct counters *counters = &background->env->counters;
+    for (unsigned i = 0; i < ARRAY_SIZE(waits->buckets); i++)
+        sample->answered += waits->buckets[i];
+    sample->waited_us += waits->sum;
+}
 
+static void measure(struct background *background, uint64_t worked_us)
+{
+    struct env *env = background->env;
+    const struct replica *replica = background->replica;
+    const struct counters *counters = &env->counters;
+    const struct cluster_member *self = cluster_find(background->cluster, env->config.node_id);
+    struct budget_sample sample = {.now_ms = env->now_ms,
+                                   .worked_us = worked_us,
+                                   .operations = counters->gets + counters->puts +
+                                                 counters->deletes + replica->peer_requests};
+
+    if (self)
+        env->budget.pace = self->meta.pace.pace;
+    for (unsigned i = 0; i < METRICS_DATA_METHODS; i++)
+        add_waits(&sample, &counters->request_us[i]);
+    add_waits(&sample, &counters->operation_us[METRICS_READ]);
+    if (replica->synced >= replica->appended || replica->synced != background->synced) {
+        background->synced = replica->synced;
+        background->synced_ms = env->now_ms;
+    }
+    sample.disk_ms = env->now_ms - background->synced_ms;
+    budget_tick(&env->budget, &sample);
+}
+
+void background_tick(struct background *background, uint64_t gap_ms, uint64_t worked_us)
+{
     assert(background->replica->store);
-    budget_tick(&background->env->budget, background->env->now_ms,
-                counters->gets + counters->puts + counters->deletes +
-                    background->replica->peer_requests);
+    measure(background, worked_us);
     hint_redirect_tick(background);
     hint_delivery_tick(background);
     anti_entropy_tick(background, gap_ms);

@@ -6,6 +6,7 @@
  * that carry it out. node/node.c and receive_peer.c call it. */
 #pragma once
 
+#include "node/base/countdown.h"
 #include "node/replica/replica.h"
 #include "repair/purge.h"
 
@@ -22,6 +23,7 @@ struct survey {
     uint64_t fetched_before, failed_before; /* the counters when it began */
     uint64_t fetched_settled;               /* the counter before the present catch-up */
     uint64_t settles_ms;
+    struct countdown fetching, handing_over;
 };
 
 /* A `repair` that this loop passes on to another member. */
@@ -37,15 +39,24 @@ struct partner {
     struct survey_demand demand;
 };
 
+/* A question of anti-entropy that is under way. */
+struct question {
+    struct call *call;   /* NULL: there is none with this number */
+    struct epoch *epoch; /* in which it was asked */
+};
+
 /* What a pass over the ring does with the records that are left. The last one is repeated. */
 enum handover_pass { HANDOVER_COMPARE, HANDOVER_SEND_TO_ONE, HANDOVER_SEND_TO_ALL };
 
+enum { HANDOVER_BATCHES = 4 };
+
 struct handover {
-    struct handover_batch *batch; /* NULL: none is under way */
-    uint64_t position;            /* where the next one begins */
+    struct handover_batch *batches[HANDOVER_BATCHES]; /* under way, or NULL */
+    uint64_t position;                                /* where the next one begins */
     uint64_t wake_ms;
     enum handover_pass pass;
-    bool done; /* the store has nothing of partitions that this loop does not own */
+    bool pass_ends; /* all of its batches have begun */
+    bool done;      /* the store has nothing of partitions that this loop does not own */
 };
 
 struct reclaiming {
@@ -61,12 +72,11 @@ struct background {
     struct replica *replica;
     const struct loop_status *loops; /* what the node's other loops said last */
     struct partner *partners;        /* by index in the layout */
-    struct call *exchange_call;
-    struct epoch *exchange_epoch; /* in which that call began */
+    uint64_t synced, synced_ms; /* the last write that was synced; when that was new, or the last */
+    struct question questions[EXCHANGE_QUESTIONS_MAX];
     struct repair_batch *batches;
     struct map handoffs;    /* peer_key: struct handoff */
     uint64_t hints_wake_ms; /* when a batch may be due; 0: none is */
-    uint64_t scrub_ms;      /* the scrub pauses until then */
     struct map redirects;   /* hints that get other targets, by position */
     uint64_t redirect_cursor;
     struct handover handover;
@@ -79,7 +89,8 @@ struct background {
 
 void background_init(struct background *background, struct replica *replica,
                      const struct loop_status *loops);
-void background_tick(struct background *background, uint64_t gap_ms); /* since the last tick */
+/* `gap_ms`: since the last tick. `worked_us`: as in EVENT_TICK. */
+void background_tick(struct background *background, uint64_t gap_ms, uint64_t worked_us);
 uint64_t background_wake_ms(const struct background *background);
 void background_wake(struct background *background);
 void background_enter_epoch(struct background *background);
@@ -88,7 +99,7 @@ void background_fini(struct background *background);
 /* Messages of peers. A reply is NULL if its call was lost. */
 void anti_entropy_question(struct background *background, uint64_t link,
                            const struct message *message);
-void anti_entropy_answer(struct background *background, struct peer *peer,
+void anti_entropy_answer(struct background *background, struct peer *peer, unsigned number,
                          const struct message *message);
 void purging_question(struct background *background, uint64_t link, const struct message *message);
 void purging_answer(struct background *background, unsigned number, const struct message *message);
@@ -108,5 +119,5 @@ void survey_demand_all(struct background *background); /* the method `repair`; n
 struct survey_report survey_of_loop(const struct background *background);
 /* Adds up the members' reports of the present stage. False: some are missing. */
 bool survey_of_cluster(const struct background *background, struct survey_report *ret_sum);
-/* Appends two entries to a member's map in `status`. */
+/* Appends three entries to a member's map in `status`. */
 void survey_pack_member(const struct background *background, uint64_t id, struct buffer *buffer);

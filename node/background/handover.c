@@ -8,6 +8,8 @@
  * version. So the second pass sends each to one owner, and offers the hash of the merged object to
  * all. Further passes send the rest to all owners.
  *
+ * Several batches are under way, because each waits for a sync at the owners.
+ *
  * Nothing is stored about the progress: after a restart the index shows what remains. */
 #include "node/background/private.h"
 #include "proto/memory.h"
@@ -20,20 +22,15 @@ enum {
 
 /* One range that is offered or sent. */
 struct handover_batch {
+    struct background *background;
     struct epoch *epoch;
-    uint64_t last; /* position of the range */
-    unsigned waiting;
+    uint64_t first, last; /* positions of the range */
+    unsigned number, waiting;
     enum handover_pass pass;
     bool failed, offered;
     struct offer offer;
     struct replica_op reads[];
 };
-
-static struct tree_range partition_range(const struct layout *layout, unsigned partition)
-{
-    return tree_part((struct tree_range){0}, (unsigned)__builtin_ctz(layout->parameters.partitions),
-                     partition);
-}
 
 static uint64_t keys_left_in(const struct background *background, unsigned partition)
 {
@@ -43,8 +40,7 @@ static uint64_t keys_left_in(const struct background *background, unsigned parti
     if (epoch_owns(background->cluster->epoch, partition,
                    (unsigned)background->cluster->self_member))
         return 0;
-    return source.sum(source.context, partition_range(background->cluster->layout, partition))
-        .count;
+    return source.sum(source.context, tree_partition(background->cluster->layout, partition)).count;
 }
 
 uint64_t handover_keys(const struct background *background)
@@ -69,7 +65,7 @@ static bool handover_is_outdated(const struct background *background,
 static void call_owners(struct background *background, struct call_for call,
                         struct message *message)
 {
-    struct handover_batch *batch = background->handover.batch;
+    struct handover_batch *batch = call.owner;
     const struct epoch *epoch = batch->epoch;
     const unsigned partition = layout_partition(epoch->from, batch->last);
     const unsigned first = epoch->to->owners[(size_t)partition * epoch->to->owner_count];
@@ -93,48 +89,58 @@ static void call_owners(struct background *background, struct call_for call,
     }
 }
 
-static void send_offer(struct background *background)
+static void send_offer(struct background *background, struct handover_batch *batch)
 {
     struct buffer *question = &background->env->scratch;
     struct message message = {.kind = MESSAGE_EXCHANGE};
 
-    assert(background->handover.batch->waiting == 0);
+    assert(batch->waiting == 0);
     buffer_clear(question);
-    offer_ask(&background->handover.batch->offer, question);
+    offer_ask(&batch->offer, question);
     message.payload = buffer_bytes(question);
-    background->handover.batch->offered = true;
-    call_owners(background, (struct call_for){.kind = CALL_OFFER}, &message);
-    background->env->counters.repair_tree_bytes +=
-        question->size * background->handover.batch->waiting;
+    batch->offered = true;
+    call_owners(background, (struct call_for){.kind = CALL_OFFER, .owner = batch}, &message);
+    background->env->counters.repair_tree_bytes += question->size * batch->waiting;
+}
+
+static void free_handover_batch(struct handover *handover, unsigned number)
+{
+    if (handover->batches[number])
+        epoch_free(handover->batches[number]->epoch);
+    mem_free(TAKE(handover->batches[number]));
 }
 
 void handover_fini(struct background *background)
 {
-    if (background->handover.batch)
-        epoch_free(background->handover.batch->epoch);
-    mem_free(TAKE(background->handover.batch));
+    for (unsigned i = 0; i < HANDOVER_BATCHES; i++)
+        free_handover_batch(&background->handover, i);
 }
 
 static void move_on(struct handover *handover, uint64_t last)
 {
     assert(last >= handover->position);
     handover->position = last + 1;
-    if (handover->position == 0 && handover->pass != HANDOVER_SEND_TO_ALL)
-        handover->pass++;
+    handover->pass_ends = handover->position == 0;
+}
+
+/* Comparing is repeated until it works, because the next pass would send all those records. */
+static void move_back(struct handover *handover, uint64_t first)
+{
+    handover->position = handover->pass_ends ? first : MIN(handover->position, first);
+    handover->pass_ends = false;
 }
 
 /* Once nothing of the batch is outstanding. */
-static void continue_handover(struct background *background)
+static void continue_handover(struct background *background, struct handover_batch *batch)
 {
     struct handover *handover = &background->handover;
-    struct handover_batch *batch = handover->batch;
     const bool sending = batch->pass != HANDOVER_COMPARE;
     const bool singly = sending || batch->offer.bits == 64;
     struct tree_item items[OFFER_ITEMS_MAX];
 
     if (batch->waiting == 0 && batch->offer.count > 0 && !batch->offered &&
         batch->pass != HANDOVER_SEND_TO_ALL)
-        send_offer(background);
+        send_offer(background, batch);
     if (batch->waiting > 0)
         return;
     if (!batch->failed && !handover_is_outdated(background, batch)) {
@@ -142,20 +148,20 @@ static void continue_handover(struct background *background)
             replica_erase(background->replica, items, offer_sort_out(&batch->offer, items)) != 0;
     }
     if (!batch->failed && !singly && batch->offer.count > 0)
-        send_offer(background);
+        send_offer(background, batch);
     if (batch->waiting > 0)
         return;
     if (batch->failed)
         handover->wake_ms = background->env->now_ms + RETRY_MS;
-    if (!handover_is_outdated(background, batch) && (!batch->failed || sending))
-        move_on(handover, batch->last);
-    handover_fini(background);
+    if (batch->failed && !sending && !handover_is_outdated(background, batch))
+        move_back(handover, batch->first);
+    free_handover_batch(handover, batch->number);
 }
 
 void handover_reply(struct background *background, const struct call_for *call,
                     const struct message *reply)
 {
-    struct handover_batch *batch = background->handover.batch;
+    struct handover_batch *batch = call->owner;
 
     assert(batch && batch->waiting > 0);
     batch->waiting--;
@@ -165,15 +171,15 @@ void handover_reply(struct background *background, const struct call_for *call,
         batch->failed |= !offer_take(&batch->offer, reply->payload);
     else if (reply->digest.low != 0)
         offer_merged(&batch->offer, call->target, reply->digest.low);
-    continue_handover(background);
+    continue_handover(background, batch);
 }
 
 /* A damaged record has nothing to show. One that the disk refuses to read may be whole. */
 static void hand_record_over(void *owner, struct replica_op *op, int outcome,
                              const struct store_record *found)
 {
-    struct background *background = owner;
-    struct handover_batch *batch = background->handover.batch;
+    struct handover_batch *batch = owner;
+    struct background *background = batch->background;
     const unsigned index = (unsigned)(op - batch->reads);
 
     assert(batch->waiting > 0);
@@ -189,7 +195,8 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
 
         if (batch->pass == HANDOVER_SEND_TO_ONE) /* the offer waits for the sync */
             message.flags = MESSAGE_HANDOFF | MESSAGE_ITEM_HASH;
-        call_owners(background, (struct call_for){.kind = CALL_HANDOVER, .target = index},
+        call_owners(background,
+                    (struct call_for){.kind = CALL_HANDOVER, .owner = batch, .target = index},
                     &message);
         background->env->counters.repair_record_bytes +=
             (batch->waiting - waiting) *
@@ -200,13 +207,13 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
         /* A suspect record is refused at once, so the passes would follow without a pause. */
         background->handover.wake_ms = background->env->now_ms + RETRY_MS;
     }
-    continue_handover(background);
+    continue_handover(background, batch);
 }
 
 /* Returns their size. */
-static uint64_t send_records(struct background *background, unsigned partition)
+static uint64_t send_records(struct background *background, struct handover_batch *batch,
+                             unsigned partition)
 {
-    struct handover_batch *batch = background->handover.batch;
     uint64_t bytes = 0;
 
     assert(batch->waiting == 0);
@@ -219,12 +226,26 @@ static uint64_t send_records(struct background *background, unsigned partition)
                                           .fingerprint = item->fingerprint,
                                           .nameless = true},
                                   .run = hand_record_over,
-                                  .owner = background};
+                                  .owner = batch};
         replica_begin(background->replica, op);
         bytes += item->size;
     }
     batch->offer.count = batch->waiting; /* the rest waits for the next pass */
     return bytes;
+}
+
+/* HANDOVER_BATCHES: no batch may begin. The next pass waits for all batches of this one. */
+static unsigned free_number(const struct handover *handover)
+{
+    unsigned number = HANDOVER_BATCHES;
+
+    for (unsigned i = 0; i < HANDOVER_BATCHES; i++) {
+        if (!handover->batches[i])
+            number = i;
+        else if (handover->pass_ends)
+            return HANDOVER_BATCHES;
+    }
+    return number;
 }
 
 static void begin_handover_batch(struct background *background, unsigned partition)
@@ -238,27 +259,31 @@ static void begin_handover_batch(struct background *background, unsigned partiti
     uint64_t bytes = 0;
 
     assert(cluster_settled(background->cluster)); /* R-show */
-    assert(!handover->batch);
-    handover->batch = batch;
+    batch->number = free_number(handover);
+    assert(batch->number < HANDOVER_BATCHES);
+    handover->batches[batch->number] = batch;
+    batch->background = background;
+    batch->first = handover->position;
     batch->pass = handover->pass;
     batch->epoch = epoch_ref(background->cluster->epoch);
     batch->last =
         offer_begin(&batch->offer, &view, handover->position, reads ? reads : OFFER_ITEMS_MAX);
+    move_on(handover, batch->last);
     if (reads > 0)
-        bytes = send_records(background, partition);
+        bytes = send_records(background, batch, partition);
     handover->wake_ms =
         env->now_ms + budget_spend(&env->budget, env->now_ms,
                                    1 + batch->offer.count / (reads ? 1 : COMPARED_PER_RECORD),
                                    bytes);
-    continue_handover(background);
+    continue_handover(background, batch);
 }
 
 uint64_t handover_wake_ms(const struct background *background)
 {
     const struct handover *handover = &background->handover;
 
-    if (handover->done || handover->batch || !background_works(background) ||
-        !cluster_settled(background->cluster))
+    if (handover->done || !background_works(background) || !cluster_settled(background->cluster) ||
+        free_number(handover) == HANDOVER_BATCHES)
         return UINT64_MAX;
     return MAX(handover->wake_ms, background->env->now_ms);
 }
@@ -267,18 +292,24 @@ void handover_wake(struct background *background)
 {
     const struct layout *layout = background->cluster->layout;
     struct handover *handover = &background->handover;
+    const uint64_t began_at = handover->position;
 
     if (background->env->now_ms < handover_wake_ms(background))
         return;
-    for (unsigned i = 0; i < layout->parameters.partitions; i++) {
+    if (handover->pass_ends && handover->pass != HANDOVER_SEND_TO_ALL)
+        handover->pass++;
+    handover->pass_ends = false;
+    while (!handover->pass_ends) {
         const unsigned partition = layout_partition(layout, handover->position);
 
         if (keys_left_in(background, partition) > 0) {
             begin_handover_batch(background, partition);
             return;
         }
-        move_on(handover, tree_last(partition_range(layout, partition)));
+        move_on(handover, tree_last(tree_partition(layout, partition)));
     }
+    if (began_at != 0)
+        return;
     /* A write of the epoch before may still wait for the disk here. */
     handover->done = background->replica->late_ops == 0;
     handover->wake_ms = background->env->now_ms + RETRY_MS;
@@ -286,5 +317,8 @@ void handover_wake(struct background *background)
 
 void handover_restart(struct background *background)
 {
-    background->handover = (struct handover){.batch = background->handover.batch};
+    struct handover fresh = {0};
+
+    memcpy(fresh.batches, background->handover.batches, sizeof(fresh.batches));
+    background->handover = fresh;
 }

@@ -89,7 +89,7 @@ void reclaiming_wake(struct background *background)
     struct reclaiming *reclaiming = &background->reclaiming;
     struct env *env = background->env;
     const unsigned records_max = budget_records(&env->budget);
-    unsigned records = 0, work = SEARCH_WORK, pause_ms;
+    unsigned records = 0, work = SEARCH_WORK, pause_ms = 0;
     struct store_record record;
     struct purge_cut cut;
     uint64_t bytes = 0;
@@ -106,10 +106,11 @@ void reclaiming_wake(struct background *background)
     reclaiming->more = records > 0 || work == 0;
     if (work == SEARCH_WORK)
         return;
-    pause_ms = budget_spend(&env->budget, env->now_ms,
-                            records + (SEARCH_WORK - work) / VISITED_PER_RECORD, bytes);
-    /* On a short disk, clients wait for this room. */
-    reclaiming->next_ms = env->now_ms + (disk_is_short(background) ? 1 : MAX(pause_ms, 1U));
+    if (!disk_is_short(background)) { /* else clients wait for this room */
+        pause_ms = budget_spend_locally(&env->budget, env->now_ms,
+                                        records + (SEARCH_WORK - work) / VISITED_PER_RECORD, bytes);
+    }
+    reclaiming->next_ms = env->now_ms + MAX(pause_ms, 1U);
 }
 
 void reclaiming_fini(struct background *background)

@@ -94,10 +94,8 @@ static enum copy copy_at(const struct background *background, unsigned member, u
 static uint64_t keys_of(const struct background *background, unsigned partition)
 {
     const struct tree_source tree = store_tree_source(background->replica->store);
-    const unsigned bits =
-        (unsigned)__builtin_ctz(background->cluster->layout->parameters.partitions);
 
-    return tree.sum(tree.context, tree_part((struct tree_range){0}, bits, partition)).count;
+    return tree.sum(tree.context, tree_partition(background->cluster->layout, partition)).count;
 }
 
 static void survey_partition(struct background *background, unsigned partition)
@@ -124,6 +122,7 @@ static void survey_partition(struct background *background, unsigned partition)
                  !anti_entropy_reaches(background, member, partition))
             waits_for = member + 1;
     }
+    background->replica->good_copies[partition] = (uint8_t)good;
     if (mine == COPY_BEHIND)
         set_bit(&background->survey.behind, partition);
     if (waits_for && epoch_owns(background->cluster->epoch, partition,
@@ -138,6 +137,15 @@ static void survey_partition(struct background *background, unsigned partition)
         own->copies.partitions_below_quorum++;
         own->copies.keys_below_quorum += keys;
     }
+}
+
+static void estimate_time(struct survey *survey, uint64_t now_ms)
+{
+    uint64_t *own = survey->own.report.of;
+
+    own[SURVEY_LEFT_MS] =
+        countdown_ms(&survey->fetching, own[SURVEY_BEHIND] + own[SURVEY_UNCOPIED], now_ms) +
+        countdown_ms(&survey->handing_over, own[SURVEY_HANDOVER_KEYS], now_ms);
 }
 
 static void take_survey(struct background *background)
@@ -171,6 +179,7 @@ static void take_survey(struct background *background)
         .compared_ms = status.compared_ms,
         .demanded_ms = survey->own.demanded_ms,
         .valid = true};
+    estimate_time(survey, background->env->now_ms);
     buffer_clear(&survey->behind);
     if (cluster->is_out) /* it has closed its links, and knows nothing of the copies */
         return;
@@ -457,12 +466,15 @@ void survey_pack_member(const struct background *background, uint64_t id, struct
     static const char *const names[] = {
         "partitions", "behind", "recovering",    "uncompared", "behind_bytes",
         "fetched",    "failed", "stalled_loops", "behind_ms",  "oldest_comparison_ms"};
+    const struct cluster_member *member = cluster_find(background->cluster, id);
     const struct peer *peer = peer_of(background->peers, id);
     struct survey_report report;
     const bool known = report_of_member(background, id, &report);
     uint64_t waits_for;
 
     static_assert(ARRAY_SIZE(names) == SURVEY_WAITS_FOR, "a name for each number");
+    pack_entry_str(buffer, "pace",
+                   member && member->meta.has_pace ? budget_pace_name(member->meta.pace.pace) : "");
     pack_str(buffer, "repair_unsupported");
     pack_bool(buffer, peer_usable(peer) && !compares(peer));
     pack_str(buffer, "repair");
@@ -470,7 +482,7 @@ void survey_pack_member(const struct background *background, uint64_t id, struct
         pack_nil(buffer);
         return;
     }
-    pack_map(buffer, ARRAY_SIZE(names) + 4);
+    pack_map(buffer, ARRAY_SIZE(names) + 5);
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
         pack_str(buffer, names[i]);
         pack_uint(buffer, report.of[i]);
@@ -478,6 +490,7 @@ void survey_pack_member(const struct background *background, uint64_t id, struct
     pack_entry_uint(buffer, "incoming", report.of[SURVEY_INCOMING]);
     pack_entry_uint(buffer, "uncopied", report.of[SURVEY_UNCOPIED]);
     pack_entry_uint(buffer, "handover_keys", report.of[SURVEY_HANDOVER_KEYS]);
+    pack_entry_uint(buffer, "left_ms", report.of[SURVEY_LEFT_MS]);
     pack_str(buffer, "waits_for");
     /* An index, which may mean another member in another epoch. */
     waits_for =

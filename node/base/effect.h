@@ -141,6 +141,7 @@ struct event {
     uint64_t waited_ms; /* CLIENT_BYTES: how long it may have lain unread while the loop stalled */
     bool again;         /* TURN_END: repeated in this turn; skip once-per-turn work */
     uint64_t busy_us;   /* how long the driver has not had to wait for anything */
+    uint64_t worked_us; /* TICK: the time that the driver has spent in turns since its start */
     uint64_t from;
     uint64_t peer;
     uint64_t proven;

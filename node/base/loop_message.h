@@ -29,8 +29,8 @@ enum note_kind {
      * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE; linked. */
     NOTE_EPOCH_FACTS,
     NOTE_LATER_EPOCH, /* id, epoch: this peer sent a request of a later epoch than the loop's */
-    NOTE_COMMAND,     /* id = client, bytes = its request; keys, live_bytes, repair_rate */
     NOTE_ROOM,        /* bytes = struct room (ring/room.h) of this loop */
+    NOTE_COMMAND,     /* id = client, bytes = its request; live_bytes, copy_ms */
     /* the control to one loop */
     NOTE_ANSWER, /* id = client, method, bytes = the answer to its NOTE_COMMAND */
     /* the control to all loops */
@@ -77,10 +77,10 @@ struct note {
     uint32_t flags;
     uint64_t id, store_id, tokens_digest;
     uint64_t epoch, serial;
-    uint64_t linked;           /* bit id % 64: the loop has its links to the strays with such ids */
-    uint64_t keys, live_bytes; /* of the whole node */
-    uint64_t repair_rate;      /* likewise; records per second at the present load, 0: no limit */
-    unsigned method;           /* enum rpc_method */
+    uint64_t linked;     /* bit id % 64: the loop has its links to the strays with such ids */
+    uint64_t live_bytes; /* of the whole node */
+    uint64_t copy_ms;    /* that copying all of them would take at the present load */
+    unsigned method;     /* enum rpc_method */
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */
     struct address address;

@@ -202,6 +202,7 @@ static enum auth_role role_for(enum rpc_method method)
     case RPC_ZONE:
     case RPC_CANCEL:
     case RPC_HOLD:
+    case RPC_PACE:
     case RPC_REPAIR:
     case RPC_RELOAD:
         return AUTH_ADMIN;

@@ -66,6 +66,8 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
     buffer_append_u64(buffer, meta->tokens_digest);
     if (meta->flags & MEMBER_ROOM)
         buffer_append_u64(buffer, meta->room_bytes);
+    buffer_append_u64(buffer, meta->pace.serial);
+    buffer_append_u8(buffer, (uint8_t)meta->pace.pace);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -76,6 +78,17 @@ static void decode_keys(struct reader *reader, struct member_meta *meta)
     reader->failed |= count > CLUSTER_KEYS_MAX;
     for (unsigned i = 0; i < count && !reader->failed; i++)
         meta->key_ids[meta->key_count++] = reader_u32(reader);
+}
+
+/* A pace of a later version is passed over. */
+static void decode_pace(struct reader *reader, struct member_meta *meta)
+{
+    const uint64_t serial = reader_u64(reader);
+    const unsigned pace = reader_u8(reader);
+
+    meta->has_pace = pace < PACE_COUNT;
+    if (meta->has_pace)
+        meta->pace = (struct member_pace){serial, (enum budget_pace)pace};
 }
 
 bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
@@ -111,5 +124,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         ret_meta->tokens_digest = reader_u64(&reader);
     if (ret_meta->flags & MEMBER_ROOM)
         ret_meta->room_bytes = reader_u64(&reader);
+    if (reader.rest.size > 0)
+        decode_pace(&reader, ret_meta);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

@@ -8,6 +8,7 @@
 #include "node/metrics/metrics.h"
 #include "proto/auth.h"
 #include "proto/hash.h"
+#include "repair/budget.h"
 #include "ring/layout.h"
 
 enum {
@@ -26,6 +27,11 @@ enum member_flag {
     MEMBER_REMOVED = 1 << 5, /* it knows that it was removed, and refuses all links */
     MEMBER_DATES = 1 << 6,   /* its contexts carry an epoch */
     MEMBER_ROOM = 1 << 7,    /* it reports its room, and knows the marks for full members */
+};
+
+struct member_pace {
+    uint64_t serial; /* the higher one is the later command; 0: there was none */
+    enum budget_pace pace;
 };
 
 struct member_meta {
@@ -47,6 +53,8 @@ struct member_meta {
     char version[MEMBER_VERSION_SIZE_MAX + 1]; /* of its software; "": it does not say */
     uint64_t tokens_digest; /* of its client tokens, or MEMBER_NO_TOKENS; 0: it does not say */
     uint64_t room_bytes;    /* MEMBER_ROOM: the free bytes of struct room when it started */
+    struct member_pace pace;
+    bool has_pace; /* decoded: its version knows paces */
 };
 
 /* In which settings two nodes differ: bits of enum member_setting. `mine` says everything. */

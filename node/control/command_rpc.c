@@ -3,14 +3,8 @@
 
 #include "node/base/lookalike.h"
 #include "proto/rpc_options.h"
-#include "repair/budget.h"
 
-enum {
-    HOLD_MS_MAX = 7 * 24 * 3600 * 1000,
-    /* How fast an idle node fetches: tests/bench/FIGURES.md, and a link of 1 Gbit/s. */
-    KEYS_PER_SECOND = 200000,
-    BYTES_PER_SECOND = 100000000,
-};
+enum { HOLD_MS_MAX = 7 * 24 * 3600 * 1000 };
 
 static const struct {
     enum plan_verb verb;
@@ -99,7 +93,7 @@ int command_decode(const struct rpc_request *request, struct plan_command *ret_c
     struct reader reader = {.rest = request->value};
     enum packed_type type;
 
-    assert(rpc_changes_members(request->method));
+    assert(request->method >= RPC_ADD && request->method <= RPC_HOLD);
     type = methods[request->method].type;
     ret_command->verb = methods[request->method].verb;
     ret_command->force = request->options.force;
@@ -148,7 +142,7 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
 static void pack_estimates(const struct plan *plan, const struct command_sample *sample,
                            struct buffer *buffer)
 {
-    uint64_t most = 0, keys, bytes, seconds;
+    uint64_t most = 0;
 
     if (sample->partitions == 0) {
         pack_str(buffer, "bytes");
@@ -159,13 +153,8 @@ static void pack_estimates(const struct plan *plan, const struct command_sample 
     }
     for (unsigned i = 0; i < plan->to->member_count; i++)
         most = MAX(most, (uint64_t)plan->loads[i].fetches);
-    keys = sample->keys * most / sample->partitions;
-    bytes = sample->bytes * most / sample->partitions;
-    seconds = MAX(keys / KEYS_PER_SECOND, bytes / BYTES_PER_SECOND);
-    if (sample->rate > 0)
-        seconds = MAX(seconds, MAX(keys, bytes / BUDGET_RECORD_SIZE) / sample->rate);
     pack_entry_uint(buffer, "bytes", sample->bytes * plan->copies / sample->partitions);
-    pack_entry_uint(buffer, "seconds", 1 + seconds);
+    pack_entry_uint(buffer, "seconds", 1 + sample->copy_ms * most / sample->partitions / 1000);
 }
 
 void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,

@@ -14,8 +14,8 @@ MUST_CHECK int command_decode(const struct rpc_request *request, struct plan_com
 /* What this node stores. All partitions are about the same size. */
 struct command_sample {
     unsigned partitions;
-    uint64_t keys, bytes;
-    uint64_t rate; /* of repair at the present load, in records per second; 0: no limit */
+    uint64_t bytes;
+    uint64_t copy_ms; /* that copying them would take at the present load */
 };
 
 void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,

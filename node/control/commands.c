@@ -104,16 +104,17 @@ static int run_command(struct control *control, const struct note *note,
 {
     CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
     CLEANUP(plan_fini) struct plan plan = {0};
-    struct command_sample sample = {
-        .keys = note->keys, .bytes = note->live_bytes, .rate = note->repair_rate};
+    struct command_sample sample = {.bytes = note->live_bytes, .copy_ms = note->copy_ms};
 
-    if (command_decode(request, command, ret_refusal) != 0)
+    if (request->method != RPC_PACE && command_decode(request, command, ret_refusal) != 0)
         return RPC_E_REFUSED;
     if (control->phase != SERVING) {
         return rpc_refuse(ret_refusal, RPC_NOT_READY, "%s",
                           control->is_out ? control->forming
                                           : "this node does not serve: ask a member that does");
     }
+    if (request->method == RPC_PACE)
+        return control_set_pace(control, request, answer, ret_refusal);
     make_plan(control, command, &plan);
     if (plan.refusal[0])
         return rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);

@@ -47,7 +47,9 @@ struct control {
     struct map metas;      /* node id: struct member_meta */
     bool formed;           /* the layout was acked by all its members once */
     bool form_due;         /* gossip brought news: look at the formation after the step */
-    struct buffer expect;  /* sorted names of `expect`, each ended by a newline */
+    bool publish_due;      /* likewise: this node's record has changed */
+    struct member_pace pace;
+    struct buffer expect;             /* sorted names of `expect`, each ended by a newline */
     char forming[FORMATION_WHY_SIZE]; /* what formation waits for or objects to */
     uint64_t forming_log_ms;
     uint64_t unseen_log_ms; /* when to log the unseen members; 0: that is done */
@@ -174,6 +176,11 @@ void control_settle(struct control *control);          /* notes a new address, w
 const char *control_identity_doubt(const struct control *control);
 void control_meet_twin(struct control *control, const struct address *twin, bool may_give_way);
 void control_gate_refused(void *context, const struct gate_refusal *refusal);
+
+/* pace.c */
+void control_see_pace(struct control *control, const struct member_meta *meta); /* of any member */
+MUST_CHECK int control_set_pace(struct control *control, const struct rpc_request *request,
+                                struct buffer *answer, struct rpc_refusal *ret_refusal);
 
 /* keys.c */
 void control_keys(struct control *control, struct bytes secrets);

@@ -51,6 +51,7 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->loops = config->loops;
     meta->room_bytes = control->first_room_bytes;
     meta->port_step = config->loop_port_step;
+    meta->pace = control->pace;
 }
 
 static struct member_meta *meta_of(struct control *control, uint64_t id)
@@ -360,6 +361,7 @@ static void gossip_tells(void *context, const struct gossip_member *member)
     assert(member->state < ARRAY_SIZE(states));
     if (member->payload.size && member_meta_decode(member->payload, &decoded)) {
         log_differs(control, &decoded, meta);
+        control_see_pace(control, &decoded);
         if (news && (decoded.flags & (MEMBER_JOIN | MEMBER_DATES)) == MEMBER_JOIN) {
             effects_log(control->effects, LOG_WARNING,
                         "join-refused name=%s reason=\"its version is too old: upgrade it\"",
@@ -476,6 +478,10 @@ void control_gossip(struct control *control, const struct gossip_event *event)
         control_meet_twin(control, &after.twin, after.twins >= 2);
     if (after.wrong_version > before.wrong_version)
         refuse_datagram(control, event, "it speaks another version of the protocol");
+    if (control->publish_due) {
+        control->publish_due = false;
+        control_publish(control);
+    }
     if (control->form_due) {
         control->form_due = false;
         control_form(control);

@@ -12,6 +12,6 @@ control_lib = static_library('control',
   'keys.c',
   'members.c',
   'outdated.c',
-  'progress.c',
+  'pace.c', 'progress.c',
   dependencies: [cluster_dep])
 control_dep = declare_dependency(link_with: control_lib, dependencies: [cluster_dep])

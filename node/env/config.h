@@ -60,6 +60,7 @@ struct node_config {
     uint64_t client_bytes_max;        /* 8 MiB unanswered per connection */
     uint64_t memory_max;              /* of index and buffers, past it no new keys; 0: no limit */
     uint32_t read_repair_per_million; /* 100,000; UINT32_MAX: never */
+    uint64_t repair_bytes_per_s;      /* of background work; 0: no limit */
     uint32_t slow_request_ms;         /* requests that take longer are logged; 0: none */
     unsigned bucket_count;
     const struct node_bucket *buckets;

@@ -359,7 +359,7 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
     (void)ev;
     (void)events;
     if (clock_us() / 1000 >= node_wake_ms(loop->node))
-        feed(loop, EVENT_TICK);
+        feed_event(&loop->feed, (struct event){.kind = EVENT_TICK, .worked_us = loop->turn_us.sum});
 }
 
 /* A full disk may hold up a write for hours. Clients whose answers wait for it should ask again. */

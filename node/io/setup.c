@@ -113,6 +113,7 @@ static void copy_settings(struct setup *setup)
     node->read_repair_per_million =
         config->read_repair_chance ? config->read_repair_chance : UINT32_MAX;
     (void)snprintf(node->commit, sizeof(node->commit), "%s", source_commit);
+    node->repair_bytes_per_s = config->repair_bytes_per_second;
     node->slow_request_ms = config->slow_request_ms;
     node->bucket_count = config->bucket_count;
     node->buckets = config->buckets;
@@ -164,6 +165,7 @@ static void share_limits(struct node_config *node)
 {
     node->inflight_bytes_max /= node->loops;
     node->memory_max /= node->loops;
+    node->repair_bytes_per_s = (node->repair_bytes_per_s + node->loops - 1) / node->loops;
     node->store.unsynced_bytes_max /= node->loops;
     /* To the store 0 is the default; in one byte nothing can be kept. */
     node->store.kept_bytes_max = MAX(node->store.kept_bytes_max / node->loops, UINT64_C(1));

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/metrics/survey_report.h"
 
-static_assert(SURVEY_FIELDS <= 16, "a bit of the mask for each");
+static_assert(SURVEY_FIELDS == 16, "a bit of the mask for each; more go behind the partitions");
 
 void survey_report_add(struct survey_report *sum, const struct survey_report *part)
 {
     for (unsigned i = 0; i < SURVEY_FIELDS; i++) {
-        sum->of[i] = i < SURVEY_BEHIND_MS || i > SURVEY_CHANGED ? sum->of[i] + part->of[i]
-                                                                : MAX(sum->of[i], part->of[i]);
+        const bool highest = (i >= SURVEY_BEHIND_MS && i <= SURVEY_CHANGED) || i == SURVEY_LEFT_MS;
+
+        sum->of[i] = highest ? MAX(sum->of[i], part->of[i]) : sum->of[i] + part->of[i];
     }
 }
 
@@ -37,12 +38,8 @@ bool survey_report_decode(struct bytes bytes, struct survey_report *ret_report,
     struct reader reader = {.rest = bytes};
 
     *ret_report = (struct survey_report){0};
-    for (unsigned mask = reader_u16(&reader); mask; mask &= mask - 1) {
-        const uint64_t value = reader_u64(&reader);
-
-        if (__builtin_ctz(mask) < SURVEY_FIELDS)
-            ret_report->of[__builtin_ctz(mask)] = value;
-    }
+    for (unsigned mask = reader_u16(&reader); mask; mask &= mask - 1)
+        ret_report->of[__builtin_ctz(mask)] = reader_u64(&reader);
     *ret_behind = reader_bytes(&reader, reader_u16(&reader));
     return !reader.failed;
 }

@@ -24,6 +24,7 @@ enum survey_field {
     SURVEY_INCOMING,  /* partitions that it gets in this copying epoch */
     SURVEY_UNCOPIED,
     SURVEY_HANDOVER_KEYS,
+    SURVEY_LEFT_MS, /* until it has fetched and handed over all, of its slowest loop; 0: unknown */
     SURVEY_FIELDS,
 };
 

@@ -10,6 +10,7 @@ void replica_init(struct replica *replica, struct env *env, const struct cluster
                                 .cluster = cluster,
                                 .peers = peers,
                                 .run = env->config.run,
+                                .good_copies = mem_alloc(env->config.partitions),
                                 .recent = recent_new(env->keys.tree_key)};
 }
 
@@ -88,6 +89,7 @@ void replica_fini(struct replica *replica)
     map_fini(&replica->locks);
     map_free_values(&replica->reply_links);
     repair_free(replica->repair);
+    mem_free(replica->good_copies);
     store_free(replica->store);
     recent_free(replica->recent);
     mem_free(replica->purge_times.slots_s);

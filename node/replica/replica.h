@@ -105,6 +105,7 @@ struct replica {
 
     /* votes.c */
     struct repair *repair; /* NULL until the node serves; anti_entropy.c carries out its effects */
+    uint8_t *good_copies;  /* of each partition, for `repair`; background/survey.c counts them */
     bool catching_up;      /* some partition does not vote (R-vote) */
     char catching_up_why[96];
     bool told_older;     /* by a peer, in this run */

@@ -112,6 +112,7 @@ void votes_start(struct replica *replica)
                                          .self = replica_tree_owner(replica),
                                          .source = store_tree_source(replica->store),
                                          .budget = &replica->env->budget,
+                                         .good_copies = replica->good_copies,
                                          .seed = prng_next(&replica->env->prng)};
 
     assert(replica->open);

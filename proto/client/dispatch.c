@@ -301,7 +301,7 @@ static void shun(struct endpoint *endpoint, enum rpc_error error, uint64_t now_u
 /* A member's refusal of a change or repair is final. A node that is no member cannot judge it. */
 static bool others_may_help(const struct pending *pending, enum rpc_error error)
 {
-    if (rpc_changes_members(pending->request.method) || pending->request.method == RPC_REPAIR)
+    if (rpc_is_command(pending->request.method) || pending->request.method == RPC_REPAIR)
         return error == RPC_NOT_READY;
     return pending->request.method == RPC_GET || pending_writes(pending) ||
            pending_is_page(pending);

@@ -23,7 +23,7 @@ static_assert((int)SHOAL_OPTION_N == (int)RPC_OPTION_N &&
               "the library's option bits are the protocol's");
 static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL,
               "and so are its words");
-static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_HOLD == (int)RPC_HOLD,
+static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE,
               "and its methods");
 static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
 static_assert((int)SHOAL_BUCKET_SIZE_MAX == (int)BUCKET_SIZE_MAX &&
@@ -132,7 +132,7 @@ static bool parameter_valid(const struct shoal_request *request)
     const struct bytes packed = bytes_of(request->value.data, request->value.size);
     size_t size;
 
-    if (!rpc_changes_members((enum rpc_method)request->method) || request->method == SHOAL_CANCEL)
+    if (!rpc_is_command((enum rpc_method)request->method) || request->method == SHOAL_CANCEL)
         return true;
     return packed.size > 0 && message_size(packed, &scan_request, &size, NULL) == 0 &&
            size == packed.size;
@@ -169,7 +169,7 @@ int pending_check(const struct shoal_request *request)
     int r;
 
     /* As a number: a caller may have put anything there. */
-    if ((unsigned)request->method < SHOAL_HELLO || (unsigned)request->method > SHOAL_HOLD)
+    if ((unsigned)request->method < SHOAL_HELLO || (unsigned)request->method > SHOAL_PACE)
         return SHOAL_E_ARGUMENT;
     r = check_sizes(request);
     if (r)

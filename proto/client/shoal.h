@@ -163,7 +163,8 @@ enum shoal_method {
     SHOAL_WEIGHT,  /* {name: weight, ...} */
     SHOAL_ZONE,    /* {name: zone, ...} */
     SHOAL_CANCEL,  /* nothing */
-    SHOAL_HOLD     /* milliseconds */
+    SHOAL_HOLD,    /* milliseconds */
+    SHOAL_PACE     /* of background work on all members: "gentle", "normal" or "fast", likewise */
 };
 
 /* A view of bytes that belong to somebody else. */

@@ -165,7 +165,7 @@ static void submit(struct world *world)
 {
     static const uint8_t text[] = "0123456789abcdef";
     const uint8_t bits = reader_u8(&world->script);
-    struct shoal_request request = {.method = reader_u8(&world->script) % (SHOAL_HOLD + 2),
+    struct shoal_request request = {.method = reader_u8(&world->script) % (SHOAL_PACE + 2),
                                     .bucket = {text, bits & 7},
                                     .key = {text, reader_u8(&world->script) % sizeof(text)},
                                     .value = {text, sizeof(text)}};

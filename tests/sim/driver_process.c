@@ -72,6 +72,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .epoch_ms = driver->config.epoch_ms,
         .purge_delay_ms = driver->config.purge_delay_ms,
         .memory_max = machine->memory_max,
+        .repair_bytes_per_s = driver->config.repair_bytes_per_s,
         .store = {.segment_bytes = driver->config.segment_bytes,
                   .kept_bytes_max = driver->config.kept_bytes_max},
         .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),

@@ -86,6 +86,8 @@ static const struct setting table[] = {
      "gets that ask every owner"},
     {"memory_max", SETTING_SIZE, AT(memory_max), 0, TIB, "0 B",
      "index and buffers; no new keys past it. 0: 75 % of what the system or its cgroup allows"},
+    {"repair_bytes_per_second", SETTING_SIZE, AT(repair_bytes_per_second), 0, TIB, "0 B",
+     "that this node sends and fetches for hints, repair and moves; 0: no limit"},
     {"segment_bytes", SETTING_SIZE, AT(segment_bytes), MIB, 1 << 30, "64 MiB",
      "=Store\na file of the log"},
     {"unsynced_bytes_max", SETTING_SIZE, AT(unsynced_bytes_max), MIB, TIB, "256 MiB",

@@ -56,6 +56,7 @@ struct config {
     uint32_t siblings_max, client_requests_max;
     uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
     uint64_t memory_max; /* 0: 75 % of what the system allows */
+    uint64_t repair_bytes_per_second;
     uint64_t segment_bytes, unsynced_bytes_max, kept_bytes_max;
     uint32_t read_repair_chance; /* per million */
     uint32_t log_level;          /* enum log_level */

@@ -128,6 +128,40 @@ static void test_each_record_moves_once(void **state)
     assert_int_equal(node_of(f, OLD)->env.counters.handover_records, 0);
 }
 
+static bool drop_offers_to_b(void *context, unsigned from, unsigned to,
+                             const struct message *message)
+{
+    const bool dropped =
+        to == B && message->kind == MESSAGE_EXCHANGE && message->payload.data[0] == EXCHANGE_OFFER;
+
+    (void)from;
+    *(unsigned *)context += dropped;
+    return !dropped;
+}
+
+static void test_several_offers_are_under_way_and_lost_ones_are_repeated(void **state)
+{
+    enum { KEYS = 200 };
+    struct fixture *f = formed(state);
+    static unsigned offers;
+
+    for (unsigned i = 0; i < KEYS; i++) {
+        (void)snprintf(key, sizeof(key), "%u", i);
+        assert_string_equal(put(f, A), "");
+    }
+    f->rig.filter = drop_offers_to_b;
+    f->rig.filter_context = &offers;
+    drain_old(f);
+    RUN_UNTIL(f, offers > 0)
+    node_rig_run(&f->rig, 100);
+    assert_int_equal(offers, HANDOVER_BATCHES);
+    f->rig.filter = NULL;
+    node_rig_kill(&f->rig, B);
+    node_rig_start(&f->rig, B);
+    assert_moved(f, KEYS);
+    assert_int_equal(node_of(f, OLD)->env.counters.handover_records, 0);
+}
+
 static void test_a_record_that_changed_after_the_switch_is_sent_to_one_owner(void **state)
 {
     struct fixture *f = formed(state);
@@ -142,7 +176,7 @@ static void test_a_record_that_changed_after_the_switch_is_sent_to_one_owner(voi
     assert_int_equal(f->rig.frames[MESSAGE_APPLY] - applies, 1);
 }
 
-static void test_the_planned_time_grows_with_the_load(void **state)
+static void test_the_planned_time_follows_the_budget(void **state)
 {
     static const uint8_t value[128 << 10];
     const struct rpc_options plan = {.set = RPC_OPTION_PLAN, .plan = true};
@@ -159,7 +193,7 @@ static void test_the_planned_time_grows_with_the_load(void **state)
     pack_str(&names, node_of(f, OLD)->env.config.name);
     request = node_rig_command(&f->rig, A, RPC_REMOVE, buffer_bytes(&names), &plan);
     assert_int_equal(node_rig_number(&f->rig, request, "seconds", NULL), 1);
-    node_of(f, A)->env.budget.load = 50000;
+    node_of(f, A)->env.budget.bytes_per_s = 1 << 20;
     request = node_rig_command(&f->rig, A, RPC_REMOVE, buffer_bytes(&names), &plan);
     assert_in_range(node_rig_number(&f->rig, request, "seconds", NULL), 2, 3);
 }
@@ -425,6 +459,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_each_record_moves_once),
+        TEST(test_several_offers_are_under_way_and_lost_ones_are_repeated),
         TEST(test_a_record_that_changed_after_the_switch_is_sent_to_one_owner),
         TEST(test_a_late_retry_from_before_a_move_is_not_applied),
         TEST(test_a_write_must_hold_in_the_old_and_the_new_owners),
@@ -440,7 +475,7 @@ int main(void)
         TEST(test_a_leaving_node_completes_its_requests_and_refuses_new_ones),
         TEST(test_a_removed_node_says_so_and_is_not_dialled),
         TEST(test_a_new_owner_replaces_a_damaged_record_while_an_owner_is_away),
-        TEST(test_the_planned_time_grows_with_the_load),
+        TEST(test_the_planned_time_follows_the_budget),
     };
 
     if (hash_start() < 0)

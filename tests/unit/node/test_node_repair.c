@@ -67,6 +67,46 @@ static void test_a_returning_node_gets_the_deletes_that_it_missed(void **state)
     assert_int_equal(node_of(f, 0)->env.counters.repair_records, 0);
 }
 
+/* Of four nodes one is away. The wiped one is slow, so that it can be watched. */
+static void test_keys_with_one_good_copy_are_fetched_first(void **state)
+{
+    enum { WIPED = 1, AWAY = 3 };
+    struct fixture *f = filled(state, 4);
+    const struct layout *layout = node_layout(node_of(f, 0));
+    const unsigned away = (unsigned)layout_find(layout, node_rig_id(AWAY));
+    const uint64_t keys = root_of(f, WIPED).count;
+    uint64_t in_danger = 0, others = 0;
+    struct tree_source tree;
+
+    kill_node(f, AWAY);
+    kill_node(f, WIPED);
+    disk_wipe(&f->rig.machines[WIPED].disk);
+    f->rig.machines[WIPED].wipes++;
+    node_rig_start(&f->rig, WIPED);
+    node_of(f, WIPED)->env.budget.bytes_per_s = 200;
+    while (node_of(f, WIPED)->env.counters.repair_records < keys / 2)
+        node_rig_run(&f->rig, 100);
+    tree = store_tree_source(node_of(f, WIPED)->replica.store);
+    for (unsigned p = 0; p < layout->parameters.partitions; p++)
+        *(layout_owns(layout, p, away) ? &in_danger : &others) +=
+            tree.sum(tree.context, tree_partition(layout, p)).count;
+    assert_in_range(others, 0, in_danger / 8);
+}
+
+static void test_the_loops_keep_the_pace_that_any_member_was_given(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer name = {0};
+    struct fixture *f = filled(state, 3);
+
+    pack_str(&name, "gentle");
+    assert_string_equal(code(f, node_rig_command(&f->rig, 1, RPC_PACE, buffer_bytes(&name), NULL)),
+                        "");
+    node_rig_run(&f->rig, SOON_MS);
+    write_all(f, NULL);
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(budget_records(&node_of(f, i)->env.budget), 16);
+}
+
 static void test_a_returning_node_votes_and_is_asked_last(void **state)
 {
     struct fixture *f = filled(state, 3);
@@ -251,6 +291,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_a_returning_node_gets_the_deletes_that_it_missed),
+        TEST(test_keys_with_one_good_copy_are_fetched_first),
+        TEST(test_the_loops_keep_the_pace_that_any_member_was_given),
         TEST(test_a_returning_node_votes_and_is_asked_last),
         TEST(test_a_wiped_node_gets_its_own_partitions_and_stays_whole),
         TEST(test_partitions_vote_that_do_not_need_a_dead_owner),

@@ -15,7 +15,7 @@ static int64_t shown(struct fixture *f, unsigned machine, const char *key)
     CLEANUP(unpacked_fini) struct unpacked unpacked = {0};
     const msgpack_object *report;
 
-    pack_map(&packed, 2);
+    pack_map(&packed, 3);
     survey_pack_member(&node_of(f, 0)->background, node_rig_id(machine), &packed);
     assert_true(unpack(&unpacked, buffer_bytes(&packed), &scan_answer));
     report = unpack_find(&unpacked.root, "repair");
@@ -186,7 +186,7 @@ static void test_a_peer_without_shared_partitions_is_not_asked_last_for_ever(voi
 static void test_a_report_may_have_later_fields_but_not_be_cut(void **state)
 {
     static const uint8_t later[] = {2, 0x80, [2] = 7, [10] = 9, [18] = 1, 0, 0x55, 0xff};
-    const struct survey_report expected = {.of[SURVEY_BEHIND] = 7};
+    const struct survey_report expected = {.of = {[SURVEY_BEHIND] = 7, [SURVEY_LEFT_MS] = 9}};
     struct survey_report report;
     struct bytes behind;
 

@@ -21,12 +21,11 @@ static unsigned batch(struct handoff_sender *sender, struct budget *budget, uint
     return sent;
 }
 
+enum { BUSY_SHARE = 6, BUSY_RATE = BUSY_SHARE * 1000 / (HANDOFF_RECORDS * BUDGET_RECORD_US) };
+
 static struct budget busy(void)
 {
-    struct budget budget = {0};
-
-    budget_tick(&budget, 1000, 10000);
-    return budget;
+    return (struct budget){.share = BUSY_SHARE};
 }
 
 static void test_an_owner_that_gives_no_credit_gets_the_pace_of_older_nodes(void **state)
@@ -84,9 +83,8 @@ static void test_a_busy_sender_keeps_to_its_own_budget(void **state)
     (void)state;
     handoff_acked(&sender, (struct handoff_credit){HANDOFF_CREDIT_MAX, 0}, 1000);
     for (unsigned ms = 1000; ms < 1500; ms++)
-        assert_in_range(batch(&sender, &budget, 1, ms), 0, BUDGET_RECORDS_MIN);
-    assert_in_range(sender.under_way, BUDGET_RATE_MIN / 2,
-                    BUDGET_RATE_MIN / 2 + BUDGET_RECORDS_MIN);
+        assert_in_range(batch(&sender, &budget, 1, ms), 0, budget_records(&budget));
+    assert_in_range(sender.under_way, BUSY_RATE / 2, BUSY_RATE / 2 + budget_records(&budget));
 }
 
 static void test_begins_none_while_four_mebibytes_are_under_way(void **state)
@@ -149,7 +147,8 @@ static void test_many_idle_senders_keep_to_the_budget_of_a_busy_owner(void **sta
             handoff_done(&senders[i], 100, false, ms);
         }
     }
-    assert_in_range(hints, 10 * BUDGET_RATE_MIN, 11 * BUDGET_RATE_MIN);
+    /* The first credits are too large, because the owner does not know all senders yet. */
+    assert_in_range(hints, 10 * BUSY_RATE, 10 * BUSY_RATE + HANDOFF_CREDIT_MAX);
 }
 
 int main(void)

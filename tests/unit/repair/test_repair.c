@@ -15,7 +15,8 @@ struct owner {
     uint32_t values[KEYS]; /* 0: absent */
     uint64_t hashes[KEYS];
     bool full; /* it stores nothing */
-    unsigned questions, fetched, largest_batch;
+    uint8_t good_copies[PARTITIONS];
+    unsigned questions, fetched, largest_batch, most_under_way;
     uint64_t tree_bytes;
 };
 
@@ -23,8 +24,10 @@ struct fixture {
     struct layout *layout;
     struct owner owners[OWNERS];
     uint64_t now_ms;
+    uint64_t round_trip_ms; /* beyond one millisecond */
     bool votes_need_all_keys;
-    struct prng *noise; /* if set, it damages messages */
+    struct prng *disorder; /* if set, it delays and loses answers */
+    struct prng *noise;    /* if set, it damages messages */
 };
 
 static uint64_t position_of(uint64_t key)
@@ -85,6 +88,7 @@ static int setup(void **state)
                                              .self = {i, 0, 1},
                                              .source = {owner, sum_of, items_of},
                                              .budget = &owner->budget,
+                                             .good_copies = owner->good_copies,
                                              .seed = i};
 
         owner->repair = repair_new(&config, f->now_ms);
@@ -170,37 +174,91 @@ static unsigned merge(struct fixture *f, unsigned index, struct bytes records)
     return changed;
 }
 
-/* Lets one owner work for so long. A round trip takes 1 ms. */
-static void run(struct fixture *f, unsigned index, uint64_t ms)
+/* An answer on its way. */
+struct flight {
+    uint64_t due_ms; /* 0: there is none */
+    bool refused;
+    struct exchange_answer made;
+};
+
+static void ask(struct fixture *f, struct owner *owner, const struct repair_effects *effects,
+                struct flight *flights)
+{
+    struct flight *flight = &flights[effects->number];
+    unsigned under_way = 0;
+
+    assert_int_equal(flight->due_ms, 0);
+    flight->due_ms = f->now_ms + 1 + f->round_trip_ms;
+    flight->refused = !answer(f, effects, &flight->made);
+    if (f->disorder) {
+        flight->due_ms += prng_below(f->disorder, 5);
+        flight->refused |= prng_below(f->disorder, 100) == 0;
+    }
+    owner->questions++;
+    owner->tree_bytes += effects->question.size + flight->made.bytes.size;
+    for (unsigned i = 0; i < EXCHANGE_QUESTIONS_MAX; i++)
+        under_way += flights[i].due_ms > 0;
+    owner->most_under_way = MAX(owner->most_under_way, under_way);
+}
+
+static void step(struct fixture *f, unsigned index, struct repair_event event,
+                 struct flight *flights)
 {
     struct owner *owner = &f->owners[index];
-    const uint64_t end_ms = f->now_ms + ms;
-    struct repair_effects effects = {0};
+    struct repair_effects effects;
 
-    while (effects.question.size > 0 || repair_wake_ms(owner->repair) < end_ms) {
-        struct repair_event event = {.kind = REPAIR_TICK};
-        struct exchange_answer made = {0};
-
-        if (effects.question.size > 0) {
-            event.kind = answer(f, &effects, &made) ? REPAIR_ANSWER : REPAIR_NO_ANSWER;
-            event.bytes = buffer_bytes(&made.bytes);
-            owner->questions++;
-            owner->tree_bytes += effects.question.size + made.bytes.size;
-        } else {
-            f->now_ms = MAX(f->now_ms, repair_wake_ms(owner->repair));
-        }
-        event.now_ms = ++f->now_ms;
+    event.now_ms = f->now_ms;
+    repair_step(owner->repair, &event, &effects);
+    if (f->votes_need_all_keys && repair_all_vote(owner->repair))
+        assert_int_equal(sum_of(owner, (struct tree_range){0}).count, KEYS);
+    owner->tree_bytes -= effects.records.size;
+    if (effects.records.size > 0) {
+        event.kind = REPAIR_MERGED;
+        event.changed = merge(f, index, effects.records);
         repair_step(owner->repair, &event, &effects);
-        if (f->votes_need_all_keys && repair_all_vote(owner->repair))
-            assert_int_equal(sum_of(owner, (struct tree_range){0}).count, KEYS);
-        owner->tree_bytes -= effects.records.size;
-        if (effects.records.size > 0) {
-            event.kind = REPAIR_MERGED;
-            event.changed = merge(f, index, effects.records);
-            repair_step(owner->repair, &event, &effects);
+    }
+    if (effects.question.size > 0)
+        ask(f, owner, &effects, flights);
+}
+
+static struct flight *next_flight(struct flight *flights)
+{
+    struct flight *next = NULL;
+
+    for (unsigned i = 0; i < EXCHANGE_QUESTIONS_MAX; i++) {
+        if (flights[i].due_ms && (!next || flights[i].due_ms < next->due_ms))
+            next = &flights[i];
+    }
+    return next;
+}
+
+/* Lets one owner work for so long, and until no answer is on its way. */
+static void run(struct fixture *f, unsigned index, uint64_t ms)
+{
+    const uint64_t end_ms = f->now_ms + ms;
+    struct flight flights[EXCHANGE_QUESTIONS_MAX] = {0};
+
+    for (;;) {
+        const uint64_t wake_ms = MAX(f->now_ms, repair_wake_ms(f->owners[index].repair));
+        struct flight *next = next_flight(flights), arrived;
+
+        if (wake_ms < (next ? next->due_ms : end_ms)) {
+            f->now_ms = wake_ms;
+            step(f, index, (struct repair_event){.kind = REPAIR_TICK}, flights);
+            continue;
         }
-        buffer_fini(&made.bytes);
-        buffer_fini(&made.reads);
+        if (!next)
+            break;
+        arrived = *next;
+        *next = (struct flight){0};
+        f->now_ms = arrived.due_ms;
+        step(f, index,
+             (struct repair_event){.kind = arrived.refused ? REPAIR_NO_ANSWER : REPAIR_ANSWER,
+                                   .number = (unsigned)(next - flights),
+                                   .bytes = buffer_bytes(&arrived.made.bytes)},
+             flights);
+        buffer_fini(&arrived.made.bytes);
+        buffer_fini(&arrived.made.reads);
     }
     f->now_ms = MAX(f->now_ms, end_ms);
 }
@@ -411,17 +469,88 @@ static void test_an_audit_needs_new_comparisons_with_the_same_owners(void **stat
     assert_int_equal(repair_audit(f->owners[0].repair), AUDIT_NONE);
 }
 
+static void wipe(struct fixture *f)
+{
+    memset(f->owners[0].values, 0, sizeof(f->owners[0].values));
+    note(f, 0, REPAIR_LOST_ALL, 0);
+    note(f, 0, REPAIR_UP, 1);
+    note(f, 0, REPAIR_UP, 2);
+}
+
 static void test_a_busy_owner_fetches_in_small_batches_with_pauses(void **state)
 {
     struct fixture *f = *state;
 
-    f->owners[0].budget.load = 10000;
-    memset(f->owners[0].values, 0, sizeof(f->owners[0].values));
-    note(f, 0, REPAIR_LOST_ALL, 0);
-    meet(f, 0, 1);
-    assert_in_range(f->owners[0].fetched, BUDGET_RATE_MIN / 2, 2 * BUDGET_RATE_MIN);
+    f->owners[0].budget.share = BUDGET_RECORD_US; /* a thousand records a second */
+    wipe(f);
+    run(f, 0, 1000);
+    assert_in_range(f->owners[0].fetched, 500, 2000);
     assert_int_equal(f->owners[0].largest_batch, budget_records(&f->owners[0].budget));
     assert_true(status_of(f).behind_bytes > 0);
+}
+
+/* One at a time, the 512 batches alone would take ten seconds. */
+static void test_a_long_round_trip_has_many_batches_under_way(void **state)
+{
+    struct fixture *f = *state;
+
+    f->owners[0].budget.share = BUDGET_WHOLE;
+    f->round_trip_ms = 20;
+    wipe(f);
+    run(f, 0, 3000);
+    assert_true(repair_all_vote(f->owners[0].repair));
+    assert_int_equal(f->owners[0].fetched, KEYS);
+    assert_in_range(f->owners[0].most_under_way, 16, EXCHANGE_QUESTIONS_MAX);
+}
+
+static void test_a_short_round_trip_has_few_batches_under_way(void **state)
+{
+    struct fixture *f = *state;
+
+    f->owners[0].budget.share = BUDGET_WHOLE;
+    wipe(f);
+    run(f, 0, 1000);
+    assert_in_range(f->owners[0].most_under_way, 2, 5);
+}
+
+static void test_no_key_is_missed_when_answers_are_late_or_lost(void **state)
+{
+    struct fixture *f = *state;
+    struct prng prng = {.state = 3};
+
+    f->owners[0].budget.share = BUDGET_WHOLE;
+    memset(f->owners[2].values, 0, sizeof(f->owners[2].values)); /* it makes up for nothing */
+    f->votes_need_all_keys = true;
+    f->disorder = &prng;
+    wipe(f);
+    run(f, 0, 20000);
+    assert_true(repair_all_vote(f->owners[0].repair));
+}
+
+static void test_partitions_with_the_fewest_good_copies_go_first(void **state)
+{
+    enum { LAST_COPY = PARTITIONS - 2, NO_COPY = PARTITIONS - 7, EACH = KEYS / PARTITIONS };
+    struct fixture *f = *state;
+    struct owner *owner = &f->owners[0];
+
+    memset(owner->good_copies, 2, sizeof(owner->good_copies));
+    owner->good_copies[LAST_COPY] = 1;
+    owner->good_copies[NO_COPY] = 0;
+    owner->budget.share = BUDGET_RECORD_US;
+    wipe(f);
+    while (!repair_votes(owner->repair, NO_COPY))
+        run(f, 0, 10);
+    assert_int_equal(sum_of(owner, tree_partition(f->layout, NO_COPY)).count, EACH);
+    assert_false(repair_votes(owner->repair, LAST_COPY));
+    while (!repair_votes(owner->repair, LAST_COPY))
+        run(f, 0, 10);
+    assert_in_range(owner->fetched, 2 * EACH, 3 * EACH);
+    assert_int_equal(status_of(f).recovering, PARTITIONS - 2);
+    owner->budget.share = 0;
+    f->votes_need_all_keys = true;
+    run(f, 0, 2000);
+    assert_true(repair_all_vote(owner->repair));
+    assert_int_equal(owner->fetched, KEYS);
 }
 
 static void test_garbled_messages_do_no_lasting_harm(void **state)
@@ -457,6 +586,10 @@ int main(void)
         TEST(test_a_demand_is_met_when_all_owners_were_compared_since),
         TEST(test_an_audit_needs_new_comparisons_with_the_same_owners),
         TEST(test_a_busy_owner_fetches_in_small_batches_with_pauses),
+        TEST(test_a_long_round_trip_has_many_batches_under_way),
+        TEST(test_a_short_round_trip_has_few_batches_under_way),
+        TEST(test_no_key_is_missed_when_answers_are_late_or_lost),
+        TEST(test_partitions_with_the_fewest_good_copies_go_first),
         TEST(test_garbled_messages_do_no_lasting_harm),
     };
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The small parts of a node: timers, map, latencies. */
+#include "node/base/countdown.h"
 #include "node/base/latency.h"
 #include "node/base/map.h"
 #include "node/base/timers.h"
@@ -94,11 +95,27 @@ static void test_p95_settles_where_one_sample_in_twenty_is_above(void **state)
     assert_in_range(latency.mean_us, 200, 800);
 }
 
+static void test_a_countdown_follows_the_recent_rate(void **state)
+{
+    struct countdown countdown = {0};
+    uint64_t left = 1000, now_ms = 5000;
+
+    (void)state;
+    assert_int_equal(countdown_ms(&countdown, left, now_ms), 0);
+    assert_in_range(countdown_ms(&countdown, left -= 100, now_ms += 1000), 9000, 9001);
+    for (unsigned i = 0; i < 40; i++)
+        (void)countdown_ms(&countdown, left -= 10, now_ms += 1000);
+    assert_in_range(countdown_ms(&countdown, left, now_ms), 47000, 50000);
+    assert_true(countdown_ms(&countdown, left, now_ms += 60000) > 300000); /* it stands still */
+    assert_int_equal(countdown_ms(&countdown, left + 1, now_ms), 0);       /* another job */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_timers_fire_in_order_whatever_was_moved_or_cancelled),
         cmocka_unit_test(test_map_agrees_with_an_array),
+        cmocka_unit_test(test_a_countdown_follows_the_recent_rate),
         cmocka_unit_test(test_p95_settles_where_one_sample_in_twenty_is_above),
     };
 

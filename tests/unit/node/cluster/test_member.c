@@ -3,7 +3,8 @@
 #include "tests/unit/proto/vector_file.h"
 
 enum {
-    TOKENS_SIZE = 8,
+    PACE_SIZE = 9,
+    TOKENS_SIZE = 8 + PACE_SIZE,
     VERSION_SIZE = 1 + 4 + TOKENS_SIZE,
     LOOPS_SIZE = 3 + VERSION_SIZE,              /* loops, port step */
     TAIL_SIZE = 4 + 4 + 1 + 2 * 4 + LOOPS_SIZE, /* partitions, n_max, two keys */
@@ -25,7 +26,9 @@ static const struct member_meta known = {.name = "node1",
                                          .loops = 4,
                                          .port_step = 10,
                                          .version = "1.20",
-                                         .tokens_digest = 9};
+                                         .tokens_digest = 9,
+                                         .pace = {10, PACE_GENTLE},
+                                         .has_pace = true};
 
 static void test_the_vector_comes_back_byte_by_byte(void **state)
 {
@@ -51,9 +54,10 @@ static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **stat
     for (size_t size = 0; size < buffer.size; size++) {
         bool fits = member_meta_decode(bytes_of(buffer.data, size), &decoded);
 
-        assert_int_equal(
-            fits, size == buffer.size - TAIL_SIZE || size == buffer.size - LOOPS_SIZE ||
-                      size == buffer.size - VERSION_SIZE || size == buffer.size - TOKENS_SIZE);
+        assert_int_equal(fits,
+                         size == buffer.size - TAIL_SIZE || size == buffer.size - LOOPS_SIZE ||
+                             size == buffer.size - VERSION_SIZE ||
+                             size == buffer.size - TOKENS_SIZE || size == buffer.size - PACE_SIZE);
     }
     /* A version that says nothing of partitions, n_max and keys. */
     assert_true(member_meta_decode(bytes_of(buffer.data, buffer.size - TAIL_SIZE), &decoded));
@@ -61,6 +65,8 @@ static void test_what_is_cut_is_refused_and_what_is_added_is_skipped(void **stat
     memset(older.key_ids, 0, sizeof(older.key_ids));
     older.loops = 1;
     older.tokens_digest = 0;
+    memset(&older.pace, 0, sizeof(older.pace));
+    older.has_pace = false;
     older.port_step = 0;
     memset(older.version, 0, sizeof(older.version));
     assert_memory_equal(&decoded, &older, sizeof(older));

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Estimates when a job ends, from how fast the work that is left has lately shrunk. */
+#pragma once
+
+#include "proto/base.h"
+
+struct countdown {
+    uint64_t left, changed_ms;
+    double done, took_ms; /* sums in which each earlier step counts less */
+};
+
+/* Returns the milliseconds until nothing is left; 0: nothing is left, or no rate is known yet. */
+static inline uint64_t countdown_ms(struct countdown *countdown, uint64_t left, uint64_t now_ms)
+{
+    const double kept = 0.875, since_ms = (double)(now_ms - countdown->changed_ms);
+
+    if (left == 0 || left > countdown->left) {
+        *countdown = (struct countdown){.left = left, .changed_ms = now_ms};
+    } else if (left < countdown->left) {
+        countdown->done = countdown->done * kept + (double)(countdown->left - left);
+        countdown->took_ms = countdown->took_ms * kept + since_ms;
+        countdown->left = left;
+        countdown->changed_ms = now_ms;
+    }
+    if (countdown->done <= 0)
+        return 0;
+    /* While the job stands still, the estimate grows. */
+    return 1 + (uint64_t)((double)left * MAX(countdown->took_ms, since_ms) / countdown->done);
+}

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the partitions that anti-entropy fetches before the others: those with the fewest good
+ * copies. Each has one such turn in a pass, so one that cannot be mended holds up nothing. */
+#include "repair/repair_private.h"
+
+static unsigned sixteenth_with(const struct repair *repair, unsigned partition)
+{
+    return partition / (repair->owners.parameters.partitions / TREE_FANOUT);
+}
+
+/* Whether the partition lacks data, and may have a turn of its own with this partner. */
+static bool may_go_first(const struct repair *repair, const struct partner *partner,
+                         unsigned partition)
+{
+    const unsigned sixteenth = sixteenth_with(repair, partition);
+
+    return coverage_lacks(&repair->coverage, partition) && partner->differing >> sixteenth & 1 &&
+           repair->good_copies[partition] >= partner->copies_done[sixteenth] &&
+           tree_place(&repair->owners, partner->owner, partition) >= 0;
+}
+
+unsigned priority_find(struct repair *repair)
+{
+    unsigned fewest = 0;
+    bool found = false;
+
+    for (unsigned p = 0; p < repair->owners.parameters.partitions; p++) {
+        if (coverage_lacks(&repair->coverage, p))
+            fewest = MAX(fewest, (unsigned)repair->good_copies[p]);
+    }
+    for (unsigned p = 0; p < repair->owners.parameters.partitions; p++) {
+        for (unsigned i = 0; i < repair->partner_count && repair->good_copies[p] < fewest &&
+                             coverage_lacks(&repair->coverage, p);
+             i++) {
+            if (!partner_is_due(repair, &repair->partners[i]) ||
+                !may_go_first(repair, &repair->partners[i], p))
+                continue;
+            found = true;
+            fewest = repair->good_copies[p];
+            repair->turn = i;
+            repair->sixteenth = sixteenth_with(repair, p);
+        }
+    }
+    return found ? fewest : UINT8_MAX;
+}
+
+void priority_add(struct repair *repair, unsigned copies)
+{
+    struct partner *partner = &repair->partners[repair->turn];
+    const unsigned count = repair->owners.parameters.partitions / TREE_FANOUT;
+
+    for (unsigned p = (repair->sixteenth + 1) * count; p-- > repair->sixteenth * count;) {
+        const struct tree_range range = tree_partition(&repair->owners, p);
+
+        if (repair->good_copies[p] != copies || !may_go_first(repair, partner, p))
+            continue;
+        exchange_add(&repair->exchange, range);
+        buffer_append(&repair->first, &range, sizeof(range));
+    }
+    assert(repair->first.size > 0);
+    partner->copies_done[repair->sixteenth] = (uint8_t)(copies + 1);
+}
