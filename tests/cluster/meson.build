@@ -35,6 +35,7 @@ cluster_tests = {
   'node_client': 'the Node.js client keeps the rules',
   'members': 'copies, strays and differing members are noticed',
   'restores': 'old and lost data directories rejoin',
+  'pace': 'operators steer background work',
   'pause': 'a node that hangs is routed around',
   'protocol': 'answers are as documented',
   'purge': 'dead keys are purged',

@@ -62,7 +62,7 @@ struct arguments {
 
     uint64_t seconds, requests; /* bench: bounds; others: how long to wait */
     uint64_t connections, depth, rate, keys, value_size, get_percent;
-    const char *bucket, *mode;
+    const char *bucket, *mode, *pace;
     bool runs, wait, watch, plan, force, lost;
 };
 

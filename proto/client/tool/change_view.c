@@ -3,6 +3,7 @@
  * A change of members as text: its plan, and its part in `shoal status`. */
 #include "proto/client/tool/change_view.h"
 
+#include "proto/client/tool/progress.h"
 #include "proto/client/tool/tool.h"
 
 enum { ROUTINE_MS = 2000 }; /* members wait for each other in every epoch */
@@ -162,12 +163,18 @@ static void print_moves(const json_t *member)
     const json_t *report = json_object_get(member, "repair");
     const long long incoming = number(report, "incoming");
 
-    if (incoming > 0)
-        printf("  copying        %s has %lld of %lld new partitions\n",
+    if (incoming > 0) {
+        printf("  copying        %s has %lld of %lld new partitions",
                json_get_string(member, "name"), incoming - number(report, "uncopied"), incoming);
-    if (number(report, "handover_keys") > 0)
-        printf("  handing over   %s has %lld keys left\n", json_get_string(member, "name"),
+        tool_print_time_left(member);
+        (void)fputc('\n', stdout);
+    }
+    if (number(report, "handover_keys") > 0) {
+        printf("  handing over   %s has %lld keys left", json_get_string(member, "name"),
                number(report, "handover_keys"));
+        tool_print_time_left(member);
+        (void)fputc('\n', stdout);
+    }
 }
 
 void change_print_status(const json_t *status, const json_t *members)

@@ -121,11 +121,13 @@ const struct command_text help_commands[] = {
          "say that clients find them, and may be repeated. A key is used only when every\n"
          "member has it, and removed only when every member uses another.\n"},
     [COMMAND_REPAIR] =
-        {"repair", "[--wait]", 0, 0, "makes all nodes compare their replicas now",
+        {"repair", "[--wait | --pace PACE]", 0, 0, "makes all nodes compare their replicas now",
          "Nodes do this by themselves every few seconds. Use --wait to know that every\n"
          "owner has all that any owner had when you asked, for example before you stop\n"
          "the next node. It waits for members that are down or run an older version, and\n"
          "names them. Needs an admin token where nodes ask for tokens.\n"
+         "--pace only sets how much time all members give to repair, hints, moves and\n"
+         "purging while they serve requests. It holds until all of them are stopped.\n"
          "Exit code 0: begun, or with --wait done; 2: error, or not done in --seconds.\n"},
     [COMMAND_ADD] =
         {"add", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX, "makes running nodes members",
@@ -235,6 +237,8 @@ const struct flag help_flags[] = {
     {"seconds", FLAG_NUMBER, C_BENCH | C_HEALTH | C_WAITS, ARGUMENT(seconds), 0, 1, 86400, "NUMBER",
      "bench: how long (10); others: wait or watch at most so long"},
     {"wait", FLAG_ON, C_WAITS, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress until it is done"},
+    {"pace", FLAG_TEXT, C_REPAIR, ARGUMENT(pace), 0, 0, 0, "PACE",
+     "gentle, normal or fast: the share of time for background work"},
     {"watch", FLAG_ON, C_STATUS, ARGUMENT(watch), 0, 0, 0, NULL, "show it again every second"},
     {"plan", FLAG_ON, C_CHANGE, ARGUMENT(plan), SHOAL_OPTION_PLAN, 0, 0, NULL,
      "only show what would move"},

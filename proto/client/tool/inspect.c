@@ -2,27 +2,13 @@
  *
  * status and health. */
 #include "proto/client/tool/change_view.h"
+#include "proto/client/tool/progress.h"
 #include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
 
 #include <stdio.h>
 
 enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
-
-const char *tool_duration(json_int_t ms, char text[static DURATION_SIZE])
-{
-    const long long seconds = ms / 1000;
-
-    if (seconds >= 86400)
-        (void)snprintf(text, DURATION_SIZE, "%lld d %lld h", seconds / 86400, seconds / 3600 % 24);
-    else if (seconds >= 3600)
-        (void)snprintf(text, DURATION_SIZE, "%lld h %lld min", seconds / 3600, seconds / 60 % 60);
-    else if (seconds >= 60)
-        (void)snprintf(text, DURATION_SIZE, "%lld min %lld s", seconds / 60, seconds % 60);
-    else
-        (void)snprintf(text, DURATION_SIZE, "%lld s", seconds);
-    return text;
-}
 
 static bool has_state(const json_t *node, const char *state)
 {

@@ -5,6 +5,7 @@
 #include "proto/client/tool/progress.h"
 #include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
+#include "proto/pack.h"
 
 #include <stdio.h>
 
@@ -42,6 +43,14 @@ static const char *why_silent(const json_t *member)
                                                   : "has not reported yet: it may be starting";
 }
 
+void tool_print_time_left(const json_t *member)
+{
+    char text[DURATION_SIZE];
+
+    if (number_of(member, "left_ms") > 0)
+        printf(", about %s left", tool_duration(number_of(member, "left_ms") + 999, text));
+}
+
 void tool_print_replicas(const json_t *members)
 {
     char since[DURATION_SIZE], oldest[DURATION_SIZE];
@@ -55,6 +64,7 @@ void tool_print_replicas(const json_t *members)
         const char *waits_for = json_get_string(json_object_get(member, "repair"), "waits_for");
         const long long oldest_ms = number_of(member, "oldest_comparison_ms");
         const long long behind = number_of(member, "behind");
+        const char *pace = json_get_string(member, "pace");
 
         if (!owns_data(member))
             continue;
@@ -71,6 +81,12 @@ void tool_print_replicas(const json_t *members)
             printf("  its disk is full or has failed");
         else if (behind && waits_for[0])
             printf("  waits for %s", waits_for);
+        else if (behind) {
+            printf("  fetching");
+            tool_print_time_left(member);
+        }
+        if (pace[0] && strcmp(pace, "normal") != 0)
+            printf("  (pace %s)", pace);
         (void)fputc('\n', stdout);
     }
 }
@@ -250,6 +266,24 @@ static enum exit_code follow(struct run *run)
     return run->done || !waits ? TOOL_OK : TOOL_ERROR;
 }
 
+static enum exit_code set_pace(struct tool *tool)
+{
+    struct shoal_request request = {.method = SHOAL_PACE};
+    CLEANUP(buffer_fini) struct buffer parameter = {0};
+    struct shoal_reply reply;
+
+    pack_str(&parameter, tool->arguments.pace);
+    request.value = shoal_view(parameter.data, parameter.size);
+    if (tool_call(tool, &request, &reply) != TOOL_OK)
+        return TOOL_ERROR;
+    if (!tool->arguments.json)
+        printf("the pace is now %s; shoal status shows it for each member\n", tool->arguments.pace);
+    else if (!tool->arguments.wait && !tool->arguments.seconds)
+        json_print(json_of_reply(&reply));
+    shoal_reply_fini(&reply);
+    return TOOL_OK;
+}
+
 enum exit_code tool_repair(struct tool *tool)
 {
     struct shoal_request request = {.method = SHOAL_REPAIR};
@@ -258,6 +292,11 @@ enum exit_code tool_repair(struct tool *tool)
     enum exit_code code;
     int r;
 
+    if (tool->arguments.pace) {
+        code = set_pace(tool);
+        if (code != TOOL_OK || (!tool->arguments.wait && !tool->arguments.seconds))
+            return code;
+    }
     if (tool_call(tool, &request, &reply) != TOOL_OK)
         return TOOL_ERROR;
     r = tool_stay_with(tool, reply.node); /* only it knows which members have got the demand */

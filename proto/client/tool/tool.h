@@ -42,9 +42,8 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
 int tool_stay_with(struct tool *tool, const char *node);
 
 void tool_print_waiting(FILE *file, json_t *waiting); /* a map from names to reasons */
-void tool_print_replicas(const json_t *members);      /* of a status */
-enum { DURATION_SIZE = 48 };
-const char *tool_duration(json_int_t ms, char text[static DURATION_SIZE]); /* "3 min 5 s" */
+void tool_print_time_left(const json_t *member); /* goes on with a line, if the time is known */
+void tool_print_replicas(const json_t *members); /* of a status */
 
 enum { NODE_NAME_SIZE = 64 };
 /* What one node says of itself; the caller owns it. `*ret_serving`: it takes requests. */
