@@ -6,48 +6,24 @@ Prints the table for FIGURES.md. Exits with 1 if a figure misses its required bo
 import argparse
 import collections
 import contextlib
-import json
 import os
 import pathlib
 import re
-import statistics
 import subprocess
 import sys
 import tempfile
 import time
 
-from repair import PATIENCE_S, RECORDS, TREE_BYTES, insert, start, total, wait_copies
+from repair import PATIENCE_S, TREE_BYTES, insert, start, total, wait_copies
+from steady_load import Load, median
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from changes import (check_members, command, filled, grow_and_shrink, newcomers,  # noqa: E402
-                     plain_load, repeating)
-from cluster import SHOAL, Cluster, environment, free_port, wait_until  # noqa: E402
+from changes import check_members, command, filled, grow_and_shrink, newcomers, plain_load  # noqa: E402
+from cluster import Cluster, free_port, wait_until  # noqa: E402
 
 LINK_BYTES = 'shoal_peer_bytes_total{direction="sent"}'
 RECORD_BYTES = 'shoal_repair_record_bytes_total'
 Figure = collections.namedtuple('Figure', 'what value unit required target note', defaults=[None, None, ''])
-
-
-class Load:
-    """One `shoal bench` that knows one node. It keeps its connections from run to run."""
-
-    def __init__(self, node, flags):
-        self.flags, self.requests, self.errors = flags, 0, collections.Counter()
-        self.process = subprocess.Popen([SHOAL, 'bench', '--runs', '--node', node.address], text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment())
-
-    def run(self, limit='--requests 1000'):
-        print('--json --r 2 --w 2', self.flags, limit, file=self.process.stdin, flush=True)
-        result = json.loads(self.process.stdout.readline())
-        self.requests += result['all']['requests']
-        self.errors += collections.Counter(result['all']['errors'], not_found=result['not_found'])
-        return result['all']
-
-    def running(self):
-        return repeating(self.run, pace_s=0)
-
-    def close(self):
-        self.process.communicate()
 
 
 def with_fourth(cluster, keys, partitions=None, **settings):
@@ -112,27 +88,33 @@ def row_writes(cluster, arguments):
                  '', 1.2, 1.1, f'{tree / moved:.0%} of them are questions and hashes')
 
 
-def row_latency(cluster, arguments):
-    """In every second window the fourth member copies. The load never pauses, as an idle cluster
-    would complete the change at once."""
-    first, *_, new = with_fourth(cluster, 20000 + 10000 * arguments.window, weight=0)
+def seconds_to_copy(first, new):
+    """Gives the member its share. Returns the time that this took, and the planned time."""
+    plan = command(first, f'weight {new.name}=100 --json')
+    begun = time.monotonic()
+    wait_until('reads ask the new owners', lambda: not first.status()['epoch']['changing'], PATIENCE_S)
+    return time.monotonic() - begun, plan['seconds']
+
+
+def row_beside(cluster, arguments):
+    """The fourth member copies its share twice: in an idle cluster, and beside a light load."""
+    nodes = start(cluster, 'abc')
+    first = nodes[0]
+    insert(nodes, arguments.moved_keys, '--w all --value-size 2000')
+    new, = newcomers(cluster, first, 'd', segment_bytes=None, weight=0)
     command(first, 'add d --wait')
-    ratios, calm, window = [], [], f'--seconds {arguments.window}'
-    with contextlib.closing(Load(first, '--keys 10000 --depth 8')) as load:
-        load.run(window)
-        for _ in range(arguments.pairs):
-            calm.append(load.run(window)['p99_us'])
-            with load.running():
-                before = total([new], RECORDS)
-                command(first, 'weight d=100')
-                wait_until('records move', lambda before=before: total([new], RECORDS) > before)
-            ratios.append(load.run(window)['p99_us'] / calm[-1])
-            with load.running():
-                command(first, 'cancel')  # refused if the copying ended before the window did
-            command(first, 'status --wait')
-    assert not load.errors, load.errors
-    yield Figure('p99 of requests while data moves, over p99 without', statistics.median(ratios), '',
-                 1.25, 1.1, f'{min(ratios):.2f} to {max(ratios):.2f} of {statistics.median(calm):,.0f} us')
+    idle, planned_idle = seconds_to_copy(first, new)
+    command(first, 'status --wait', seconds=PATIENCE_S)
+    command(first, 'weight d=0 --wait', seconds=PATIENCE_S)
+    with contextlib.closing(Load(first, '--bucket load --keys 1000 --rate 4000')) as load:
+        usual = load.run('--seconds 3')
+        with load.running('--seconds 1') as results:
+            loaded, planned = seconds_to_copy(first, new)
+    assert not load.errors - collections.Counter(not_found=load.requests), load.errors
+    yield Figure('a fourth node beside 4,000 requests a second, over the idle rate', idle / loaded, '', 0.25,
+                 0.5, f'{loaded:.1f} s (planned: {planned} s); idle {idle:.1f} s (planned: {planned_idle} s)')
+    yield Figure('p99 of those requests', median(results, 'p99_us') / 1000, ' ms', 15, 5,
+                 f'usually {usual["p99_us"] / 1000:.2f} ms')
 
 
 def row_agree(_cluster, arguments):
@@ -144,12 +126,13 @@ def row_agree(_cluster, arguments):
 
 
 ROWS = {row.__name__.removeprefix('row_'): row for row in (
-    row_shrink, row_fourth, row_writes, row_latency, row_agree)}
+    row_shrink, row_fourth, row_writes, row_beside, row_agree)}
 
 
 def show(row, figure):
     """Returns whether the figure meets its required bound."""
-    met = figure.required is None or figure.value <= figure.required
+    sign = -1 if figure.target is not None and figure.target > figure.required else 1
+    met = figure.required is None or sign * figure.value <= sign * figure.required
     value, required, target = ('' if number is None else f'{number:.3g}{figure.unit}'
                                for number in (figure.value, figure.required, figure.target))
     value += '' if met else ' MISSED'
@@ -163,8 +146,7 @@ def main():
     parser.add_argument('--keys', type=int, default=5000000, help='fourth (%(default)s)')
     parser.add_argument('--busy-keys', type=int, default=20000, help='writes, shrink (%(default)s)')
     parser.add_argument('--hot', type=int, default=1, help='writes: percent of keys replaced (%(default)s)')
-    parser.add_argument('--pairs', type=int, default=10, help='latency: pairs of windows (%(default)s)')
-    parser.add_argument('--window', type=int, default=2, help='latency: seconds of a window (%(default)s)')
+    parser.add_argument('--moved-keys', type=int, default=400000, help='beside (%(default)s)')
     parser.add_argument('--nodes', type=int, default=256, help='agree (%(default)s)')
     arguments = parser.parse_args()
     for name in set(arguments.rows) - set(ROWS):

@@ -4,6 +4,7 @@
 
 Prints each figure beside its bounds. Exits with 1 if one misses the required bound."""
 import argparse
+import contextlib
 import json
 import os
 import pathlib
@@ -15,13 +16,15 @@ import sys
 import tempfile
 import time
 
+from steady_load import Load, median
+
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
 from admin import metrics, started  # noqa: E402
 from cluster import Cluster, shoal, wait_delivered, wait_until  # noqa: E402
 
 PATIENCE_S = 300
 TREE_BYTES, RECORDS = 'shoal_repair_tree_bytes_total', 'shoal_repair_records_total'
-DELIVERED = 'shoal_hints_delivered_total'
+LIGHT_LOAD = '--bucket load --keys 1000 --rate 3000'
 
 
 def figure(name, value, unit, required, target, note=''):
@@ -156,45 +159,122 @@ def row_instructions(_cluster, arguments):
             print(f'{name:42} {now:8,.0f}       for a ratio, give --before', flush=True)
 
 
-def row_budget(cluster, arguments):
-    """In every second window a node has just returned: it takes hints and compares throughout."""
-    nodes = start(cluster, 'abcd')
-    keys, missed = 10000, 30000 + 4000 * arguments.window
-    load = f'--keys {keys} --depth {arguments.depth} --seconds'
-    insert(nodes, keys, '--w all')
-    ratios, rates, calm = [], [], []
-    for pair in range(arguments.pairs):
-        quiet = bench(nodes, f'{load} {arguments.window}')
-        nodes[-1].stop()
-        insert(nodes, missed, f'--bucket missed{pair}')
-        keys += missed
-        nodes[-1].start()
-        bench(nodes, f'{load} 1')  # an idle node would catch up at once
-        before = total(nodes, RECORDS) + total(nodes, DELIVERED)
-        busy = bench(nodes, f'{load} {arguments.window}')
-        rates.append((total(nodes, RECORDS) + total(nodes, DELIVERED) - before) / arguments.window)
-        assert total(nodes, 'shoal_hints_pending') > 0, 'the repair ended before the window did'
-        assert not quiet['errors'] and not busy['errors'], (quiet, busy)
-        ratios.append(busy['p99_us'] / quiet['p99_us'])
-        calm.append(quiet['p99_us'])
-        wait_delivered(nodes, PATIENCE_S)
-        wait_copies(nodes, keys)
-    yield figure('p99 of requests during repair', statistics.median(ratios), 'times', 1.2, 1.2,
-                 f'{min(ratios):.2f} to {max(ratios):.2f} of {statistics.median(calm):,.0f} us; '
-                 f'{statistics.median(rates):,.0f} records/s')
+def wiped(node):
+    node.kill()
+    node.wipe()
+    node.start()
+    wait_until(f'{node.name} fetches', lambda: node.status()['keys'] > 0)
+    return node
+
+
+def wait_refilled(node):
+    wait_until(f'{node.name} votes', lambda: not node.status()['catching_up'], PATIENCE_S)
+
+
+def keys_per_second(node):
+    """From the first keys that the wiped node has, until it votes."""
+    begun, before = time.monotonic(), node.status()['keys']
+    wait_refilled(node)
+    return (node.status()['keys'] - before) / (time.monotonic() - begun)
+
+
+def row_refill(cluster, arguments):
+    for size, keys in (100, arguments.keys), (1000, arguments.keys // 2), (64000, arguments.keys // 64):
+        nodes = first, _, last = start(cluster, 'abc')
+        insert(nodes, keys, f'--w all --value-size {size} --depth 16')
+        idle = keys_per_second(wiped(last))
+        with contextlib.closing(Load(first, LIGHT_LOAD)) as load:
+            usual = load.run('--seconds 2')
+            with load.running('--seconds 1') as results:
+                loaded = keys_per_second(wiped(last))
+        yield figure(f'refill of {size:,} B beside 3,000/s, over idle', loaded / idle, 'times', 0.25, 0.5,
+                     f'{loaded:,.0f} of {idle:,.0f} keys/s')
+        yield figure('  p99 of those requests', median(results, 'p99_us') / 1000, 'ms', 15, 5,
+                     f'worst second {max(each["p99_us"] for each in results):,} us, '
+                     f'usually {usual["p99_us"]:,} us')
+        for node in nodes:
+            node.kill()
+            node.wipe()
+
+
+def pairs_of_windows(nodes, flags, pairs):
+    """Yields the load's result without and with a refill, and the keys a second of that refill."""
+    first, _, last = nodes
+    with contextlib.closing(Load(first, flags)) as load:
+        for _ in range(pairs):
+            load.run('--seconds 1')
+            quiet = load.run('--seconds 2')
+            with load.running():  # an idle node would be done at once
+                wiped(last)
+            load.run('--seconds 1')
+            before = last.status()['keys']
+            busy = load.run('--seconds 2')
+            status = last.status()
+            assert status['catching_up'], 'the refill ended before the window did: give more --keys'
+            yield quiet, busy, (status['keys'] - before) / 2
+            wait_refilled(last)
+
+
+def figure_of_pairs(name, pairs, field, required, target):
+    ratios = [busy[field] / quiet[field] for quiet, busy, _ in pairs]
+    return figure(name, statistics.median(ratios), 'times', required, target,
+                  f'{min(ratios):.2f} to {max(ratios):.2f} of '
+                  f'{median([quiet for quiet, *_ in pairs], field):,.0f} {field}; '
+                  f'{statistics.median(rate for *_, rate in pairs):,.0f} keys/s')
+
+
+def row_gentle(cluster, arguments):
+    nodes = start(cluster, 'abc')
+    insert(nodes, arguments.keys // 4, '--w all --value-size 1000')
+    assert shoal('repair', '--pace', 'gentle', '--node', nodes[0].address).returncode == 0
+    pairs = list(pairs_of_windows(nodes, LIGHT_LOAD, arguments.pairs))
+    yield figure_of_pairs('p99 beside a gentle refill, over usual', pairs, 'p99_us', 1.5, 1.2)
+
+
+def row_saturated(cluster, arguments):
+    nodes = start(cluster, 'abc')
+    insert(nodes, arguments.keys // 2, '--w all')
+    for depth in 16, 64:
+        pairs = list(pairs_of_windows(nodes, f'--bucket load --keys 1000 --depth {depth}', arguments.pairs))
+        yield figure_of_pairs(f'throughput beside a refill, depth {depth}', pairs, 'per_second', 0.8, 0.88)
+
+
+def is_behind(node):
+    status = node.status()
+    report, = (each['repair'] for each in status['members'] if each['id'] == status['id'])
+    return not report or report['behind'] > 0
+
+
+def row_catch_up(cluster, arguments):
+    """New keys arrive all the time. The node is back when it has compared all its partitions."""
+    first, _, last = start(cluster, 'abc')
+    with contextlib.closing(Load(first, '--mode insert --depth 64')) as load:
+        peak = load.run('--seconds 4')['per_second']
+        for percent, required, target in (10, 0.3, 0.1), (60, 1., 0.5):
+            with load.running(f'--seconds 1 --rate {peak * percent // 100:.0f}') as results:
+                last.stop()
+                begun = time.monotonic()
+                wait_until('it was away', lambda: len(results) >= arguments.away, PATIENCE_S)
+                returned = time.monotonic()
+                last.start()
+                wait_until('it has caught up', lambda: not is_behind(last), PATIENCE_S)
+                took = time.monotonic() - returned
+            yield figure(f'catching up over time away, {percent} % of peak', took / (returned - begun),
+                         'times', required, target,
+                         f'{took:.1f} s; {median(results, "per_second"):,.0f} of {peak:,.0f} puts/s')
 
 
 ROWS = {row.__name__.removeprefix('row_'): row for row in (
-    row_return, row_wipe, row_hints, row_differences, row_idle, row_budget, row_instructions)}
+    row_return, row_wipe, row_hints, row_differences, row_idle, row_refill, row_gentle, row_catch_up,
+    row_saturated, row_instructions)}
 
 
 def main():
     parser = argparse.ArgumentParser(prog='tests/bench/run repair', description=__doc__)
     parser.add_argument('rows', nargs='*', metavar='ROW', help=f'of {", ".join(ROWS)} (all)')
     parser.add_argument('--keys', type=int, default=1000000, help='in the large stores (%(default)s)')
-    parser.add_argument('--pairs', type=int, default=10, help='budget: pairs of windows (%(default)s)')
-    parser.add_argument('--window', type=int, default=10, help='budget: seconds of a window (%(default)s)')
-    parser.add_argument('--depth', type=int, default=8, help='budget: as in shoal bench (%(default)s)')
+    parser.add_argument('--pairs', type=int, default=5, help='gentle, saturated: pairs (%(default)s)')
+    parser.add_argument('--away', type=int, default=10, help='catch_up: seconds away (%(default)s)')
     parser.add_argument('--before', metavar='PATH', help='instructions: a bench_core to compare with')
     arguments = parser.parse_args()
     for name in set(arguments.rows) - set(ROWS):
