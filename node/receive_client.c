@@ -21,7 +21,7 @@ static void reload_request(struct node *node, struct client *client,
                            const struct rpc_request *request)
 {
     struct rpc_details details = {-1, -1, -1, RELOAD_PAUSE_MS};
-    const char *why = "the files were read a moment ago; try again";
+    const char *why = "the files were read a moment ago (at most ten times a second); try again";
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     assert(request->method == RPC_RELOAD);

@@ -179,7 +179,8 @@ static void send_merged(struct listing *listing, struct gather *gather)
     }
     /* Without a bucket, the key may be one that the client's token must not see. */
     (void)rpc_refuse(&why, RPC_TOO_LARGE,
-                     "the siblings of a key are too many or too large; resolve them. The key: %s",
+                     "the siblings of a key are too many or too large (over 4,096, or 32 MiB); "
+                     "resolve them. The key: %s",
                      gather->one_bucket ? rpc_quote(oversized.key).text
                                         : "ask for one bucket at a time to see its name");
     fail_gather(listing, gather, &why);

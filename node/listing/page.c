@@ -6,6 +6,8 @@
 #include "proto/memory.h"
 #include "proto/rpc_options.h"
 
+#include <inttypes.h>
+
 enum {
     PAGES_MAX = 32, /* under way in one loop */
     PAGE_SLICES_MAX = 64,
@@ -135,7 +137,9 @@ static void finish_page(struct listing *listing, struct page *page)
 
 static void finish_late(struct listing *listing, struct page *page)
 {
-    (void)rpc_refuse(&page->failure, RPC_TIMEOUT, "this node could not finish a page in time");
+    (void)rpc_refuse(&page->failure, RPC_TIMEOUT,
+                     "this node could not finish a page in time (timeout_ms was %u)",
+                     (unsigned)page->request.options.timeout_ms);
     finish_page(listing, page);
 }
 
@@ -157,7 +161,8 @@ static struct call *hop(struct listing *listing, struct call_for what, struct me
     call = peers_call(listing->peers, loop_for(listing->peers, partition), what, message,
                       (struct after){0});
     if (!call)
-        (void)rpc_refuse(&page->failure, RPC_OVERLOADED, "this node has too much under way");
+        (void)rpc_refuse(&page->failure, RPC_OVERLOADED,
+                         "this node has too much under way (" PEER_LIMITS_TEXT ")");
     return call;
 }
 
@@ -325,7 +330,10 @@ static int admit(const struct listing *listing, struct page *page,
     if (listing->pages.count >= PAGES_MAX ||
         env->request_bytes > env->config.inflight_bytes_max / 2) {
         return rpc_refuse(why, RPC_OVERLOADED,
-                          "this node has too much under way; try again later or use another");
+                          "this node has too much under way (a loop lists at most %d pages at "
+                          "once, and only while its requests take at most %" PRIu64
+                          " bytes); try again later or use another",
+                          PAGES_MAX, env->config.inflight_bytes_max / 2);
     }
     if (page->deadline_ms <= env->now_ms) {
         return rpc_refuse(why, options->deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,

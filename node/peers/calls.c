@@ -13,6 +13,7 @@ enum {
     CALLS_MAX = 1 << 20,
     CALL_SLOT_BITS = 20,
 };
+static_assert(PEER_CALLS_MAX == 65536 && PEER_BYTES_MAX >> 20 == 48, "PEER_LIMITS_TEXT says so");
 
 static struct call *call_new(struct peers *peers)
 {

@@ -207,6 +207,8 @@ struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a lin
 
 /* --- sending --- */
 
+#define PEER_LIMITS_TEXT "at most 65,536 calls or 48 MiB may wait for one loop"
+
 /* Sends `message` with a fresh id. NULL: there is no link, or too much waits for the peer. */
 struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
                         struct message *message, struct after after);

@@ -38,8 +38,9 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome)
         return;
     replica->hint_log_ms = replica->env->now_ms + REFUSED_LOG_MS;
     effects_log(replica->env->effects, LOG_WARNING,
-                "hints-refused total=%" PRIu64
+                "hints-refused total=%" PRIu64 " kept_bytes_max=%" PRIu64
                 " reason=\"%s\" hint=\"owners that are down get these "
                 "writes from the other owners when they return\"",
-                replica->env->counters.hints_refused, why);
+                replica->env->counters.hints_refused, replica->env->config.store.kept_bytes_max,
+                why);
 }

@@ -3,6 +3,8 @@
  * Admits a request, queues it, or refuses it because the node is overloaded or not ready. */
 #include "node/requests/request.h"
 
+#include <inttypes.h>
+
 enum {
     REQUEST_OVERHEAD_BYTES = sizeof(struct request),
     SELF_REPAIR_MS = 10,     /* at most so often */
@@ -24,41 +26,65 @@ static bool is_full(const struct requests *requests, uint64_t charge)
            requests->env->request_bytes + charge > requests->env->config.inflight_bytes_max;
 }
 
+/* Why a request is refused. A text with numbers lies in `room`. */
+struct why {
+    const char *text;
+    char room[RPC_MESSAGE_SIZE_MAX];
+};
+
+static enum rpc_error refuse_full(const struct requests *requests, struct why *ret_why)
+{
+    (void)snprintf(ret_why->room, sizeof(ret_why->room),
+                   "this node has too much under way (inflight_bytes_max allows %" PRIu64
+                   " bytes for each loop); try again later or use another",
+                   requests->env->config.inflight_bytes_max);
+    ret_why->text = ret_why->room;
+    return RPC_OVERLOADED;
+}
+
+static enum rpc_error refuse_value(const struct requests *requests, size_t size,
+                                   struct why *ret_why)
+{
+    (void)snprintf(ret_why->room, sizeof(ret_why->room),
+                   "the value has %zu bytes, but value_bytes_max is %" PRIu64, size,
+                   requests->env->config.value_bytes_max);
+    ret_why->text = ret_why->room;
+    return RPC_TOO_LARGE;
+}
+
 /* Why a get, put or delete is refused; RPC_OK: it is admitted. */
 static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
-                                uint64_t charge, unsigned times, const char **ret_why)
+                                uint64_t charge, unsigned times, struct why *ret_why)
 {
     if (requests->env->phase == NODE_STOPPING || requests->env->phase == NODE_STOPPED) {
-        *ret_why = "this node is stopping; use another";
+        ret_why->text = "this node is stopping; use another";
         return RPC_NOT_READY;
     }
     if (requests->cluster->is_out) {
-        *ret_why = requests->cluster->forming;
+        ret_why->text = requests->cluster->forming;
         return requests->cluster->has_twin ? RPC_REFUSED : RPC_NOT_READY;
     }
     if (requests->leaving) {
-        *ret_why = "this node has handed over its data and is leaving the cluster; use another";
+        ret_why->text =
+            "this node has handed over its data and is leaving the cluster; use another";
         return RPC_NOT_READY;
     }
     if (!requests->cluster->layout || requests->env->phase != NODE_SERVING) {
-        *ret_why = requests->env->phase == NODE_OPENING
-                       ? "this node is still reading its store"
-                       : "the cluster is not formed yet, or this node was not added";
+        ret_why->text = requests->env->phase == NODE_OPENING
+                            ? "this node is still reading its store"
+                            : "the cluster is not formed yet, or this node was not added";
         return RPC_NOT_READY;
     }
     if (overload_refuses(&requests->overload, requests->env->busy_us, times)) {
-        *ret_why = "this node has more requests than it can answer soon; try again later or use "
-                   "another";
+        ret_why->text = "this node has more requests than it can answer in 50 ms; try again later "
+                        "or use another";
+        static_assert(OVERLOAD_DELAY_MS == 50, "the message names it");
         return RPC_OVERLOADED;
     }
-    if (is_full(requests, charge)) {
-        *ret_why = "this node has too much under way; try again later or use another";
-        return RPC_OVERLOADED;
-    }
-    if (request->method == RPC_PUT && request->value.size > requests->env->config.value_bytes_max) {
-        *ret_why = "the value is larger than value_bytes_max";
-        return RPC_TOO_LARGE;
-    }
+    if (is_full(requests, charge))
+        return refuse_full(requests, ret_why);
+    if (request->method == RPC_PUT && request->value.size > requests->env->config.value_bytes_max)
+        return refuse_value(requests, request->value.size, ret_why);
     return RPC_OK;
 }
 
@@ -72,12 +98,11 @@ static int64_t retry_after_ms(enum rpc_error error)
 
 /* The same for a request that hops to a sibling. */
 static enum rpc_error hop_admission(const struct requests *requests, uint64_t charge,
-                                    const char **ret_why)
+                                    struct why *ret_why)
 {
     if (!is_full(requests, charge))
         return RPC_OK;
-    *ret_why = "this node has too much under way; try again later or use another";
-    return RPC_OVERLOADED;
+    return refuse_full(requests, ret_why);
 }
 
 /* The sibling that a client's request is for; NULL: this loop, or nobody yet. */
@@ -201,14 +226,14 @@ void requests_begin(struct requests *requests, struct client *client,
 {
     uint64_t charge = event->bytes.size + REQUEST_OVERHEAD_BYTES;
     struct peer *hop = requests->leaving ? NULL : hop_target(requests, decoded);
-    const char *why = NULL;
+    struct why why;
     enum rpc_error error;
     struct request *request;
 
     error = hop ? hop_admission(requests, charge, &why)
                 : admission(requests, decoded, charge, client_times(client), &why);
     if (error != RPC_OK) {
-        requests_refuse(requests, event->from, decoded, error, why);
+        requests_refuse(requests, event->from, decoded, error, why.text);
         return;
     }
     request = request_new(requests, decoded, event->bytes, charge);
@@ -251,7 +276,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
     struct rpc_request decoded;
     struct rpc_refusal refusal;
     struct request *request;
-    const char *why = NULL;
+    struct why why;
     enum rpc_error error;
     int r = rpc_request_decode(message->payload, &decoded, &refusal);
 
@@ -264,7 +289,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
     if (error != RPC_OK) {
         struct rpc_details details = {-1, -1, decoded.options.retry, retry_after_ms(error)};
 
-        rpc_error_encode(&answer, decoded.id, error, why, &details);
+        rpc_error_encode(&answer, decoded.id, error, why.text, &details);
         reply.payload = buffer_bytes(&answer);
         peers_send(requests->peers, link, &reply, (struct after){0});
         return;
@@ -294,7 +319,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     struct rpc_request decoded;
     struct rpc_refusal refusal;
     struct request *request;
-    const char *why;
+    struct why why;
     enum rpc_error error = RPC_NOT_READY;
     int r = rpc_request_decode(message->payload, &decoded, &refusal);
     bool fits = r == 0 && !decoded.notification &&

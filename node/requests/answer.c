@@ -68,9 +68,10 @@ static void fail_oversized(struct requests *requests, struct request *request)
     const struct rpc_details details = {-1, -1, 1, -1};
 
     assert(!request->answered);
-    request_fail(requests, request, RPC_TOO_LARGE, &details,
-                 "the values of this key are together larger than an answer may be; a get with "
-                 "`head` gives the context with which one value replaces them all");
+    request_fail(
+        requests, request, RPC_TOO_LARGE, &details,
+        "the values of this key are together larger than an answer may be (32 MiB); a get with "
+        "`head` gives the context with which one value replaces them all");
 }
 
 /* Counts and logs an error that another node or loop has answered for a client of this loop. */
@@ -134,6 +135,10 @@ enum request_next request_fail(struct requests *requests, struct request *reques
     if (error == RPC_UNAVAILABLE && requests->peers->alone) {
         (void)snprintf(message + strlen(message), sizeof(message) - strlen(message),
                        "; this node is probably cut off from all others: use another");
+    }
+    if (error == RPC_TIMEOUT) {
+        (void)snprintf(message + strlen(message), sizeof(message) - strlen(message),
+                       " (timeout_ms was %u)", (unsigned)request->options.timeout_ms);
     }
     rpc_error_encode(&answer, request->id, error, message, &told);
     client_note_error(requests->clients, error, message, request->client);
@@ -309,7 +314,8 @@ void answer_get_failed(struct requests *requests, struct request *request)
         break;
     case GET_E_TOO_LARGE:
         request_fail(requests, request, RPC_TOO_LARGE, &nothing_done,
-                     "the replicas together have more of this key than an object may hold; resolve "
+                     "the replicas together have more of this key than an object may hold (4,096 "
+                     "siblings or actors); resolve "
                      "its siblings: get with r=1, put one value with the context, and again until "
                      "all can be read");
         break;

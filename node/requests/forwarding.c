@@ -108,8 +108,8 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
         why = "the nodes that may coordinate this write have too much under way";
     } else if (request->refusal == MESSAGE_DISK_FULL) {
         error = RPC_DISK_FULL;
-        why = "the disks of the nodes that may coordinate this write are nearly full; make room "
-              "(deletes still work)";
+        why = "the disks of the nodes that may coordinate this write are nearly full (less than 10 "
+              "% is free, or less than their reserve); make room (deletes still work)";
     } else if (request->refusal == MESSAGE_MEMORY_FULL) {
         error = RPC_MEMORY_FULL;
         why = "the nodes that may coordinate this write have no room in memory for new keys "
@@ -232,7 +232,8 @@ enum request_next forwarding_hop(struct requests *requests, struct request *requ
     if (!request->forward_call) {
         return request_fail(requests, request, RPC_OVERLOADED,
                             &(struct rpc_details){-1, -1, request->options.retry, RETRY_SOON_MS},
-                            "the loop that has this key has too much under way");
+                            "the loop that has this key has too much under way (" PEER_LIMITS_TEXT
+                            ")");
     }
     request_arm(requests, request);
     return REQUEST_WAITS;

@@ -3,6 +3,8 @@
  * Carries out the reads that the get coordinator asks for, for a get or before a write. */
 #include "node/requests/request.h"
 
+#include <inttypes.h>
+
 enum {
     HEDGE_COST = 1000,          /* of requests->hedge_credit */
     HEDGE_CREDIT_PER_READ = 30, /* so 3 % of them may ask one more */
@@ -67,8 +69,10 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
     assert(request->method == RPC_GET);
     if (!request->answered) { /* else it only waits for others, to repair them */
         request_fail(requests, request, RPC_OVERLOADED, &details,
-                     "this node has too much under way for a value of this size; try again later "
-                     "or use another");
+                     "this node has too much under way for a value of this size "
+                     "(inflight_bytes_max allows %" PRIu64
+                     " bytes for each loop); try again later or use another",
+                     requests->env->config.inflight_bytes_max);
     }
     return REQUEST_ENDS;
 }

@@ -3,6 +3,8 @@
  * Takes each request from stage to stage. Replies, the disk and timers wake it here. */
 #include "node/requests/request.h"
 
+#include <inttypes.h>
+
 enum { LINKING_MS = 2000, LINKING_CHECK_MS = 10 };
 
 static void advance(struct requests *requests, struct request *request, enum request_next next)
@@ -260,8 +262,10 @@ static enum request_next fail_late(struct requests *requests, struct request *re
     if (request->queued) {
         details.retry_after_ms = RETRY_SOON_MS;
         return request_fail(requests, request, RPC_OVERLOADED, &details,
-                            "this node has too much under way to begin this in its time; try again "
-                            "later or use another");
+                            "this node has too much under way to begin this in its time "
+                            "(inflight_bytes_max allows %" PRIu64
+                            " bytes for each loop); try again later or use another",
+                            requests->env->config.inflight_bytes_max);
     }
     if (request->stage != REQUEST_FORWARDED) {
         return request_fail(requests, request, RPC_TIMEOUT, &details,

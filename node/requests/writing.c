@@ -6,6 +6,8 @@
 #include "node/requests/request.h"
 #include "proto/token.h"
 
+#include <inttypes.h>
+
 /* By how much a value must have expired before a write gives it up: clocks differ. */
 enum { EXPIRED_MS = 60000 };
 
@@ -21,10 +23,35 @@ static enum request_next decline(struct request *request, enum message_outcome w
 static enum request_next fail_local(struct requests *requests, struct request *request,
                                     enum rpc_error error, const char *why)
 {
-    struct rpc_details details = {-1, -1, 0, error == RPC_OVERLOADED ? RETRY_SOON_MS : -1};
+    struct rpc_details details = {-1, -1, 0, -1};
 
     assert(!request->put_started); /* the error says that this attempt changed nothing */
     return request_fail(requests, request, error, &details, "%s", why);
+}
+
+/* The object has grown past a limit of the settings. True: the request was failed. */
+static bool fail_over_limit(struct requests *requests, struct request *request,
+                            const struct object *object, unsigned count_before, size_t bytes_before)
+{
+    const struct node_config *config = &requests->env->config;
+    const struct rpc_details unchanged = {-1, -1, 0, -1};
+
+    if (object->version_count > config->siblings_max && object->version_count > count_before) {
+        request_fail(requests, request, RPC_TOO_MANY_SIBLINGS, &unchanged,
+                     "the key would have %u siblings, but siblings_max is %u; read it and put one "
+                     "value with the context",
+                     object->version_count, config->siblings_max);
+        return true;
+    }
+    if (object_value_bytes(object) > config->object_bytes_max &&
+        object_value_bytes(object) > bytes_before) {
+        request_fail(requests, request, RPC_TOO_LARGE, &unchanged,
+                     "the key's values would have %zu bytes together, but object_bytes_max is "
+                     "%" PRIu64 "; resolve its siblings",
+                     object_value_bytes(object), config->object_bytes_max);
+        return true;
+    }
+    return false;
 }
 
 /* Changes the object as the request says. False: the request was failed. */
@@ -47,39 +74,28 @@ static bool change(struct requests *requests, struct request *request,
     (void)object_expire(object, wall_ms - MIN(wall_ms, (uint64_t)EXPIRED_MS));
     if (!object_fits(object)) {
         fail_local(requests, request, RPC_TOO_LARGE,
-                   "what is known of the key would pass the limits of an object; resolve its "
-                   "siblings");
+                   "what is known of the key would pass the limits of an object (32 MiB, 4,096 "
+                   "siblings, 4,096 actors); resolve its siblings");
         return false;
     }
-    if (request->was_applied)
-        return true;
-    if (object->version_count > requests->env->config.siblings_max &&
-        object->version_count > count_before) {
-        fail_local(requests, request, RPC_TOO_MANY_SIBLINGS,
-                   "the key has as many siblings as are allowed; read it and put one value with "
-                   "the context");
-        return false;
-    }
-    if (object_value_bytes(object) > requests->env->config.object_bytes_max &&
-        object_value_bytes(object) > bytes_before) {
-        fail_local(requests, request, RPC_TOO_LARGE,
-                   "the key's values together would pass object_bytes_max; resolve its siblings");
-        return false;
-    }
-    return true;
+    return request->was_applied ||
+           !fail_over_limit(requests, request, object, count_before, bytes_before);
 }
 
 /* The store did not take the write. Another node may, but overload must not create load. */
 static enum request_next fail_store(struct requests *requests, struct request *request, int outcome)
 {
+    const struct store_options *options = &requests->env->config.store;
     enum message_outcome why = replica_outcome(requests->replica, outcome);
 
     assert(outcome != 0);
     if (request->forwarded_here || why != MESSAGE_OVERLOADED)
         return decline(request, why);
-    return fail_local(requests, request, RPC_OVERLOADED,
-                      "this node holds as much as it may for its disk, or for owners that are "
-                      "down; try again later");
+    return request_fail(
+        requests, request, RPC_OVERLOADED, &(struct rpc_details){-1, -1, 0, RETRY_SOON_MS},
+        "this loop holds as much as it may for its disk (unsynced_bytes_max: %" PRIu64
+        " bytes), or for owners that are down (kept_bytes_max: %" PRIu64 " bytes); try again later",
+        options->unsynced_bytes_max, options->kept_bytes_max);
 }
 
 static int store_object(struct requests *requests, struct request *request,
@@ -285,9 +301,12 @@ enum request_next writing_after_read(struct requests *requests, struct request *
                     recent_forgot(requests->replica->recent, &request->options.request_id,
                                   requests->env->now_ms, requests->env->wall_ms);
         if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */
-            return fail_local(requests, request, RPC_UNKNOWN,
-                              "this was first sent too long ago to say whether it was done; read "
-                              "the key, and put under a new 'request_id' what is still wanted");
+            return request_fail(requests, request, RPC_UNKNOWN,
+                                &(struct rpc_details){-1, -1, 0, -1},
+                                "this was first sent too long ago to say whether it was done "
+                                "(purge_delay is %" PRIu64 " ms); read "
+                                "the key, and put under a new 'request_id' what is still wanted",
+                                (uint64_t)requests->env->config.purge_delay_ms);
         }
     }
     if (blind_delete || request->options.overwrite) {

@@ -209,8 +209,8 @@ static void cut_slice(struct store *store, struct effects *effects)
     (void)put32(object->data + head - sizeof(uint32_t), checkpoint->shard);
     if (object->size > LOG_OBJECT_SIZE_MAX) {
         effects_log(effects, LOG_WARNING,
-                    "checkpoint-skipped reason=\"too many keys lie in one 4,096th of the ring: the "
-                    "next start reads more of the log\"");
+                    "checkpoint-skipped reason=\"too many keys lie in one 4,096th of the ring "
+                    "(their entries pass 64 MiB): the next start reads more of the log\"");
         buffer_fini(object);
         store_checkpoint_abandon(store, effects);
         checkpoint->base = store->writer.appended;

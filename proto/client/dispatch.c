@@ -353,7 +353,7 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
     if (!room_for(&client->pending, response->result.size)) {
         pending->maybe_applied |= pending_sends_write(pending);
         fail(turn, pending, (int)index, "no_room",
-             "answers that nobody took fill the handle: take them, then repeat this");
+             "answers that nobody took fill the handle (256 MiB): take them, then repeat this");
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);

@@ -13,11 +13,12 @@ def test_values_and_objects_that_are_too_large_are_refused(cluster):
     limits = node.call('hello')['limits']
     assert limits['value_bytes'] == 64 * KIB and limits['object_bytes'] == 256 * KIB, limits
     assert node.call('put', BUCKET, 'k', b'v' * 64 * KIB)['siblings'] == 1
-    error = refused('too_large', 'value_bytes_max', node.call, 'put', BUCKET, 'k', b'v' * 65537)
+    error = refused('too_large', '65537 bytes, but value_bytes_max is 65536',
+                    node.call, 'put', BUCKET, 'k', b'v' * 65537)
     assert error.details['may_apply'] is False, error
     for _ in range(3):
         node.call('put', BUCKET, 'k', b'v' * 60 * KIB)
-    error = refused('too_large', 'object_bytes_max', node.call, 'put', BUCKET, 'k', b'v' * 60 * KIB)
+    error = refused('too_large', 'object_bytes_max is 262144', node.call, 'put', BUCKET, 'k', b'v' * 60 * KIB)
     assert error.details['may_apply'] is False, error
     seen = node.call('get', BUCKET, 'k', {'r': 'all'})
     assert len(seen['values']) == 4
@@ -35,6 +36,7 @@ def test_a_request_that_is_too_large_for_the_wire_ends_its_connection(cluster):
         except OSError:
             pass
     assert node.call('ping') == {}
+    wait_until('the log gives the limit', lambda: 'a request may have 9 MiB' in node.log())
 
 
 def test_siblings_beyond_the_limit_are_refused_until_they_are_resolved(cluster):
@@ -42,7 +44,7 @@ def test_siblings_beyond_the_limit_are_refused_until_they_are_resolved(cluster):
     for number in range(5):
         nodes[number % 3].call('put', BUCKET, 'k', b'%d' % number, {'w': 'all'})
     for node in nodes:
-        error = refused('too_many_siblings', '', node.call, 'put', BUCKET, 'k', b'more')
+        error = refused('too_many_siblings', 'siblings_max is 5', node.call, 'put', BUCKET, 'k', b'more')
         assert error.details['may_apply'] is False, error
     seen = nodes[1].call('get', BUCKET, 'k')
     assert len(seen['values']) == 5

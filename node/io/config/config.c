@@ -275,8 +275,10 @@ static void describe(const struct setting *setting, char *text, size_t size)
         (void)snprintf(text, size, "a size from %s to %s, in B, KiB, MiB, GiB or TiB", min, max);
         return;
     case SETTING_DURATION:
+        value_duration_text(setting->min, min);
         value_duration_text(setting->max, max);
-        (void)snprintf(text, size, "a time up to %s, in ms, s, min or h", max);
+        (void)snprintf(text, size, "a time %s%s to %s, in ms, s, min or h",
+                       setting->min ? "from " : "up", setting->min ? min : "", max);
         return;
     case SETTING_PERCENT:
         (void)snprintf(text, size, "a share from 0 %% to 100 %%");

@@ -365,8 +365,10 @@ static bool reserve_output(struct connection *connection, size_t more)
     if (connection->state != CONNECTION_OPEN)
         return false;
     if (pending > 0 && pending + more > set->type->output_max) {
-        log_write(LOG_WARNING, "output-overflow kind=%s unsent_bytes=%zu address=%s",
-                  set->type->name, pending, connection_name(connection).text);
+        log_write(LOG_WARNING,
+                  "output-overflow kind=%s unsent_bytes=%zu address=%s allowed_bytes=%zu",
+                  set->type->name, pending, connection_name(connection).text,
+                  (size_t)set->type->output_max);
         connection_end(connection, ENOBUFS);
         return false;
     }
@@ -399,11 +401,12 @@ static void limit_unsent(struct connections *set)
             batch_send_alone(connection);
             continue;
         }
-        log_write(LOG_WARNING,
-                  "output-overflow kind=%s unsent_bytes=%zu all_bytes=%zu address=%s "
-                  "reason=\"it has the most unread answers, and the node holds too many\"",
-                  set->type->name, connection->counted, set->unsent,
-                  connection_name(connection).text);
+        log_write(
+            LOG_WARNING,
+            "output-overflow kind=%s unsent_bytes=%zu all_bytes=%zu address=%s allowed_bytes=%zu "
+            "reason=\"it has the most unread answers, and the node holds too many\"",
+            set->type->name, connection->counted, set->unsent, connection_name(connection).text,
+            set->unsent_max);
         connection_end(connection, ENOBUFS);
         output_fini(&connection->content);
         output_fini(&connection->output);

@@ -307,8 +307,10 @@ static void evict_oldest_handshake(struct links *links)
             oldest = link_of(connection);
     }
     assert(oldest != NULL);
-    log_write(LOG_WARNING, "link-refused code=crowded reason=\"too many who do not prove who they "
-                           "are\"");
+    log_write(LOG_WARNING,
+              "link-refused code=crowded reason=\"more than %u connections have not finished their "
+              "handshake\"",
+              links->strangers_max);
     connection_end(&oldest->connection, EBUSY);
 }
 

@@ -62,9 +62,10 @@ void connection_count_kept(struct connection *connection)
             return; /* alone it may */
         log_write(LOG_WARNING,
                   "input-overflow kind=%s kept_bytes=%zu all_bytes=%zu ms=%" PRIu64 " address=%s"
-                  " reason=\"it does not complete its message, and too many others are begun\"",
+                  " allowed_bytes=%zu reason=\"it does not complete its message, and too many "
+                  "others are begun\"",
                   set->type->name, other->kept, set->kept, age_ms(other, clock_us() / 1000),
-                  connection_name(other).text);
+                  connection_name(other).text, set->kept_max);
         connection_end(other, ENOBUFS);
         input_fini(&other->input);
     }

@@ -6,7 +6,16 @@
 
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
 {
-    return message_size(bytes, &scan_request, ret_size, ret_why);
+    static const char *const limits[] = {"too large: a request may have 9 MiB",
+                                         "too many values: a request may have 256",
+                                         "nested too deeply: a request may have 8 levels"};
+    const int r = message_size(bytes, &scan_request, ret_size, ret_why);
+
+    for (unsigned i = 0; r == SCAN_E_REFUSED && ret_why && i < ARRAY_SIZE(limits); i++) {
+        if (strncmp(limits[i], *ret_why, strlen(*ret_why)) == 0)
+            *ret_why = limits[i];
+    }
+    return r;
 }
 
 int measure_frame(struct bytes bytes, size_t *ret_size, const char **ret_why)
@@ -20,7 +29,7 @@ int measure_frame(struct bytes bytes, size_t *ret_size, const char **ret_why)
     content = (uint32_t)bytes.data[0] << 24 | (uint32_t)bytes.data[1] << 16 |
               (uint32_t)bytes.data[2] << 8 | bytes.data[3];
     if (content == 0 || content > FRAME_SIZE_MAX) {
-        *ret_why = content ? "frame too large" : "empty frame";
+        *ret_why = content ? "frame too large: it may have 32 MiB" : "empty frame";
         return SCAN_E_REFUSED;
     }
     *ret_size = FRAME_HEAD_SIZE + (size_t)content;

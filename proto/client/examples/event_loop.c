@@ -67,7 +67,7 @@ static void store_lines(struct program *program)
     program->size -= at;
     memmove(program->input, program->input + at, program->size);
     if (program->size == sizeof(program->input) && !memchr(program->input, '\n', program->size)) {
-        (void)fputs("a line is too long\n", stderr);
+        (void)fprintf(stderr, "a line has %d bytes or more\n", LINE_SIZE_MAX);
         program->ended = 1;
     }
 }

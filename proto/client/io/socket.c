@@ -26,7 +26,7 @@ const char *socket_reason(int error)
         return "cannot be reached from here";
     case EMFILE:
     case ENFILE:
-        return "could not be connected: too many open files here";
+        return "could not be connected: too many open files here (see ulimit -n)";
     case EACCES:
     case EPERM:
         return "may not be connected from here";

@@ -224,8 +224,8 @@ static bool parse_word(struct arguments *arguments, const char *word)
     if (arguments->positional_count == help_commands[arguments->command].max) {
         const struct command_text *command = &help_commands[arguments->command];
 
-        complain("'%s' is one argument too many: shoal %s%s%s", word, command->name,
-                 *command->arguments ? " " : "", command->arguments);
+        complain("'%s' is one argument too many (at most %u): shoal %s%s%s", word, command->max,
+                 command->name, *command->arguments ? " " : "", command->arguments);
         return false;
     }
     arguments->positional[arguments->positional_count++] = word;

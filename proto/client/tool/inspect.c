@@ -48,7 +48,8 @@ static void print_alarms(const json_t *status, const json_t *layout)
         printf("  ALARM          revoked tokens still work: %s\n",
                json_get_string(status, "tokens_error"));
     if (json_get_bool(status, "disk_full"))
-        puts("  ALARM          the disk is nearly full: this node forwards puts; make room");
+        puts("  ALARM          the disk is nearly full (under 10 %, or its reserve, is free): this "
+             "node forwards puts; make room");
     if (json_get_number(status, "unreadable_keys") || json_get_number(status, "corrupt_bytes")) {
         printf("  ALARM          %lld unreadable keys, %lld corrupt bytes in the store\n",
                (long long)json_get_number(status, "unreadable_keys"),

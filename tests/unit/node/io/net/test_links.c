@@ -460,7 +460,7 @@ static void test_what_is_sealed_and_no_frame_ends_the_link(void **state)
     assert_int_equal(channel_send(&wire.channel, bytes_of("\xff\xff\xff\xff", 4), &wire.out), 0);
     put(&wire);
     TURN_UNTIL(fixture, fixture->b.seen[EVENT_LINK_DOWN]);
-    assert_said(&fixture->b, "frame too large");
+    assert_said(&fixture->b, "frame too large: it may have 32 MiB");
     wire_close(&wire);
 }
 
