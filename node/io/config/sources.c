@@ -60,6 +60,38 @@ static const char *line_fault(const char *line, size_t size)
     return NULL;
 }
 
+static bool is_blank(char character)
+{
+    return character == ' ' || character == '\t';
+}
+
+/* The size of a setting's line without the comment at its end. That begins with `;` or `#` after a
+ * blank, outside quotes. Only a path can contain " #1", so there the `#` needs a blank behind it.
+ */
+static size_t size_without_comment(const char *line, size_t size)
+{
+    const size_t key_size = strcspn(line, " \t=:\r\n");
+    const bool path = key_size > 4 && (strncmp(line + key_size - 4, "_dir", 4) == 0 ||
+                                       strncmp(line + key_size - 4, "file", 4) == 0);
+    size_t at = strcspn(line, "=:\r\n") + 1;
+
+    if (at >= size || line[0] == '[')
+        return size;
+    at += strspn(line + at, " \t");
+    if (line[at] == '"' || line[at] == '\'') {
+        const char *end = memchr(line + at + 1, line[at], size - at - 1);
+
+        at = end ? (size_t)(end - line) : size;
+    }
+    for (; at < size; at++) {
+        const bool alone = at + 1 == size || is_blank(line[at + 1]) || line[at + 1] == '#';
+
+        if (is_blank(line[at - 1]) && (line[at] == ';' || (line[at] == '#' && (alone || !path))))
+            return at;
+    }
+    return size;
+}
+
 /* One line for libinih, counted: it calls this once for each. Comments and lines at fault are empty
  * to it, and behind a section's head at fault nothing is read. */
 static char *next_line(char *line, int size, void *stream)
@@ -76,6 +108,7 @@ static char *next_line(char *line, int size, void *stream)
     reader->line++;
     reader->rest = from + length + (from[length] == '\r');
     reader->rest += *reader->rest == '\n';
+    length = size_without_comment(from, length);
     (void)snprintf(reader->text, sizeof(reader->text), "%.*s", (int)length, from);
     if (indent >= length || from[indent] == '#' || from[indent] == ';')
         length = 0;

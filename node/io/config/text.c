@@ -18,7 +18,7 @@ const char *config_unquote(char *text)
         from++;
     } else {
         if (strstr(from, " #"))
-            return "values with ' #' need quotes; a comment after them begins with ;";
+            return "values with ' #' need quotes; a comment after them begins with ';' or '# '";
         while (end > from && strchr(blanks, end[-1]))
             end--;
     }

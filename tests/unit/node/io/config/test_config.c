@@ -221,7 +221,7 @@ static void test_errors_name_where_what_and_what_is_allowed(void **state)
         {"[bucket \u2018a\u2019]\nr = 1", "U+2018, a typographic quote"},
         {"[bucket caf\xe9]\nr = 1", "save the file as UTF-8"},
         {"[bucket a] r = 1", "text follows the section's name"},
-        {"data_dir = /data # of a", "a comment after them begins with ;"},
+        {"data_dir = /data #1", "a comment after them begins with ';' or '# '"},
         {"name = a\n\nname = b", "file:3: name = b: given before, in file:1"},
         {"[cluster]\nname = a", "file:2: section [cluster]: only [bucket NAME] is allowed"},
         {"[bucket  ]\nr = 1", "file:2: section [bucket  ]: only [bucket NAME] is allowed"},
@@ -353,6 +353,25 @@ static void test_comments_and_line_ends_are_skipped(void **state)
     assert_int_equal(read_text(fixture, "\xef\xbb\xbf; one\r\nzone=b\r\n"), 0);
     assert_string_equal(fixture->config.name, "a");
     assert_string_equal(fixture->config.zone, "b");
+}
+
+static void test_a_comment_may_follow_a_value(void **state)
+{
+    struct fixture *fixture = *state;
+    char text[512];
+
+    (void)snprintf(
+        text, sizeof(text),
+        "name = a  # the first machine\nweight = 7\t#half\ndata_dir = /my data#1 # %0200d\n"
+        "cluster_key_file = # none\nseed = a:1 ## b:2\n[bucket b] # carts\nr = 1 # fast\n",
+        0);
+    assert_int_equal(read_text(fixture, text), 0);
+    assert_string_equal(fixture->config.name, "a");
+    assert_int_equal(fixture->config.weight, 7);
+    assert_string_equal(fixture->config.data_dir, "/my data#1");
+    assert_string_equal(fixture->config.cluster_key_file, "");
+    assert_string_equal(fixture->config.seed.at[0], "a:1");
+    assert_printed(fixture, "[bucket b]\nr = 1\n");
 }
 
 static void test_quotes_mean_the_text_between_them(void **state)
@@ -518,6 +537,7 @@ int main(void)
         TEST(test_settings_that_others_make_void_are_told),
         TEST(test_the_longest_line_arrives_whole),
         TEST(test_comments_and_line_ends_are_skipped),
+        TEST(test_a_comment_may_follow_a_value),
         TEST(test_quotes_mean_the_text_between_them),
         TEST(test_buckets_keep_what_they_set),
         TEST(test_settings_must_go_together),
