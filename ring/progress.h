@@ -17,6 +17,8 @@ enum epoch_wait {
 };
 extern const char *const epoch_wait_names[WAIT_KINDS];
 
+enum { PROGRESS_GOALS_MAX = 16 }; /* a cancel takes back all goals, so a few show it */
+
 struct epoch_progress {
     uint64_t number; /* 0: nothing is known yet */
     enum epoch_stage stage;
@@ -26,6 +28,12 @@ struct epoch_progress {
     uint64_t entered_ms;    /* monotonic, as the times below; at the earliest this node's start */
     unsigned wanted;        /* changes that are not in an epoch yet */
     bool needs_force;       /* they remove too many members */
+    unsigned goal_count;
+    struct progress_goal { /* of a member that the change is about */
+        char name[NODE_NAME_SIZE_MAX + 1];
+        struct epoch_goal goal;
+        bool cancelled; /* the goal only takes an earlier one back */
+    } goals[PROGRESS_GOALS_MAX];
     unsigned count;
     struct epoch_waiting {
         uint64_t id, since_ms;

@@ -3,6 +3,7 @@
  * Whom the epoch waits for. The loops show it in `status` and in the metrics. */
 #include "node/control/machine.h"
 #include "proto/memory.h"
+#include "ring/table.h"
 
 enum { PAUSE_MS = 50 }; /* a large cluster brings hundreds of announcements at once */
 
@@ -32,6 +33,51 @@ static enum epoch_wait wait_of(const struct control *control, unsigned index,
                                                                        : WAIT_NOTHING;
 }
 
+static bool is_wanted(const struct changes *wanted, uint64_t id)
+{
+    for (unsigned i = 0; i < wanted->count; i++)
+        if (wanted->at[i].id == id && wanted->at[i].kind != CHANGE_HOLD)
+            return true;
+    return false;
+}
+
+/* False: the change is not about this member, or cannot be taken back. */
+static bool describe_goal(const struct control *control, const struct table_row *row,
+                          struct progress_goal *ret_goal)
+{
+    const struct epoch *epoch = control->epoch;
+    const bool switched = epoch->stage == EPOCH_SWITCHING;
+    const uint32_t weight = switched ? row->to_weight : row->member.weight; /* that reads go by */
+    const char *zone = switched ? row->to_zone : row->member.zone;
+    const int index = layout_find(epoch->from, row->member.id);
+    const bool is_new = weight == 0 && (index < 0 || epoch->goals[index].joining);
+
+    *ret_goal = (struct progress_goal){.goal = row->goal};
+    memcpy(ret_goal->name, row->member.name, sizeof(ret_goal->name));
+    if (row->member.removed || row->goal.leaving) {
+        ret_goal->goal.leaving = true;
+        ret_goal->cancelled = is_new;
+        return is_new || !row->member.removed;
+    }
+    if (row->goal.weight != weight || strcmp(row->goal.zone, zone) != 0)
+        return true;
+    ret_goal->cancelled = index >= 0 && is_wanted(&control->wanted, row->member.id);
+    return ret_goal->cancelled;
+}
+
+static void list_goals(const struct control *control, struct epoch_progress *progress)
+{
+    CLEANUP(mem_freep) struct table *table = NULL;
+
+    progress->goal_count = 0;
+    if (!progress->changing)
+        return;
+    table = table_new(control->epoch, &control->wanted);
+    for (unsigned i = 0; i < table->count && progress->goal_count < PROGRESS_GOALS_MAX; i++)
+        progress->goal_count +=
+            describe_goal(control, &table->rows[i], &progress->goals[progress->goal_count]);
+}
+
 static void describe_epoch(const struct control *control, struct epoch_progress *progress)
 {
     const struct epoch *epoch = control->epoch;
@@ -48,6 +94,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
         progress->wanted > 0 || epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch);
     for (unsigned i = 0; i < to->member_count; i++)
         progress->changing |= epoch->goals[i].leaving;
+    list_goals(control, progress);
     progress->copies = 0;
     for (unsigned i = 0; epoch->from != to && i < to->parameters.partitions * to->owner_count; i++)
         progress->copies += !layout_owns(epoch->from, i / to->owner_count, to->owners[i]);

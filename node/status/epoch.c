@@ -36,6 +36,22 @@ static void pack_moves(const struct node *node, struct buffer *buffer)
     pack_entry_bool(buffer, "reported", reported);
 }
 
+static void pack_goals(const struct epoch_progress *progress, struct buffer *buffer)
+{
+    pack_str(buffer, "goals");
+    pack_array(buffer, progress->goal_count);
+    for (unsigned i = 0; i < progress->goal_count; i++) {
+        const struct progress_goal *each = &progress->goals[i];
+
+        pack_map(buffer, 5);
+        pack_entry_str(buffer, "name", each->name);
+        pack_entry_uint(buffer, "weight", each->goal.weight);
+        pack_entry_str(buffer, "zone", each->goal.zone);
+        pack_entry_bool(buffer, "leaves", each->goal.leaving);
+        pack_entry_bool(buffer, "cancelled", each->cancelled);
+    }
+}
+
 void status_pack_epoch(const struct node *node, struct buffer *buffer)
 {
     const struct epoch_progress *progress = &node->progress;
@@ -46,7 +62,7 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
         pack_nil(buffer);
         return;
     }
-    pack_map(buffer, 12);
+    pack_map(buffer, 13);
     pack_entry_uint(buffer, "number", progress->number);
     pack_entry_str(buffer, "stage", epoch_stage_names[progress->stage]);
     pack_entry_uint(buffer, "age_ms", now_ms - MIN(now_ms, progress->entered_ms));
@@ -57,6 +73,7 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
     pack_entry_bool(buffer, "needs_force", progress->needs_force);
     pack_entry_uint(buffer, "held_ms",
                     MAX(progress->held_until_ms, node->env.wall_ms) - node->env.wall_ms);
+    pack_goals(progress, buffer);
     pack_str(buffer, "waits_for");
     pack_array(buffer, progress->count);
     for (unsigned i = 0; i < progress->count; i++) {

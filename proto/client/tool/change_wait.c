@@ -16,10 +16,11 @@ struct wait {
     json_t *status;         /* the last one of a member */
     json_t *obstacles;      /* as last printed */
     json_t *table;          /* the members of the layout, once the change has ended */
+    json_t *goals;          /* status --wait: what was first seen to be asked for each member */
     unsigned turn;
     uint64_t begun_us, heard_us;
     struct progress progress;
-    bool saw_change, done;
+    bool saw_change, saw_goals, saw_cancel, done;
 };
 
 /* Of the members that are refilling a store, as a replacement does. */
@@ -125,6 +126,36 @@ static json_t *ask(const struct wait *wait, enum shoal_method method)
     return answer;
 }
 
+static const json_t *find_member(const json_t *table, const json_t *name)
+{
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(table, i, member)
+    {
+        if (json_equal(json_object_get(member, "name"), name) && !json_get_bool(member, "removed"))
+            return member;
+    }
+    return NULL;
+}
+
+static void note_goals(struct wait *wait, const json_t *goals)
+{
+    json_t *goal;
+    size_t i;
+
+    wait->saw_goals |= goals != NULL; /* an older node does not tell them */
+    json_array_foreach(goals, i, goal)
+    {
+        const json_t *name = json_object_get(goal, "name");
+
+        if (json_get_bool(goal, "cancelled"))
+            wait->saw_cancel = true;
+        else if (!find_member(wait->goals, name))
+            (void)json_array_append(wait->goals, goal);
+    }
+}
+
 static void look(struct wait *wait)
 {
     json_auto_t *status = ask(wait, SHOAL_STATUS);
@@ -138,6 +169,8 @@ static void look(struct wait *wait)
     wait->status = json_incref(status);
     wait->heard_us = shoal_now_us();
     wait->saw_change |= json_get_bool(epoch, "changing");
+    if (wait->goals && json_get_bool(epoch, "changing"))
+        note_goals(wait, json_object_get(epoch, "goals"));
     if (is_done(wait, epoch)) {
         json_auto_t *layout = ask(wait, SHOAL_LAYOUT);
 
@@ -164,19 +197,6 @@ static void follow(struct wait *wait)
     }
     if (wait->progress.terminal)
         terminal_erase_line();
-}
-
-static const json_t *find_member(const json_t *table, const json_t *name)
-{
-    const json_t *member;
-    size_t i;
-
-    json_array_foreach(table, i, member)
-    {
-        if (json_equal(json_object_get(member, "name"), name) && !json_get_bool(member, "removed"))
-            return member;
-    }
-    return NULL;
 }
 
 static bool differs_in(const json_t *target, const json_t *member, const char *key)
@@ -223,6 +243,12 @@ static json_t *report_overridden(const json_t *table, const json_t *asked)
     return overridden;
 }
 
+/* The cancel came before the tool began to wait. */
+static bool was_cancelled(const struct wait *wait)
+{
+    return wait->saw_cancel && json_array_size(wait->goals) == 0;
+}
+
 static void print_result(const struct wait *wait)
 {
     const json_t *epoch = json_object_get(wait->status, "epoch");
@@ -234,9 +260,11 @@ static void print_result(const struct wait *wait)
         printf("not complete after %.1f s; the nodes go on, and shoal status shows it\n", seconds);
     else if (command == COMMAND_STATUS && !wait->saw_change)
         puts("no change of members is under way");
-    else if (command == COMMAND_STATUS)
-        printf("the change has ended after %.1f s\n", seconds);
-    else if (command == COMMAND_CANCEL)
+    else if (command == COMMAND_STATUS && !wait->saw_goals)
+        printf("the change has ended after %.1f s; the nodes' version does not say whether it was "
+               "cancelled\n",
+               seconds);
+    else if (command == COMMAND_CANCEL || was_cancelled(wait))
         printf("the change is cancelled after %.1f s\n", seconds);
     else if (wait->goal == CHANGE_COMPLETE)
         printf("the change is complete after %.1f s\n", seconds);
@@ -256,12 +284,14 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
     json_t *overridden;
 
     wait.first_epoch = json_get_number(plan, "epoch") + (json_get_number(plan, "changes") > 0);
+    wait.goals = asked ? NULL : json_array();
     wait.begun_us = wait.heard_us = shoal_now_us();
     progress_begin(&wait.progress, "", 0, wait.begun_us);
     (void)fflush(stdout);
     (void)tool_stay_with(tool, node);
     follow(&wait);
-    overridden = wait.done ? report_overridden(wait.table, asked) : json_object();
+    overridden =
+        wait.done ? report_overridden(wait.table, asked ? asked : wait.goals) : json_object();
     if (json_object_size(overridden) > 0) {
         wait.done = false;
     } else if (wait.done && goal == CHANGE_HELD &&
@@ -273,10 +303,16 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
     }
     (void)json_object_set_new(plan, "done", json_boolean(wait.done));
     (void)json_object_set_new(plan, "waiting_for", wait.obstacles);
+    if (!asked) {
+        (void)json_object_set_new(
+            plan, "cancelled",
+            json_boolean(was_cancelled(&wait) || json_object_size(overridden) > 0));
+    }
     (void)json_object_set_new(plan, "overridden", overridden);
     if (tool->arguments.json)
         json_print(json_incref(plan));
     json_decref(wait.status);
     json_decref(wait.table);
+    json_decref(wait.goals);
     return wait.done ? TOOL_OK : TOOL_ERROR;
 }

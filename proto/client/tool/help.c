@@ -48,16 +48,18 @@ const struct command_text help_commands[] = {
     [COMMAND_DEL] =
         {"del", "BUCKET KEY", 2, 2, "deletes a key (also: delete)",
          "With --context it deletes only the values that were read with that context.\n"},
-    [COMMAND_STATUS] = {"status", "", 0, 0, "shows one node and the members it knows",
-                        "Asks the first node that answers, and another if that one was removed.\n"
-                        "Name one with --node. For each member:\n"
-                        "  state          the cluster's view of the member\n"
-                        "  answers in     its recent response time, as this node measures it\n"
-                        "  routed around  it does not answer this node, which asks others instead\n"
-                        "  keys           the ids of its secret cluster keys; see shoal key\n"
-                        "  behind         partitions in which it may lack writes; it fetches them\n"
-                        "  stray          the node runs, but is not a member\n"
-                        "--wait follows a change of members to its end.\n"},
+    [COMMAND_STATUS] =
+        {"status", "", 0, 0, "shows one node and the members it knows",
+         "Asks the first node that answers, and another if that one was removed.\n"
+         "Name one with --node. For each member:\n"
+         "  state          the cluster's view of the member\n"
+         "  answers in     its recent response time, as this node measures it\n"
+         "  routed around  it does not answer this node, which asks others instead\n"
+         "  keys           the ids of its secret cluster keys; see shoal key\n"
+         "  behind         partitions in which it may lack writes; it fetches them\n"
+         "  stray          the node runs, but is not a member\n"
+         "--wait follows a change of members, and says whether it was completed or cancelled.\n"
+         "Exit code 2: it was cancelled or overridden meanwhile, or not done in --seconds.\n"},
     [COMMAND_LOCATE] = {"locate", "BUCKET KEY", 2, 2, "shows which nodes own a key", ""},
     [COMMAND_HEALTH] = {"health", "", 0, 0, "asks each node named whether it serves",
                         "Exit code 0: all of them do, and have reached another member since they\n"
