@@ -64,7 +64,7 @@ static const struct option table[] = {
     {NAME("string_errors"), RPC_OPTION_STRING_ERRORS, OPTION_BOOL, M_HELLO, AT(string_errors), 0,
      0},
     {NAME("plan"), RPC_OPTION_PLAN, OPTION_BOOL, M_MEMBERS, AT(plan), 0, 0},
-    {NAME("force"), RPC_OPTION_FORCE, OPTION_BOOL, M_MEMBERS, AT(force), 0, 0},
+    {NAME("force"), RPC_OPTION_FORCE, OPTION_BOOL, M_MEMBERS | M_PUT, AT(force), 0, 0},
     {NAME("lost"), RPC_OPTION_LOST, OPTION_BOOL, 1 << RPC_REMOVE, AT(lost), 0, 0},
     {NAME("prefix"), RPC_OPTION_PREFIX, OPTION_TOKEN, M_PAGE, AT(prefix), 0, KEY_SIZE_MAX},
     {NAME("cursor"), RPC_OPTION_CURSOR, OPTION_TOKEN, M_PAGE, AT(cursor), 0, RPC_CURSOR_SIZE_MAX},

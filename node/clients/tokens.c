@@ -229,11 +229,12 @@ bool clients_allow(struct clients *clients, struct client *client,
     }
     if (request->method == 0)
         return true; /* refused anyway, by name */
-    role = role_for(request->method);
+    role = request->options.force ? AUTH_ADMIN : role_for(request->method);
     if (token->role < role) {
-        (void)snprintf(message, sizeof(message), "%s takes a token for %s; '%s' is for %s",
-                       rpc_method_text(request->method), auth_role_text(role), token->name,
-                       auth_role_text(token->role));
+        (void)snprintf(message, sizeof(message), "%s%s takes a token for %s; '%s' is for %s",
+                       rpc_method_text(request->method),
+                       request->options.force ? " with 'force'" : "", auth_role_text(role),
+                       token->name, auth_role_text(token->role));
         deny(clients, client, request, auth_role_text(role), message);
         return false;
     }

@@ -72,7 +72,7 @@ static void pack_result(const struct listing *listing, const struct page *page,
                         struct buffer *answer)
 {
     rpc_answer_begin(answer, page->request.id);
-    pack_map(answer, 4);
+    pack_map(answer, 4U + (page->request.method == RPC_DROP));
     pack_str(answer, "cursor");
     if (page->ended)
         pack_nil(answer);
@@ -85,6 +85,8 @@ static void pack_result(const struct listing *listing, const struct page *page,
     if (page->request.method == RPC_DROP) {
         pack_str(answer, "dropped");
         pack_uint(answer, page->keys);
+        pack_str(answer, "uncounted");
+        pack_bool(answer, page->deleted && page->failure.error != RPC_OK);
         return;
     }
     pack_str(answer, "entries");

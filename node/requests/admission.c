@@ -4,6 +4,7 @@
 #include "node/requests/request.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 enum {
     REQUEST_OVERHEAD_BYTES = sizeof(struct request),
@@ -12,6 +13,7 @@ enum {
     MODEST_BYTES = 64 << 10, /* smaller requests are never queued */
     MODEST_TIMES = 2,        /* so has a client with fewer than MODEST requests */
     MODEST = 64,
+    FORCED_VALUE_SIZE_MAX = 8 << 20, /* the most that value_bytes_max may be */
 };
 
 static unsigned client_times(const struct client *client)
@@ -83,7 +85,8 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
     }
     if (is_full(requests, charge))
         return refuse_full(requests, ret_why);
-    if (request->method == RPC_PUT && request->value.size > requests->env->config.value_bytes_max)
+    if (request->method == RPC_PUT && request->value.size > requests->env->config.value_bytes_max &&
+        (!request->options.force || request->value.size > FORCED_VALUE_SIZE_MAX))
         return refuse_value(requests, request->value.size, ret_why);
     return RPC_OK;
 }

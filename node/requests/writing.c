@@ -78,7 +78,7 @@ static bool change(struct requests *requests, struct request *request,
                    "siblings, 4,096 actors); resolve its siblings");
         return false;
     }
-    return request->was_applied ||
+    return request->was_applied || request->options.force ||
            !fail_over_limit(requests, request, object, count_before, bytes_before);
 }
 

@@ -55,7 +55,7 @@ def test_answers_have_the_keys_that_are_documented(cluster):
     check_keys('reload', call('reload'))
     put = call('put', 'b', 'k', b'v', {'return_body': True, 'lww': True, 'explain': True})
     check_keys('put', put)
-    check_keys('list', call('list', 'b'), optional={'dropped'})
+    check_keys('list', call('list', 'b'), optional={'dropped', 'uncounted'})
     check_keys('list', call('drop', 'other'), optional={'entries'})
     check_keys('get', call('get', 'b', 'k', {'explain': True}), optional={'siblings', 'sizes'})
     check_keys('get', call('get', 'b', 'k', {'head': True}), optional={'values', 'explain'})
