@@ -132,6 +132,27 @@ def test_status_advises_a_cancel_for_a_new_node_that_is_away(cluster):
     check_members(nodes, keys)
 
 
+def test_status_tells_a_cancelled_change_from_a_complete_one(cluster):
+    first, away = cluster.start('ab', **SMALL)
+    newcomers(cluster, first, 'c')
+    for change, cancel, code, words in (('add c', 'meanwhile', 2, 'overridden: c is not a member'),
+                                        ('weight a=7', 'before', 0, 'is cancelled'),
+                                        ('weight a=7', 'never', 0, 'is complete')):
+        away.stop()  # the change cannot end before the tool has seen it
+        wait_away(first, 'b')
+        command(first, change)
+        if cancel == 'before':
+            command(first, 'cancel')
+        with subprocess.Popen([SHOAL, 'status', '--wait', '--seconds=60', '--node', first.address], text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment()) as wait:
+            assert 'is away' in wait.stdout.readline()
+            if cancel == 'meanwhile':
+                command(first, 'cancel')
+            away.start()
+            said = wait.stdout.read()
+        assert wait.returncode == code and words in said, (change, cancel, said)
+
+
 def test_a_command_that_waits_fails_if_its_change_is_cancelled(cluster):
     nodes = first, _, away = cluster.start('abc', **SMALL)
     keys = filled(first, 20)
