@@ -20,10 +20,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     arguments.positional[1] = names[data[0] % 4];
     arguments.key = keys[data[0] / 4 % 4];
+    arguments.header = data[0] / 16 % 2;
     file = fmemopen((void *)(data + 1), size - 1, "r");
     rows_init(&rows, file, &arguments);
     for (; (row = rows_next(&rows)); line = row->line) {
-        assert(row->line > line && row->text.size > 0);
+        assert(row->line >= line + !rows.dialect.spread && row->text.size > 0);
         assert(row->problem[0] || (row->key.size > 0 && row->key.size <= SHOAL_KEY_SIZE_MAX));
     }
     assert(rows_error(&rows) || feof(file));

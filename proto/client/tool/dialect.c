@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/dialect.h"
 
+#include "proto/client/tool/json_values.h"
+
 #include <stdlib.h>
 
 #define DELIMITERS ";\t,|" /* of two that fit a file equally well, the earlier is chosen */
@@ -81,7 +83,7 @@ static bool contains(struct bytes text, char character)
     return memchr(text.data, character, text.size) != NULL;
 }
 
-static struct bytes sample_of(struct lines *lines)
+struct bytes dialect_sample(struct lines *lines)
 {
     struct bytes text = lines_peek(lines, SAMPLE_SIZE);
 
@@ -114,7 +116,7 @@ static unsigned count_rows(struct bytes sample, bool truncated, char delimiter)
 
 static void guess_delimiter(struct lines *lines, struct dialect *dialect)
 {
-    const struct bytes sample = sample_of(lines);
+    const struct bytes sample = dialect_sample(lines);
     unsigned most = 0;
 
     dialect->delimiter = '\n';
@@ -133,7 +135,7 @@ static void guess_delimiter(struct lines *lines, struct dialect *dialect)
 
 static void read_sep_line(struct lines *lines, struct dialect *dialect)
 {
-    struct bytes line = sample_of(lines);
+    struct bytes line = dialect_sample(lines);
 
     if (line.size > 5 && memcmp(line.data, "sep=", 4) == 0 && !strchr("\r\n", line.data[4]) &&
         strchr("\r\n", line.data[5]) && lines_next(lines, &line) && !dialect->delimiter)
@@ -145,7 +147,7 @@ static void read_sep_line(struct lines *lines, struct dialect *dialect)
 static bool check_delimiter(struct lines *lines, const struct dialect *dialect, bool given,
                             char *ret_error)
 {
-    const struct bytes sample = sample_of(lines);
+    const struct bytes sample = dialect_sample(lines);
     const bool spaces = contains(sample, ' ');
     struct dialect guess = {0};
 
@@ -171,14 +173,20 @@ bool dialect_choose(const struct arguments *arguments, struct lines *lines,
     static const char defaults[] = {
         [FORMAT_LINES] = ';', [FORMAT_KEYS] = '\n', [FORMAT_TSV] = '\t', [FORMAT_JSONL] = '\n'};
     struct dialect dialect = {.format = format_of_file(arguments)};
-    const char *error = read_flags(arguments, &dialect);
+    const char *error;
 
+    if (dialect.format == FORMAT_LINES && !arguments->format && !arguments->delimiter &&
+        !arguments->header && json_values_recognise(dialect_sample(lines)))
+        dialect.format = FORMAT_JSONL;
+    error = read_flags(arguments, &dialect);
     if (error) {
         (void)snprintf(ret_error, DIALECT_ERROR_SIZE, "%s", error);
         return false;
     }
     if (dialect.format == FORMAT_CSV || dialect.format == FORMAT_TSV)
         read_sep_line(lines, &dialect);
+    dialect.spread =
+        dialect.format == FORMAT_JSONL && json_values_span_lines(dialect_sample(lines));
     if (!dialect.delimiter)
         dialect.delimiter = defaults[dialect.format];
     if (!dialect.delimiter)

@@ -17,12 +17,16 @@ struct dialect {
     unsigned long column; /* of the key, from 1; 0: `key_name` names it */
     const char *key_name; /* a column of the header, or a member of JSON objects */
     bool header;
+    bool spread; /* JSON objects are in an array, or span lines */
 };
 
 /* Takes no line from `lines`, except Excel's "sep=;". */
 MUST_CHECK bool dialect_choose(const struct arguments *arguments, struct lines *lines,
                                struct dialect *ret_dialect,
                                char ret_error[static DIALECT_ERROR_SIZE]);
+
+/* The first lines of the file; a view until `lines` is used again. */
+struct bytes dialect_sample(struct lines *lines);
 
 const char *dialect_format_name(enum format format);
 

@@ -175,6 +175,15 @@ bool lines_next(struct lines *lines, struct bytes *ret_line)
     return true;
 }
 
+void lines_skip(struct lines *lines, size_t size)
+{
+    assert(size <= lines->text.size - lines->at);
+    for (size_t i = 0; i < size; i++)
+        lines->number += lines->text.data[lines->at + i] == '\n';
+    lines->at += size;
+    lines->consumed += size * (lines->encoding == LINES_BYTES ? 1 : 2);
+}
+
 bool lines_ready(const struct lines *lines)
 {
     return lines->at < lines->text.size &&

@@ -34,6 +34,9 @@ MUST_CHECK bool lines_next(struct lines *lines, struct bytes *ret_line);
 /* The text from the next line on: at least `size` bytes, if there are so many. A view, likewise. */
 struct bytes lines_peek(struct lines *lines, size_t size);
 
+/* Passes so many bytes of what lines_peek has returned, and counts their line ends. */
+void lines_skip(struct lines *lines, size_t size);
+
 /* Whether lines_next can return a line without reading from the file. */
 bool lines_ready(const struct lines *lines);
 

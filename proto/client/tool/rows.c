@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/rows.h"
 
+#include "proto/client/tool/json_key.h"
 #include "proto/memory.h"
 
 #include <csv.h>
 #include <inttypes.h>
-
-#include <jansson.h>
-
-#define EXACT_MAX 0x1p53 /* a double holds every integer below this */
 
 static void fail(struct rows *rows, const char *why)
 {
@@ -39,6 +36,8 @@ static void take_field(struct rows *rows, struct bytes field)
 
     row->columns++;
     row->empty &= line_trim(field).size == 0;
+    if (rows->in_header)
+        row_shape_add(&row->shape, row->columns, line_trim(field));
     if (rows->in_header && dialect->key_name)
         match_column(dialect, line_trim(field), row->columns);
     if (row->columns == dialect->column)
@@ -129,31 +128,17 @@ static void split_csv(struct rows *rows, struct bytes line)
 
 /* --- JSON Lines --- */
 
-static const char *default_member(json_t *object)
+static void take_member(struct row *row, json_t *object, const char *name)
 {
-    static const char *const usual[] = {"key", "id", "_id"};
-    void *first = json_object_iter(object);
+    json_t *key = json_key_find(object, name);
+    void *inner = json_object_iter(key);
 
-    for (unsigned i = 0; i < ARRAY_SIZE(usual); i++) {
-        if (json_object_get(object, usual[i]))
-            return usual[i];
-    }
-    return first ? json_object_iter_key(first) : usual[0];
-}
-
-static void take_member(struct row *row, const json_t *object, const char *name)
-{
-    const json_t *key = json_object_get(object, name);
-    const double real = json_real_value(key);
-    char digits[32];
-
-    if (json_is_string(key)) {
-        buffer_append(&row->key, json_string_value(key), json_string_length(key));
-    } else if (json_is_integer(key) || (json_is_real(key) && real > -EXACT_MAX &&
-                                        real < EXACT_MAX && real == (double)(json_int_t)real)) {
-        (void)snprintf(digits, sizeof(digits), "%" JSON_INTEGER_FORMAT,
-                       json_is_real(key) ? (json_int_t)real : json_integer_value(key));
-        buffer_append(&row->key, digits, strlen(digits));
+    if (json_key_append(key, &row->key))
+        return;
+    if (inner) {
+        (void)snprintf(row->problem, sizeof(row->problem),
+                       "the member '%s' is an object; name a member of it, as in --key '%s.%s'",
+                       name, name, json_object_iter_key(inner));
     } else {
         (void)snprintf(row->problem, sizeof(row->problem),
                        "the member '%s' is %s; --key names another", name,
@@ -161,32 +146,47 @@ static void take_member(struct row *row, const json_t *object, const char *name)
     }
 }
 
-static void split_json(struct rows *rows, struct bytes line)
+static void split_json(struct rows *rows, struct bytes text)
 {
-    const char *text = (const char *)line.data;
     struct row *row = &rows->row;
     json_error_t error;
-    json_t *object = json_loadb(text, line.size, JSON_ALLOW_NUL, &error);
+    json_auto_t *object = json_values_parse(text, &error);
 
-    if (!object && json_error_code(&error) == json_error_numeric_overflow)
-        object = json_loadb(text, line.size, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, &error);
     row->empty = false;
     if (!rows->dialect.key_name && json_object_get(object, "shoal_export")) {
         fail(rows, "this file is an export; use 'shoal import'");
     } else if (json_is_object(object)) {
         if (!rows->dialect.key_name)
-            rows->dialect.key_name = rows->member = mem_string(default_member(object));
+            rows->dialect.key_name = rows->member = mem_string(json_key_default_name(object));
         take_member(row, object, rows->dialect.key_name);
-    } else if (row->line == 1 && (text[0] == '[' || line.size == 1)) {
-        fail(rows, "JSON Lines have one object on each line; jq -c '.[]' converts an array");
     } else {
         (void)snprintf(row->problem, sizeof(row->problem), "not a JSON object: %s",
-                       object ? "an array" : error.text);
+                       object ? "an array, or a single value" : error.text);
     }
-    json_decref(object);
 }
 
 /* --- any format --- */
+
+static void clear_row(struct row *row)
+{
+    *row = (struct row){.text = row->text, .key = row->key, .empty = true};
+    buffer_clear(&row->text);
+    buffer_clear(&row->key);
+}
+
+static bool read_spread_json(struct rows *rows)
+{
+    struct row *row = &rows->row;
+
+    if (rows_error(rows))
+        return false;
+    clear_row(row);
+    if (json_values_next(&rows->values, &rows->lines, &row->text, &row->line))
+        split_json(rows, buffer_bytes(&row->text));
+    else if (rows->values.error)
+        fail(rows, rows->values.error);
+    return !row->empty && !rows_error(rows);
+}
 
 static bool read_row(struct rows *rows)
 {
@@ -194,13 +194,13 @@ static bool read_row(struct rows *rows)
     struct row *row = &rows->row;
     struct bytes line;
 
+    if (rows->dialect.spread)
+        return read_spread_json(rows);
     do {
         if (rows_error(rows) || !lines_next(&rows->lines, &line))
             return false;
-        *row = (struct row){
-            .line = rows->lines.number, .text = row->text, .key = row->key, .empty = true};
-        buffer_clear(&row->text);
-        buffer_clear(&row->key);
+        clear_row(row);
+        row->line = rows->lines.number;
         buffer_append(&row->text, line.data, line.size);
         if (line_trim(line).size == 0)
             continue;
@@ -214,13 +214,54 @@ static bool read_row(struct rows *rows)
     return !rows_error(rows);
 }
 
+/* Reads the first rows from a copy of their text. */
+static void find_titles(struct rows *rows)
+{
+    const struct bytes sample = dialect_sample(&rows->lines);
+    struct rows ahead = {
+        .lines = {.encoding = LINES_BYTES, .number = rows->lines.number, .ended = true},
+        .dialect = rows->dialect,
+        .in_header = true};
+    struct row_shape shapes[TITLES_ROWS];
+    uint64_t lines[TITLES_ROWS] = {0};
+    unsigned count = 0;
+
+    buffer_append(&ahead.lines.text, sample.data, sample.size);
+    for (; sample.size > 0 && count < TITLES_ROWS && read_row(&ahead); count++) {
+        shapes[count] = ahead.row.shape;
+        shapes[count].has_key_name = ahead.dialect.key_name && ahead.dialect.column;
+        lines[count] = ahead.row.line;
+        ahead.dialect.column = rows->dialect.column;
+    }
+    rows->titles = titles_find(shapes, count, rows->dialect.key_name != NULL);
+    rows->table_line = lines[rows->titles.count];
+    rows_fini(&ahead);
+}
+
+static bool read_header(struct rows *rows)
+{
+    const unsigned long column = rows->dialect.column;
+
+    for (unsigned i = 0; i <= (rows->titles.certain ? rows->titles.count : 0); i++) {
+        rows->dialect.column = column;
+        if (!read_row(rows))
+            return false;
+    }
+    if (rows->row.columns > 1)
+        buffer_append(&rows->header, rows->row.text.data, rows->row.text.size);
+    return true;
+}
+
 void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
 {
     const struct row *header = &rows->row;
 
     *rows = (struct rows){.lines = {.file = file}, .in_header = true};
-    if (!dialect_choose(arguments, &rows->lines, &rows->dialect, rows->error) ||
-        !rows->dialect.header || !read_row(rows) || rows->dialect.column)
+    if (!dialect_choose(arguments, &rows->lines, &rows->dialect, rows->error))
+        return;
+    if (rows->dialect.format != FORMAT_JSONL)
+        find_titles(rows);
+    if (!rows->dialect.header || !read_header(rows) || rows->dialect.column)
         return;
     (void)snprintf(rows->error, sizeof(rows->error),
                    "line %" PRIu64 ": the header has no column '%s': %.*s", header->line,
@@ -232,8 +273,12 @@ const struct row *rows_next(struct rows *rows)
     struct row *row = &rows->row;
 
     rows->in_header = false;
-    if (!read_row(rows))
-        return NULL;
+    for (;; rows->header_repeats++) {
+        if (!read_row(rows))
+            return NULL;
+        if (!bytes_equal(buffer_bytes(&row->text), buffer_bytes(&rows->header)))
+            break;
+    }
     if (row->key.size == 0)
         set_problem(row, rows->dialect.column == 1 ? "the first field, its key, is empty"
                                                    : "its key is missing or empty");
@@ -254,5 +299,6 @@ void rows_fini(struct rows *rows)
     lines_fini(&rows->lines);
     buffer_fini(&rows->row.text);
     buffer_fini(&rows->row.key);
+    buffer_fini(&rows->header);
     mem_free(rows->member);
 }
