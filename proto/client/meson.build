@@ -31,8 +31,8 @@ endforeach
 
 tool_lib = static_library('shoal_tool', 'tool/arguments.c', 'tool/dialect.c', 'tool/help.c',
   'tool/histogram.c', 'tool/json.c', 'tool/lines.c', 'tool/progress.c', 'tool/rows.c', 'tool/tally.c',
-  'tool/export_file.c', 'tool/json_key.c', 'tool/json_values.c',
-  'tool/titles.c', 'io/secret_file.c', 'io/terminal.c', 'io/wait.c', include_directories: root,
+  'tool/export_file.c', 'tool/json_key.c', 'tool/json_values.c', 'tool/key_limits.c', 'tool/key_set.c',
+  'tool/titles.c', 'io/interrupt.c', 'io/secret_file.c', 'io/terminal.c', 'io/wait.c', include_directories: root,
   dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack])
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 

@@ -158,7 +158,7 @@ def test_pages_are_bounded_and_cursors_are_checked(cluster):
     for bucket in None, '':
         refused('bad_request', 'bucket', node.call, 'drop', bucket)
     full = redirected('>/dev/full', SHOAL, '--node', node.address, 'export', 'b')
-    assert full.returncode == 2 and b'after 1000 keys' in full.stderr, full
+    assert full.returncode == 2 and b'after at least 0 keys' in full.stderr, full
 
 
 def test_a_token_sees_only_its_buckets(cluster):
@@ -192,7 +192,7 @@ def test_an_import_hides_nothing_unless_it_overwrites(cluster):
     node.call('put', 'b', 'last', 'new', {'lww': True})
     assert imported(node, text) == {'stored': 3, 'present': 1, 'expired': 1, 'kept': 1, 'conflicts': 1}
     assert b' '.join(each[2] for each in contents([node])) == b'new old x x y new v'
-    assert imported(node, text, '--overwrite') == {'stored': 5, 'expired': 1}
+    assert imported(node, text, '--overwrite') == {'stored': 4, 'repeated': 1, 'expired': 1}
     assert b' '.join(each[2] for each in contents([node])) == b'old x x y old v'
     assert imported(node, export_of(('large', {'value': 'v' * 2000}), ('small', {'value': 'v'})),
                     code=2) == {'stored': 1, 'refused': 1}

@@ -49,6 +49,7 @@ cluster_tests = {
   'store': 'a store survives odd places and limits',
   'surroundings': 'clocks, seeds and peers may be wrong or late',
   'tool': 'the tool can be scripted',
+  'tool_counts': 'the tool counts what is in the cluster',
   'tool_input': 'the tool reads files as people save them',
   'tool_output': 'output is checked and escaped',
   'top': 'hot keys are shown to those who may see them',

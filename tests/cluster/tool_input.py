@@ -38,13 +38,13 @@ def test_the_last_row_of_a_key_wins(cluster):
     load = Loader(cluster, 'abc')
     rows = ''.join(f'city{i // 3};{i}\n' for i in range(90))
     for flags in '', '--lww', '--w 1 --r 1 --connections 4':
-        assert load('a', rows, *flags.split()).stdout.startswith('90 stored, 0 failed')
+        assert load('a', rows, *flags.split()).stdout.startswith('30 stored, 0 failed')
         for i in range(30):
             assert load.get(f'city{i}') == [f'city{i};{3 * i + 2}'], flags
     load('a', rows, '--sibling')
     assert sorted(load.get('city0')) == ['city0;0', 'city0;1', 'city0;2']
     two_batches = ''.join(f'k;{i}\n' for i in range(131073))
-    assert load('a', two_batches).stdout.startswith('131073 stored')
+    assert load('a', two_batches).stdout.startswith('1 stored')
     assert load.get('k') == ['k;131072']
 
 
@@ -81,6 +81,46 @@ def test_the_key_is_found_and_reported_in_every_format(cluster):
     assert 'not printable UTF-8' in done.stderr and json.loads(done.stdout)['key'] == 1, done
 
 
+def test_json_is_read_as_other_programs_write_it(cluster):
+    load = Loader(cluster)
+    oid, uuid = '65a1f0c2e4b0a1b2c3d4e5f6', '00112233-4455-6677-8899-aabbccddeeff'
+    base64 = 'ABEiM0RVZneImaq7zN3u/w=='
+    ids = {oid: {'$oid': oid}, '7': {'$numberLong': '7'}, '8': {'$numberDouble': '8.0'},
+           uuid: {'$binary': {'base64': base64, 'subType': '04'}}, base64: {'$binary': base64, '$type': '00'},
+           '2024-01-02T00:00:00Z': {'$date': '2024-01-02T00:00:00Z'}, '-5': {'$date': {'$numberLong': '-5'}},
+           str(2**64): 2**64}
+    rest = {'text': 'NaN; "}], \\', 'scores': [float('nan'), float('inf'), -float('inf'), 1e300]}
+    documents = [{'_id': each, **rest} for each in ids.values()]
+    rows = [json.dumps(each, separators=(',', ':')) for each in documents]
+    forms = ('\n'.join(rows), f'[{",".join(rows)}]\n', json.dumps(documents, indent=2) + '\n',
+             '\n'.join(json.dumps(each, indent='\t') for each in documents))
+    for name, content in [*((name, form) for form in forms for name in ('a.json', 'a.txt')),
+                          *(('a.json', each) for each in saved_variants(forms[2]))]:
+        assert load(name, content).stdout.startswith('8 stored, 0 failed, 0 skipped')
+        assert [load.get(key) for key in ids] == [[row] for row in rows], content
+    row = '{"user": {"id": "ann", "tags": ["x", "y"]}, "a.b": "flat", "a": {"b": 1}, "n": 1e999}'
+    for member, key in ('user.id', 'ann'), ('.user.tags.1', 'y'), ('a.b', 'flat'):
+        load('a.jsonl', row, '--key', member)
+        assert load.get(key) == [row]
+
+
+def test_titles_above_the_header_are_left_out(cluster):
+    load = Loader(cluster)
+    table = 'order,who,total\n1001,Ann,12\n1002,Bob,15\n'
+    for head in '', 'Orders 2024,,\n', 'Orders\n\nExported:,2024-01-02\n,,\n', '# orders\n':
+        for flags in '--header', '--key order':
+            done = load('a.csv', head + table + table, *flags.split())
+            assert done.stdout.startswith('2 stored') and ('titles' in done.stderr) == bool(head), done
+            assert load.get('1001') == ['1001,Ann,12']
+    for content, flags, stored, advice in (
+            ('Orders\n1001,Ann\n1002,Bob\n', '--header', 2, 'remove the titles'),
+            ('Orders\nwho,where\nAnn,Rome\n', '--header', 2, 'remove the titles'),
+            ('Orders\n' + table, '', 4, '--header would leave'), (',total\na,b\nc,1\n', '--header', 2, '')):
+        done = load('a.csv', content, *flags.split())
+        assert done.stdout.startswith(f'{stored} stored') and advice in done.stderr, done
+        assert ('titles' in done.stderr) == bool(advice), done
+
+
 def test_unusable_files_and_rows_are_explained(cluster):
     load = Loader(cluster)
     for name, content, flags, stored, message in (
@@ -92,7 +132,11 @@ def test_unusable_files_and_rows_are_explained(cluster):
             ('a.csv', 'id,age\n', '--key name', 0, "no column 'name': id,age"),
             ('a.csv', 'a,1\n'.encode('utf-16')[:-1], '', 0, 'invalid UTF-16'),
             ('a.csv.gz', gzip.compress(b'a;1\n'), '', 0, 'compressed'),
-            ('a.json', '[\n{"id": 1}\n]\n', '', 0, 'one object on each line'),
+            ('a.json', '[\n{"id": 1},\n', '', 0, 'line 3: the JSON array is not closed'),
+            ('a.json', '{\n"id": 1}\n{\n"id": "2}\n', '', 0, 'line 3: a JSON value is not closed'),
+            ('a.json', '[{"id": 1}, 2]', '', 1, 'not a JSON object'),
+            ('a.json', '{"_id": {"day": 1, "user": 2}}', '', 0, "--key '_id.day'"),
+            ('a.json', '{"id": NaN}', '', 0, 'neither a string nor'),
             ('a.txt', 'a;' + 'x' * (10 << 20), '', 0, 'longer than 9 MiB'),
             ('a.txt', 'a;1\n', '--format xml', 0, '--format takes'),
             ('a.csv', 'a,1\nb\n', '--key 2', 1, 'line 2 is skipped: its key is missing'),

@@ -80,9 +80,10 @@ static void write_line(FILE *file, json_t *line)
     json_decref(line);
 }
 
-void export_write_header(FILE *file)
+void export_write_header(FILE *file, const struct key_limits *limits)
 {
-    write_line(file, json_pack("{s:i}", "shoal_export", FORMAT_VERSION));
+    write_line(file, json_pack("{s:i, s:o*}", "shoal_export", FORMAT_VERSION, "limits",
+                               key_limits_json(limits)));
 }
 
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry)
@@ -207,6 +208,8 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
                               "it, remove 'check' here and in the end line");
     if (lww_count > 1)
         return refuse(reader, "only one value of a key may have 'lww'");
+    key->unedited = told != NULL;
+    key->source = reader->source;
     reader->totals.keys++;
     reader->totals.check += check;
     return true;
@@ -245,6 +248,7 @@ static void read_header(struct export_reader *reader, const json_t *version)
         refuse(reader, "this tool reads only format %d; use the version that wrote the file",
                FORMAT_VERSION);
     }
+    reader->may_repeat |= reader->begun;
     reader->begun = reader->inside = true;
     reader->totals = (struct export_totals){0};
 }
@@ -269,6 +273,7 @@ static void read_end(struct export_reader *reader, json_t *line)
         refuse(reader, "the checksum of all keys does not match, so lines were replaced; if you "
                        "edited the file, remove 'check' in this line");
     }
+    reader->may_repeat |= !told;
     reader->inside = false;
 }
 
@@ -283,6 +288,7 @@ static struct export_key *read_line(struct export_reader *reader, struct bytes t
         refuse(reader, "an object is spread over several lines; 'jq -c .' puts each on one line");
     } else if (version || !reader->inside) {
         read_header(reader, version);
+        reader->source = key_limits_of_json(json_object_get(line, "limits"));
     } else if (!line) {
         refuse(reader, "the line is damaged%s at column %d: %s",
                lines_peek(&reader->lines, 1).size == 0 ? " or truncated" : "", error.column,

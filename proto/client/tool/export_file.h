@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/client/shoal.h"
+#include "proto/client/tool/key_limits.h"
 #include "proto/client/tool/lines.h"
 
 struct export_totals {
@@ -12,7 +13,7 @@ struct export_totals {
     uint64_t check; /* the sum of the keys' checksums */
 };
 
-void export_write_header(FILE *file);
+void export_write_header(FILE *file, const struct key_limits *limits);
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry);
 void export_write_end(FILE *file, const struct export_totals *totals);
 
@@ -21,6 +22,8 @@ struct export_key {
     uint64_t line;
     size_t size; /* of that memory */
     struct shoal_bytes bucket, key;
+    bool unedited;            /* it has its checksum */
+    struct key_limits source; /* of the cluster that exported it */
     unsigned value_count;
     struct shoal_value values[];
 };
@@ -29,7 +32,9 @@ struct export_reader {
     struct lines lines;
     struct export_totals totals;
     bool begun, inside; /* a header was read; and its end line was not */
-    char error[384];    /* "": none */
+    bool may_repeat;    /* exports were joined or edited, so a key may come twice */
+    struct key_limits source;
+    char error[384]; /* "": none */
 };
 
 void export_reader_init(struct export_reader *reader, FILE *file);

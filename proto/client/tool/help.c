@@ -76,11 +76,12 @@ const struct command_text help_commands[] = {
          "the same key, the last one wins. FILE is UTF-8 or UTF-16; '-' is standard input.\n"
          "The format comes from --format, or else from the file's extension:\n"
          "  csv, tsv   fields may be quoted; the delimiter of csv is detected\n"
-         "  jsonl      a JSON object on each line; the key is the member key, id or _id,\n"
-         "             or else the first member\n"
+         "  jsonl      JSON objects, one on each line or in an array. The key is the member\n"
+         "             key, id or _id, or else the first; --key user.id names a nested one\n"
          "  lines      any other file: fields end at ';', and quotes are text\n"
          "  keys       the whole line is the key\n"
-         "Empty rows are ignored. Rows without a usable key are skipped: exit code 2.\n"},
+         "Empty rows are ignored. 'stored' counts each key once. Exit code 2: rows failed,\n"
+         "were skipped for want of a usable key, or the file was not read to its end.\n"},
     [COMMAND_LIST] =
         {"list", "BUCKET", 1, 1, "prints the keys of a bucket",
          "One key on each line, unsorted. With --json each line is an object with the key\n"
@@ -100,7 +101,8 @@ const struct command_text help_commands[] = {
          "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
          "of a key stay as siblings, unless --overwrite is given. An lww value is left\n"
          "out if its key has another value. The whole FILE is checked before the first\n"
-         "write. Standard input ('-') and pipes are checked while they are stored.\n"},
+         "write. Standard input ('-') and pipes are checked while they are stored.\n"
+         "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"},
     [COMMAND_BENCH] =
         {"bench", "", 0, 0, "measures gets and puts",
          "Keeps NODES x CONNECTIONS x DEPTH requests under way (closed loop), on random\n"
@@ -226,12 +228,12 @@ const struct flag help_flags[] = {
     {"key", FLAG_TEXT, C_LOAD, ARGUMENT(key), 0, 0, 0, "COLUMN",
      "a number from 1, a name in the header, or a JSON member"},
     {"header", FLAG_ON, C_LOAD, ARGUMENT(header), 0, 0, 0, NULL,
-     "the first row names the columns and is not stored"},
+     "leave out the row of column names, and titles above it"},
     {"prefix", FLAG_TEXT, C_PAGES, ARGUMENT(prefix), 0, 0, 0, "TEXT",
      "only keys that begin with this"},
     {"count", FLAG_ON, C_LIST, ARGUMENT(count), 0, 0, 0, NULL, "print only the number of keys"},
-    {"retry-seconds", FLAG_NUMBER, C_PAGES | C_IMPORT, ARGUMENT(retry_seconds), 0, 0, 86400,
-     "NUMBER", "repeat a failed request for so long (30)"},
+    {"retry-seconds", FLAG_NUMBER, C_PAGES | C_IMPORT | C_LOAD, ARGUMENT(retry_seconds), 0, 0,
+     86400, "NUMBER", "repeat a failed request for so long (30)"},
     {"connections", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(connections), 0, 1,
      SHOAL_CONNECTIONS_MAX, "NUMBER", "connections to each node (1)"},
     {"depth", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(depth), 0, 1, 512, "NUMBER",
@@ -244,8 +246,8 @@ const struct flag help_flags[] = {
     {"watch", FLAG_ON, C_STATUS, ARGUMENT(watch), 0, 0, 0, NULL, "show it again every second"},
     {"plan", FLAG_ON, C_CHANGE, ARGUMENT(plan), SHOAL_OPTION_PLAN, 0, 0, NULL,
      "only show what would move"},
-    {"force", FLAG_ON, C_CHANGE, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,
-     "accept the risk that the refusal named"},
+    {"force", FLAG_ON, C_CHANGE | C_IMPORT, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,
+     "accept the risk or pass the limit that the refusal named"},
     {"lost", FLAG_ON, C_REMOVE, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
      "the nodes are switched off and will not return"},
     {"requests", FLAG_NUMBER, C_BENCH, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * import: stores the keys of an export. It uses only `get` and `put`, so every version of the nodes
- * can take it. For each key it reads the values that are there, and then puts the missing ones, one
- * after another. So a second run writes only what the first one left. */
+ * import: stores the keys of an export. It uses ordinary gets and puts, so every version of the
+ * nodes can take it. For each key it reads the values that are there, checks that the missing ones
+ * fit, and puts them one after another. So a second run writes only what the first one left. */
 #include "proto/client/tool/export_file.h"
+#include "proto/client/tool/interrupt.h"
+#include "proto/client/tool/key_set.h"
 #include "proto/client/tool/patience.h"
 #include "proto/client/tool/progress.h"
 #include "proto/client/tool/wait.h"
@@ -13,10 +15,19 @@
 #include <errno.h>
 #include <inttypes.h>
 
-enum { JOBS_MAX = 64, JOBS_BYTES = 8 << 20, REFUSALS_SHOWN = 10 };
+enum { JOBS_MAX = 64, JOBS_BYTES = 8 << 20, REFUSALS_SHOWN = 10, PIPE_KEY_SET_BYTES = 4 << 20 };
 
 /* What became of a key. */
-enum fate { FATE_STORED, FATE_PRESENT, FATE_EXPIRED, FATE_KEPT, FATE_REFUSED, FATE_COUNT };
+enum fate {
+    FATE_STORED,
+    FATE_PRESENT,
+    FATE_EXPIRED,
+    FATE_KEPT,
+    FATE_REFUSED,   /* the key is as it was */
+    FATE_UNCERTAIN, /* it failed, but some of its values are stored, or may be */
+    FATE_REPEATED,  /* an earlier line has stored the key, and was counted */
+    FATE_COUNT
+};
 
 /* One key that is under way. Its values are put from the last to the first. */
 struct job {
@@ -25,7 +36,10 @@ struct job {
     struct buffer context; /* what the first put replaces */
     enum fate fate;
     uint64_t failing_us;
-    bool paused; /* its request failed, and will be repeated */
+    unsigned written;           /* values */
+    bool was_empty, has_others; /* the key had no values; it keeps some that the file lacks */
+    bool forced;                /* it passes the cluster's limits */
+    bool paused;                /* its request failed, and will be repeated */
 };
 
 struct import {
@@ -34,9 +48,11 @@ struct import {
     unsigned job_count, paused_count;
     size_t job_bytes;
     struct patience patience;
-    uint64_t done, fates[FATE_COUNT];
+    struct key_limits limits; /* all zeroes: not asked yet */
+    struct key_set stored;
+    uint64_t fates[FATE_COUNT];
     uint64_t conflicts; /* keys that had other values, and have siblings now */
-    bool failed;
+    bool stopped;       /* no more keys are begun */
 };
 
 static bool same(struct shoal_bytes a, struct shoal_bytes b)
@@ -46,7 +62,11 @@ static bool same(struct shoal_bytes a, struct shoal_bytes b)
 
 static void job_end(struct import *import, struct job *job)
 {
-    import->done++;
+    if (job->fate == FATE_STORED && job->written == 0)
+        job->fate = FATE_EXPIRED;
+    if (job->fate == FATE_STORED && !key_set_add(&import->stored, job->key->bucket, job->key->key))
+        job->fate = FATE_REPEATED;
+    import->conflicts += job->has_others && job->written > 0;
     import->fates[job->fate]++;
     import->job_count--;
     import->job_bytes -= job->key->size;
@@ -56,9 +76,14 @@ static void job_end(struct import *import, struct job *job)
 
 static void check_outcome(struct import *import, int outcome)
 {
-    if (outcome && !import->failed)
+    if (outcome && !import->stopped)
         (void)tool_refused(outcome);
-    import->failed |= outcome != 0;
+    import->stopped |= outcome != 0;
+}
+
+static bool has_expired(const struct shoal_value *value)
+{
+    return value->expires_ms && value->expires_ms <= unix_now_ms();
 }
 
 /* `lww` and `ttl_ms` are always named, so that the bucket's defaults do not change the data. */
@@ -73,6 +98,8 @@ static void prepare(const struct import *import, struct job *job, enum shoal_met
     options.set |= SHOAL_OPTION_LWW;
     if (method == SHOAL_PUT)
         options.set |= SHOAL_OPTION_CONTEXT | SHOAL_OPTION_TTL_MS;
+    if (method == SHOAL_PUT && job->forced)
+        options.set |= SHOAL_OPTION_FORCE;
     job->request = (struct shoal_request){.method = method,
                                           .bucket = job->key->bucket,
                                           .key = job->key->key,
@@ -82,6 +109,8 @@ static void prepare(const struct import *import, struct job *job, enum shoal_met
 
 static void submit(struct import *import, struct job *job)
 {
+    int r;
+
     if (job->request.method == SHOAL_PUT) {
         const uint64_t expires_ms = job->key->values[job->key->value_count - 1].expires_ms;
 
@@ -92,13 +121,20 @@ static void submit(struct import *import, struct job *job)
                 expires_ms > now_ms ? MIN(expires_ms - now_ms, TTL_MS_MAX) : 1;
         }
     }
-    check_outcome(import, shoal_submit(import->tool->shoal, &job->request, NULL));
+    r = shoal_submit(import->tool->shoal, &job->request, NULL);
+    check_outcome(import, r);
+    if (r) {
+        job->fate = job->written > 0 || job->request.options.retry ? FATE_UNCERTAIN : FATE_REFUSED;
+        job_end(import, job);
+    }
 }
 
 static void put_next(struct import *import, struct job *job)
 {
     const struct shoal_value *value;
 
+    while (job->key->value_count > 0 && has_expired(&job->key->values[job->key->value_count - 1]))
+        job->key->value_count--;
     if (job->key->value_count == 0) {
         job_end(import, job);
         return;
@@ -132,31 +168,75 @@ static bool remove_equal(struct export_key *key, struct shoal_bytes stored)
     return false;
 }
 
-static void keep_missing(struct import *import, struct job *job, const struct shoal_reply *found)
+static void keep_missing(struct job *job, const struct shoal_reply *found)
 {
     struct export_key *key = job->key;
-    bool others = false;
 
     for (unsigned i = 0; i < found->value_count; i++)
-        others |= !remove_equal(key, found->values[i]);
+        job->has_others |= !remove_equal(key, found->values[i]);
     if (key->value_count == 0) {
         job->fate = FATE_PRESENT;
     } else if (key->values[key->value_count - 1].lww) { /* it would replace what may be newer */
         job->fate = FATE_KEPT;
         key->value_count--;
     }
-    import->conflicts += others && key->value_count > 0;
+}
+
+static void print_refusal(const struct import *import, const struct job *job, const char *code,
+                          const char *message)
+{
+    if (import->fates[FATE_REFUSED] + import->fates[FATE_UNCERTAIN] < REFUSALS_SHOWN)
+        (void)fprintf(stderr, "shoal: line %" PRIu64 ": %s: %s\n", job->key->line, code, message);
+}
+
+/* Decides before the first put, so that no key is stored in part. A key may pass a limit that it
+ * passed in its own cluster too, unless this cluster is stricter. */
+static bool check_limits(const struct import *import, struct job *job, unsigned kept_count,
+                         const struct shoal_bytes *kept)
+{
+    const struct export_key *key = job->key;
+    struct key_limits used = {0};
+    char text[KEY_LIMITS_TEXT_SIZE];
+    enum key_limit passed;
+
+    for (unsigned i = 0; i < kept_count; i++)
+        key_limits_add_value(&used, kept[i].size);
+    used.of[LIMIT_VALUE_BYTES] = 0; /* this limit is only for new values */
+    for (unsigned i = 0; i < key->value_count; i++)
+        key_limits_add_value(&used, key->values[i].bytes.size);
+    job->forced = key_limits_passed(&import->limits, &used, NULL) != LIMIT_COUNT;
+    passed = key_limits_passed(&import->limits, &used,
+                               key->unedited && !job->has_others ? &key->source : NULL);
+    if (passed == LIMIT_COUNT || key->value_count == 0 || import->tool->arguments.force)
+        return true;
+    print_refusal(import, job, passed == LIMIT_SIBLINGS ? "too_many_siblings" : "too_large",
+                  key_limits_explain(&import->limits, &used, passed, text));
+    return false;
+}
+
+static void take_found(struct import *import, struct job *job, const struct shoal_reply *found)
+{
+    const bool replaces = found->value_count == 0 || import->tool->arguments.options.overwrite;
+
+    job->was_empty = found->value_count == 0;
+    if (replaces)
+        buffer_append(&job->context, found->context.data, found->context.size);
+    else
+        keep_missing(job, found);
+    if (!check_limits(import, job, replaces ? 0 : found->value_count, found->values)) {
+        job->fate = FATE_REFUSED;
+        job->key->value_count = 0;
+    }
 }
 
 static void take_result(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
     if (reply->method == SHOAL_PUT) {
         job->key->value_count--;
+        job->written++;
         buffer_clear(&job->context);
-    } else if (reply->value_count == 0 || import->tool->arguments.options.overwrite) {
-        buffer_append(&job->context, reply->context.data, reply->context.size);
     } else {
-        keep_missing(import, job, reply);
+        take_found(import, job, reply);
     }
     put_next(import, job);
 }
@@ -174,15 +254,53 @@ static void pause_job(struct import *import, struct job *job, const struct shoal
     import->paused_count++;
 }
 
-/* A key that passes a limit of this cluster does not stop the others. */
+/* Deletes the values that the job has put, if they are all that the key has. They lie behind those
+ * that are left. */
+static bool take_back(const struct import *import, struct job *job)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply found = {0};
+    CLEANUP(shoal_reply_fini) struct shoal_reply deleted = {0};
+    struct export_key *key = job->key;
+
+    prepare(import, job, SHOAL_GET);
+    if (!job->was_empty || shoal_call(import->tool->shoal, &job->request, &found) != 0 ||
+        found.failed || found.value_count != job->written)
+        return false;
+    key->value_count += job->written;
+    for (unsigned i = 0; i < found.value_count; i++) {
+        if (!remove_equal(key, found.values[i]))
+            return false;
+    }
+    prepare(import, job, SHOAL_DELETE);
+    job->request.options.set |= SHOAL_OPTION_CONTEXT;
+    job->request.options.context = found.context;
+    return shoal_call(import->tool->shoal, &job->request, &deleted) == 0 && !deleted.failed;
+}
+
+/* A key that passes a limit of this cluster does not stop the others. Older nodes, and tokens other
+ * than the admin's, refuse a put with `force`. */
+static bool stops_import(const struct job *job, const char *code)
+{
+    if (job->forced && (strcmp(code, "bad_request") == 0 || strcmp(code, "unauthorized") == 0))
+        return false;
+    return strcmp(code, "too_large") != 0 && strcmp(code, "too_many_siblings") != 0;
+}
+
 static void take_failure(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
-    import->failed =
-        strcmp(reply->code, "too_large") != 0 && strcmp(reply->code, "too_many_siblings") != 0;
-    if (import->failed || import->fates[FATE_REFUSED] < REFUSALS_SHOWN)
+    const bool may_apply =
+        reply->method == SHOAL_PUT && (reply->may_apply != 0 || job->request.options.retry);
+
+    if (!import->stopped && stops_import(job, reply->code)) {
+        import->stopped = true;
         (void)fprintf(stderr, "shoal: line %" PRIu64 ": %s: %s\n", job->key->line, reply->code,
                       reply->message);
+    } else if (!import->stopped) {
+        print_refusal(import, job, reply->code, reply->message);
+    }
     job->fate = FATE_REFUSED;
+    if (may_apply || (job->written > 0 && (patience_may_pass(reply) || !take_back(import, job))))
+        job->fate = FATE_UNCERTAIN;
     job_end(import, job);
 }
 
@@ -206,10 +324,11 @@ static void await_replies(struct import *import)
     if (import->paused_count == import->job_count)
         resume_jobs(import);
     check_outcome(import, shoal_step(shoal, shoal_under_way(shoal) ? -1 : 0));
-    while (!import->failed && shoal_next(shoal, &reply)) {
+    while (shoal_next(shoal, &reply)) {
         struct job *job = &import->jobs[reply.tag];
 
-        if (patience_repeats(&import->patience, import->tool, &reply, &job->failing_us))
+        if (!import->stopped &&
+            patience_repeats(&import->patience, import->tool, &reply, &job->failing_us))
             pause_job(import, job, &reply);
         else if (reply.failed)
             take_failure(import, job, &reply);
@@ -241,7 +360,7 @@ static void arrange_values(struct export_key *key)
     for (unsigned i = key->value_count; i-- > 0;) {
         const struct shoal_value value = key->values[i];
 
-        if (value.expires_ms && value.expires_ms <= unix_now_ms()) {
+        if (has_expired(&value)) {
             remove_value(key, i);
         } else if (value.lww) {
             remove_value(key, i);
@@ -255,7 +374,9 @@ static void begin_key(struct import *import, struct export_key *key)
 {
     struct job *job = NULL;
 
-    while (!import->failed && !(job = free_job_for(import, key)))
+    if (import->limits.of[LIMIT_SIBLINGS] == 0)
+        import->stopped = !patience_ask_limits(&import->patience, import->tool, &import->limits);
+    while (!import->stopped && !(job = free_job_for(import, key)))
         await_replies(import);
     if (!job) {
         mem_free(key);
@@ -273,9 +394,10 @@ static void begin_key(struct import *import, struct export_key *key)
     submit(import, job);
 }
 
+/* Also after a failure, so that the counts include these keys. */
 static void finish_jobs(struct import *import)
 {
-    while (!import->failed && import->job_count > 0)
+    while (import->job_count > 0)
         await_replies(import);
 }
 
@@ -290,7 +412,8 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
     export_reader_init(&reader, file);
     progress_begin(&progress, stores ? "importing" : "checking", size, shoal_now_us());
     progress.quiet = arguments->json;
-    for (struct export_key *key; !import->failed && (key = export_read(&reader));) {
+    for (struct export_key *key;
+         !import->stopped && !interrupted() && (key = export_read(&reader));) {
         if (stores)
             begin_key(import, key);
         else
@@ -300,22 +423,32 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
         progress_show(&progress, MIN(reader.lines.consumed, size), ++count, shoal_now_us());
     }
     finish_jobs(import);
-    if (reader.error[0])
+    import->stopped |= interrupted();
+    if (reader.error[0] && !interrupted())
         (void)fprintf(stderr, "%sshoal: %s: %s\n", progress.shown_us ? "\n" : "",
                       arguments->positional[0], reader.error);
-    if (reader.error[0] || import->failed)
+    if (!stores)
+        import->stored.bytes_max = reader.may_repeat ? KEY_SET_BYTES_MAX : 0;
+    else if (reader.may_repeat)
+        key_set_warn(&import->stored);
+    if (reader.error[0] || import->stopped)
         return false;
     progress_end(&progress, count, shoal_now_us());
     return true;
 }
 
+static void print_count(uint64_t count, const char *what, const char *advice)
+{
+    if (count > 0)
+        (void)fprintf(stderr, "shoal: %s: %" PRIu64 "; %s\n", what, count, advice);
+}
+
 static void report(const struct import *import, bool complete)
 {
-    static const char *const names[] = {[FATE_STORED] = "stored",
-                                        [FATE_PRESENT] = "present",
-                                        [FATE_EXPIRED] = "expired",
-                                        [FATE_KEPT] = "kept",
-                                        [FATE_REFUSED] = "refused"};
+    static const char *const names[] = {
+        [FATE_STORED] = "stored",    [FATE_PRESENT] = "present", [FATE_EXPIRED] = "expired",
+        [FATE_KEPT] = "kept",        [FATE_REFUSED] = "refused", [FATE_UNCERTAIN] = "uncertain",
+        [FATE_REPEATED] = "repeated"};
 
     if (import->tool->arguments.json) {
         json_t *json = json_pack("{s:b, s:I}", "complete", complete, "conflicts",
@@ -326,18 +459,14 @@ static void report(const struct import *import, bool complete)
         json_print(json);
         return;
     }
-    if (import->conflicts > 0) {
-        (void)fprintf(stderr,
-                      "shoal: keys that had other values, and have siblings now: %" PRIu64
-                      "; --overwrite leaves only the file's values\n",
-                      import->conflicts);
-    }
-    if (import->fates[FATE_KEPT] > 0) {
-        (void)fprintf(stderr,
-                      "shoal: lww keys that keep the value they had: %" PRIu64
-                      "; --overwrite replaces it\n",
-                      import->fates[FATE_KEPT]);
-    }
+    print_count(import->conflicts, "keys that had other values, and have siblings now",
+                "--overwrite leaves only the file's values");
+    print_count(import->fates[FATE_KEPT], "lww keys that keep the value they had",
+                "--overwrite replaces it");
+    print_count(import->fates[FATE_REPEATED], "lines that wrote a key again",
+                "each key is counted once");
+    print_count(import->fates[FATE_UNCERTAIN],
+                "keys that failed, but may be stored in whole or in part", "run the command again");
     printf("%" PRIu64 " stored, %" PRIu64 " already there, %" PRIu64 " expired, %" PRIu64
            " refused%s\n",
            import->fates[FATE_STORED], import->fates[FATE_PRESENT] + import->fates[FATE_KEPT],
@@ -349,7 +478,7 @@ enum exit_code tool_import(struct tool *tool)
 {
     const char *name = tool->arguments.positional[0];
     FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
-    struct import import = {.tool = tool};
+    struct import import = {.tool = tool, .stored = {.bytes_max = PIPE_KEY_SET_BYTES}};
     bool complete;
     uint64_t size;
 
@@ -357,16 +486,15 @@ enum exit_code tool_import(struct tool *tool)
         (void)fprintf(stderr, "shoal: cannot open %s: %s\n", name, strerror(errno));
         return TOOL_ERROR;
     }
+    interrupt_defer();
     size = file == stdin ? 0 : lines_file_size(file);
     complete =
         size == 0 || (read_file(&import, file, size, false) && fseek(file, 0, SEEK_SET) == 0);
     complete = complete && read_file(&import, file, size, true);
     report(&import, complete);
-    for (unsigned i = 0; i < JOBS_MAX; i++) {
-        mem_free(import.jobs[i].key);
-        buffer_fini(&import.jobs[i].context);
-    }
+    key_set_fini(&import.stored);
     if (file != stdin)
         (void)fclose(file);
-    return complete && import.fates[FATE_REFUSED] == 0 ? TOOL_OK : TOOL_ERROR;
+    return complete && import.fates[FATE_REFUSED] + import.fates[FATE_UNCERTAIN] == 0 ? TOOL_OK
+                                                                                      : TOOL_ERROR;
 }

@@ -3,11 +3,16 @@
  * load: stores each row of a file.
  *
  * Concurrent writes of one key would leave siblings. So the file is read in batches, only the last
- * row of each key in a batch is written, and a batch is finished before the next one begins. */
+ * row of each key in a batch is written, and a batch is finished before the next one begins.
+ * Puts that may succeed later are repeated at the end of their batch. */
+#include "proto/client/tool/interrupt.h"
+#include "proto/client/tool/key_set.h"
+#include "proto/client/tool/patience.h"
 #include "proto/client/tool/progress.h"
 #include "proto/client/tool/rows.h"
 #include "proto/client/tool/tally.h"
 #include "proto/client/tool/tool.h"
+#include "proto/client/tool/wait.h"
 #include "proto/memory.h"
 
 #include <errno.h>
@@ -24,8 +29,11 @@ enum {
 
 struct entry {
     struct bytes key, value; /* views into `data` */
-    uint64_t line, consumed;
-    unsigned rows; /* this row and those that it replaces; 0: a later row replaces it */
+    uint64_t line, consumed, failing_us;
+    unsigned index; /* in the batch */
+    unsigned rows;  /* this row and those that it replaces; 0: it is replaced, or was counted */
+    bool may_apply; /* an attempt under `request_id` may have been stored */
+    uint8_t request_id[SHOAL_REQUEST_ID_SIZE];
     uint8_t data[];
 };
 
@@ -41,14 +49,24 @@ struct load {
     size_t batch_count;
     struct progress progress;
     struct tally tally;
-    uint64_t stored, failed, skipped; /* rows; a replaced row counts like its replacement */
-    struct warning replaced, undivided, unreadable, siblings;
+    struct patience patience;
+    struct key_set keys;                        /* that were stored */
+    uint64_t stored, replaced, failed, skipped; /* each row is one of these */
+    struct warning repeated, uncertain, undivided, unreadable, siblings;
+    uint64_t failing_us; /* since then no put has succeeded; 0: the last one did */
+    bool impatient;      /* a put was repeated in vain, so no more are repeated */
+    bool repeats, stopped;
 };
 
 static void warn(struct warning *warning, uint64_t line)
 {
     if (warning->count++ == 0 || line < warning->first_line)
         warning->first_line = line;
+}
+
+static uint64_t rows_done(const struct load *load)
+{
+    return load->stored + load->replaced + load->failed;
 }
 
 static void print_key_source(const struct dialect *dialect, const struct row *first)
@@ -68,6 +86,20 @@ static void print_key_source(const struct dialect *dialect, const struct row *fi
         dialect->header || dialect->format == FORMAT_JSONL ? "" : " (--header skips that row)");
 }
 
+static void print_titles(const struct rows *rows)
+{
+    const char *what = "they are left out";
+
+    if (rows->titles.count == 0 || !(rows->dialect.header || rows->titles.certain))
+        return;
+    if (!rows->dialect.header)
+        what = "--header would leave out them and the header";
+    else if (!rows->titles.certain)
+        what = "if that line is the header, it is stored: remove the titles, or give --key NAME";
+    (void)fprintf(stderr, "shoal: the rows above line %" PRIu64 " look like titles; %s\n",
+                  rows->table_line, what);
+}
+
 static struct entry *entry_new(struct load *load, const struct row *row)
 {
     const size_t value_at = row->key.size + 1; /* the key is terminated */
@@ -78,6 +110,7 @@ static struct entry *entry_new(struct load *load, const struct row *row)
         bytes_of(memcpy(entry->data + value_at, row->text.data, row->text.size), row->text.size);
     entry->line = row->line;
     entry->consumed = MIN(load->rows.lines.consumed, load->progress.total);
+    entry->index = (unsigned)load->batch_count;
     entry->rows = 1;
     if (row->columns == 1 && load->rows.dialect.delimiter != '\n')
         warn(&load->undivided, row->line);
@@ -100,7 +133,7 @@ static bool read_batch(struct load *load)
     size_t size = 0;
 
     clear_batch(load);
-    while (load->batch_count < BATCH_ROWS_MAX && size < BATCH_SIZE_MAX &&
+    while (load->batch_count < BATCH_ROWS_MAX && size < BATCH_SIZE_MAX && !interrupted() &&
            (row = rows_next(&load->rows))) {
         if (row->problem[0]) {
             if (++load->skipped <= ERRORS_SHOWN)
@@ -108,58 +141,125 @@ static bool read_batch(struct load *load)
                               row->problem);
             continue;
         }
-        if (load->stored + load->failed + load->batch_count == 0 && !load->tool->arguments.json)
+        if (rows_done(load) + load->batch_count == 0 && !load->tool->arguments.json)
             print_key_source(&load->rows.dialect, row);
-        load->batch[load->batch_count++] = entry_new(load, row);
+        load->batch[load->batch_count] = entry_new(load, row);
+        load->batch_count++;
         size += row->key.size + row->text.size;
         if (!load->progress.total && shoal_now_us() > end_us)
             break;
     }
-    return load->batch_count > 0 && !rows_error(&load->rows);
+    /* An interrupt also ends the program that feeds a pipe, perhaps in the middle of a row. */
+    return load->batch_count > 0 && !rows_error(&load->rows) && !interrupted();
 }
 
-static int by_key_and_line(const void *left, const void *right)
+static int by_key_and_index(const void *left, const void *right)
 {
     const struct entry *a = *(struct entry *const *)left, *b = *(struct entry *const *)right;
     const int order = bytes_compare(a->key, b->key);
 
-    return order ? order : (a->line > b->line) - (a->line < b->line);
+    return order ? order : (a->index > b->index) - (a->index < b->index);
 }
 
 static void keep_last_rows(struct load *load)
 {
     struct entry **sorted = mem_copy(load->batch, load->batch_count * sizeof(struct entry *));
 
-    qsort(sorted, load->batch_count, sizeof(struct entry *), by_key_and_line);
+    qsort(sorted, load->batch_count, sizeof(struct entry *), by_key_and_index);
     for (size_t i = 1; i < load->batch_count; i++) {
         if (bytes_equal(sorted[i - 1]->key, sorted[i]->key)) {
             sorted[i]->rows += sorted[i - 1]->rows;
             sorted[i - 1]->rows = 0;
-            warn(&load->replaced, sorted[i - 1]->line);
+            warn(&load->repeated, sorted[i]->line);
         }
     }
     mem_free(sorted);
 }
 
-static int await_replies(struct load *load)
+/* With --sibling, only an lww put replaces an earlier row. That may be the bucket's default. */
+static bool replaces(const struct arguments *arguments, const struct shoal_reply *reply)
+{
+    json_auto_t *result = arguments->sibling ? json_of_packed(reply->result) : NULL;
+
+    return !arguments->sibling || json_get_number(result, "timestamp_us") != 0;
+}
+
+static void count_stored(struct load *load, struct entry *entry, const struct shoal_reply *reply)
 {
     const struct arguments *arguments = &load->tool->arguments;
+
+    if (key_set_add(&load->keys, shoal_text(arguments->positional[0]),
+                    shoal_view(entry->key.data, entry->key.size)) ||
+        !replaces(arguments, reply)) {
+        load->stored++;
+        entry->rows--;
+    } else {
+        warn(&load->repeated, entry->line);
+    }
+    load->replaced += entry->rows;
+    entry->rows = 0;
+    if (reply->siblings > 1 && !arguments->sibling)
+        warn(&load->siblings, entry->line);
+}
+
+static void count_failed(struct load *load, struct entry *entry)
+{
+    if (entry->may_apply)
+        warn(&load->uncertain, entry->line);
+    load->failed += entry->rows;
+    entry->rows = 0;
+}
+
+/* Some keys may be unavailable while others are stored. If all fail, the load stops. */
+static void watch_cluster(struct load *load, const struct shoal_reply *reply, bool first_attempt)
+{
+    const uint64_t now_us = shoal_now_us();
+
+    if (!reply->failed || !patience_may_pass(reply)) {
+        load->failing_us = 0;
+    } else if (first_attempt) {
+        load->failing_us = load->failing_us ? load->failing_us : now_us;
+        load->stopped |= !load->patience.reached ||
+                         now_us >= load->failing_us + load->tool->arguments.retry_seconds * 1000000;
+    }
+}
+
+static void take_reply(struct load *load, const struct shoal_reply *reply)
+{
+    struct entry *entry = load->batch[reply->tag];
+    const bool first_attempt = entry->failing_us == 0;
+    const bool repeats = !load->impatient && !load->stopped &&
+                         patience_repeats(&load->patience, load->tool, reply, &entry->failing_us);
+
+    watch_cluster(load, reply, first_attempt);
+    if (reply->failed && reply->may_apply != 0) {
+        entry->may_apply = true;
+        memcpy(entry->request_id, reply->request_id, sizeof(entry->request_id));
+    }
+    load->repeats |= repeats;
+    if (repeats)
+        return;
+    tally_add(&load->tally, reply);
+    if (!reply->failed) {
+        count_stored(load, entry, reply);
+    } else {
+        count_failed(load, entry);
+        load->impatient |= patience_may_pass(reply);
+        if (load->tally.failed <= ERRORS_SHOWN) {
+            (void)fprintf(stderr, "line %" PRIu64 ": ", entry->line);
+            tool_print_failure(reply);
+        }
+    }
+    progress_show(&load->progress, entry->consumed, rows_done(load), shoal_now_us());
+}
+
+static int await_replies(struct load *load)
+{
     const int r = shoal_step(load->tool->shoal, shoal_under_way(load->tool->shoal) ? -1 : 0);
     struct shoal_reply reply;
 
     while (shoal_next(load->tool->shoal, &reply)) {
-        const struct entry *entry = load->batch[reply.tag];
-
-        tally_add(&load->tally, &reply);
-        *(reply.failed ? &load->failed : &load->stored) += entry->rows;
-        if (reply.failed && load->tally.failed <= ERRORS_SHOWN && !arguments->json) {
-            (void)fprintf(stderr, "line %" PRIu64 ": ", entry->line);
-            (void)tool_failed(load->tool, &reply);
-        }
-        if (!reply.failed && reply.siblings > 1 && !arguments->sibling)
-            warn(&load->siblings, entry->line);
-        progress_show(&load->progress, entry->consumed, load->stored + load->failed,
-                      shoal_now_us());
+        take_reply(load, &reply);
         shoal_reply_fini(&reply);
     }
     return r;
@@ -170,14 +270,19 @@ static int submit(struct load *load, size_t index)
 {
     const struct arguments *arguments = &load->tool->arguments;
     const struct entry *entry = load->batch[index];
-    const struct shoal_request request = {.method = SHOAL_PUT,
-                                          .bucket = shoal_text(arguments->positional[0]),
-                                          .key = {entry->key.data, entry->key.size},
-                                          .value = {entry->value.data, entry->value.size},
-                                          .options = arguments->options,
-                                          .tag = index};
+    struct shoal_request request = {.method = SHOAL_PUT,
+                                    .bucket = shoal_text(arguments->positional[0]),
+                                    .key = {entry->key.data, entry->key.size},
+                                    .value = {entry->value.data, entry->value.size},
+                                    .options = arguments->options,
+                                    .tag = index};
     int r;
 
+    if (entry->may_apply) {
+        request.options.set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
+        request.options.retry = true;
+        memcpy(request.options.request_id, entry->request_id, sizeof(entry->request_id));
+    }
     do {
         const bool room =
             shoal_under_way(load->tool->shoal) < arguments->depth * arguments->connections;
@@ -187,17 +292,34 @@ static int submit(struct load *load, size_t index)
     return r;
 }
 
+/* Puts the rows that are not counted yet, and takes all replies. */
+static int write_round(struct load *load)
+{
+    int r = 0, waited;
+
+    load->repeats = false;
+    for (size_t i = 0; r == 0 && !load->stopped && !interrupted() && i < load->batch_count; i++) {
+        if (load->batch[i]->rows && !(load->impatient && load->batch[i]->failing_us))
+            r = submit(load, i);
+    }
+    do
+        waited = await_replies(load);
+    while (waited == 0 && shoal_under_way(load->tool->shoal) > 0);
+    return r ? r : waited;
+}
+
 static int write_batch(struct load *load)
 {
-    const uint64_t rows_at_end = load->stored + load->failed + load->batch_count;
-    int r = 0;
+    int r;
 
     if (!load->tool->arguments.sibling)
         keep_last_rows(load);
-    for (size_t i = 0; r == 0 && i < load->batch_count; i++)
-        r = load->batch[i]->rows ? submit(load, i) : 0;
-    while (r == 0 && load->stored + load->failed < rows_at_end)
-        r = await_replies(load);
+    while ((r = write_round(load)) == 0 && load->repeats && !load->stopped)
+        wait_readable(-1, PATIENCE_PAUSE_US);
+    for (size_t i = 0; i < load->batch_count; i++) {
+        if (load->batch[i]->rows && (load->batch[i]->failing_us || !interrupted()))
+            count_failed(load, load->batch[i]);
+    }
     return r;
 }
 
@@ -208,7 +330,20 @@ static void print_warning(const struct warning *warning, const char *text)
                       warning->count, warning->first_line);
 }
 
-static void report(const struct load *load)
+static void report_json(const struct load *load, double seconds, bool complete)
+{
+    const struct dialect *dialect = &load->rows.dialect;
+    json_t *key = dialect->key_name ? json_text(bytes_of_string(dialect->key_name))
+                                    : json_integer((json_int_t)dialect->column);
+
+    json_print(json_pack("{s:I, s:I, s:I, s:I, s:I, s:b, s:f, s:s, s:o}", "stored",
+                         (json_int_t)load->stored, "replaced", (json_int_t)load->replaced, "failed",
+                         (json_int_t)load->failed, "uncertain", (json_int_t)load->uncertain.count,
+                         "skipped", (json_int_t)load->skipped, "complete", complete, "seconds",
+                         seconds, "format", dialect_format_name(dialect->format), "key", key));
+}
+
+static void report(const struct load *load, bool complete)
 {
     const struct dialect *dialect = &load->rows.dialect;
     const double seconds = (double)(shoal_now_us() - load->progress.begun_us) / 1e6;
@@ -217,53 +352,57 @@ static void report(const struct load *load)
     if (dialect->rival)
         (void)fprintf(stderr, "shoal: --delimiter '%s' fits this file equally well\n",
                       dialect_delimiter_name(dialect->rival).text);
-    print_warning(&load->replaced, "rows left out for a later row with the same key");
+    print_warning(&load->repeated, "rows that replace an earlier row with the same key");
     print_warning(&load->undivided, "rows without the delimiter, each its own key");
     print_warning(&load->unreadable, "keys that are not printable UTF-8, stored unconverted");
     print_warning(&load->siblings, "keys that have siblings now");
+    print_warning(&load->uncertain, "failed rows that may be stored all the same");
+    if (load->rows.header_repeats > 0)
+        (void)fprintf(stderr, "shoal: rows that repeat the header, left out: %" PRIu64 "\n",
+                      load->rows.header_repeats);
+    key_set_warn(&load->keys);
     if (load->tool->arguments.json) {
-        json_t *key = dialect->key_name ? json_text(bytes_of_string(dialect->key_name))
-                                        : json_integer((json_int_t)dialect->column);
-
-        json_print(json_pack("{s:I, s:I, s:I, s:f, s:s, s:o}", "stored", (json_int_t)load->stored,
-                             "failed", (json_int_t)load->failed, "skipped",
-                             (json_int_t)load->skipped, "seconds", seconds, "format",
-                             dialect_format_name(dialect->format), "key", key));
+        report_json(load, seconds, complete);
         return;
     }
     printf("%" PRIu64 " stored, %" PRIu64 " failed, %" PRIu64 " skipped in %.1f s; errors: %s\n",
            load->stored, load->failed, load->skipped, seconds,
-           rows_error(&load->rows) ? "stopped early"
-                                   : tally_errors(&load->tally, errors, sizeof(errors)));
+           complete ? tally_errors(&load->tally, errors, sizeof(errors)) : "stopped early");
 }
 
 static enum exit_code load_file(struct tool *tool, FILE *file)
 {
     struct load load = {.tool = tool,
-                        .batch = mem_resize(NULL, BATCH_ROWS_MAX, sizeof(struct entry *))};
-    enum exit_code code = TOOL_OK;
+                        .batch = mem_resize(NULL, BATCH_ROWS_MAX, sizeof(struct entry *)),
+                        .keys = {.bytes_max = KEY_SET_BYTES_MAX}};
+    bool complete;
     int r = 0;
 
+    interrupt_defer();
     progress_begin(&load.progress, "loading", file == stdin ? 0 : lines_file_size(file),
                    shoal_now_us());
     load.progress.quiet = tool->arguments.json;
     rows_init(&load.rows, file, &tool->arguments);
-    while (r == 0 && read_batch(&load))
+    print_titles(&load.rows);
+    while (r == 0 && !load.stopped && read_batch(&load))
         r = write_batch(&load);
-    if (load.stored + load.failed > 0)
-        progress_end(&load.progress, load.stored + load.failed, shoal_now_us());
+    complete = r == 0 && !load.stopped && !interrupted() && !rows_error(&load.rows);
+    if (rows_done(&load) > 0 && complete)
+        progress_end(&load.progress, rows_done(&load), shoal_now_us());
+    else if (load.progress.shown_us)
+        (void)fputc('\n', stderr);
     if (r)
-        code = tool_refused(r);
-    if (rows_error(&load.rows)) {
+        (void)tool_refused(r);
+    if (rows_error(&load.rows) && !interrupted()) {
         (void)fprintf(stderr, "shoal: %s: %s\n", tool->arguments.positional[1],
                       rows_error(&load.rows));
-        code = TOOL_ERROR;
     }
-    report(&load);
+    report(&load, complete);
     clear_batch(&load);
     mem_free(load.batch);
+    key_set_fini(&load.keys);
     rows_fini(&load.rows);
-    return load.failed || load.skipped ? TOOL_ERROR : code;
+    return complete && load.failed + load.skipped == 0 ? TOOL_OK : TOOL_ERROR;
 }
 
 enum exit_code tool_load(struct tool *tool)

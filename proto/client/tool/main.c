@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
+#include "proto/client/tool/interrupt.h"
 #include "proto/client/tool/lines.h"
 #include "proto/client/tool/secret_file.h"
 #include "proto/client/tool/terminal.h"
@@ -52,14 +53,10 @@ static const char *advice(const struct shoal_reply *reply)
     return NULL;
 }
 
-enum exit_code tool_failed(const struct tool *tool, const struct shoal_reply *reply)
+void tool_print_failure(const struct shoal_reply *reply)
 {
     const char *what = advice(reply);
 
-    if (tool->arguments.json) {
-        json_print(json_of_reply(reply));
-        return TOOL_ERROR;
-    }
     (void)fprintf(stderr, "shoal: %s", reply->code);
     if (reply->node[0])
         (void)fprintf(stderr, " from %s", reply->node);
@@ -67,6 +64,14 @@ enum exit_code tool_failed(const struct tool *tool, const struct shoal_reply *re
     if (reply->may_apply == 1)
         (void)fputs(" (the write may be stored all the same)", stderr);
     (void)fprintf(stderr, "%s%s\n", what ? "; " : "", what ? what : "");
+}
+
+enum exit_code tool_failed(const struct tool *tool, const struct shoal_reply *reply)
+{
+    if (tool->arguments.json)
+        json_print(json_of_reply(reply));
+    else
+        tool_print_failure(reply);
     return TOOL_ERROR;
 }
 
@@ -241,5 +246,8 @@ int main(int argc, char **argv)
             code = open_and_run(&tool);
     }
     arguments_fini(&tool.arguments);
-    return terminal_end() ? (int)code : TOOL_ERROR;
+    if (!terminal_end())
+        code = TOOL_ERROR;
+    interrupt_deliver();
+    return (int)code;
 }

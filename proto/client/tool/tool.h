@@ -51,6 +51,7 @@ json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_ser
 
 /* Says what went wrong: a sentence for people on standard error, or JSON on standard output. */
 enum exit_code tool_failed(const struct tool *tool, const struct shoal_reply *reply);
+void tool_print_failure(const struct shoal_reply *reply); /* always the sentence */
 enum exit_code tool_refused(int outcome); /* of shoal_open, shoal_submit, shoal_call */
 
 /* Sends the request with the flags' options and waits for the reply. On TOOL_OK the caller ends it
