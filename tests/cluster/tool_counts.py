@@ -6,7 +6,7 @@ import signal
 import subprocess
 
 from auth import start as start_with_tokens
-from cluster import SHOAL, SLOW_S, environment, refused, run, wait_until, wait_whole
+from cluster import SHOAL, environment, refused, run, wait_until, wait_whole
 from listing import contents, export_of, fill, imported, tool
 from proxy import Proxy
 

@@ -119,6 +119,8 @@ def test_titles_above_the_header_are_left_out(cluster):
         done = load('a.csv', content, *flags.split())
         assert done.stdout.startswith(f'{stored} stored') and advice in done.stderr, done
         assert ('titles' in done.stderr) == bool(advice), done
+    done = load('a.csv', f'```csv\n{table}Total,,27\n```\n', '--header')
+    assert done.stdout.startswith('3 stored') and 'look like totals' in done.stderr, done
 
 
 def test_unusable_files_and_rows_are_explained(cluster):

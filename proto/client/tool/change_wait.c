@@ -305,8 +305,7 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
     (void)json_object_set_new(plan, "waiting_for", wait.obstacles);
     if (!asked) {
         (void)json_object_set_new(
-            plan, "cancelled",
-            json_boolean(was_cancelled(&wait) || json_object_size(overridden) > 0));
+            plan, "cancelled", json_boolean(was_cancelled(&wait) || json_object_size(overridden)));
     }
     (void)json_object_set_new(plan, "overridden", overridden);
     if (tool->arguments.json)

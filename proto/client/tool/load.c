@@ -52,7 +52,7 @@ struct load {
     struct patience patience;
     struct key_set keys;                        /* that were stored */
     uint64_t stored, replaced, failed, skipped; /* each row is one of these */
-    struct warning repeated, uncertain, undivided, unreadable, siblings;
+    struct warning repeated, uncertain, undivided, unreadable, totals, siblings;
     uint64_t failing_us; /* since then no put has succeeded; 0: the last one did */
     bool impatient;      /* a put was repeated in vain, so no more are repeated */
     bool repeats, stopped;
@@ -114,6 +114,8 @@ static struct entry *entry_new(struct load *load, const struct row *row)
     entry->rows = 1;
     if (row->columns == 1 && load->rows.dialect.delimiter != '\n')
         warn(&load->undivided, row->line);
+    if (row->columns > 1 && titles_names_total(entry->key))
+        warn(&load->totals, row->line);
     if (!text_is_readable((const char *)entry->data))
         warn(&load->unreadable, row->line);
     return entry;
@@ -355,6 +357,7 @@ static void report(const struct load *load, bool complete)
     print_warning(&load->repeated, "rows that replace an earlier row with the same key");
     print_warning(&load->undivided, "rows without the delimiter, each its own key");
     print_warning(&load->unreadable, "keys that are not printable UTF-8, stored unconverted");
+    print_warning(&load->totals, "rows that look like totals, stored like the others");
     print_warning(&load->siblings, "keys that have siblings now");
     print_warning(&load->uncertain, "failed rows that may be stored all the same");
     if (load->rows.header_repeats > 0)

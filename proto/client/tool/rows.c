@@ -5,6 +5,7 @@
 #include "proto/memory.h"
 
 #include <csv.h>
+#include <ctype.h>
 #include <inttypes.h>
 
 static void fail(struct rows *rows, const char *why)
@@ -188,6 +189,17 @@ static bool read_spread_json(struct rows *rows)
     return !row->empty && !rows_error(rows);
 }
 
+/* Text that was copied from a page or a chat may stand between two such lines. */
+static bool is_code_fence(struct bytes line)
+{
+    size_t end = 3;
+
+    line = line_trim(line);
+    while (end < line.size && islower(line.data[end]))
+        end++;
+    return line.size == end && memcmp(line.data, "```", 3) == 0;
+}
+
 static bool read_row(struct rows *rows)
 {
     const enum format format = rows->dialect.format;
@@ -202,7 +214,7 @@ static bool read_row(struct rows *rows)
         clear_row(row);
         row->line = rows->lines.number;
         buffer_append(&row->text, line.data, line.size);
-        if (line_trim(line).size == 0)
+        if (line_trim(line).size == 0 || (format != FORMAT_KEYS && is_code_fence(line)))
             continue;
         if (format == FORMAT_JSONL)
             split_json(rows, line);

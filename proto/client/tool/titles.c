@@ -16,16 +16,29 @@ static bool is_number(struct bytes cell)
     return has_digit;
 }
 
+static bool is_among(struct bytes cell, const char *const *words, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (cell.size == strlen(words[i]) &&
+            strncasecmp((const char *)cell.data, words[i], cell.size) == 0)
+            return true;
+    }
+    return false;
+}
+
 static bool is_usual_name(struct bytes cell)
 {
     static const char *const names[] = {"id", "_id", "key", "name", "email", "code", "sku"};
 
-    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
-        if (cell.size == strlen(names[i]) &&
-            strncasecmp((const char *)cell.data, names[i], cell.size) == 0)
-            return true;
-    }
-    return false;
+    return is_among(cell, names, ARRAY_SIZE(names));
+}
+
+bool titles_names_total(struct bytes cell)
+{
+    static const char *const names[] = {"total",       "total:",   "totals",
+                                        "grand total", "subtotal", "sum"};
+
+    return is_among(cell, names, ARRAY_SIZE(names));
 }
 
 void row_shape_add(struct row_shape *shape, unsigned long column, struct bytes cell)

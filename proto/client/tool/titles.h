@@ -23,5 +23,7 @@ struct titles {
     bool certain;   /* the next row is clearly a header */
 };
 
+bool titles_names_total(struct bytes cell); /* as the last row of a report does */
+
 /* `named`: --key gives the name of a column. */
 struct titles titles_find(const struct row_shape *rows, unsigned count, bool named);
