@@ -78,6 +78,14 @@ def test_a_seed_whose_name_resolves_late_is_asked(cluster):
     assert ' serving layout=' not in a.log().rpartition(' start version=')[2]
 
 
+def test_other_addresses_of_a_seed_delay_no_new_cluster(cluster):
+    port = free_port()
+    node = cluster.add('a', expect=['a'], listen_node=f'127.0.0.1:{port}', advertise_node=f'127.0.0.2:{port}',
+                       seed=[f'127.0.0.1:{port}', f'[::1]:{port}'], **SMALL)
+    wait_until('it serves', node.start().serves)
+    assert node.log().count('an answer from the seed') < 2, node.log()  # a long wait is logged again
+
+
 def test_add_waits_for_a_node_that_starts_later(cluster):
     first, = cluster.start('a', **SMALL)
     with subprocess.Popen([SHOAL, 'add', 'b', '--node', first.address], env=environment(), text=True,

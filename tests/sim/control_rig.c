@@ -192,6 +192,12 @@ void control_rig_learn(struct control_rig *rig, unsigned index, const struct lay
     tell(rig, index, &(struct note){.kind = NOTE_LEARNED}, buffer_bytes(&bytes));
 }
 
+void control_rig_refuse(struct control_rig *rig, unsigned index, unsigned at)
+{
+    tell(rig, index, &(struct note){.kind = NOTE_REFUSED, .address = address_of(at)},
+         bytes_of_string("another node answers at its address"));
+}
+
 /* Clears the flag in the node's record. A version without epochs counts messages as malformed. */
 static void hide_flag(uint64_t id, uint32_t flag, struct bytes bytes)
 {

@@ -66,6 +66,8 @@ void control_rig_run(struct control_rig *rig, uint64_t ms);
 
 /* Its loop has fetched this layout from a peer. */
 void control_rig_learn(struct control_rig *rig, unsigned index, const struct layout *layout);
+/* Its loop has dialled a member, and found another node at the address of machine `at`. */
+void control_rig_refuse(struct control_rig *rig, unsigned index, unsigned at);
 uint64_t control_rig_id(const struct control_rig *rig, unsigned index);
 
 /* Asks a machine for a change. `words` are names, weights or zones, with spaces between them.

@@ -5,6 +5,7 @@
 
 enum { A, B, C, D, E, F, NOBODY };
 enum {
+    ROUND_TRIPS_MS = 20, /* shorter than any timer */
     QUICK_MS = 500,
     SLOW_SEED_MS = 5000,
     FORMED_MS = 8000, /* a node has stopped waiting for silent seeds */
@@ -50,12 +51,12 @@ static void assert_waits(const struct control_rig *rig, unsigned index, const ch
         fail_msg("\"%s\" does not say \"%s\"", rig->machines[index].why, words);
 }
 
-/* Afterwards B and C know no address of A, so only A can make contact. */
-static void grow_and_move_first(struct control_rig *rig, unsigned to)
+/* The founder's name goes to the empty machine F. B and C do not call that address. */
+static void grow_and_move_first(struct control_rig *rig)
 {
     grow(rig, 1);
     lose_disk(rig, A);
-    control_rig_copy(rig, A, to);
+    control_rig_copy(rig, A, F);
 }
 
 static void test_a_new_cluster_forms_quickly(void **state)
@@ -98,7 +99,7 @@ static void test_a_slow_seed_is_waited_for(void **state)
 {
     struct control_rig *rig = *state;
 
-    grow_and_move_first(rig, F);
+    grow_and_move_first(rig);
     rig->machines[B].deaf_to = AT(F);
     control_rig_start(rig, F, AT(F) | AT(B));
     control_rig_run(rig, SLOW_SEED_MS);
@@ -146,11 +147,23 @@ static void test_later_members_call_founders_that_are_their_own_only_seeds(void 
         assert_waits(rig, i, "shoal replace");
 }
 
+static void test_a_refused_link_makes_them_call_before_gossip_misses_the_founder(void **state)
+{
+    struct control_rig *rig = *state;
+
+    grow(rig, 1);
+    lose_disk(rig, A);
+    control_rig_start(rig, A, AT(A));
+    control_rig_refuse(rig, B, A);
+    control_rig_run(rig, ROUND_TRIPS_MS);
+    assert_waits(rig, A, "shoal replace");
+}
+
 static void test_a_node_remembers_its_cluster_when_that_goes_down(void **state)
 {
     struct control_rig *rig = *state;
 
-    grow_and_move_first(rig, F);
+    grow_and_move_first(rig);
     control_rig_start(rig, F, AT(B));
     control_rig_run(rig, QUICK_MS);
     control_rig_stop(rig, B);
@@ -300,6 +313,7 @@ int main(void)
         TEST(test_a_slow_seed_is_waited_for),
         TEST(test_founders_that_find_each_other_still_ask_all_seeds),
         TEST(test_later_members_call_founders_that_are_their_own_only_seeds),
+        TEST(test_a_refused_link_makes_them_call_before_gossip_misses_the_founder),
         TEST(test_a_node_remembers_its_cluster_when_that_goes_down),
         TEST(test_a_second_cluster_gives_way_to_a_seed_at_any_time),
         TEST(test_a_young_one_gives_way_to_any_member_even_after_a_restart),
