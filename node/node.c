@@ -308,6 +308,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
     node->env.wall_ms = event->wall_ms;
     node->env.wall_us = event->wall_ms * 1000 + event->wall_extra_us;
     node->env.busy_us = event->busy_us;
+    node->env.answers_pile_up = event->answers_pile_up;
     if (event->kind == EVENT_TURN_END) {
         end_turn(node, event->again);
     } else {
@@ -334,6 +335,16 @@ bool node_has_work(const struct node *node)
 bool node_refuses(const struct node *node)
 {
     return overload_refused_lately(node->clients.overloaded_us, node->env.now_us);
+}
+
+uint64_t node_intake_bytes(const struct node *node)
+{
+    return node->env.intake_max - MIN(node->env.request_bytes, node->env.intake_max);
+}
+
+const struct buffer_limits *node_buffer_limits(const struct node *node)
+{
+    return &node->env.limits;
 }
 
 const struct layout *node_layout(const struct node *node)

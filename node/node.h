@@ -11,7 +11,7 @@
 #pragma once
 
 #include "node/base/effect.h"
-#include "node/env/config.h"
+#include "node/env/buffer_limits.h"
 
 struct node;
 struct metrics; /* node/metrics/metrics.h */
@@ -29,6 +29,10 @@ bool node_has_work(const struct node *node);
 /* True if it has just refused requests as overloaded. The driver then reads less from clients,
  * which leaves more time for the requests under way. */
 bool node_refuses(const struct node *node);
+/* How much of large requests the driver should read now. The others wait in their sockets. */
+uint64_t node_intake_bytes(const struct node *node);
+/* For the driver's own buffers, too. They change slowly, with the number of keys. */
+const struct buffer_limits *node_buffer_limits(const struct node *node);
 
 /* For the admin port (node/status/observe.c): metrics, readiness, and the packed `status`. */
 void node_metrics(const struct node *node, struct metrics *ret_metrics);

@@ -51,7 +51,7 @@ static bool hold_for_epoch(struct node *node, uint64_t link, const struct messag
         note_tell(env->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});
     }
     if (cluster_epoch_for(&node->cluster, request) || env->now_ms >= since_ms + HOLD_MS ||
-        held->size > HELD_BYTES_MAX)
+        held->size > MIN((uint64_t)HELD_BYTES_MAX, env->limits.peer))
         return false;
     buffer_clear(&env->scratch);
     message_encode(request, &env->scratch);

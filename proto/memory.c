@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/memory.h"
 
+#include <limits.h>
 #include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
@@ -121,5 +122,16 @@ void mem_trim(void)
 {
 #ifdef __GLIBC__
     (void)malloc_trim(0);
+#endif
+}
+
+void mem_keep_little(size_t block_size, size_t end_size)
+{
+#ifdef __GLIBC__
+    (void)mallopt(M_MMAP_THRESHOLD, (int)MIN(block_size, (size_t)INT_MAX));
+    (void)mallopt(M_TRIM_THRESHOLD, (int)MIN(end_size, (size_t)INT_MAX));
+#else
+    (void)block_size;
+    (void)end_size;
 #endif
 }

@@ -49,5 +49,9 @@ void mem_release(void *pointer);
 /* Returns the heap's free pages to the system. That can take milliseconds. */
 void mem_trim(void);
 
+/* From now on freed blocks of `block_size` or more return to the system at once, and so does free
+ * memory at the end of a heap beyond `end_size`. That costs time when they are needed again. */
+void mem_keep_little(size_t block_size, size_t end_size);
+
 /* For CLEANUP on any pointer that mem_free frees: `CLEANUP(mem_freep) uint8_t *data = ...`. */
 void mem_freep(void *pointer_to_pointer);

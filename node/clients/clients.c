@@ -13,7 +13,8 @@ enum {
 void client_check_limits(struct clients *clients, struct client *client)
 {
     bool full = client->requests >= clients->env->config.client_requests_max ||
-                client->bytes >= clients->env->config.client_bytes_max;
+                client->bytes >= clients->env->config.client_bytes_max ||
+                (clients->env->request_bytes > clients->env->intake_max && client->requests > 0);
     enum effect_kind kind = full ? EFFECT_CLIENT_PAUSE : EFFECT_CLIENT_RESUME;
 
     if (full == client->paused)

@@ -58,10 +58,13 @@ struct node_config {
     uint64_t inflight_bytes_max;      /* 256 MiB */
     uint32_t client_requests_max;     /* 1,024 unanswered per connection */
     uint64_t client_bytes_max;        /* 8 MiB unanswered per connection */
-    uint64_t memory_max;              /* of index and buffers, past it no new keys; 0: no limit */
+    uint64_t memory_max;              /* of index and buffers (buffer_limits.h); 0: no limit */
     uint32_t read_repair_per_million; /* 100,000; UINT32_MAX: never */
     uint64_t repair_bytes_per_s;      /* of background work; 0: no limit */
     uint32_t slow_request_ms;         /* requests that take longer are logged; 0: none */
+    struct {
+        uint64_t inflight, client, unsynced;
+    } chosen; /* these three limits again, if the operator has set them; else 0 */
     unsigned bucket_count;
     const struct node_bucket *buckets;
     struct store_options store; /* store_id and partitions are filled in by the node */

@@ -12,6 +12,21 @@ void env_init(struct env *env, const struct node_config *config)
         (struct env){.prng.state = config->seed, .budget.bytes_per_s = config->repair_bytes_per_s};
     node_config_copy(&env->config, config);
     cluster_keys_derive(&env->keys, bytes_of_string(config->cluster_name), config->cluster_key);
+    env->inflight_setting = env->config.inflight_bytes_max;
+    env->client_setting = env->config.client_bytes_max;
+    env_limit_buffers(env, 0);
+}
+
+void env_limit_buffers(struct env *env, uint64_t key_bytes)
+{
+    env->limits = buffer_limits_of(&env->config, key_bytes);
+    env->config.inflight_bytes_max = MIN(env->inflight_setting, env->limits.inflight);
+    env->config.client_bytes_max = MIN(env->client_setting, env->limits.client);
+    /* A share of little memory is full at a modest load, which must not be refused. */
+    env->intake_max =
+        env->limits.inflight < env->inflight_setting ? env->limits.inflight / 2 : UINT64_MAX;
+    if (env->scratch.capacity > env->limits.spare)
+        buffer_fini(&env->scratch);
 }
 
 void env_fini(struct env *env)

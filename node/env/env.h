@@ -4,7 +4,7 @@
  * event. node/node.c sets these. The modules add effects, count, and book memory and budget. */
 #pragma once
 
-#include "node/env/config.h"
+#include "node/env/buffer_limits.h"
 #include "node/metrics/counters.h"
 #include "proto/prng.h"
 #include "repair/budget.h"
@@ -18,6 +18,10 @@ struct env {
     uint64_t now_ms, now_us, wall_ms, wall_us, busy_us, started_ms;
     uint64_t store_id, incarnation; /* incarnation 0: not known yet */
     struct node_config config;      /* with its own copies of what it points to */
+    struct buffer_limits limits;    /* they also lower two limits in `config`: env_limit_buffers */
+    uint64_t inflight_setting, client_setting; /* these two as they were configured */
+    uint64_t intake_max;  /* with more `request_bytes`, requests wait in the clients' sockets */
+    bool answers_pile_up; /* as the present event says */
     struct cluster_keys keys;
     uint32_t key_ids[CLUSTER_KEYS_MAX]; /* the primary first; none if insecure */
     unsigned key_count;
@@ -36,4 +40,7 @@ struct env {
 };
 
 void env_init(struct env *env, const struct node_config *config);
+/* Sets `limits` for keys that take so much memory, and with them `inflight_bytes_max` and
+ * `client_bytes_max`. Call it between steps: it may free `scratch`. */
+void env_limit_buffers(struct env *env, uint64_t key_bytes);
 void env_fini(struct env *env);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 env_lib = static_library('env',
+  'buffer_limits.c',
   'config.c',
   'env.c',
   dependencies: [store_dep, metrics_dep])

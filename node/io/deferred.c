@@ -210,6 +210,16 @@ uint64_t deferred_count(const struct deferred *deferred)
            deferred->ready_next;
 }
 
+void deferred_shrink(struct deferred *deferred, uint64_t bytes)
+{
+    struct deferred_list *lists[] = {&deferred->written, &deferred->synced, &deferred->ready,
+                                     &deferred->spare};
+
+    for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+        if (lists[i]->count == 0 && lists[i]->bytes.capacity > bytes)
+            list_fini(lists[i]);
+}
+
 void deferred_fini(struct deferred *deferred)
 {
     list_fini(&deferred->written);

@@ -27,6 +27,9 @@ struct deferred {
     uint64_t order;
 };
 
+/* Frees the empty lists that have room for more than so many bytes. */
+void deferred_shrink(struct deferred *deferred, uint64_t bytes);
+
 /* Copies the bytes. `effect->after.write` is not 0. */
 void deferred_add(struct deferred *deferred, const struct effect *effect, struct bytes bytes);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/loop.h"
 
+#include "node/io/allocator.h"
 #include "node/io/clock.h"
 #include "node/io/log.h"
 #include "node/io/timer.h"
@@ -176,6 +177,7 @@ static void step(struct loop *loop, struct event *event)
     if (event->kind == EVENT_CLIENT_BYTES) /* a stall may begin in the middle of a turn */
         event->waited_ms += event->now_ms - loop->clients.awake_ms;
     event->busy_us = loop->now_us - loop->rested_us;
+    event->answers_pile_up = loop->piled_up = connections_pile_up(&loop->clients.connections);
     loop->stepped = loop->stepped || event->kind != EVENT_TURN_END;
     node_step(loop->node, event, effects);
     for (unsigned i = 0; i < effects->count && !loop->ended; i++)
@@ -246,7 +248,8 @@ static bool finish_turn(struct loop *loop)
             continue;
         flush(loop);
         links_tell_sent(&loop->links);
-        settled = !loop->stepped && loop->clients.connections.resumed.count == 0;
+        settled = !loop->stepped && loop->clients.connections.resumed.count == 0 &&
+                  (!loop->piled_up || connections_pile_up(&loop->clients.connections));
     }
     return settled;
 }
@@ -314,6 +317,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *watcher, int events)
     }
     connections_reap(&loop->clients.connections);
     connections_reap(&loop->links.connections);
+    loop->clients.connections.intake = node_intake_bytes(loop->node);
     loop->clients.connections.curbed = node_refuses(loop->node);
     settled = !connections_next_turn(&loop->clients.connections) && settled;
     settled = !connections_next_turn(&loop->links.connections) && settled;
@@ -373,6 +377,17 @@ static void close_stalled_clients(struct loop *loop)
     }
 }
 
+static void limit_buffers(struct loop *loop)
+{
+    const struct buffer_limits *limits = node_buffer_limits(loop->node);
+
+    client_port_limit(&loop->clients, limits->unsent, limits->partial);
+    loop->disk.helper_bytes_max = limits->reads;
+    deferred_shrink(&loop->deferred, limits->spare);
+    if (loop->machine == MACHINE_LOOP)
+        allocator_tend(limits);
+}
+
 static void on_sweep(struct ev_loop *ev, ev_timer *watcher, int events)
 {
     struct loop *loop = CONTAINER_OF(watcher, struct loop, sweep);
@@ -381,6 +396,7 @@ static void on_sweep(struct ev_loop *ev, ev_timer *watcher, int events)
     (void)ev;
     (void)events;
     close_stalled_clients(loop);
+    limit_buffers(loop);
     connections_sweep(&loop->clients.connections, now_ms);
     connections_sweep(&loop->links.connections, now_ms);
 }
@@ -523,6 +539,7 @@ int loop_run(struct loop *loop, struct node *node)
     struct mail ended = {.kind = MAIL_ENDED, .from = loop->machine};
 
     loop->node = node;
+    limit_buffers(loop);
     read_clocks(loop);
     feed(loop, EVENT_START);
     feed_keys(loop);

@@ -55,6 +55,7 @@ struct loop {
     struct event_queue queue;
     bool busy;        /* the core is at work: events queue up */
     bool stepped;     /* an event other than EVENT_TURN_END was fed since this was cleared */
+    bool piled_up;    /* the last event said `answers_pile_up` */
     bool disk_failed; /* nothing waits for the disk any more */
     bool stopped;     /* the core has stopped; queued output is still sent */
     bool leaving;     /* clients were told that this is the end */

@@ -10,7 +10,7 @@ io_lib = static_library('io', admin_page, 'admin/timeline.c', 'admin/admin.c', '
   'config/print.c', 'config/sources.c', 'config/text.c', 'config/value.c', 'net/connection.c', 'net/partial_messages.c', 'control_loop.c', 'core_dump.c', 'disk/data_dir.c',
   'net/datagram.c', 'disk/disk.c', 'disk/read.c', 'disk/space.c', 'event_queue.c', 'deferred.c', 'admin/http.c', 'admin/io_metrics.c', 'net/links.c', 'net/listener.c', 'log.c',
   'log_limit.c', 'loop.c', 'mailbox.c', 'config/memory_limit.c', 'net/net.c', 'reload.c', 'net/resolver.c', 'net/sealing.c', 'disk/segments.c', 'disk/segment_pool.c', 'disk/store_places.c', 'disk/store_switch.c', 'net/stream.c', 'disk/mapped_segment.c', 'worker.c',
-  'net/batch.c', 'net/transfer.c',
+  'net/batch.c', 'net/grants.c', 'net/unread_answers.c', 'allocator.c', 'net/transfer.c',
   include_directories: root, dependencies: [base_dep, metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 io_dep = declare_dependency(link_with: io_lib, include_directories: root,
   dependencies: [base_dep, metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
@@ -20,7 +20,7 @@ store_tools_lib = static_library('store_tools', 'disk/reshard.c', 'disk/store_pa
   dependencies: [io_dep, node_dep])
 store_tools_dep = declare_dependency(link_with: store_tools_lib, dependencies: [io_dep, node_dep])
 
-shoald = executable('shoald', commit_c, 'check.c', 'main.c', 'setup.c', 'setup_addresses.c', 'setup_config.c',
+shoald = executable('shoald', commit_c, 'check.c', 'main.c', 'setup.c', 'setup_addresses.c', 'setup_config.c', 'setup_memory.c',
   'setup_dry_run.c', 'admin/snapshots.c', 'threads.c', include_directories: root,
   dependencies: [store_tools_dep, packed_json_dep], install: true)
 test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--config',

@@ -4,7 +4,6 @@
 #include "node/io/admin/snapshots.h"
 #include "node/io/clock.h"
 #include "node/io/config/auth_file.h"
-#include "node/io/config/memory_limit.h"
 #include "node/io/disk/reshard.h"
 #include "node/io/disk/segments.h"
 #include "node/io/disk/store_parts.h"
@@ -109,7 +108,7 @@ static void copy_settings(struct setup *setup)
     node->inflight_bytes_max = config->inflight_bytes_max;
     node->client_requests_max = config->client_requests_max;
     node->client_bytes_max = config->client_bytes_max;
-    node->memory_max = config->memory_max ? config->memory_max : memory_limit_read() / 4 * 3;
+    setup_memory(setup);
     node->read_repair_per_million =
         config->read_repair_chance ? config->read_repair_chance : UINT32_MAX;
     (void)snprintf(node->commit, sizeof(node->commit), "%s", source_commit);
@@ -167,6 +166,8 @@ static void share_limits(struct node_config *node)
     node->memory_max /= node->loops;
     node->repair_bytes_per_s = (node->repair_bytes_per_s + node->loops - 1) / node->loops;
     node->store.unsynced_bytes_max /= node->loops;
+    node->chosen.inflight /= node->loops;
+    node->chosen.unsynced /= node->loops;
     /* To the store 0 is the default; in one byte nothing can be kept. */
     node->store.kept_bytes_max = MAX(node->store.kept_bytes_max / node->loops, UINT64_C(1));
 }
@@ -506,6 +507,7 @@ static int prepare(void *context, struct threads *threads, char *ret_error)
 
     log_start_line(setup);
     log_sockets(setup);
+    setup_memory_start(setup);
     warn_local_clients(setup);
     snapshots_init(&setup->snapshots, threads);
     if (setup->admin_address.port == 0)

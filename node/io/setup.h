@@ -64,6 +64,11 @@ __attribute__((format(printf, 2, 3))) int setup_refuse(char *ret_error, const ch
  * listening address that the machine does not have yet. */
 MUST_CHECK int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 
+/* A step of setup_begin: sets `memory_max`, and notes which limits the operator has set. */
+void setup_memory(struct setup *setup);
+/* Before threads start: prepares the allocator, and logs the limits. */
+void setup_memory_start(const struct setup *setup);
+
 /* Runs the node until it has stopped: its exit code, or a negative value and *ret_error. */
 MUST_CHECK int setup_run(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 

@@ -307,6 +307,14 @@ void page_take_slice(struct listing *listing, struct page *page, const struct me
 
 /* --- the beginning --- */
 
+/* A page with values may hold the slices of two owners before it has counted any of them. */
+static uint64_t pages_max(const struct env *env, const struct page *page)
+{
+    const uint64_t fitting = MAX(env->limits.inflight / (2 * SLICE_BYTES), UINT64_C(2));
+
+    return page->query.values ? MIN(fitting, (uint64_t)PAGES_MAX) : PAGES_MAX;
+}
+
 /* Not 0: page->failure says why it cannot begin. */
 static int admit(const struct listing *listing, struct page *page,
                  const struct rpc_options *options)
@@ -329,7 +337,7 @@ static int admit(const struct listing *listing, struct page *page,
         return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
                           listing->cluster->layout->owner_count);
     }
-    if (listing->pages.count >= PAGES_MAX ||
+    if (listing->pages.count >= pages_max(env, page) ||
         env->request_bytes > env->config.inflight_bytes_max / 2) {
         return rpc_refuse(why, RPC_OVERLOADED,
                           "this node has too much under way (a loop lists at most %d pages at "

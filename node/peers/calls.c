@@ -46,12 +46,20 @@ struct call *call_find(const struct peers *peers, uint64_t id)
     return call && call->kind != CALL_FREE && call->id == id ? call : NULL;
 }
 
-/* A message larger than the bound may go alone. */
-static bool queue_is_full(const struct lane *lane, enum call_kind kind, uint64_t bytes)
+/* Other calls count in the memory of the request or batch that waits for them. */
+static bool is_unawaited(enum call_kind kind)
+{
+    return kind == CALL_ABANDONED || kind == CALL_REPAIR;
+}
+
+/* A message larger than the bound may go alone. Read repair must not crowd out other calls. */
+static bool queue_is_full(const struct peers *peers, const struct lane *lane, enum call_kind kind,
+                          uint64_t bytes)
 {
     uint64_t bytes_max = kind == CALL_REPAIR ? REPAIR_BYTES_MAX : PEER_BYTES_MAX;
+    uint64_t unawaited_max = peers->env->limits.peer * (kind == CALL_REPAIR ? 1 : 2);
 
-    return lane->outstanding >= PEER_CALLS_MAX ||
+    return lane->outstanding >= PEER_CALLS_MAX || lane->unawaited_bytes > unawaited_max ||
            (lane->outstanding > 0 && lane->outstanding_bytes + bytes > bytes_max);
 }
 
@@ -63,7 +71,7 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
     struct call *call;
 
     if (!lane->greeted || peers->calls_open >= CALLS_MAX ||
-        (what.kind != CALL_PING && queue_is_full(lane, what.kind, bytes)))
+        (what.kind != CALL_PING && queue_is_full(peers, lane, what.kind, bytes)))
         return NULL;
     assert(lane->link != 0);
     call = call_new(peers);
@@ -85,6 +93,8 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
     lane->last_call = call;
     lane->outstanding++;
     lane->outstanding_bytes += bytes;
+    if (is_unawaited(call->kind))
+        lane->unawaited_bytes += bytes;
     message->id = call->id;
     peers_send(peers, lane->link, message, after);
     return call;
@@ -138,6 +148,8 @@ void call_end(struct peers *peers, struct call *call)
     assert(lane->outstanding_bytes >= call->bytes);
     lane->outstanding--;
     lane->outstanding_bytes -= call->bytes;
+    if (is_unawaited(call->kind))
+        lane->unawaited_bytes -= call->bytes;
     lane->pinging &= call->kind != CALL_PING;
     call->kind = CALL_FREE;
     call->owner = NULL;
@@ -150,6 +162,8 @@ void call_end(struct peers *peers, struct call *call)
 void call_abandon(struct call *call)
 {
     assert(call->kind != CALL_FREE);
+    if (!is_unawaited(call->kind))
+        call->lane->unawaited_bytes += call->bytes;
     call->kind = CALL_ABANDONED;
     call->owner = NULL;
 }

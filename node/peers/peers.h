@@ -45,7 +45,8 @@ struct lane {
     struct call *first_call, *last_call; /* oldest first */
     unsigned outstanding;
     uint64_t outstanding_bytes;
-    char refusal[256]; /* why either side refused the link; "": neither did */
+    uint64_t unawaited_bytes; /* of these: abandoned calls and read repair */
+    char refusal[256];        /* why either side refused the link; "": neither did */
 };
 
 /* One loop of another node, or a sibling: another loop of this node. */

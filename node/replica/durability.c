@@ -131,6 +131,7 @@ void replica_tick(struct replica *replica)
 {
     assert(replica->late_ops == 0 || replica->env->peer_bytes > 0);
     assert(replica->store);
+    replica_limit_memory(replica);
     store_tick(replica->store, replica->env->now_ms, replica->env->effects);
     if (replica->disk_failed && replica->lost_history &&
         replica->env->now_ms >= replica->note_ms + NOTE_MS)
@@ -141,7 +142,8 @@ bool replica_idle(const struct replica *replica)
 {
     assert(replica->reply_links.count > 0 || replica->unsent == 0);
     return replica->reads.count == 0 && replica->starting.count == 0 && replica->large.count == 0 &&
-           replica->unsent == 0 && (replica->synced >= replica->appended || replica->disk_failed);
+           replica->crowded.count == 0 && replica->unsent == 0 &&
+           (replica->synced >= replica->appended || replica->disk_failed);
 }
 
 /* All loops share the disk, so the first one logs for them. */

@@ -7,6 +7,11 @@
 
 enum { UNSENT_MAX = 4 << 20 }; /* with more under way, no further one is begun for the link */
 
+static bool has_room(const struct replica *replica, const struct reply_link *link)
+{
+    return link->unsent < MIN((uint64_t)UNSENT_MAX, replica->env->limits.peer);
+}
+
 struct reply_link *reply_link_of(struct replica *replica, uint64_t id)
 {
     struct reply_link *link = map_get(&replica->reply_links, id);
@@ -23,7 +28,7 @@ bool replica_waits_for_link(struct replica *replica, struct replica_op *op)
     struct reply_link *link = op->link ? map_get(&replica->reply_links, op->link) : NULL;
 
     assert(op->large == 0);
-    if (!link || link->unsent < UNSENT_MAX ||
+    if (!link || has_room(replica, link) ||
         store_size(replica->store, &op->key) <= STORE_LARGE_SIZE)
         return false;
     replica_list_add(&link->waiting, op);
@@ -51,7 +56,7 @@ void replica_link_sent(struct replica *replica, const struct event *event)
     assert(link->unsent >= event->write && replica->unsent >= event->write);
     link->unsent -= event->write;
     replica->unsent -= event->write;
-    if (link->unsent < UNSENT_MAX) /* they are looked at again, in their order */
+    if (has_room(replica, link)) /* they are looked at again, in their order */
         replica_list_move(&replica->starting, &link->waiting);
 }
 

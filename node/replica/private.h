@@ -5,6 +5,9 @@
 
 #include "node/replica/replica.h"
 
+/* replica.c: divides anew the memory that the keys leave */
+void replica_limit_memory(struct replica *replica);
+
 /* What the replica keeps for a link on which a peer asks. */
 struct reply_link {
     uint64_t unsent; /* bytes of large records that were read for it and have not left */

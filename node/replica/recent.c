@@ -26,7 +26,7 @@ struct table {
 struct recent {
     uint8_t key[HASH_KEY_SIZE];
     uint64_t lost_ms; /* the newest id that is in no table any more */
-    unsigned count, newest_count;
+    unsigned count, count_max, newest_count;
     struct place newest[NEWEST_MAX];         /* counted in tables[0], and not yet placed there */
     struct table *tables[RECENT_TABLES_MAX]; /* the newest first: it is being filled */
 };
@@ -63,6 +63,7 @@ struct recent *recent_new(const uint8_t key[static HASH_KEY_SIZE])
     struct recent *recent = mem_alloc(sizeof(*recent));
 
     memcpy(recent->key, key, HASH_KEY_SIZE);
+    recent->count_max = RECENT_TABLES_MAX;
     recent->tables[recent->count++] = mem_alloc(sizeof(struct table));
     return recent;
 }
@@ -79,13 +80,21 @@ uint64_t recent_memory(const struct recent *recent)
     return sizeof(*recent) + recent->count * sizeof(struct table);
 }
 
+/* With a single table, every id would be forgotten at once when it is full. */
+void recent_limit_memory(struct recent *recent, uint64_t bytes)
+{
+    const uint64_t tables = MAX(bytes / sizeof(struct table), UINT64_C(2));
+
+    recent->count_max = (unsigned)MIN(tables, (uint64_t)RECENT_TABLES_MAX);
+}
+
 /* The first table is full: puts an empty one before it, the last one if that is old enough. */
 static void turn_over(struct recent *recent, uint64_t now_ms)
 {
     struct table *table = NULL;
 
     assert(recent->tables[0]->count == RECENT_TABLE_IDS);
-    while (recent->count == RECENT_TABLES_MAX ||
+    while (recent->count >= recent->count_max ||
            (recent->count > 0 && now_ms - recent->tables[recent->count - 1]->last_ms > RECENT_MS)) {
         mem_free(table);
         table = recent->tables[--recent->count];

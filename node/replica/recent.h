@@ -29,6 +29,8 @@ struct recent_put recent_put_of(const struct version *version);
 struct recent *recent_new(const uint8_t key[static HASH_KEY_SIZE]); /* a secret */
 void recent_free(struct recent *recent);
 uint64_t recent_memory(const struct recent *recent); /* bytes */
+/* Past so many bytes it forgets the oldest ids early, and recent_forgot says so. */
+void recent_limit_memory(struct recent *recent, uint64_t bytes);
 void recent_add(struct recent *recent, uint64_t position, const struct recent_put *put,
                 uint64_t now_ms);
 /* The record at this position was lost. Its ids no longer count, nor do new ones for a while. At

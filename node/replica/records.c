@@ -96,6 +96,10 @@ static void start_first(struct replica *replica)
         finish_op(replica, op, REPLICA_E_OVERLOADED, NULL);
         return;
     }
+    if (op->exclusive && !replica->disk_failed && store_is_crowded(replica->store)) {
+        replica_list_add(&replica->crowded, op);
+        return;
+    }
     if (op->skips_read) {
         op->item_hash = store_item_hash(replica->store, &op->key);
         if (op->item_hash != 0 && op->skips_read(op->owner, op)) {
@@ -133,6 +137,8 @@ void replica_start(struct replica *replica, bool all)
 void replica_turn_begin(struct replica *replica)
 {
     store_turn_begin(replica->store, replica->env->now_ms, budget_is_loaded(&replica->env->budget));
+    if (replica->crowded.count > 0 && (replica->disk_failed || !store_is_crowded(replica->store)))
+        replica_list_move(&replica->large, &replica->crowded);
     if (replica->large.count == 0)
         return;
     replica_list_move(&replica->large, &replica->starting);

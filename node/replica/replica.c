@@ -22,8 +22,21 @@ void replica_enter_epoch(struct replica *replica)
 
 uint64_t replica_memory(const struct replica *replica)
 {
-    return (replica->store ? store_memory(replica->store) : 0) + recent_memory(replica->recent) +
-           replica->env->request_bytes + replica->env->peer_bytes;
+    const struct env *env = replica->env;
+    const struct store *store = replica->store;
+    const uint64_t used = (store ? store_memory(store) : 0) + recent_memory(replica->recent) +
+                          env->request_bytes + env->peer_bytes;
+
+    return MAX(used, buffer_limits_key_claim(&env->config, store ? store_key_memory(store) : 0));
+}
+
+void replica_limit_memory(struct replica *replica)
+{
+    struct env *env = replica->env;
+
+    env_limit_buffers(env, store_key_memory(replica->store));
+    store_limit_memory(replica->store, env->limits.store);
+    recent_limit_memory(replica->recent, env->limits.ids);
 }
 
 uint32_t replica_outcome(const struct replica *replica, int outcome)
@@ -79,6 +92,7 @@ void replica_fini(struct replica *replica)
     while (map_next(&replica->reply_links, &cursor, &entry))
         replica_list_move(&replica->starting, &((struct reply_link *)entry.value)->waiting);
     replica_list_move(&replica->starting, &replica->large);
+    replica_list_move(&replica->starting, &replica->crowded);
     cursor = 0;
     while (map_next(&replica->reads, &cursor, &entry))
         serve_free_ops(entry.value);

@@ -81,6 +81,7 @@ struct replica {
     struct map locks;             /* position and space: the operation that has the key */
     struct replica_list starting; /* begun, and not looked up yet */
     struct replica_list large;    /* for the next turn: others come first */
+    struct replica_list crowded;  /* writes that wait until a sync has freed memory */
     struct map reads;             /* token: an operation that waits for the disk */
     uint64_t next_token;
     struct latency disk_latency;

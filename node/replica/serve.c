@@ -51,7 +51,9 @@ static void peer_op_free(struct replica *replica, struct peer_op *op)
     replica->env->peer_bytes -= op->size;
     epoch_free(TAKE(op->epoch));
     replica->late_ops -= op->late;
-    if (op->size > sizeof(*op) + OP_BLOCK_SIZE || replica->free_op_count == FREE_OPS_MAX) {
+    if (op->size > sizeof(*op) + OP_BLOCK_SIZE ||
+        replica->free_op_count >=
+            MIN((uint64_t)FREE_OPS_MAX, replica->env->limits.spare / OP_BLOCK_SIZE)) {
         mem_free(op);
         return;
     }

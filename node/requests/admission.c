@@ -14,6 +14,7 @@ enum {
     MODEST_TIMES = 2,        /* so has a client with fewer than MODEST requests */
     MODEST = 64,
     FORCED_VALUE_SIZE_MAX = 8 << 20, /* the most that value_bytes_max may be */
+    ANSWERS_WAIT_MS = 2000, /* for earlier answers to leave; then the driver closes slow readers */
 };
 
 static unsigned client_times(const struct client *client)
@@ -120,8 +121,17 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
     return sibling_for(requests->peers, place.partition);
 }
 
-static bool may_begin_large(const struct requests *requests)
+static bool waits_for_answers(const struct requests *requests, const struct request *request)
 {
+    return requests->env->answers_pile_up && !request->blind &&
+           requests->env->now_ms <
+               MIN(request->half_ms, request->begun_us / 1000 + ANSWERS_WAIT_MS);
+}
+
+static bool may_begin_large(const struct requests *requests, const struct request *request)
+{
+    if (waits_for_answers(requests, request))
+        return false;
     return requests->expected_bytes == 0 ||
            requests->env->request_bytes + requests->expected_bytes <
                requests->env->config.inflight_bytes_max;
@@ -129,7 +139,7 @@ static bool may_begin_large(const struct requests *requests)
 
 void requests_begin_queued(struct requests *requests)
 {
-    while (requests->first_queued && may_begin_large(requests)) {
+    while (requests->first_queued && may_begin_large(requests, requests->first_queued)) {
         struct request *request = requests->first_queued;
         struct rpc_details details = {-1, -1, request->options.retry, -1};
 
@@ -142,6 +152,54 @@ void requests_begin_queued(struct requests *requests)
         request_fail(requests, request, RPC_TIMEOUT, &details, "its client is gone");
         request_release(requests, request);
     }
+}
+
+static void enqueue(struct requests *requests, struct request *request)
+{
+    assert(request->client != 0);
+    request->queued = true;
+    requests->queued_count++;
+    request->queue_previous = requests->last_queued;
+    if (requests->last_queued)
+        requests->last_queued->queue_next = request;
+    else
+        requests->first_queued = request;
+    requests->last_queued = request;
+    request_arm(requests, request);
+}
+
+bool request_outgrows_answers(const struct requests *requests, const struct request *request,
+                              uint64_t size)
+{
+    return requests->env->answers_pile_up && request->method == RPC_GET && request->client &&
+           !request->answered && size > (request->first ? 0 : request->expected) + MODEST_BYTES;
+}
+
+/* The first attempt may still wait for the disk, so the second one is a request of its own. */
+bool request_queue_again(struct requests *requests, struct request *first, uint64_t size)
+{
+    struct client *client = map_get(&requests->clients->connections, first->client);
+    const struct bytes message = buffer_bytes(&first->block);
+    struct rpc_request decoded;
+    struct rpc_refusal refusal;
+    struct request *request;
+
+    assert(first->method == RPC_GET && !first->answered);
+    if (!client || rpc_request_decode(message, &decoded, &refusal) != 0)
+        return false;
+    request = request_new(requests, &decoded, message, first->charged);
+    request->client = first->client;
+    request->hop = first->hop;
+    request->begun_us = first->begun_us;
+    request->sent_ms = first->sent_ms;
+    request->half_ms = first->half_ms;
+    request->deadline_ms = first->deadline_ms;
+    request->expected = 2 * size; /* the object, and the answer */
+    client_charge(requests->clients, client, request->charged + request->expected);
+    enqueue(requests, request);
+    request->counted = true;
+    request_withdraw(requests, first);
+    return true;
 }
 
 /* The sender of `deadline_ms` may have misjudged this node's clock, and still wait: `not_ready`
@@ -182,20 +240,11 @@ static void start_request(struct requests *requests, struct request *request, ui
     }
     request->half_ms = requests->env->now_ms + MAX(1U, request_remaining_ms(requests, request) / 2);
     if (request->expected <= MODEST_BYTES || request->first ||
-        (!requests->first_queued && may_begin_large(requests))) {
+        (!requests->first_queued && may_begin_large(requests, request))) {
         request_begin(requests, request);
         return;
     }
-    assert(request->client != 0);
-    request->queued = true;
-    requests->queued_count++;
-    request->queue_previous = requests->last_queued;
-    if (requests->last_queued)
-        requests->last_queued->queue_next = request;
-    else
-        requests->first_queued = request;
-    requests->last_queued = request;
-    request_arm(requests, request);
+    enqueue(requests, request);
 }
 
 static bool is_blind(const struct rpc_request *request)

@@ -31,6 +31,12 @@ static void discharge(struct requests *requests, struct request *request, size_t
     request->charged = request->expected = 0;
 }
 
+void request_withdraw(struct requests *requests, struct request *request)
+{
+    request->answered = true;
+    discharge(requests, request, 0, false);
+}
+
 struct buffer *answer_buffer(struct requests *requests)
 {
     if (requests->answer.capacity > ANSWER_KEPT_MAX)

@@ -250,6 +250,9 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
         request->refusal = message->outcome;
         return REQUEST_FORWARDS; /* it did nothing: another may */
     }
+    if (request_outgrows_answers(requests, request, message->payload.size) &&
+        request_queue_again(requests, request, message->payload.size))
+        return REQUEST_ENDS;
     buffer_append(&answer, message->payload.data, message->payload.size);
     request_answer(requests, request, &answer);
     return REQUEST_ENDS;

@@ -62,11 +62,16 @@ static bool outgrows(const struct requests *requests, const struct request *requ
            request->held > request->charged + MAX(request->expected, (uint64_t)LARGE_BYTES);
 }
 
+/* Where only its share of memory_max is full, the get waits for room instead. */
 static enum request_next fail_outgrown(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = {-1, -1, -1, RETRY_SOON_MS};
+    const bool waits = requests->env->answers_pile_up || requests->env->intake_max != UINT64_MAX;
 
     assert(request->method == RPC_GET);
+    if (waits && !request->answered &&
+        request_queue_again(requests, request, request->held - request->charged))
+        return REQUEST_ENDS;
     if (!request->answered) { /* else it only waits for others, to repair them */
         request_fail(requests, request, RPC_OVERLOADED, &details,
                      "this node has too much under way for a value of this size "
@@ -113,7 +118,8 @@ static enum request_next get_step(struct requests *requests, struct request *req
         return REQUEST_WAITS;
     event->now_us = requests->env->now_us;
     request_charge(requests, request, event->object.size); /* it is kept */
-    if (outgrows(requests, request))
+    if (outgrows(requests, request) ||
+        request_outgrows_answers(requests, request, request->held - request->charged))
         return fail_outgrown(requests, request);
     get_coordinator_step(&request->get, event, &effects);
     if (event->kind == GET_HEDGE && effects.ask_count > 0) {

@@ -190,7 +190,8 @@ static void request_free(struct requests *requests, struct request *request)
     epoch_free(request->place.epoch);
     assert(requests->env->request_bytes >= request->held);
     requests->env->request_bytes -= request->held;
-    if (requests->free_count == FREE_REQUESTS_MAX) {
+    if (requests->free_count >=
+        MIN((uint64_t)FREE_REQUESTS_MAX, requests->env->limits.spare / FREE_BUFFER_MAX)) {
         request_memory_free(request);
         return;
     }

@@ -48,6 +48,7 @@ struct request {
     bool first;         /* of its client: large requests of others do not keep it waiting */
     bool blind;         /* a write that reads nothing first and shows nothing */
     bool queued, begun; /* queued: in requests->first_queued */
+    bool counted;       /* a get that was queued again: its first attempt was counted */
     bool linking;       /* the node has just started: it waits for links to the owners */
     struct request *queue_next, *queue_previous;
     uint64_t held; /* counted in env->request_bytes, objects too, until it is freed */
@@ -104,6 +105,14 @@ struct request {
 
 /* requests.c */
 void request_begin(struct requests *requests, struct request *request);
+
+/* admission.c, for a get that has turned out to have `size` bytes. Whether that is more than was
+ * expected, and its answer would have to wait behind too many others. */
+bool request_outgrows_answers(const struct requests *requests, const struct request *request,
+                              uint64_t size);
+/* Queues it again, and withdraws this attempt. False: it has no client here. */
+MUST_CHECK bool request_queue_again(struct requests *requests, struct request *first,
+                                    uint64_t size);
 
 /* request.c */
 struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
@@ -185,6 +194,8 @@ void answer_put(struct requests *requests, struct request *request);
 void answer_put_failed(struct requests *requests, struct request *request);
 void request_answer(struct requests *requests, struct request *request,
                     const struct buffer *buffer);
+/* It counts as answered, but nothing is sent. */
+void request_withdraw(struct requests *requests, struct request *request);
 /* Answers with an error. Like the next function, it returns REQUEST_ENDS. */
 __attribute__((format(printf, 5, 6))) enum request_next
 request_fail(struct requests *requests, struct request *request, enum rpc_error error,

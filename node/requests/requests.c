@@ -175,7 +175,7 @@ void request_begin(struct requests *requests, struct request *request)
         return;
     }
     if (request->method == RPC_GET)
-        requests->env->counters.gets++;
+        requests->env->counters.gets += !request->counted;
     else if (request->method == RPC_PUT)
         requests->env->counters.puts++;
     else

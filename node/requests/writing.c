@@ -166,6 +166,26 @@ static bool must_read_for_acks(const struct request *request, const struct objec
            token_is_empty(request->options.context);
 }
 
+/* A small write to a large key holds the whole object until the other owners have it. */
+static bool outgrows(const struct requests *requests, const struct request *request,
+                     const struct store_record *record)
+{
+    const struct env *env = requests->env;
+
+    return record && record->object.size > STORE_LARGE_SIZE &&
+           record->object.size > 2 * MAX(request->expected, request->block.size) &&
+           env->request_bytes - request->held > env->config.inflight_bytes_max / 2 &&
+           env->request_bytes + record->object.size > env->config.inflight_bytes_max;
+}
+
+static enum request_next fail_outgrown(struct requests *requests, struct request *request)
+{
+    if (request->forwarded_here)
+        return decline(request, MESSAGE_OVERLOADED);
+    return fail_local(requests, request, RPC_OVERLOADED,
+                      "this node has too much under way for a key of this size; try again later");
+}
+
 static enum request_next write_local(struct requests *requests, struct request *request,
                                      const struct store_record *record)
 {
@@ -178,6 +198,8 @@ static enum request_next write_local(struct requests *requests, struct request *
     int r;
 
     assert(!request->put_started);
+    if (outgrows(requests, request, record))
+        return fail_outgrown(requests, request);
     object_clear(object);
     if (record && !object_decode(object, record->object))
         return decline(request, MESSAGE_UNREADABLE);

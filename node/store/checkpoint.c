@@ -2,6 +2,7 @@
 #include "node/store/checkpoint.h"
 
 #include "node/store/live.h"
+#include "node/store/memory.h"
 
 #include <endian.h>
 
@@ -45,11 +46,14 @@ static uint64_t lag_of(const struct store *store)
 
 static uint64_t slice_bytes(const struct store *store)
 {
+    /* A slice is copied three times on its way to the disk. */
+    const uint64_t most = store_memory_buffer(store, 4 * STOP_SLICE_BYTES) / 4;
+
     if (store->options.checkpoint_bytes)
         return MIN(store->options.checkpoint_bytes / 64, (uint64_t)SLICE_BYTES);
     if (store->stopping)
-        return STOP_SLICE_BYTES;
-    return MIN(MAX(lag_of(store), (uint64_t)SLICE_BYTES), (uint64_t)STOP_SLICE_BYTES);
+        return most;
+    return MIN(MAX(lag_of(store), (uint64_t)SLICE_BYTES), most);
 }
 
 /* A checkpoint may use the disk's reserve, but leaves one segment for deletes. */
@@ -306,7 +310,9 @@ static void continue_round(struct store *store, struct effects *effects)
     assert(checkpoint->state != CHECKPOINT_IDLE);
     if (synced)
         checkpoint->ahead = 0;
-    if (checkpoint->state == CHECKPOINT_CUT && (checkpoint->ahead < ahead_max || lag_of(store) > 0))
+    if (checkpoint->state == CHECKPOINT_CUT &&
+        (checkpoint->ahead < ahead_max || lag_of(store) > 0) &&
+        store_memory_allows_own_writes(store))
         cut_slice(store, effects);
     else if (checkpoint->state == CHECKPOINT_COVER && synced)
         close_round(store);

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/compaction.h"
 
+#include "node/store/held.h"
 #include "node/store/live.h"
+#include "node/store/memory.h"
 #include "proto/memory.h"
 
 #include <errno.h>
@@ -40,7 +42,8 @@ static bool may_copy(const struct store *store)
     const uint64_t unsynced = store_writer_unsynced(&store->writer);
     const uint64_t limit = store->options.unsynced_bytes_max;
 
-    return unsynced <= limit / 2 || debt_of(store) > limit / 2;
+    return (unsynced <= limit / 2 || debt_of(store) > limit / 2) &&
+           store_memory_allows_own_writes(store);
 }
 
 /* At full speed compaction takes a whole core, and each request waits for several of its steps. */
@@ -179,17 +182,6 @@ static void copy_bucket(struct store *store, uint32_t first)
     }
 }
 
-static void forget_items(struct store_compaction *compaction)
-{
-    assert(compaction->item_count <= compaction->item_capacity);
-    store_scan_fini(&compaction->scan);
-    mem_release(compaction->held.data);
-    compaction->held = (struct buffer){0};
-    mem_release(TAKE(compaction->items));
-    compaction->item_count = compaction->item_capacity = compaction->removals = 0;
-    compaction->first_staying = 0;
-}
-
 static void end_compaction(struct store_compaction *compaction)
 {
     assert(compaction->item_count == 0);
@@ -223,6 +215,18 @@ static bool is_victim(const struct store_victims *victims, uint64_t id)
     return false;
 }
 
+/* Segments lose live records and never gain any, so the answer only rises during a pass. */
+static uint64_t find_first_staying(const struct store *store)
+{
+    for (unsigned i = 0; i < store->segments.count; i++) {
+        const struct segment *segment = &store->segments.at[i];
+
+        if (segment->live > 0 || !is_victim(&store->compaction.victims, segment->id))
+            return segment->id;
+    }
+    return UINT64_MAX;
+}
+
 /* Everything that the index shows in the segments was seen and copied, or they stay. */
 static void settle_victims(struct store *store)
 {
@@ -232,10 +236,7 @@ static void settle_victims(struct store *store)
 
     assert(compaction->bucket == ARRAY_SIZE(compaction->buckets));
     mark_lost(store);
-    compaction->first_staying = UINT64_MAX;
-    for (unsigned i = 0; i < store->segments.count && compaction->first_staying == UINT64_MAX; i++)
-        if (store->segments.at[i].live > 0 || !is_victim(victims, store->segments.at[i].id))
-            compaction->first_staying = store->segments.at[i].id;
+    compaction->first_staying = find_first_staying(store);
     for (unsigned i = 0; i < victims->count; i++) {
         const struct segment *segment = store_segments_find(&store->segments, victims->at[i]);
 
@@ -265,7 +266,7 @@ static void end_copies(struct store *store, struct effects *effects)
     struct store_compaction *compaction = &store->compaction;
 
     assert(compaction->removals == 0);
-    forget_items(compaction);
+    store_held_release(compaction);
     /* R-sync: what made the other records dead must be synced as well, not the copies alone. */
     compaction->write = store->writer.last_number;
     compaction->state = COMPACTION_COPIED;
@@ -283,11 +284,13 @@ static void copy_on(struct store *store, struct effects *effects)
     while (compaction->first_staying == 0 || compaction->removals != 0) {
         const uint64_t before = store_writer_unsynced(&store->writer);
 
-        if (compaction->budget == 0)
+        if (compaction->budget == 0 || !store_memory_allows_own_writes(store))
             return;
         if (compaction->bucket < ARRAY_SIZE(compaction->buckets)) {
             copy_bucket(store, compaction->buckets[compaction->bucket]);
             compaction->buckets[compaction->bucket++] = 0;
+        } else if (compaction->first_staying == 0 && compaction->more_to_read) {
+            compaction->first_staying = find_first_staying(store);
         } else if (compaction->first_staying == 0) {
             settle_victims(store);
         } else {
@@ -295,7 +298,12 @@ static void copy_on(struct store *store, struct effects *effects)
         }
         spend(compaction, store_writer_unsynced(&store->writer) - before);
     }
-    end_copies(store, effects);
+    if (compaction->more_to_read) {
+        store_held_clear(compaction);
+        compaction->state = COMPACTION_READ;
+    } else {
+        end_copies(store, effects);
+    }
 }
 
 /* --- Reading --- */
@@ -303,35 +311,6 @@ static void copy_on(struct store *store, struct effects *effects)
 static struct segment *current_victim(const struct store *store)
 {
     return store_segments_find(&store->segments, store->compaction.scan.segment);
-}
-
-/* Holds the record in memory, so that all can be copied in ring order. */
-static void hold_record(struct store_compaction *compaction, const struct scan_item *item)
-{
-    uint64_t position = item->record.record.key.position;
-    uint32_t *bucket = log_is_removal(item->record.kind)
-                           ? &compaction->removals
-                           : &compaction->buckets[position >> (64 - COMPACTION_BUCKET_BITS)];
-    struct bytes bytes = store_scan_bytes(&compaction->scan, item);
-
-    assert(compaction->victim < compaction->victims.count);
-    if (compaction->item_count == compaction->item_capacity) {
-        compaction->item_capacity = MAX(64U, 2 * compaction->item_capacity);
-        compaction->items =
-            mem_resize(compaction->items, compaction->item_capacity, sizeof(*compaction->items));
-    }
-    compaction->items[compaction->item_count++] = (struct compaction_item){
-        .position = position,
-        .segment = compaction->victims.at[compaction->victim],
-        .offset = (uint32_t)item->offset,
-        .at = (uint32_t)compaction->held.size,
-        .next = *bucket,
-        .damaged = item->object_damaged,
-        .salvaged = item->whole_to < item->offset,
-    };
-    *bucket = compaction->item_count;
-    buffer_append(&compaction->held, bytes.data,
-                  item->object_damaged ? item->record.header_size : bytes.size);
 }
 
 static void hold_if_live(struct store *store, const struct scan_item *item)
@@ -345,7 +324,7 @@ static void hold_if_live(struct store *store, const struct scan_item *item)
             ? !item->object_damaged
             : store_index_find_at(&store->index, position, compaction->scan.segment,
                                   item->offset) != NULL)
-        hold_record(compaction, item);
+        store_held_add(compaction, item);
 }
 
 /* A segment that the newest list still names is void only as long as the log says so. */
@@ -413,6 +392,8 @@ static void scan_victims(struct store *store, struct effects *effects)
         if (item.kind == SCAN_RECORD && item.record.kind == LOG_VOID) {
             take_void(store, &item);
         } else if (item.kind == SCAN_MORE) {
+            if (store_held_is_full(store))
+                break;
             compaction->state = COMPACTION_READ;
             return;
         } else if (item.kind == SCAN_END) {
@@ -425,6 +406,7 @@ static void scan_victims(struct store *store, struct effects *effects)
             begin_victim(store);
         }
     }
+    compaction->more_to_read = compaction->victim < compaction->victims.count;
     compaction->bucket = 0;
     compaction->state = COMPACTION_COPY;
 }
@@ -445,8 +427,7 @@ static void begin_compaction(struct store *store, struct effects *effects)
         compaction->first_passes = debt_of(store) > 0 ? compaction->first_passes - 1 : 0;
     if (victims->count == 0)
         return;
-    /* Growing the buffer step by step took a third of compaction's time. */
-    buffer_reserve(&compaction->held, victims->live);
+    store_held_reserve(store);
     compaction->budget = step_size(store); /* the choice took the rest of this turn */
     compaction->victim = 0;
     compaction->write = 0;
@@ -484,11 +465,11 @@ static void work_on(struct store *store, struct effects *effects)
 
 /* --- The end --- */
 
-/* Nothing was copied yet. */
+/* The segments stay. Copies that were made already are valid, as they are after a crash. */
 static void abandon(struct store_compaction *compaction)
 {
     assert(compaction->state == COMPACTION_READ || compaction->state == COMPACTION_WAIT);
-    forget_items(compaction);
+    store_held_release(compaction);
     memset(compaction->buckets, 0, sizeof(compaction->buckets));
     end_compaction(compaction);
 }

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Compaction: copies what is live out of the sealed segments that waste most, in ring order, then
- * gives the segments up. The live records of one pass are held in memory. The work of a turn grows
- * with what was put in it, so that compaction keeps up with any rate of writes.
+ * gives the segments up. The live records of one pass are held in memory, or as many at a time
+ * as fit. The work of a turn grows with what was put in it, so that compaction keeps up with any
+ * rate of writes.
  *
  * R-sync: the copies are synced before the log says that the segments are void, and that is synced
  * before the files go. R-erase: a removal is left out only when no older segment stays.
  *
- * A segment that the disk refuses to read stays as it is, and so do the others: nothing was copied
- * yet. It is tried again after a while. Private to node/store. */
+ * A segment that the disk refuses to read stays as it is, and so do the others of its pass. It is
+ * tried again after a while. Private to node/store. */
 #pragma once
 
 #include "node/store/scan.h"
@@ -23,7 +24,7 @@ enum compaction_state {
     COMPACTION_IDLE,
     COMPACTION_READ,   /* wants to read on */
     COMPACTION_WAIT,   /* a read is under way */
-    COMPACTION_COPY,   /* all is read; what is live is being copied */
+    COMPACTION_COPY,   /* what was read and is live is being copied */
     COMPACTION_COPIED, /* until `write` is synced: copies, and what made the rest dead */
     COMPACTION_VOID,   /* until `write` is synced: the segments are void */
 };
@@ -52,6 +53,7 @@ struct store_compaction {
     uint64_t token;
     uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */
     bool look;           /* something changed since no segment was found worth it */
+    bool more_to_read;   /* COMPACTION_COPY began because no more records can be held */
     struct store_scan scan;
     struct buffer ids; /* the object of a LOG_VOID record */
     struct buffer held, read;

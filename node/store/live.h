@@ -50,6 +50,7 @@ struct store {
     uint64_t now_ms;          /* of the last event or tick */
     uint64_t put_ms;          /* of the last put */
     uint64_t removal_write;   /* has the last removal */
+    uint64_t hurried_write;   /* a sync of it was asked for, to free memory */
     bool reads_wait;          /* a read has failed, and waits for its retry */
     uint64_t turn_bytes;      /* of large records that this turn has read */
     bool loaded;              /* see store_turn_begin */

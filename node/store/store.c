@@ -2,6 +2,7 @@
 #include "node/store/store.h"
 
 #include "node/store/compaction.h"
+#include "node/store/memory.h"
 #include "node/store/recovery.h"
 #include "node/store/space.h"
 #include "proto/memory.h"
@@ -414,6 +415,7 @@ void store_turn_end(struct store *store, bool again, struct effects *effects)
         store_compaction_turn(store, effects);
     store_writer_emit(&store->writer, effects);
     store_checkpoint_turn(store, effects);
+    store_memory_turn(store, effects);
 }
 
 void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
@@ -545,13 +547,6 @@ bool store_hints_targets(const struct store *store, struct store_record *record)
     record->target_count = hint->target_count;
     memcpy(record->targets, hint->targets, sizeof(record->targets));
     return true;
-}
-
-uint64_t store_memory(const struct store *store)
-{
-    return sizeof(*store) + store->index.slots * sizeof(struct entry) +
-           store_hints_memory(&store->hints) + store_writer_unsynced(&store->writer) +
-           store->compaction.held.capacity + (sizeof(struct census_range) << store->census.bits);
 }
 
 void store_status(const struct store *store, struct store_status *ret_status)

@@ -80,11 +80,18 @@ struct store_log_end {
     uint64_t segment, offset;
 };
 
+/* What the node's memory leaves for the store's buffers. 0: no limit. */
+struct store_memory_limits {
+    uint64_t unsynced; /* past it writes should wait (store_is_crowded); none is refused for it */
+    uint64_t buffer;   /* records that compaction holds, and a slice of a checkpoint */
+};
+
 struct store_options {
     uint64_t segment_bytes;      /* 0: SEGMENT_SIZE_DEFAULT */
     uint64_t unsynced_bytes_max; /* 0: 256 MiB */
     uint64_t kept_bytes_max;     /* 0: 1 GiB: past it a fallback refuses to stand in (R-hint) */
-    uint64_t checkpoint_bytes;   /* of log that a checkpoint may be behind; 0: as STORE.md says */
+    struct store_memory_limits memory;
+    uint64_t checkpoint_bytes; /* of log that a checkpoint may be behind; 0: as STORE.md says */
     unsigned partitions;
     unsigned loops;       /* stores that share the disk; 0 is 1 */
     uint64_t store_id;    /* seeds checksums: records of another store are damage */
@@ -276,6 +283,11 @@ void store_status(const struct store *store, struct store_status *ret_status);
 /* What it takes in memory, about: the index, the keys of hints, unsynced writes and compaction's
  * buffer. */
 uint64_t store_memory(const struct store *store);
+uint64_t store_key_memory(const struct store *store); /* only the first two */
+/* Call it between steps: it may free the record that store_read showed last. */
+void store_limit_memory(struct store *store, struct store_memory_limits limits);
+/* True: so much is unsynced that further writes should wait for the sync, which is under way. */
+bool store_is_crowded(const struct store *store);
 
 /* read_only, once opened: what recovery found; NULL past the last. */
 const struct store_damage *store_damage(const struct store *store, unsigned index);

@@ -218,6 +218,7 @@ class Node:
     token = None  # that connect() shows
     files_max = None  # descriptors that it may have
     forbidden = None  # a system call
+    group = None  # the directory of a control group to start in
 
     def __init__(self, directory, name, settings):
         self.directory = pathlib.Path(directory)
@@ -262,6 +263,8 @@ class Node:
 
     def _prepare(self):
         _prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+        if self.group:
+            (self.group / 'cgroup.procs').write_text(str(os.getpid()))
         if self.forbidden:
             call_filter.forbid(self.forbidden)
         if self.files_max:

@@ -85,7 +85,7 @@ static const struct setting table[] = {
     {"read_repair_chance", SETTING_PERCENT, AT(read_repair_chance), 0, PER_MILLION, "10 %",
      "gets that ask every owner"},
     {"memory_max", SETTING_SIZE, AT(memory_max), 0, TIB, "0 B",
-     "index and buffers; no new keys past it. 0: 75 % of what the system or its cgroup allows"},
+     "keys and all buffers together. 0: 75 % of what the system or its cgroup allows"},
     {"repair_bytes_per_second", SETTING_SIZE, AT(repair_bytes_per_second), 0, TIB, "0 B",
      "that this node sends and fetches for hints, repair and moves; 0: no limit"},
     {"segment_bytes", SETTING_SIZE, AT(segment_bytes), MIB, 1 << 30, "64 MiB",

@@ -68,6 +68,7 @@ struct disk {
     struct read_job *first_read, *last_read; /* waiting for the helper */
     unsigned helper_reads;
     uint64_t helper_bytes;
+    uint64_t helper_bytes_max; /* the caller may set it, to save memory; 0: no lower limit */
     struct buffer scratch;
     struct worker syncer, reader;
     ev_timer background, space;

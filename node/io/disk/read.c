@@ -53,10 +53,13 @@ static void run_read(struct job *job)
 
 static void start_reads(struct disk *disk)
 {
+    const uint64_t bytes_max = MIN(disk->helper_bytes_max ? disk->helper_bytes_max : UINT64_MAX,
+                                   (uint64_t)HELPER_BYTES_MAX);
+
     while (disk->first_read && disk->helper_reads < HELPER_READS_MAX) {
         struct read_job *read = disk->first_read;
 
-        if (disk->helper_reads > 0 && disk->helper_bytes + read->size > HELPER_BYTES_MAX)
+        if (disk->helper_reads > 0 && disk->helper_bytes + read->size > bytes_max)
             return; /* what is read is worked on in one turn */
         disk->first_read = read->next;
         disk->helper_reads++;

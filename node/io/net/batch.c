@@ -20,7 +20,11 @@ static size_t read_size(const struct connection *connection)
     size_t kept = connection->input.kept.size, need = connection->input.need;
     size_t share = (size_t)READ_SIZE / MAX(set->readers, set->readers_before);
 
+    if (connection->granted > 0 || connections_keep_much(set, 0))
+        share = 0;
     share = set->curbed ? READ_CURBED : MAX(share, (size_t)READ_SIZE_MIN);
+    if (set->granted_max > 0 && set->kept > set->kept_max / 2)
+        share = READ_CURBED;
     return MIN((size_t)READ_SIZE, MAX(share, need > kept ? need - kept : 0));
 }
 

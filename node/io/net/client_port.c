@@ -14,6 +14,7 @@ enum {
      * then, by what was under way already, cut off. */
     OUTPUT_PAUSE = 1 << 20,
     OUTPUT_MAX = 128 << 20,
+    SMALL_SOCKETS_BELOW = 24 << 20, /* of the bound on unread answers */
     SURPLUS_RETRY_MS = 1000,
     STALL_MS = 150, /* an idle loop wakes every 50 ms */
 };
@@ -174,6 +175,8 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
         evict_oldest_stranger(clients);
     client->surplus = clients->connections.count > clients->connections_max;
     connection->stranger = true;
+    if (clients->connections.unsent_max < SMALL_SOCKETS_BELOW)
+        net_keep_little(fd);
     stranger_add(clients, &client->stranger);
     feed_event(
         clients->feed,
@@ -188,7 +191,8 @@ int client_port_init(struct client_port *clients, const struct address *address,
     *clients = (struct client_port){.feed = feed,
                                     .connections_max = options->connections_max,
                                     .surplus_max = options->surplus_max,
-                                    .suspended_ms = clock_suspended_ms()};
+                                    .suspended_ms = clock_suspended_ms(),
+                                    .unsent_bytes_max = options->unsent_bytes_max};
     clients->strangers = (struct stranger){&clients->strangers, &clients->strangers};
     r = listener_init(&clients->listener, "client", address, batch->loop);
     if (r < 0)
@@ -196,9 +200,18 @@ int client_port_init(struct client_port *clients, const struct address *address,
     clients->listener.has_room = has_room;
     clients->listener.on_accept = on_accept;
     connections_init(&clients->connections, &client_type, batch, clients);
-    clients->connections.unsent_max = options->unsent_bytes_max;
-    clients->connections.kept_max = options->unsent_bytes_max;
+    client_port_limit(clients, options->unsent_bytes_max, options->unsent_bytes_max);
     return 0;
+}
+
+void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint64_t partial_bytes)
+{
+    struct connections *set = &clients->connections;
+
+    set->unsent_max = MIN(unsent_bytes, clients->unsent_bytes_max);
+    set->kept_max = MIN(partial_bytes, clients->unsent_bytes_max);
+    set->granted_max = set->kept_max;
+    set->spare_max = set->kept_max / 4;
 }
 
 void client_port_start(struct client_port *clients)

@@ -29,6 +29,7 @@ struct client_port {
     unsigned connections_max, surplus_max;
     uint64_t awake_ms;     /* of the last client_port_awake */
     uint64_t suspended_ms; /* clock_suspended_ms at the last stall */
+    uint64_t unsent_bytes_max;
 };
 
 /* Binds and listens; accepts from client_port_start on. After a failure client_port_fini is not
@@ -36,6 +37,8 @@ struct client_port {
 MUST_CHECK int client_port_init(struct client_port *clients, const struct address *address,
                                 const struct clients_options *options, struct batch *batch,
                                 struct feed *feed);
+/* Bounds unread answers and incomplete requests, but not above `unsent_bytes_max`. */
+void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint64_t partial_bytes);
 void client_port_start(struct client_port *clients);
 void client_port_stop(struct client_port *clients); /* accepts no more */
 /* The loop calls this before and after it reads from sockets. After a long gap between two calls

@@ -18,7 +18,7 @@ enum {
     CLOCK_MESSAGES = 8,    /* ... looked at when so many more are through */
 };
 
-static void id_list_add(struct id_list *list, uint64_t id)
+void id_list_add(struct id_list *list, uint64_t id)
 {
     if (list->count == list->capacity) {
         list->capacity = MAX(16U, list->capacity * 2);
@@ -36,8 +36,12 @@ void connections_init(struct connections *set, const struct connection_type *typ
                       struct batch *batch, void *owner)
 {
     assert(type->size >= sizeof(struct connection));
-    *set = (struct connections){
-        .type = type, .loop = batch->loop, .batch = batch, .owner = owner, .share_us = SHARE_US};
+    *set = (struct connections){.type = type,
+                                .loop = batch->loop,
+                                .batch = batch,
+                                .owner = owner,
+                                .share_us = SHARE_US,
+                                .intake = UINT64_MAX};
 }
 
 struct connection *connection_find(struct connections *set, uint64_t id)
@@ -87,14 +91,14 @@ static void arm(struct connection *connection)
         ev_io_stop(connection->set->loop, &connection->reader);
 }
 
-static size_t queued(const struct connection *connection)
+size_t connection_queued(const struct connection *connection)
 {
     return output_pending(&connection->output).size + output_pending(&connection->content).size;
 }
 
 static size_t unsent(const struct connection *connection)
 {
-    return queued(connection) + connection->promised;
+    return connection_queued(connection) + connection->promised;
 }
 
 void connection_count_unsent(struct connection *connection)
@@ -114,6 +118,7 @@ void connection_end(struct connection *connection, int error)
         return;
     connection->state = CONNECTION_ENDED;
     connection_count_unsent(connection);
+    connection_return_grant(connection);
     connection_count_kept(connection);
     ev_io_stop(set->loop, &connection->reader);
     ev_io_stop(set->loop, &connection->writer);
@@ -187,6 +192,11 @@ static bool hand_on(struct connection *connection, struct bytes arrived)
     input_keep(&connection->input, rest);
     if (connection->state == CONNECTION_ENDED)
         return handed > 0;
+    if (connection->granted > 0 && handed > 0)
+        connection_used_grant(connection);
+    if (connection->input.need > 0)
+        connection_ask_grant(connection, blocked(connection));
+    connections_shrink(connection->set, &connection->input.kept);
     note_partial(connection, handed > 0);
     arm(connection);
     connection_count_kept(connection);
@@ -204,6 +214,7 @@ static void on_half_close(struct connection *connection)
 {
     connection->finished = true;
     input_fini(&connection->input);
+    connection_return_grant(connection);
     connection_count_kept(connection);
     connection->partial_since_ms = 0;
     arm(connection);
@@ -268,13 +279,17 @@ void connection_after_send(struct connection *connection)
         connection_end(connection, (int)-sent);
     if (connection->state == CONNECTION_ENDED)
         return;
+    connection->taking |= sent > 0;
     if (sent > 0 && connection->state == CONNECTION_FLUSHING)
         connection->closing_since_ms = now_ms();
-    if (queued(connection) == 0) {
+    if (connection_queued(connection) == 0) {
         ev_io_stop(set->loop, &connection->writer);
+        connections_shrink(set, &connection->output.queue);
         if (connection->state == CONNECTION_FLUSHING)
             linger(connection);
     } else {
+        if (connections_over_spare(set, &connection->output.queue))
+            output_tighten(&connection->output);
         ev_io_start(set->loop, &connection->writer);
     }
     if (connection->choked && unsent(connection) <= set->type->output_pause / 2) {
@@ -360,7 +375,7 @@ static void note_dirty(struct connection *connection)
 static bool reserve_output(struct connection *connection, size_t more)
 {
     struct connections *set = connection->set;
-    size_t pending = queued(connection);
+    size_t pending = connection_queued(connection);
 
     if (connection->state != CONNECTION_OPEN)
         return false;
@@ -376,50 +391,13 @@ static bool reserve_output(struct connection *connection, size_t more)
     return true;
 }
 
-static struct connection *greediest(const struct connections *set)
-{
-    struct connection *most = NULL;
-
-    for (uint32_t i = 0; i < set->slot_count; i++) {
-        struct connection *connection = set->slots[i].connection;
-
-        if (connection && (!most || connection->counted > most->counted))
-            most = connection;
-    }
-    assert(most && most->counted > 0);
-    return most;
-}
-
-/* A turn may be long, so this does not wait for its end. It sends to clients that read, and closes
- * those that hold the most unread answers. */
-static void limit_unsent(struct connections *set)
-{
-    while (set->unsent > set->unsent_max) {
-        struct connection *connection = greediest(set);
-
-        if (queued(connection) > 0 && !ev_is_active(&connection->writer)) {
-            batch_send_alone(connection);
-            continue;
-        }
-        log_write(
-            LOG_WARNING,
-            "output-overflow kind=%s unsent_bytes=%zu all_bytes=%zu address=%s allowed_bytes=%zu "
-            "reason=\"it has the most unread answers, and the node holds too many\"",
-            set->type->name, connection->counted, set->unsent, connection_name(connection).text,
-            set->unsent_max);
-        connection_end(connection, ENOBUFS);
-        output_fini(&connection->content);
-        output_fini(&connection->output);
-    }
-}
-
 static void note_sent(struct connection *connection)
 {
     struct connections *set = connection->set;
 
     connection_count_unsent(connection);
     if (set->unsent_max > 0)
-        limit_unsent(set);
+        connections_limit_unsent(set);
 }
 
 static struct buffer *open_content(struct connection *connection)
@@ -432,6 +410,8 @@ static struct buffer *open_content(struct connection *connection)
 void connection_promise(struct connection *connection, size_t size)
 {
     connection->promised += size;
+    if (size > connection->set->unsent_max / 2)
+        connection_note_oversized(connection, size);
     if (connection->state != CONNECTION_ENDED)
         note_sent(connection);
 }
@@ -448,6 +428,8 @@ void connection_send(struct connection *connection, struct bytes bytes)
     if (!reserve_output(connection, bytes.size))
         return;
     buffer_append(open_content(connection), bytes.data, bytes.size);
+    if (bytes.size > connection->set->unsent_max / 2)
+        connection_note_oversized(connection, bytes.size);
     note_sent(connection);
 }
 
@@ -517,8 +499,11 @@ bool connections_hand_on(struct connections *set)
 
 bool connections_next_turn(struct connections *set)
 {
-    bool any = set->late.count > 0;
+    bool any;
 
+    if (set->waiting.count > 0)
+        connections_give_grants(set);
+    any = set->late.count > 0;
     for (unsigned i = 0; i < set->late.count; i++) {
         struct connection *connection = connection_find(set, set->late.at[i]);
 
@@ -575,6 +560,7 @@ void connections_fini(struct connections *set)
     mem_free(set->dirty.at);
     mem_free(set->resumed.at);
     mem_free(set->late.at);
+    mem_free(set->waiting.at);
     mem_free(set->ended.at);
     *set = (struct connections){0};
 }

@@ -37,6 +37,8 @@ struct connection {
     bool resumed;              /* in the list of those with input that is kept back */
     bool late;                 /* in the list of those whose input waits for the next turn */
     bool stranger;             /* set by the owner: ended before others, for what it keeps */
+    bool taking;               /* the socket has taken some output since the last sweep */
+    bool stalled;              /* it had not at that sweep, though output was waiting */
     uint64_t partial_since_ms; /* when the message that is incomplete began; 0: none is */
     uint64_t closing_since_ms;
     struct address address;
@@ -46,7 +48,10 @@ struct connection {
     size_t promised;       /* bytes that are coming, but wait for the disk */
     size_t counted;        /* of all three, in the set's `unsent` */
     size_t kept;           /* of what `input` keeps, in the set's `kept` */
-    ssize_t send_result;   /* of the last send: bytes, or -errno */
+    size_t granted;        /* for the message that it receives, in the set's `granted` */
+    size_t progress_size;  /* with a grant: what `input` kept at `progress_ms` */
+    uint64_t progress_ms;
+    ssize_t send_result; /* of the last send: bytes, or -errno */
     ev_io reader, writer;
 };
 
@@ -92,9 +97,21 @@ struct connections {
      * they are read from only while little waits for them; beyond the bound the one with the most
      * is ended. */
     size_t unsent, unsent_max; /* unsent_max 0: no bound */
+    size_t stalled;            /* of `unsent`, for stalled connections at the last sweep */
+    /* One message of more than half of the bound counts beside it, as long as it is being read. */
+    uint64_t oversized_id;
+    size_t oversized;
     /* Bytes of messages that are not complete. Beyond the bound the connection is ended that holds
      * the most for the longest, strangers first. */
     size_t kept, kept_max; /* kept_max 0: no bound */
+    /* While `kept` is high or `intake` low, a large message is read only with a grant of its size.
+     */
+    size_t granted, granted_max; /* granted_max 0: none needs one */
+    uint64_t intake;             /* set by the owner: it has room for so much of large messages */
+    struct id_list waiting;      /* for a grant; they are `late` */
+    uint64_t grants, grants_checked_ms;
+    unsigned halvings; /* of the time for which a connection with a grant may be silent */
+    size_t spare_max;  /* that empty buffers of all connections keep together; 0: no bound */
     struct connection_slot {
         struct connection *connection; /* NULL: free */
         uint32_t generation;
@@ -144,6 +161,40 @@ static inline struct connection_name connection_name(const struct connection *co
 
 /* Whenever what `input` keeps has changed; may end any connection. Only for connection.c. */
 void connection_count_kept(struct connection *connection);
+/* Only for connection.c, too: grants.c, unread_answers.c. */
+void connection_ask_grant(struct connection *connection, bool blocked);
+void connection_return_grant(struct connection *connection);
+void connection_used_grant(struct connection *connection); /* its message is complete */
+void connections_give_grants(struct connections *set);
+void connections_limit_unsent(struct connections *set);
+void connection_note_oversized(struct connection *connection, size_t size);
+void id_list_add(struct id_list *list, uint64_t id);
+size_t connection_queued(const struct connection *connection);
+
+/* Whether incomplete messages take so much that only little should be read from each. */
+static inline bool connections_keep_much(const struct connections *set, size_t more)
+{
+    return set->granted_max > 0 && set->kept + more > set->kept_max / 4;
+}
+
+/* Whether many answers wait for peers that do read them. */
+static inline bool connections_pile_up(const struct connections *set)
+{
+    return set->unsent > set->stalled + set->unsent_max / 2;
+}
+
+/* Whether it is larger than one connection's part of `spare_max`. */
+static inline bool connections_over_spare(const struct connections *set,
+                                          const struct buffer *buffer)
+{
+    return buffer->capacity * set->count > set->spare_max && set->spare_max > 0;
+}
+
+static inline void connections_shrink(const struct connections *set, struct buffer *buffer)
+{
+    if (connections_over_spare(set, buffer) && buffer->size == 0)
+        buffer_fini(buffer);
+}
 
 /* Only for batch.c. All but the first may run callbacks. */
 void connection_count_unsent(struct connection *connection);
@@ -162,6 +213,6 @@ void connections_reap(struct connections *set);
 /* True: a connection has used up its share of this turn, so the next turn must not wait. */
 bool connections_next_turn(struct connections *set);
 
-/* Every second or so: ends connections that are overdue. */
+/* Every second or so: ends connections that are overdue, and finds those that are stalled. */
 void connections_sweep(struct connections *set, uint64_t now);
 void connections_fini(struct connections *set);

@@ -16,6 +16,7 @@ enum {
     KEEPALIVE_IDLE_S = 30,
     KEEPALIVE_INTERVAL_S = 10,
     KEEPALIVE_COUNT = 3,
+    SMALL_SOCKET_SIZE = 128 << 10, /* less would not hold two packets of the loopback device */
     DATAGRAM_RECEIVE_SIZE = 1 << 20,
 };
 
@@ -202,6 +203,14 @@ void net_tune(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval, sizeof(interval));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof(count));
+}
+
+void net_keep_little(int fd)
+{
+    const int size = SMALL_SOCKET_SIZE;
+
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &size, sizeof(size));
+    (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size));
 }
 
 size_t net_unread(int fd)

@@ -32,6 +32,8 @@ bool net_is_missing(const struct address *address);
 
 /* Sets what every TCP connection here has: no delay, keep-alive. */
 void net_tune(int fd);
+/* The kernel would keep megabytes for each direction, and a control group may count them. */
+void net_keep_little(int fd);
 
 /* Of a TCP connection: how many bytes wait to be read, and how long ago the last one arrived
  * (UINT64_MAX: not known). */

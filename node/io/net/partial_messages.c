@@ -49,7 +49,7 @@ void connection_count_kept(struct connection *connection)
 {
     struct connections *set = connection->set;
     bool ended = connection->state == CONNECTION_ENDED;
-    size_t now = ended ? 0 : connection->input.kept.capacity;
+    size_t now = ended || connection->granted > 0 ? 0 : connection->input.kept.capacity;
 
     assert(set->kept >= connection->kept);
     set->kept += now - connection->kept;
@@ -89,12 +89,27 @@ static bool overdue(const struct connection *connection, uint64_t now)
     return false;
 }
 
+static void sweep_buffers(struct connection *connection)
+{
+    struct connections *set = connection->set;
+
+    connection->stalled = !connection->taking && ev_is_active(&connection->writer);
+    connection->taking = false;
+    set->stalled += connection->stalled ? connection->counted : 0;
+    connections_shrink(set, &connection->output.queue);
+    connections_shrink(set, &connection->input.kept);
+    connection_count_kept(connection);
+}
+
 void connections_sweep(struct connections *set, uint64_t now)
 {
+    set->stalled = 0;
     for (uint32_t i = 0; i < set->slot_count; i++) {
         struct connection *connection = set->slots[i].connection;
 
         if (connection && overdue(connection, now))
             connection_end(connection, ETIMEDOUT);
+        else if (connection)
+            sweep_buffers(connection);
     }
 }

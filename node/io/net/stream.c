@@ -130,6 +130,18 @@ void output_sent(struct output *output, size_t size)
     }
 }
 
+void output_tighten(struct output *output)
+{
+    const struct bytes pending = output_pending(output);
+    struct buffer rest = {0};
+
+    if (pending.size >= output->queue.capacity / 3)
+        return;
+    buffer_append(&rest, pending.data, pending.size);
+    output_fini(output);
+    output->queue = rest;
+}
+
 void output_fini(struct output *output)
 {
     buffer_fini(&output->queue);

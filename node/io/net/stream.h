@@ -51,4 +51,6 @@ struct bytes output_pending(const struct output *output);
 /* Where to append to; call output_pending only afterwards. */
 struct buffer *output_open(struct output *output);
 void output_sent(struct output *output, size_t size);
+/* Moves what is pending into a buffer of its size, if it fills little of the present one. */
+void output_tighten(struct output *output);
 void output_fini(struct output *output);

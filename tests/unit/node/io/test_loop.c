@@ -93,6 +93,21 @@ bool node_refuses(const struct node *node)
     return node->refuses;
 }
 
+uint64_t node_intake_bytes(const struct node *node)
+{
+    (void)node;
+    return UINT64_MAX;
+}
+
+const struct buffer_limits *node_buffer_limits(const struct node *node)
+{
+    static struct buffer_limits limits;
+
+    (void)node;
+    limits = buffer_limits_of(&(struct node_config){.loops = 1}, 0);
+    return &limits;
+}
+
 static struct address address_of(int fd)
 {
     struct sockaddr_storage socket = {0};

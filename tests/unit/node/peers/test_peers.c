@@ -142,6 +142,21 @@ static void test_an_abandoned_call_ends_unreported(void **state)
     assert_int_equal(peers.calls_open, 0);
 }
 
+static void test_abandoned_calls_take_no_more_than_their_share_of_memory(void **state)
+{
+    const struct call_for what = {.kind = CALL_LAYOUT};
+    struct message question = {.kind = MESSAGE_LAYOUT_GET};
+    struct call *call = greet_and_call();
+
+    (void)state;
+    env.limits.peer = 1;
+    assert_non_null(peers_call(&peers, peer, what, &question, (struct after){0}));
+    call_abandon(call);
+    assert_null(peers_call(&peers, peer, what, &question, (struct after){0}));
+    (void)receive((struct message){.kind = MESSAGE_LAYOUT, .id = call->id});
+    assert_non_null(peers_call(&peers, peer, what, &question, (struct after){0}));
+}
+
 static void test_a_refusal_names_a_node_that_only_one_side_expects(void **state)
 {
     static const char *const cases[][2] = {
@@ -166,6 +181,7 @@ int main(void)
         MODULE_TEST(test_a_stall_of_this_loop_is_no_silence_of_the_peer),
         MODULE_TEST(test_a_reply_of_the_wrong_kind_ends_the_link_and_its_calls),
         MODULE_TEST(test_an_abandoned_call_ends_unreported),
+        MODULE_TEST(test_abandoned_calls_take_no_more_than_their_share_of_memory),
         MODULE_TEST(test_a_refusal_names_a_node_that_only_one_side_expects),
     };
 

@@ -61,11 +61,27 @@ static void test_an_id_is_found_at_once_with_its_latest_variant(void **state)
     recent_free(recent);
 }
 
+static void test_in_little_memory_old_ids_are_known_to_be_forgotten(void **state)
+{
+    struct recent *recent = recent_new((uint8_t[HASH_KEY_SIZE]){1});
+    const struct request_id first = numbered(0), later = numbered(3 * RECENT_TABLE_IDS);
+
+    (void)state;
+    recent_limit_memory(recent, 3 << 20);
+    add_recent(recent, 0, 4 * RECENT_TABLE_IDS + 1, 1000);
+    assert_in_range(recent_memory(recent), 0, 3 << 20);
+    assert_false(recent_has(recent, 0, &first));
+    assert_true(recent_forgot(recent, &first, 1000, 1000000));
+    assert_true(recent_has(recent, 3 * RECENT_TABLE_IDS, &later));
+    recent_free(recent);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_an_id_is_found_at_once_with_its_latest_variant),
         cmocka_unit_test(test_recent_ids_reach_back_for_a_minute_at_70000_a_second),
+        cmocka_unit_test(test_in_little_memory_old_ids_are_known_to_be_forgotten),
     };
 
     if (hash_start() < 0)

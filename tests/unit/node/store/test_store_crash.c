@@ -526,6 +526,7 @@ static void random_run(uint64_t seed, struct sum *sum)
 
     rig_init(&rig, SEGMENT);
     rig.disk.prng.state = seed;
+    rig.options.memory.buffer = seed % 2 * 64; /* compaction copies after each read */
     for (unsigned run = 0; run < 20; run++) {
         enum rig_crash crash = (enum rig_crash)prng_below(&prng, RIG_CRASHES);
 

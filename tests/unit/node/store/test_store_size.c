@@ -151,6 +151,27 @@ static void test_paced_compaction_keeps_up_though_turns_are_small(void **state)
     assert_in_range(overwrite(4000, KIB, 1, 50), 100, 250);
 }
 
+static void test_compaction_in_little_memory_copies_a_segment_in_parts(void **state)
+{
+    enum { KEYS = 3000, LIMIT = 256 * KIB };
+    size_t most = 0;
+
+    (void)state;
+    start(8 * MIB);
+    store_limit_memory(rig.store, (struct store_memory_limits){.buffer = LIMIT});
+    for (unsigned i = 0; i < 4 * KEYS; i++) /* every fourth record stays */
+        assert_int_equal(put(i % 4 ? KEYS : i / 4, 2 * KIB), 0);
+    for (unsigned i = 0; i < 1000; i++) {
+        rig_turn(&rig);
+        rig_sync(&rig);
+        most = MAX(most, rig.store->compaction.held.size);
+    }
+    assert_in_range(most, LIMIT / 2, LIMIT + SCAN_READ_SIZE / 2);
+    assert_in_range(rig_status(&rig).log_bytes, 6 * MIB, 14 * MIB);
+    restart();
+    assert_int_equal(rig_status(&rig).keys, KEYS + 1);
+}
+
 /* Returns the bytes that compaction has read. */
 static uint64_t turns_under_load(unsigned turns, unsigned ms_each)
 {
@@ -203,6 +224,7 @@ int main(void)
         TEST(test_compaction_keeps_up_though_turns_are_large),
         TEST(test_compaction_keeps_up_though_much_is_unsynced),
         TEST(test_paced_compaction_keeps_up_though_turns_are_small),
+        TEST(test_compaction_in_little_memory_copies_a_segment_in_parts),
         TEST(test_compaction_yields_to_requests_unless_the_disk_is_full),
         TEST(test_compaction_comes_to_rest_on_a_nearly_full_disk),
 #undef TEST

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/allocator.h"
+
+#include "proto/memory.h"
+
+#include <sys/prctl.h>
+
+enum {
+    HUGE_PAGES_FROM = 256 << 20, /* of memory_max */
+    AMPLE_ROOM = 1 << 30,        /* the allocator's own habits waste little of this */
+    LARGE_PART = 256,            /* of the room: a larger block gets pages of its own */
+};
+
+/* Each stack, heap and buffer may leave most of a huge page unused. */
+void allocator_start(uint64_t memory_max)
+{
+    if (memory_max < HUGE_PAGES_FROM)
+        (void)prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
+}
+
+void allocator_tend(const struct buffer_limits *limits)
+{
+    if (limits->room < AMPLE_ROOM)
+        mem_keep_little(limits->room / LARGE_PART, 4 * limits->spare);
+}

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The settings that decide how much memory a node takes. */
+#include "node/io/allocator.h"
+#include "node/io/config/memory_limit.h"
+#include "node/io/log.h"
+#include "node/io/setup.h"
+
+#include <inttypes.h>
+
+/* With less, a loop's smallest buffers do not fit beside the keys that it may have. */
+enum { LOOP_MEMORY_MIN = 48 << 20 };
+
+static uint64_t if_chosen(const struct config *config, const char *key, uint64_t value)
+{
+    return config_is_default(config, key) ? 0 : value;
+}
+
+void setup_memory(struct setup *setup)
+{
+    const struct config *config = setup->config;
+    struct node_config *node = &setup->node;
+
+    node->memory_max = config->memory_max ? config->memory_max : memory_limit_read() / 4 * 3;
+    node->chosen.inflight = if_chosen(config, "inflight_bytes_max", config->inflight_bytes_max);
+    node->chosen.client = if_chosen(config, "client_bytes_max", config->client_bytes_max);
+    node->chosen.unsynced = if_chosen(config, "unsynced_bytes_max", config->unsynced_bytes_max);
+}
+
+static void warn_above_share(const char *key, uint64_t chosen, uint64_t share)
+{
+    if (chosen <= share)
+        return;
+    log_write(LOG_WARNING,
+              "memory-overcommitted setting=%s bytes=%" PRIu64 " share_bytes=%" PRIu64
+              " hint=\"the node may pass memory_max: remove this setting, or raise memory_max\"",
+              key, chosen, share);
+}
+
+void setup_memory_start(const struct setup *setup)
+{
+    const struct node_config *node = &setup->node;
+    const uint64_t loops = node->loops;
+    const struct buffer_limits shares = buffer_limits_of(
+        &(struct node_config){.memory_max = node->memory_max / loops, .loops = node->loops}, 0);
+
+    allocator_start(node->memory_max);
+    log_write(LOG_INFO, "memory max_bytes=%" PRIu64 " for_keys_bytes=%" PRIu64, node->memory_max,
+              shares.key_bytes * loops);
+    if (node->memory_max / loops < LOOP_MEMORY_MIN) {
+        log_write(LOG_WARNING,
+                  "memory-overcommitted setting=loops hint=\"the node may pass memory_max: each "
+                  "loop needs %d MiB of it\"",
+                  LOOP_MEMORY_MIN >> 20);
+    }
+    warn_above_share("inflight_bytes_max", node->chosen.inflight, shares.inflight * loops);
+    warn_above_share("unsynced_bytes_max", node->chosen.unsynced, shares.store.unsynced * loops);
+}

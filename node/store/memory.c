@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/memory.h"
+
+#include "node/store/live.h"
+
+uint64_t store_key_memory(const struct store *store)
+{
+    return sizeof(*store) + store->index.slots * sizeof(struct entry) +
+           store_hints_memory(&store->hints) + (sizeof(struct census_range) << store->census.bits);
+}
+
+uint64_t store_memory(const struct store *store)
+{
+    return store_key_memory(store) + store_writer_unsynced(&store->writer) +
+           store->compaction.held.capacity;
+}
+
+void store_limit_memory(struct store *store, struct store_memory_limits limits)
+{
+    store->options.memory = limits;
+    if (limits.buffer > 0 && store->read_buffer.capacity > limits.buffer / 2)
+        buffer_fini(&store->read_buffer);
+}
+
+/* No sync will make room while the disk is full or has failed: writes are then refused at once. */
+bool store_is_crowded(const struct store *store)
+{
+    const uint64_t limit = store->options.memory.unsynced;
+
+    return limit > 0 && store_writer_unsynced(&store->writer) > limit && !store->failed &&
+           !store_stalled(store);
+}
+
+uint64_t store_memory_buffer(const struct store *store, uint64_t wanted)
+{
+    const uint64_t limit = store->options.memory.buffer;
+
+    return limit > 0 ? MIN(wanted, limit) : wanted;
+}
+
+/* They may pass the limit by half, because clients would otherwise leave them no room at all. */
+bool store_memory_allows_own_writes(const struct store *store)
+{
+    const uint64_t limit = store->options.memory.unsynced;
+
+    return limit == 0 || store_writer_unsynced(&store->writer) <= limit + limit / 2;
+}
+
+/* The sync begins early, so that writes can go on beside it. */
+void store_memory_turn(struct store *store, struct effects *effects)
+{
+    const struct store_writer *writer = &store->writer;
+    const uint64_t limit = store->options.memory.unsynced;
+
+    if (limit == 0 || writer->unsynced_bytes <= limit / 4 || store->hurried_write > writer->synced)
+        return;
+    store->hurried_write = writer->last_number;
+    store_writer_hurry(writer->last_number, effects);
+}

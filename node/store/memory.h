@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a store takes in memory, and how it keeps to `struct store_memory_limits`. Private to
+ * node/store. */
+#pragma once
+
+#include "node/store/store.h"
+
+/* `wanted`, or less if a buffer of compaction or of a checkpoint may not be so large. */
+uint64_t store_memory_buffer(const struct store *store, uint64_t wanted);
+/* Whether compaction and checkpoints may append now. */
+bool store_memory_allows_own_writes(const struct store *store);
+/* At the end of every turn, after the batch is emitted. */
+void store_memory_turn(struct store *store, struct effects *effects);
