@@ -115,12 +115,14 @@ static bool correct_clock(struct sim_cluster *cluster)
     return rest(cluster, AMPLE_US) && holds(cluster, 0, 3) && holds(cluster, 1, 3);
 }
 
-/* Node 0 is an hour ahead, and node 2 is away. A put through node 0 drops no sibling either. */
+/* Node 0 is an hour ahead, and node 2 is away. One sibling does expire, after node 1 has heard the
+ * wrong time, and takes no other with it. A put through node 0 drops none either. */
 static bool wrong_clock(struct sim_cluster *cluster)
 {
     const struct workload_order sibling = order_of(0, RPC_PUT);
 
-    if (!put_all_kinds(cluster, LATER_MS))
+    if (!put_all_kinds(cluster, LATER_MS) ||
+        !put_expiring(cluster, sibling, REMOTE_CLOCK_REFRESH_MS + SOON_MS))
         return false;
     driver_kill(&cluster->driver, 2);
     cluster->driver.machines[0].skew_ms = HOUR_MS;
