@@ -7,6 +7,7 @@
 
 enum {
     RETRY_MS = 500,
+    LIST_HEAD_MAX = 512,
     IDLE_MS = 10000,       /* without a put */
     WASTE_MIN = 512 << 10, /* in a file, for an idle store to replace it */
 };
@@ -91,6 +92,15 @@ bool store_space_is_short(const struct store *store)
 {
     return store_stalled(store) ||
            (store->total_bytes > 0 && store->free_bytes < copy_floor(store));
+}
+
+/* A node that refuses puts must also free the little that it hands to a new node of a large
+ * cluster. The list that opens each segment is always dead. */
+uint64_t store_space_dead_min(const struct store *store, uint64_t room)
+{
+    const uint64_t list = UINT64_C(2) * LOG_LISTED_SIZE * store->segments.count + LIST_HEAD_MAX;
+
+    return store_floor(store) == STORE_FLOOR_NONE ? room / 10 : MIN(room / 10, room / 40 + list);
 }
 
 /* On a disk that is short of space, compaction leaves the open segment, and a tenth of the others

@@ -12,6 +12,9 @@ uint64_t store_space_share(const struct store *store);
 /* Copying has stopped for lack of space, so compaction should free what it can. */
 bool store_space_is_short(const struct store *store);
 
+/* The dead bytes for which such a disk compacts a segment that takes `room`. */
+uint64_t store_space_dead_min(const struct store *store, uint64_t room);
+
 /* Takes a write that failed for lack of space. False: it is another failure. */
 MUST_CHECK bool store_space_stall(struct store *store, const struct event *event,
                                   struct effects *effects);

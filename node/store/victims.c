@@ -71,7 +71,8 @@ static bool is_worth_it(const struct store *store, const struct candidate *candi
         return true;
     if (store->idle && candidate->live < segment->size / 2)
         return true;
-    return pressed && candidate->live + candidate->room / 10 < segment->size;
+    return pressed &&
+           candidate->live + store_space_dead_min(store, candidate->room) < segment->size;
 }
 
 /* Urgent ones first, then those of a sweep by age, then the others by their live part. */

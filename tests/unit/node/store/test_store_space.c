@@ -121,6 +121,44 @@ static void test_deletes_give_back_the_space_of_the_open_segment(void **state)
     rig_fini(&rig);
 }
 
+static void test_a_store_that_refuses_puts_compacts_for_a_few_percent(void **state)
+{
+    enum { LARGE = 1 << 16, RECORDS = 30 };
+    uint64_t compactions;
+
+    (void)state;
+    rig_init(&rig, LARGE);
+    rig.key_count = 2 * RECORDS;
+    rig_open(&rig);
+    for (unsigned i = 0; i < 2 * RECORDS; i++)
+        assert_int_equal(rig_put(&rig, STORE_OWN, i, LARGE / RECORDS), 0);
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(rig_erase(&rig, STORE_OWN, i), 0);
+    store_set_space(rig.store, 110 * LARGE, 1000 * LARGE);
+    rig_settle(&rig, 50);
+    assert_int_equal(rig_status(&rig).compactions, 0);
+    store_set_space(rig.store, 90 * LARGE, 1000 * LARGE);
+    rig_settle(&rig, 50);
+    compactions = rig_status(&rig).compactions;
+    assert_in_range(compactions, 1, 3);
+    store_set_space(rig.store, 90 * LARGE, 1000 * LARGE);
+    rig_settle(&rig, 50);
+    assert_int_equal(rig_status(&rig).compactions, compactions);
+    rig_fini(&rig);
+}
+
+static void test_copies_count_before_the_disk_is_measured_again(void **state)
+{
+    (void)state;
+    start(1);
+    store_set_space(rig.store, DISK / 8 + 1000, DISK);
+    assert_true(store_may_copy(rig.store));
+    assert_int_equal(rig_put(&rig, STORE_OWN, 0, 1000), 0);
+    assert_false(store_may_copy(rig.store));
+    assert_int_equal(store_floor(rig.store), STORE_FLOOR_NONE);
+    rig_fini(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -128,6 +166,8 @@ int main(void)
         cmocka_unit_test(test_a_stalled_store_shows_only_what_is_written),
         cmocka_unit_test(test_the_reserve_is_for_all_loops),
         cmocka_unit_test(test_compaction_copies_no_more_than_its_share_of_the_space),
+        cmocka_unit_test(test_a_store_that_refuses_puts_compacts_for_a_few_percent),
+        cmocka_unit_test(test_copies_count_before_the_disk_is_measured_again),
         cmocka_unit_test(test_deletes_give_back_the_space_of_the_open_segment),
     };
 
