@@ -352,6 +352,11 @@ static void take_event(struct repair *repair, const struct repair_event *event,
         if (coverage_settle(&repair->coverage))
             hurry_all(repair);
         break;
+    case REPAIR_ROOM:
+        for (unsigned i = 0; i < repair->partner_count; i++)
+            repair->partners[i].rest_until_ms = 0;
+        hurry_all(repair);
+        break;
     case REPAIR_AUDIT:
         repair->audit = AUDIT_RUNNING;
         repair->audit_ms = repair->now_ms;

@@ -42,6 +42,7 @@ enum repair_event_kind {
     REPAIR_DEMAND,  /* an operator wants everything compared now */
     REPAIR_SETTLED, /* every member has announced the epoch */
     REPAIR_AUDIT,   /* begins an audit */
+    REPAIR_ROOM,    /* the disk has room again */
 };
 
 /* An audit is done when every partition was compared with all its other owners, by whole sums. It

@@ -169,17 +169,26 @@ static void log_space(struct replica *replica)
     }
 }
 
-static void log_copying(struct replica *replica)
+static void log_copying(struct replica *replica, bool stopped)
 {
-    const bool stopped = !store_may_copy(replica->store);
-
-    if (replica->env->config.loop > 0 || stopped == replica->logged_no_copies)
-        return;
-    replica->logged_no_copies = stopped;
     effects_log(
         replica->env->effects, stopped ? LOG_WARNING : LOG_INFO,
         "copying-%s free_bytes=%" PRIu64 "%s", stopped ? "stopped" : "resumed", replica->free_bytes,
         stopped ? " refuses=\"hints, new partitions\" hint=\"make room, or add a node\"" : "");
+}
+
+/* After a comparison that could store nothing, anti-entropy rests for up to ten minutes. */
+static void follow_room(struct replica *replica)
+{
+    const bool no_copies = !store_may_copy(replica->store);
+    const bool no_repair = !store_may_repair(replica->store);
+
+    if ((replica->no_copies && !no_copies) || (replica->no_repair && !no_repair))
+        votes_note(replica, (struct repair_event){.kind = REPAIR_ROOM});
+    if (replica->env->config.loop == 0 && no_copies != replica->no_copies)
+        log_copying(replica, no_copies);
+    replica->no_copies = no_copies;
+    replica->no_repair = no_repair;
 }
 
 void replica_disk_space(struct replica *replica, const struct event *event)
@@ -191,6 +200,6 @@ void replica_disk_space(struct replica *replica, const struct event *event)
         return;
     store_set_space(replica->store, event->free_bytes, event->total_bytes);
     store_set_allocated(replica->store, event->allocated_bytes);
-    log_copying(replica);
+    follow_room(replica);
     log_space(replica);
 }

@@ -75,7 +75,7 @@ struct replica {
     bool sync_in_doubt;               /* a sync failed, and none has succeeded since */
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
     enum store_floor logged_floor;
-    bool logged_no_copies;
+    bool no_copies, no_repair; /* there was no room for them when the disk was last measured */
 
     /* records.c */
     struct map locks;             /* position and space: the operation that has the key */

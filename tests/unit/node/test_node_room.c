@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Whole nodes that have no room left, on disk or in memory. */
+#include "node/machine.h"
 #include "proto/memory.h"
 #include "tests/sim/node_fixture.h"
 
@@ -193,6 +194,22 @@ static void test_own_keys_are_repaired_below_the_floor_for_puts_but_not_to_the_r
     assert_int_equal(node_rig_number(&f->rig, node_rig_status(&f->rig, 2), "keys", NULL), 1);
 }
 
+static void test_repair_resumes_as_soon_as_there_is_room(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    set_space(f, 2, 1000);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
+    for (unsigned ms = 0; f->rig.machines[2].node->env.counters.repair_failures < 2; ms += 10) {
+        assert_in_range(ms, 0, 20000);
+        node_rig_run(&f->rig, 10);
+    }
+    set_space(f, 2, 1 << 30);
+    node_rig_run(&f->rig, 500);
+    assert_int_equal(node_rig_number(&f->rig, node_rig_status(&f->rig, 2), "keys", NULL), 1);
+}
+
 /* What the read itself takes is no sign that others need the room. */
 static void test_large_values_are_repaired_where_little_may_be_under_way(void **state)
 {
@@ -233,6 +250,7 @@ int main(void)
         TEST(test_copies_for_several_owners_leave_a_full_disk),
         TEST(test_nobody_stands_in_for_owners_without_room),
         TEST(test_a_full_disk_is_logged_once),
+        TEST(test_repair_resumes_as_soon_as_there_is_room),
         TEST(test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_deleted),
         TEST(test_own_keys_are_repaired_below_the_floor_for_puts_but_not_to_the_reserve),
         TEST(test_past_memory_max_only_new_keys_are_refused),
