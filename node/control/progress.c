@@ -100,11 +100,18 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
         progress->copies += !layout_owns(epoch->from, i / to->owner_count, to->owners[i]);
 }
 
-static bool is_full(const struct control *control, uint64_t id)
+/* A full member that gets no partitions only compares, and needs no room. */
+static bool lacks_room(const struct control *control, unsigned index)
 {
-    const struct room room = control_room(control, id);
+    const struct epoch *epoch = control->epoch;
+    const struct room room = control_room(control, epoch->to->members[index].id);
 
-    return room.known && room.free_bytes == 0;
+    if (!room.known || room.free_bytes > 0)
+        return false;
+    for (unsigned p = 0; p < epoch->to->parameters.partitions; p++)
+        if (layout_owns(epoch->to, p, index) && !layout_owns(epoch->from, p, index))
+            return true;
+    return false;
 }
 
 /* A member that is waited for as before keeps its time. True: the list has changed. */
@@ -125,7 +132,7 @@ static bool list_waiting(const struct control *control, const struct announcemen
 
         if (waiting.what == WAIT_NOTHING)
             continue;
-        waiting.full = waiting.what == WAIT_COPY && is_full(control, member->id);
+        waiting.full = waiting.what == WAIT_COPY && lacks_room(control, i);
         while (at < count && before[at].id < waiting.id)
             at++;
         if (at < count && before[at].id == waiting.id && before[at].what == waiting.what) {

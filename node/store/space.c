@@ -117,7 +117,8 @@ uint64_t store_room_bytes(const struct store *store)
         return UINT64_MAX;
     if (!store->recovery)
         bytes += store->segments.size - MIN(store->segments.size, kept);
-    return bytes - MIN(bytes, floor);
+    /* Copying stops a little above the floor. */
+    return bytes < floor + store->writer.segment_bytes / 4 ? 0 : bytes - floor;
 }
 
 /* A new checkpoint is written before the old one is removed. */

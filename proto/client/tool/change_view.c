@@ -6,7 +6,10 @@
 #include "proto/client/tool/progress.h"
 #include "proto/client/tool/tool.h"
 
-enum { ROUTINE_MS = 2000 }; /* members wait for each other in every epoch */
+enum {
+    ROUTINE_MS = 2000,   /* members wait for each other in every epoch */
+    HANDOVER_MS = 10000, /* by then a full member has freed what it hands over, as a rule */
+};
 
 static long long number(const json_t *map, const char *key)
 {
@@ -110,7 +113,8 @@ static const char *condition_of(const char *reason)
     return NULL;
 }
 
-static void add_member_obstacle(json_t *obstacles, const json_t *member)
+/* `handing_over`: former owners keep each record that this member cannot store. */
+static void add_member_obstacle(json_t *obstacles, const json_t *member, bool handing_over)
 {
     const json_t *report = json_object_get(member, "repair");
     const char *name = json_get_string(member, "name");
@@ -118,7 +122,7 @@ static void add_member_obstacle(json_t *obstacles, const json_t *member)
     json_t *text = NULL;
 
     if (json_object_get(obstacles, name) || json_get_bool(member, "stray") ||
-        number(report, "uncopied") == 0)
+        (number(report, "uncopied") == 0 && !handing_over))
         return;
     if (number(report, "stalled_loops") || number(report, "failed"))
         text = json_string("could not store some records: check its disk and memory_max");
@@ -131,6 +135,8 @@ static void add_member_obstacle(json_t *obstacles, const json_t *member)
 json_t *change_obstacles(const json_t *status)
 {
     const json_t *epoch = json_object_get(status, "epoch"), *each;
+    const bool handing_over =
+        number(epoch, "handover_keys") > 0 && number(epoch, "age_ms") >= HANDOVER_MS;
     json_t *obstacles = json_object();
     size_t i;
 
@@ -149,7 +155,7 @@ json_t *change_obstacles(const json_t *status)
     }
     if (number(epoch, "age_ms") >= ROUTINE_MS)
         json_array_foreach(json_object_get(status, "members"), i, each)
-            add_member_obstacle(obstacles, each);
+            add_member_obstacle(obstacles, each, handing_over);
     if (json_get_bool(epoch, "needs_force")) {
         (void)json_object_set_new(
             obstacles, "a removal",
