@@ -223,7 +223,8 @@ static void fail_write(struct driver *driver, struct driver_part *part, int erro
     struct event event = {.kind = EVENT_WRITE_FAILED, .write = write->write, .error = error};
     size_t size = prng_below(&driver->prng, write->bytes.size + 1);
 
-    if (error == ENOSPC)
+    part->no_space = error == ENOSPC;
+    if (part->no_space)
         size = MIN(size, (size_t)free_bytes_of(part->machine));
     write_some(driver, part, write, size);
     drop_writes(part);
@@ -235,6 +236,7 @@ static void write_one(struct driver *driver, struct driver_part *part)
 {
     struct driver_write *write = part->writes;
 
+    part->no_space = false;
     part->writes = write->next;
     if (!part->writes)
         part->writes_end = &part->writes;
@@ -368,6 +370,7 @@ void driver_disk_end(struct driver *driver, struct driver_part *part)
     part->held_capacity = 0;
     part->writing = false;
     part->syncing = false;
+    part->no_space = false;
 }
 
 void driver_space(struct driver *driver, struct driver_part *part)
@@ -376,6 +379,8 @@ void driver_space(struct driver *driver, struct driver_part *part)
                           .free_bytes = free_bytes_of(part->machine),
                           .total_bytes = DRIVER_SPACE};
 
+    if (part->no_space) /* as the real driver does twice a second */
+        close_unanswered(driver, part);
     driver_step(driver, part, &space);
 }
 
