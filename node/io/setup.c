@@ -386,7 +386,9 @@ static void log_sockets(const struct setup *setup)
 
     if (setup->ring_error) {
         log_write(LOG_INFO, "network sockets=plain aes=%s reason=\"io_uring is not available: %s\"",
-                  aes, strerror(setup->ring_error));
+                  aes,
+                  setup->ring_error == ENOPKG ? "shoald was built without liburing"
+                                              : strerror(setup->ring_error));
     } else {
         log_write(LOG_INFO, "network sockets=%s aes=%s",
                   setup->config->io_uring ? "io_uring" : "plain", aes);

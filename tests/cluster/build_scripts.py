@@ -32,6 +32,20 @@ def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
         'lib/pkgconfig/shoal.pc'}, installed
 
 
+def test_a_build_does_not_need_liburing(cluster):
+    build, packages = cluster.directory / 'release', cluster.directory / 'pkgconfig'
+    packages.mkdir()
+    for directory in execute('pkg-config', '--variable=pc_path', 'pkg-config').strip().split(':'):
+        for found in pathlib.Path(directory).glob('*.pc'):
+            if not found.name.startswith('liburing'):
+                shutil.copy(found, packages)
+    execute('env', f'PKG_CONFIG_LIBDIR={packages}', ROOT / 'deploy/configure', build)
+    assert not re.search('-luring|liburing[.]', (build / 'build.ninja').read_text())
+    transfer = 'node/io/libio.a.p/net_transfer.c.o'
+    execute('ninja', '-C', build, transfer)
+    assert 'io_uring' not in execute('nm', build / transfer)
+
+
 def test_a_moved_checkout_is_configured_again(cluster):
     old, new = cluster.directory / 'old', cluster.directory / 'new pläce'
     (old / 'deploy').mkdir(parents=True)

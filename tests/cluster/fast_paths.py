@@ -17,7 +17,8 @@ def test_a_node_shows_whether_it_uses_io_uring(cluster):
         node.start()
     wait_whole(nodes)
     for node in nodes:
-        path = 'io_uring' if node is nodes[0] and call_filter.allows_io_uring() else 'plain'
+        usable = call_filter.allows_io_uring() and 'built without liburing' not in node.log()
+        path = 'io_uring' if node is nodes[0] and usable else 'plain'
         assert node.status()['sockets'] == path and f'sockets={path}' in node.log(), node.name
         assert not node.forbidden or 'io_uring is not available' in node.log()
     done = shoal('bench', '--requests', 200, '--connections', 4, '--depth', 1, '--node', nodes[0].address)

@@ -4,10 +4,34 @@
 #include "proto/memory.h"
 
 #include <errno.h>
-#include <liburing.h>
 #include <sys/socket.h>
 
 enum { SEND_FLAGS = MSG_NOSIGNAL | MSG_DONTWAIT };
+
+#ifdef SHOAL_WITHOUT_LIBURING
+/* No ring can be made, so this is never called. */
+static unsigned through_ring(struct io_uring *ring, enum transfer_direction direction,
+                             struct transfer *transfers, unsigned count)
+{
+    (void)ring;
+    (void)direction;
+    (void)transfers;
+    (void)count;
+    return 0;
+}
+
+int transfer_ring_new(struct io_uring **ret_ring)
+{
+    (void)ret_ring;
+    return -ENOPKG;
+}
+
+void transfer_ring_free(struct io_uring *ring)
+{
+    assert(!ring);
+}
+#else
+#include <liburing.h>
 
 static struct io_uring_sqe *queue(struct io_uring *ring, enum transfer_direction direction,
                                   struct transfer *transfer)
@@ -73,22 +97,6 @@ static unsigned through_ring(struct io_uring *ring, enum transfer_direction dire
     return done;
 }
 
-void transfer_all(struct io_uring *ring, enum transfer_direction direction,
-                  struct transfer *transfers, unsigned count)
-{
-    unsigned done = 0;
-
-    assert(count <= TRANSFERS_MAX);
-    if (ring && count > 1) /* for one transfer the plain call is cheaper */
-        done = through_ring(ring, direction, transfers, count);
-    for (struct transfer *at = transfers + done; at < transfers + count; at++) {
-        at->result = direction == TRANSFER_SEND ? send(at->fd, at->data, at->size, SEND_FLAGS)
-                                                : recv(at->fd, at->data, at->size, MSG_DONTWAIT);
-        if (at->result < 0)
-            at->result = -errno;
-    }
-}
-
 int transfer_ring_new(struct io_uring **ret_ring)
 {
     struct io_uring *ring = mem_alloc(sizeof(*ring));
@@ -114,4 +122,21 @@ void transfer_ring_free(struct io_uring *ring)
     if (ring)
         io_uring_queue_exit(ring);
     mem_free(ring);
+}
+#endif
+
+void transfer_all(struct io_uring *ring, enum transfer_direction direction,
+                  struct transfer *transfers, unsigned count)
+{
+    unsigned done = 0;
+
+    assert(count <= TRANSFERS_MAX);
+    if (ring && count > 1) /* for one transfer the plain call is cheaper */
+        done = through_ring(ring, direction, transfers, count);
+    for (struct transfer *at = transfers + done; at < transfers + count; at++) {
+        at->result = direction == TRANSFER_SEND ? send(at->fd, at->data, at->size, SEND_FLAGS)
+                                                : recv(at->fd, at->data, at->size, MSG_DONTWAIT);
+        if (at->result < 0)
+            at->result = -errno;
+    }
 }

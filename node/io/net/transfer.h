@@ -21,7 +21,8 @@ struct transfer {
 
 struct io_uring;
 
-/* 0, or -errno: the system forbids io_uring, or is older than Linux 5.19. */
+/* 0, or -errno: the system forbids io_uring, or is older than Linux 5.19. -ENOPKG: this program was
+ * built without liburing. */
 MUST_CHECK int transfer_ring_new(struct io_uring **ret_ring);
 void transfer_ring_free(struct io_uring *ring); /* may be NULL */
 

@@ -20,6 +20,7 @@ static struct fixture {
     void (*meddle)(struct connection *other); /* with the first FEW, in the next callback */
 } f;
 
+#ifndef SHOAL_WITHOUT_LIBURING
 int real_submit(struct io_uring *ring) __asm__("__real_io_uring_submit");
 int wrap_submit(struct io_uring *ring) __asm__("__wrap_io_uring_submit");
 
@@ -27,6 +28,7 @@ int wrap_submit(struct io_uring *ring)
 {
     return ++f.submits <= f.refusals ? -EAGAIN : real_submit(ring);
 }
+#endif
 
 static void meddle(void)
 {
