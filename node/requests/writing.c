@@ -182,8 +182,9 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
 {
     if (request->forwarded_here)
         return decline(request, MESSAGE_OVERLOADED);
-    return fail_local(requests, request, RPC_OVERLOADED,
-                      "this node has too much under way for a key of this size; try again later");
+    return request_fail(requests, request, RPC_OVERLOADED,
+                        &(struct rpc_details){-1, -1, 0, RETRY_SOON_MS},
+                        "this node has too much under way for a key of this size; try again later");
 }
 
 static enum request_next write_local(struct requests *requests, struct request *request,

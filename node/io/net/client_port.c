@@ -210,7 +210,7 @@ void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint6
 
     set->unsent_max = MIN(unsent_bytes, clients->unsent_bytes_max);
     set->kept_max = MIN(partial_bytes, clients->unsent_bytes_max);
-    set->granted_max = set->kept_max;
+    set->granted_max = MIN(partial_bytes, clients->unsent_bytes_max / 4);
     set->spare_max = set->kept_max / 4;
 }
 
