@@ -70,6 +70,10 @@ enum message_flag {
     MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
     MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */
+    MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: for good, not by a read error */
+    MESSAGE_MARKED = 1 << 21,    /* READ_REPLY, unreadable: the sender has only a damage marker */
+    MESSAGE_GIVE_UP = 1 << 22,   /* PING, with REPAIR: remove damaged records and markers first */
+    MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender catches up, or has just done so */
 };
 
 /* Bits of a READ_REPLY's flags. Age n, for a request of epoch e: the object existed by the end of

@@ -65,7 +65,7 @@ static const struct option table[] = {
      0},
     {NAME("plan"), RPC_OPTION_PLAN, OPTION_BOOL, M_MEMBERS, AT(plan), 0, 0},
     {NAME("force"), RPC_OPTION_FORCE, OPTION_BOOL, M_MEMBERS | M_PUT, AT(force), 0, 0},
-    {NAME("lost"), RPC_OPTION_LOST, OPTION_BOOL, 1 << RPC_REMOVE, AT(lost), 0, 0},
+    {NAME("lost"), RPC_OPTION_LOST, OPTION_BOOL, 1 << RPC_REMOVE | 1 << RPC_REPAIR, AT(lost), 0, 0},
     {NAME("prefix"), RPC_OPTION_PREFIX, OPTION_TOKEN, M_PAGE, AT(prefix), 0, KEY_SIZE_MAX},
     {NAME("cursor"), RPC_OPTION_CURSOR, OPTION_TOKEN, M_PAGE, AT(cursor), 0, RPC_CURSOR_SIZE_MAX},
     {NAME("limit"), RPC_OPTION_LIMIT, OPTION_COUNT, M_PAGE, AT(limit), 1, RPC_PAGE_KEYS_MAX},

@@ -78,6 +78,7 @@ static void send_exchanged(struct background *background, uint64_t link, struct 
     message.flags = !background->replica->repair || repair_any_behind(background->replica->repair)
                         ? MESSAGE_BEHIND
                         : 0;
+    message.flags |= replica_recovered_lately(background->replica) ? MESSAGE_RECOVERING : 0;
     peers_send(background->peers, link, &message, replica_after(background->replica, synced));
 }
 
@@ -93,8 +94,8 @@ static void end_answer(struct background *background, struct repair_batch *batch
     repair_batch_free(background, batch);
 }
 
-/* A damaged record is lost, and is left out. One that the disk refuses to read may be whole: the
- * asker must not count this comparison. */
+/* A damaged record is sent as a marker. One that the disk refuses to read may be whole: the asker
+ * must not count this comparison. */
 static void append_to_answer(void *owner, struct replica_op *op, int outcome,
                              const struct store_record *found)
 {
@@ -105,7 +106,9 @@ static void append_to_answer(void *owner, struct replica_op *op, int outcome,
     assert(batch->waiting > 0);
     if (found && batch->bytes.size + found->object.size < ANSWER_SIZE_MAX)
         record = (struct exchange_record){0, found->key.bucket, found->key.key, found->object};
-    if (outcome != STORE_E_ABSENT && outcome != STORE_E_UNREADABLE)
+    if (outcome == STORE_E_UNREADABLE)
+        replica_append_marker(background->replica, op->key.position, &batch->bytes);
+    else if (outcome != STORE_E_ABSENT)
         exchange_record_append(&batch->bytes, &record);
     if (--batch->waiting == 0)
         end_answer(background, batch);
@@ -193,6 +196,8 @@ static int replace_damaged(struct background *background, struct replica_merge *
         layout_owns(cluster->layout, merge->key->partition, (unsigned)cluster->self_member);
 
     assert(merge->key->space == STORE_OWN);
+    if (replica_is_marker(merge->object))
+        return 0;
     if (is_asked && !all_owners_answer(background, merge->key))
         return 0;
     if (store_floor(background->replica->store) == STORE_FLOOR_RESERVE)
@@ -281,6 +286,8 @@ static bool begin_merge(struct background *background, struct epoch *epoch, stru
                                   layout_partition(background->cluster->layout, record.position),
                               .self = -1};
 
+        if (replica_take_nameless_marker(background->replica, &record))
+            continue;
         if (record.object.size > 0) {
             cluster_place(background->cluster, background->cluster->epoch, record.bucket,
                           record.key, &place);
@@ -362,6 +369,8 @@ void anti_entropy_answer(struct background *background, struct peer *peer, unsig
     background->questions[number].call = NULL;
     if (message)
         peer_set_behind(peer, message->flags & MESSAGE_BEHIND);
+    if (message && (message->flags & MESSAGE_RECOVERING))
+        replica_note_recovering_peer(background->replica, peer->id);
     if (message && message->outcome == MESSAGE_DONE) {
         event.kind = REPAIR_ANSWER;
         event.bytes = message->payload;

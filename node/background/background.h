@@ -20,6 +20,7 @@ struct survey {
     bool was_behind;                        /* at that time */
     bool outdated;                          /* a peer has reported a change since */
     uint64_t demanded_ms;                   /* the last `repair` that came to this loop */
+    uint64_t give_up_ms;                    /* the last one with `lost` */
     uint64_t fetched_before, failed_before; /* the counters when it began */
     uint64_t fetched_settled;               /* the counter before the present catch-up */
     uint64_t settles_ms;
@@ -30,6 +31,7 @@ struct survey {
 struct survey_demand {
     enum { SURVEY_DONE, SURVEY_WANTED, SURVEY_SENT, SURVEY_RUNNING } stage;
     uint64_t link; /* on which it was sent */
+    bool gives_up; /* damaged keys; this is sent once */
 };
 
 /* Another member of the layout. */
@@ -115,7 +117,8 @@ void survey_link_gone(struct background *background, uint64_t link);
 /* The keys that are left to hand over. Visits all partitions. */
 uint64_t handover_keys(const struct background *background);
 struct purge_status purging_status(const struct background *background);
-void survey_demand_all(struct background *background); /* the method `repair`; needs a layout */
+/* The method `repair`; needs a layout. `gives_up`: its option `lost`. */
+void survey_demand_all(struct background *background, bool gives_up);
 struct survey_report survey_of_loop(const struct background *background);
 /* Adds up the members' reports of the present stage. False: some are missing. */
 bool survey_of_cluster(const struct background *background, struct survey_report *ret_sum);

@@ -153,8 +153,10 @@ static void take_survey(struct background *background)
     struct survey *survey = &background->survey;
     const struct cluster *cluster = background->cluster;
     struct repair_status status;
+    struct store_status store;
 
     assert(background->replica->repair);
+    store_status(background->replica->store, &store);
     repair_status(background->replica->repair, &status);
     survey->was_behind = status.behind > 0;
     if (cluster->layout->members[cluster->self_member].weight == 0) /* no read asks this member */
@@ -174,10 +176,12 @@ static void take_survey(struct background *background)
              [SURVEY_INCOMING] = status.incoming,
              [SURVEY_UNCOPIED] = status.uncopied,
              [SURVEY_HANDOVER_KEYS] = background->handover.done ? 0 : handover_keys(background),
+             [SURVEY_DAMAGED] = store.unreadable,
              [SURVEY_STALLED_LOOPS] = refuses_copies(background)},
         .behind_since_ms = status.behind_since_ms,
         .compared_ms = status.compared_ms,
         .demanded_ms = survey->own.demanded_ms,
+        .given_up_ms = survey->own.given_up_ms,
         .valid = true};
     estimate_time(survey, background->env->now_ms);
     buffer_clear(&survey->behind);
@@ -207,9 +211,23 @@ static uint64_t last_demand_ms(const struct background *background)
     return last_ms;
 }
 
-static void demand_here(struct background *background)
+static void demand_here(struct background *background, bool gives_up)
 {
     background->survey.demanded_ms = MAX(background->env->now_ms, last_demand_ms(background) + 1);
+    if (gives_up)
+        background->survey.give_up_ms = background->survey.demanded_ms;
+}
+
+static void follow_giving_up(struct background *background)
+{
+    uint64_t last_ms = background->survey.give_up_ms;
+
+    for (unsigned loop = 0; loop < background->env->config.loops; loop++)
+        last_ms = MAX(last_ms, loop_survey_of(background, loop)->given_up_ms);
+    if (background->survey.own.given_up_ms == last_ms || !background_works(background))
+        return;
+    background->survey.own.given_up_ms = last_ms;
+    replica_give_up_damaged(background->replica);
 }
 
 /* A report from before the last `repair` must not look like its end. */
@@ -233,6 +251,7 @@ static void survey_own(struct background *background)
         survey->settles_ms = background->env->now_ms + SETTLE_MS;
     if (background->env->now_ms >= survey->settles_ms)
         survey->fetched_settled = background->env->counters.repair_records;
+    follow_giving_up(background);
     if (survey->own.demanded_ms < last_demand_ms(background)) {
         survey->own.demanded_ms = last_demand_ms(background);
         survey->fetched_before = survey->fetched_settled;
@@ -289,12 +308,17 @@ static bool report_of_node(const struct background *background, struct survey_re
 
 /* --- other members --- */
 
-void survey_demand_all(struct background *background)
+void survey_demand_all(struct background *background, bool gives_up)
 {
     assert(background->cluster->layout);
-    demand_here(background);
-    for (unsigned i = 0; i < background->cluster->layout->member_count; i++)
+    demand_here(background, gives_up);
+    for (unsigned i = 0; i < background->cluster->layout->member_count; i++) {
         background->partners[i].demand.stage = SURVEY_WANTED;
+        /* A member that is away must not give up the keys that are damaged when it returns. */
+        background->partners[i].demand.gives_up =
+            gives_up &&
+            peer_usable(peer_of(background->peers, background->cluster->layout->members[i].id));
+    }
 }
 
 /* The unfinished demand that goes through this peer, or NULL. One loop speaks for each member. */
@@ -338,10 +362,11 @@ static void ask_for_report(struct background *background, struct peer *peer)
 {
     struct survey_demand *demand = demand_for(background, peer);
     const bool demands = demand && !has_begun(demand, peer);
+    const uint32_t flags = demands ? MESSAGE_REPAIR | (demand->gives_up ? MESSAGE_GIVE_UP : 0) : 0;
 
     assert(compares(peer));
-    if (lane_ping(background->peers, &peer->interactive, demands ? MESSAGE_REPAIR : 0) && demands)
-        *demand = (struct survey_demand){SURVEY_SENT, peer->interactive.link};
+    if (lane_ping(background->peers, &peer->interactive, flags) && demands)
+        *demand = (struct survey_demand){.stage = SURVEY_SENT, .link = peer->interactive.link};
 }
 
 void survey_tick(struct background *background)
@@ -381,7 +406,7 @@ struct bytes survey_answer(struct background *background, const struct message *
 
     assert(ping->kind == MESSAGE_PING);
     if (ping->flags & MESSAGE_REPAIR)
-        demand_here(background);
+        demand_here(background, ping->flags & MESSAGE_GIVE_UP);
     buffer_clear(&background->env->scratch);
     /* After a stall, only the next tick finds out that this node may have missed writes. */
     if (background->env->now_ms < background->peers->ticked_ms + QUIET_MS &&
@@ -482,7 +507,7 @@ void survey_pack_member(const struct background *background, uint64_t id, struct
         pack_nil(buffer);
         return;
     }
-    pack_map(buffer, ARRAY_SIZE(names) + 5);
+    pack_map(buffer, ARRAY_SIZE(names) + 6);
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
         pack_str(buffer, names[i]);
         pack_uint(buffer, report.of[i]);
@@ -491,6 +516,7 @@ void survey_pack_member(const struct background *background, uint64_t id, struct
     pack_entry_uint(buffer, "uncopied", report.of[SURVEY_UNCOPIED]);
     pack_entry_uint(buffer, "handover_keys", report.of[SURVEY_HANDOVER_KEYS]);
     pack_entry_uint(buffer, "left_ms", report.of[SURVEY_LEFT_MS]);
+    pack_entry_uint(buffer, "damaged", report.of[SURVEY_DAMAGED]);
     pack_str(buffer, "waits_for");
     /* An index, which may mean another member in another epoch. */
     waits_for =

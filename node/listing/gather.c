@@ -84,7 +84,7 @@ static const char *trouble_of(const struct message *reply)
     case MESSAGE_DISK_FAILED:
         return "has a failed disk";
     case MESSAGE_UNREADABLE:
-        return "cannot read a record";
+        return "cannot read a record (its status names damaged keys)";
     default:
         return "is not serving";
     }

@@ -91,16 +91,21 @@ static bool add_to_slice(struct listing *listing, struct scan *scan, struct slic
     return true;
 }
 
-/* The slice ends before a record that cannot be read. The next one then begins with that record and
- * is refused, so that another owner is asked for it. */
+/* The slice ends before a record that cannot be read, unless its name shows that it is not wanted.
+ * The next one then begins with that record and is refused, so that another owner is asked for it.
+ */
 static void scan_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
     struct scan *scan = CONTAINER_OF(op, struct scan_read, op)->scan;
     const uint64_t position = op->key.position;
+    const struct replica *replica = ((struct listing *)owner)->replica;
     bool whole = outcome == STORE_E_ABSENT;
 
-    if (found) {
+    if (outcome == STORE_E_UNREADABLE && replica->unreadable_bucket.size > 0) {
+        whole =
+            !slice_query_matches(&scan->query, replica->unreadable_bucket, replica->unreadable_key);
+    } else if (found) {
         whole = add_to_slice(owner, scan,
                              (struct slice_record){position, false, found->key.bucket,
                                                    found->key.key, found->object});

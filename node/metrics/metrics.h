@@ -41,6 +41,7 @@ struct loop_status {
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
     struct loop_survey survey;
+    uint8_t damaged_keys[2048]; /* node/status/damaged_keys.c; the longest name fits */
 };
 
 void loop_status_add(struct loop_status *sum, const struct loop_status *part);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/metrics/survey_report.h"
 
-static_assert(SURVEY_FIELDS == 16, "a bit of the mask for each; more go behind the partitions");
+static_assert(SURVEY_DAMAGED == 16, "those before it have a bit of the mask each");
 
 void survey_report_add(struct survey_report *sum, const struct survey_report *part)
 {
@@ -23,13 +23,15 @@ void survey_report_encode(const struct survey_report *report, struct bytes behin
 {
     unsigned mask = 0;
 
-    for (unsigned i = 0; i < SURVEY_FIELDS; i++)
+    for (unsigned i = 0; i < SURVEY_DAMAGED; i++)
         mask |= report->of[i] ? 1U << i : 0;
     buffer_append_u16(buffer, (uint16_t)mask);
     for (; mask; mask &= mask - 1)
         buffer_append_u64(buffer, report->of[__builtin_ctz(mask)]);
     buffer_append_u16(buffer, (uint16_t)behind.size);
     buffer_append(buffer, behind.data, behind.size);
+    if (report->of[SURVEY_DAMAGED])
+        buffer_append_u64(buffer, report->of[SURVEY_DAMAGED]);
 }
 
 bool survey_report_decode(struct bytes bytes, struct survey_report *ret_report,
@@ -41,5 +43,7 @@ bool survey_report_decode(struct bytes bytes, struct survey_report *ret_report,
     for (unsigned mask = reader_u16(&reader); mask; mask &= mask - 1)
         ret_report->of[__builtin_ctz(mask)] = reader_u64(&reader);
     *ret_behind = reader_bytes(&reader, reader_u16(&reader));
+    if (reader.rest.size >= sizeof(uint64_t))
+        ret_report->of[SURVEY_DAMAGED] = reader_u64(&reader);
     return !reader.failed;
 }

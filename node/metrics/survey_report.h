@@ -25,6 +25,7 @@ enum survey_field {
     SURVEY_UNCOPIED,
     SURVEY_HANDOVER_KEYS,
     SURVEY_LEFT_MS, /* until it has fetched and handed over all, of its slowest loop; 0: unknown */
+    SURVEY_DAMAGED, /* unreadable records and damage markers */
     SURVEY_FIELDS,
 };
 
@@ -44,6 +45,7 @@ struct loop_survey {
     uint64_t behind_since_ms, compared_ms; /* as in struct repair_status */
     struct survey_copies copies;
     uint64_t demanded_ms; /* the last `repair` that this loop has begun */
+    uint64_t given_up_ms; /* the last one with `lost` */
     uint64_t valid;       /* 0: the loop does not serve yet */
 };
 

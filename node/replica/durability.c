@@ -30,6 +30,7 @@ static void store_has_opened(struct replica *replica)
         replica->outdated_below = status.next_sequence;
         replica_save_state(replica, false);
     }
+    replica->lost_unknown_keys = status.lost_keys;
     if (status.lost_keys && !replica->lost_history) {
         replica->lost_history = true;
         effects_log(replica->env->effects, LOG_ERROR,
@@ -133,6 +134,7 @@ void replica_tick(struct replica *replica)
     assert(replica->store);
     replica_limit_memory(replica);
     store_tick(replica->store, replica->env->now_ms, replica->env->effects);
+    damaged_names_tick(replica);
     if (replica->disk_failed && replica->lost_history &&
         replica->env->now_ms >= replica->note_ms + NOTE_MS)
         history_note_lost(replica);

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 replica_lib = static_library('replica',
+  'damaged_names.c',
   'durability.c',
   'hint_intake.c',
   'history.c',
   'horizon.c',
   'large_replies.c',
   'late_retries.c',
+  'markers.c',
   'mint.c',
   'recent.c',
   'records.c',

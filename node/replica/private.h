@@ -34,6 +34,17 @@ void serve_free_ops(struct replica_op *op);
 void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes object,
                         struct message *reply);
 
+/* write.c, markers.c: store a damage marker, unless the key has a record. */
+MUST_CHECK int replica_mark(struct replica *replica, const struct store_key *key);
+void markers_put_nameless(struct replica *replica, uint64_t position);
+/* If this store has lost unknown keys, marks each partition whose other owners have lost data, too.
+ */
+void markers_check_partitions(struct replica *replica);
+
+/* damaged_names.c */
+void damaged_names_tick(struct replica *replica);
+void damaged_names_fini(struct damaged_names *names);
+
 /* horizon.c */
 void horizon_enter_epoch(struct replica *replica);
 void horizon_tick(struct replica *replica);

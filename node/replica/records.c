@@ -79,6 +79,12 @@ static void finish_op(struct replica *replica, struct replica_op *op, int outcom
     } else if (op->exclusive) {
         (void)map_remove(&replica->locks, lock_of(&op->key));
     }
+    op->marked = outcome == STORE_E_MARKED;
+    if (op->marked || outcome == STORE_E_UNREADABLE) {
+        replica->unreadable_bucket = record->key.bucket;
+        replica->unreadable_key = record->key.key;
+        outcome = op->marked && op->exclusive ? STORE_E_ABSENT : STORE_E_UNREADABLE;
+    }
     op->run(op->owner, op, outcome, outcome == 0 ? record : NULL);
     if (waiting)
         replica_list_add(&replica->starting, waiting);

@@ -101,6 +101,7 @@ void replica_fini(struct replica *replica)
     serve_free_ops(TAKE(replica->free_op));
     map_fini(&replica->reads);
     map_fini(&replica->locks);
+    map_fini(&replica->recovering_peers);
     map_free_values(&replica->reply_links);
     repair_free(replica->repair);
     mem_free(replica->good_copies);
@@ -109,6 +110,7 @@ void replica_fini(struct replica *replica)
     mem_free(replica->purge_times.slots_s);
     buffer_fini(&replica->news);
     buffer_fini(&replica->damaged.names);
+    damaged_names_fini(&replica->damaged_names);
     object_fini(&replica->local);
     object_fini(&replica->incoming);
 }

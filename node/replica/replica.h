@@ -16,6 +16,9 @@
 struct replica_op {
     struct store_key key;
     bool exclusive;
+    /* Set for `run`: only a damage marker is there. The outcome is STORE_E_ABSENT if the operation
+     * is exclusive, so that any write replaces the marker. Otherwise it is STORE_E_UNREADABLE. */
+    bool marked;
     void (*run)(void *owner, struct replica_op *op, int outcome, const struct store_record *record);
     /* May be NULL. True: `item_hash` tells enough, so `run` follows at once with REPLICA_UNREAD. */
     bool (*skips_read)(void *owner, struct replica_op *op);
@@ -43,6 +46,21 @@ struct damaged_key {
     struct buffer names; /* bucket, then key */
     size_t bucket_size;  /* 0: there is none */
     uint64_t hint_for;   /* the record is a hint for this owner; 0: an own record */
+};
+
+enum { DAMAGED_NAMES_MAX = 32 };
+
+/* Some of the loop's own damaged records and markers, for `status`. */
+struct damaged_names {
+    struct damaged_name {
+        struct tree_item item;
+        struct buffer names; /* bucket, then key; empty: they are destroyed */
+        size_t bucket_size;
+    } at[DAMAGED_NAMES_MAX];
+    unsigned count;
+    uint64_t position, resume_ms; /* where and when the search goes on */
+    struct replica_op read;
+    bool reading;
 };
 
 struct horizon {
@@ -86,6 +104,14 @@ struct replica {
     uint64_t next_token;
     struct latency disk_latency;
     struct damaged_key damaged;
+    /* During a `run` with STORE_E_UNREADABLE: the record's name, empty if that is destroyed. */
+    struct bytes unreadable_bucket, unreadable_key;
+
+    /* markers.c, damaged_names.c */
+    uint64_t unmarked_until_ms;  /* an operator has given damaged keys up */
+    bool lost_unknown_keys;      /* by damage; until the store has caught up */
+    struct map recovering_peers; /* by id: they cannot make up for that */
+    struct damaged_names damaged_names;
 
     /* write.c, mint.c */
     struct recent *recent;
@@ -112,6 +138,7 @@ struct replica {
     bool told_older;     /* by a peer, in this run */
     bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */
     uint64_t recovery_write;
+    uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
 
     struct horizon horizon;
     struct purge_times purge_times; /* late_retries.c */
@@ -194,6 +221,20 @@ void replica_report_damaged(struct replica *replica, const struct store_key *key
                             uint64_t hint_for);
 /* This node was asked to keep a hint: counts the outcome, and logs a refusal now and then. */
 void hint_intake_count(struct replica *replica, enum message_outcome outcome);
+
+/* --- damage markers (DESIGN.md, "When no copy can be read") --- */
+
+/* Between nodes, the empty object stands for a damaged record. */
+bool replica_is_marker(struct bytes object);
+/* During a `run` with STORE_E_UNREADABLE: what to send in place of the record. */
+void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer);
+/* Stores a fetched record if it is a marker without a name. False: it is something else. */
+bool replica_take_nameless_marker(struct replica *replica, const struct exchange_record *record);
+/* Whether this loop catches up, or has just done so. Its answers tell the other owners. */
+bool replica_recovered_lately(const struct replica *replica);
+void replica_note_recovering_peer(struct replica *replica, uint64_t id);
+/* Removes all own damaged records and markers, so that their keys count as absent. */
+void replica_give_up_damaged(struct replica *replica);
 
 /* --- limits --- */
 

@@ -92,9 +92,10 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
     struct message reply = {
         .kind = MESSAGE_APPLIED, .id = apply->id, .store_id = replica->env->store_id};
     /* A hint has no vote, so any intact object may replace a damaged one. A record that the disk
-     * refuses to read (STORE_E_REFUSED) is not damaged. */
+     * refuses to read (STORE_E_REFUSED) is not damaged. A marker changes no record. */
     bool replace = outcome == STORE_E_UNREADABLE &&
-                   ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT);
+                   ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT ||
+                    replica_is_marker(apply->object));
     struct replica_merge merge = {.key = &op->key,
                                   .object = apply->object,
                                   .target = apply->target,
@@ -164,6 +165,8 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
     object_clear(object);
     reply.outcome = outcome == REPLICA_UNREAD ? MESSAGE_DONE : replica_outcome(replica, outcome);
     reply.flags |= read->op.key.space == STORE_OWN ? MESSAGE_OWNER : 0;
+    if (outcome == STORE_E_UNREADABLE)
+        reply.flags |= op->marked ? MESSAGE_MARKED : MESSAGE_DAMAGED;
     reply.flags |= read->partial ? MESSAGE_PARTIAL : 0;
     reply.flags |= replica_votes(replica, &op->key) ? MESSAGE_CAUGHT_UP : 0;
     if (record && (digest || ask_request) && !object_decode(object, record->object))

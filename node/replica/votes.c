@@ -123,6 +123,7 @@ void votes_start(struct replica *replica)
         votes_note(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
     else if (replica->has_state)
         votes_note(replica, (struct repair_event){.kind = REPAIR_AWAY});
+    markers_check_partitions(replica);
 }
 
 static void set_lost_history(struct replica *replica, bool lost)
@@ -173,6 +174,8 @@ static void end_recovery(struct replica *replica)
     assert(replica->synced >= replica->recovery_write);
     replica->recovery_syncs = false;
     replica->recovered = true;
+    replica->recovered_ms = replica->env->now_ms;
+    replica->lost_unknown_keys = false;
     replica->outdated_below = 0;
     store_forgive(replica->store);
     set_lost_history(replica, false);
@@ -186,16 +189,30 @@ void votes_lose_key(struct replica *replica, uint64_t position)
     votes_lose(replica, layout_partition(replica->cluster->layout, position));
 }
 
-static void lose_key(void *replica, uint64_t position)
+static void note_position(void *positions, uint64_t position)
 {
-    votes_lose_key(replica, position);
+    buffer_append_u64(positions, position);
+}
+
+/* The records are destroyed with their names, and no other owner had a copy. */
+static void mark_lost_keys(struct replica *replica)
+{
+    CLEANUP(buffer_fini) struct buffer positions = {0};
+
+    store_drop_lost(replica->store, note_position, &positions);
+    for (struct reader reader = {.rest = buffer_bytes(&positions)}; reader.rest.size > 0;) {
+        const uint64_t position = reader_u64(&reader);
+
+        votes_lose_key(replica, position);
+        markers_put_nameless(replica, position);
+    }
 }
 
 /* R-sync: what was fetched must survive a power loss before store/state says that it is there. */
 void votes_tick(struct replica *replica)
 {
     assert(replica->repair);
-    store_drop_lost(replica->store, lose_key, replica);
+    mark_lost_keys(replica);
     horizon_tick(replica);
     if (!replica->catching_up || !repair_all_vote(replica->repair) ||
         store_purge_source(replica->store).waiting(replica->store, PURGE_SUSPECT) > 0)

@@ -21,6 +21,18 @@ int replica_write(struct replica *replica, const struct store_record *record)
     return r;
 }
 
+int replica_mark(struct replica *replica, const struct store_key *key)
+{
+    uint64_t write = 0;
+    int r = 0;
+
+    if (replica->env->now_ms >= replica->unmarked_until_ms)
+        r = store_put_marker(replica->store, key, &write);
+    if (r == 0 && write)
+        replica->appended = write;
+    return r;
+}
+
 int replica_erase(struct replica *replica, const struct tree_item *items, unsigned count)
 {
     uint64_t write = 0;
@@ -231,6 +243,8 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     assert(!(merge->replaces && found));
     if (!decode_both(replica, found, merge))
         return STORE_E_UNREADABLE;
+    if (!found && record.key.space == STORE_OWN && object_empty(incoming))
+        return replica_mark(replica, merge->key);
     if (found) {
         record = *found;
         record.key = *merge->key;

@@ -209,6 +209,8 @@ static void request_pack_context(struct requests *requests, const struct request
         return;
     }
     context_of(context, object);
+    if (request->method == RPC_GET && request->get.outcome == GET_E_DAMAGED)
+        clock_add(&context->clock, DAMAGE_DOT);
     context->epoch = replica_date(requests->replica, NULL);
     if (request->method == RPC_GET)
         context->epoch = MIN(context->epoch, request->get.date);
@@ -217,15 +219,27 @@ static void request_pack_context(struct requests *requests, const struct request
     context_clear(context);
 }
 
+/* The key must not look absent. */
+static void pack_damaged_head(struct buffer *buffer)
+{
+    pack_entry_uint(buffer, "siblings", 1);
+    pack_str(buffer, "sizes");
+    pack_array(buffer, 1);
+    pack_uint(buffer, 0);
+}
+
 void answer_get(struct requests *requests, struct request *request)
 {
     struct buffer *answer = request_answer_begin(requests, request);
     const struct get_coordinator *get = &request->get;
     bool head = request->options.head;
 
-    assert(get->outcome == GET_OK);
+    assert(get->outcome == GET_OK || (head && get->outcome == GET_E_DAMAGED));
     pack_map(answer, 4U + head + request->options.explain);
-    request_pack_values(requests, request, &get->merged, answer);
+    if (get->outcome == GET_OK)
+        request_pack_values(requests, request, &get->merged, answer);
+    else
+        pack_damaged_head(answer);
     pack_str(answer, "context");
     request_pack_context(requests, request, &get->merged, answer);
     pack_str(answer, "answers");
@@ -313,6 +327,15 @@ void answer_get_failed(struct requests *requests, struct request *request)
         request_fail(requests, request, RPC_INCOMPLETE, &details,
                      "nothing was found, but fewer than r=%u owners could say so%s", request->r,
                      lacking);
+        break;
+    case GET_E_DAMAGED:
+        details.got = 0;
+        request_fail(
+            requests, request, RPC_INCOMPLETE, &details, "%s",
+            get_coordinator_lost(&request->get)
+                ? "a damaged record may be the last copy of this key; put the key again, or delete "
+                  "it"
+                : "a damaged record may be of this key, and no owner that answered has a copy");
         break;
     case GET_E_STALE:
         request_fail(requests, request, RPC_STALE, &details,

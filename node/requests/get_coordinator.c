@@ -168,6 +168,20 @@ unsigned get_coordinator_owners(const struct get_coordinator *get)
     return tally_of(get).owners;
 }
 
+bool get_coordinator_lost(const struct get_coordinator *get)
+{
+    for (unsigned i = 0; get->damaged && i < get->owner_count; i++)
+        if (get->targets[i].state != GET_ABSENT && !get->targets[i].damaged)
+            return false;
+    return get->damaged;
+}
+
+bool get_coordinator_may_delete(const struct get_coordinator *get)
+{
+    return get->outcome == GET_E_DAMAGED &&
+           (get_coordinator_lost(get) || get_coordinator_owners(get) >= get->options.r);
+}
+
 /* An owner whose horizon is past the context's date lacks a covered write only after a purge. */
 static bool meets_context(const struct get_coordinator *get)
 {
@@ -183,6 +197,8 @@ static enum get_outcome lacking(const struct get_coordinator *get, const struct 
 {
     const struct get_options *options = &get->options;
 
+    if (get->damaged && object_empty(&get->merged))
+        return GET_E_DAMAGED;
     if (tally->owners + tally->fallbacks < options->r || tally->owners < options->pr)
         return GET_E_UNAVAILABLE;
     if (options->context && !meets_context(get))
@@ -198,8 +214,8 @@ static bool ask_more(struct get_coordinator *get, enum get_outcome lack, struct 
                      uint64_t now_us, struct get_effects *effects)
 {
     const struct get_options *options = &get->options;
-    /* R-read: what the context covers may be with any owner. */
-    unsigned n = lack == GET_E_STALE ? get->owner_count : options->n;
+    /* R-read: what the context covers may be with any owner, and so may a whole copy. */
+    unsigned n = lack == GET_E_STALE || lack == GET_E_DAMAGED ? get->owner_count : options->n;
     bool asked_now = false;
 
     assert(!get->answered);
@@ -414,6 +430,8 @@ static void apply_get_event(struct get_coordinator *get, const struct get_event 
     int more;
 
     assert(event->target < get->count);
+    if (event->damaged && target->owner && is_pending(target))
+        get->damaged = target->damaged = true;
     switch (event->kind) {
     case GET_START:
         break;
@@ -521,7 +539,8 @@ unsigned get_coordinator_behind(const struct get_coordinator *get, struct bytes 
                                 unsigned ret_targets[static PREFLIST_MAX])
 {
     /* What replaces a damaged record votes from then on. So it must be merged from N-W+1 owners,
-     * which know every write that a majority took (as in R-vote). */
+     * which know every write that a majority took (as in R-vote). If no owner has a copy, a hint
+     * will do. */
     unsigned enough = get->owner_count - get->owner_count / 2;
     unsigned count = 0;
 
@@ -536,7 +555,8 @@ unsigned get_coordinator_behind(const struct get_coordinator *get, struct bytes 
         bool behind = target->state == GET_ABSENT || (target->state == GET_MERGED && !same);
         bool damaged = target->state == GET_REFUSED && target->outcome == MESSAGE_UNREADABLE;
 
-        if (behind || (damaged && get_coordinator_owners(get) >= enough))
+        if (behind ||
+            (damaged && (get_coordinator_owners(get) >= enough || get_coordinator_lost(get))))
             ret_targets[count++] = i;
     }
     return count;

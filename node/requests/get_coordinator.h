@@ -18,6 +18,7 @@ enum get_outcome {
     GET_E_STALE,       /* no answer covers the given context */
     GET_E_TOO_LARGE,   /* what replicas hold is together more than an object may be */
     GET_E_TIMEOUT,
+    GET_E_DAMAGED, /* nothing found, and an owner has a damaged record or a damage marker */
 };
 
 enum get_state {
@@ -36,6 +37,7 @@ struct get_target {
     bool slow;         /* owners: silent for half of the time */
     bool caught_up;    /* its reply says so */
     bool had_context;  /* it has received all that the context covers */
+    bool damaged;      /* GET_REFUSED: its record is; GET_ABSENT: it has a damage marker */
     bool digest_asked; /* a digest would do */
     bool is_item_hash; /* `digest.low` is the tree_hash of its object */
     uint8_t state;     /* enum get_state */
@@ -77,6 +79,7 @@ struct get_coordinator {
     bool has_merged; /* someone's object is in `merged`, which is within its limits */
     bool too_large;  /* it would not be: then there is nothing to answer or repair with */
     bool applied;    /* some replica whose object is in `merged` knows the request id asked for */
+    bool damaged;    /* some owner is */
     bool partial;    /* some replica has more than it showed */
     bool forgotten;  /* one of these may have known it, and does not any more */
     bool unpurged;   /* an owner knows of no purge since that id was drawn */
@@ -105,6 +108,7 @@ struct get_event {
     } kind;
     unsigned target;
     bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, unpurged, partial;
+    bool damaged;        /* as in struct get_target */
     struct bytes object; /* REPLY: encoded, borrowed */
     struct hash128 digest;
     uint64_t date;    /* of the object, as above */
@@ -133,6 +137,11 @@ void get_coordinator_step(struct get_coordinator *get, const struct get_event *e
 unsigned get_coordinator_counted(const struct get_coordinator *get);
 unsigned get_coordinator_owners(const struct get_coordinator *get);
 bool get_coordinator_shows(const struct get_coordinator *get);
+
+/* Every owner has answered, none with a readable copy, and some with damage. */
+bool get_coordinator_lost(const struct get_coordinator *get);
+/* After GET_E_DAMAGED: a delete has read enough to go on. */
+bool get_coordinator_may_delete(const struct get_coordinator *get);
 
 /* `merged`, encoded: a view, or in `buffer`. Only if there is one. */
 struct bytes get_coordinator_bytes(const struct get_coordinator *get, struct buffer *buffer);

@@ -106,6 +106,16 @@ static bool waits_for_leaver(const struct requests *requests, struct request *re
     return !request->half_told;
 }
 
+/* Client libraries read a context with these options before they delete. That read must succeed
+ * for a damaged key, or they could not delete it. */
+static bool prepares_delete(const struct request *request)
+{
+    const struct rpc_options *options = &request->options;
+
+    return options->head && (options->set & RPC_OPTION_NOTFOUND_OK) && !options->notfound_ok &&
+           !request->has_context && get_coordinator_may_delete(&request->get);
+}
+
 /* One step of the machine. Adds the targets that cannot be asked to `failed`, by bit. */
 static enum request_next get_step(struct requests *requests, struct request *request,
                                   struct get_event *event, uint32_t *failed)
@@ -139,7 +149,7 @@ static enum request_next get_step(struct requests *requests, struct request *req
         request_arm(requests, request); /* only now is it known whose p95 a hedge waits for */
     if (effects.answer && request->method != RPC_GET && request->get.outcome != GET_E_TOO_LARGE)
         return REQUEST_HAS_READ;
-    if (effects.answer && request->get.outcome == GET_OK)
+    if (effects.answer && (request->get.outcome == GET_OK || prepares_delete(request)))
         answer_get(requests, request);
     else if (effects.answer)
         answer_get_failed(requests, request);
@@ -181,8 +191,11 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
                               .horizon = request->read.horizon,
                               .caught_up = replica_votes(requests->replica, key)};
 
-    if (requests->replica->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
+    if (request->read.op.marked && !requests->replica->disk_failed) {
+        event.absent = event.damaged = true;
+    } else if (requests->replica->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
         event = (struct get_event){.kind = GET_FAILED,
+                                   .damaged = outcome == STORE_E_UNREADABLE,
                                    .target = request->read.target,
                                    .outcome = requests->replica->disk_failed ? MESSAGE_DISK_FAILED
                                                                              : MESSAGE_UNREADABLE};
@@ -217,9 +230,13 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                               .digest = message->digest};
 
     assert(target < request->get.count);
-    if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT) {
-        event =
-            (struct get_event){.kind = GET_FAILED, .target = target, .outcome = message->outcome};
+    if (message->flags & MESSAGE_MARKED) {
+        event.absent = event.damaged = true;
+    } else if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT) {
+        event = (struct get_event){.kind = GET_FAILED,
+                                   .target = target,
+                                   .outcome = message->outcome,
+                                   .damaged = message->flags & MESSAGE_DAMAGED};
     }
     return reading_step(requests, request, &event);
 }
@@ -256,7 +273,7 @@ enum request_next reading_start(struct requests *requests, struct request *reque
         }
     } else {
         options.want_full = true;
-        options.ask_all = request->options.retry;
+        options.ask_all = request->options.retry || request->found_damage;
         if (options.ask_all) /* anyone may have it (R-retry) */
             options.n = request->place.list.owner_count;
         options.notfound_ok = request_mints(request);

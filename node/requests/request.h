@@ -18,6 +18,10 @@ enum request_stage {
     REQUEST_WRITING,   /* a put or delete: the local write, then the others */
 };
 
+/* Stands for the unknown versions of a damaged key, so that a delete has something to cover and
+ * leaves a tombstone. It names no value: no run is 0. */
+#define DAMAGE_DOT ((struct dot){.actor = {.run = 0, .e = 1}, .counter = 1})
+
 /* What a stage wants done next. Stages never call each other: requests.c has the one switch. */
 enum request_next {
     REQUEST_WAITS,    /* for a peer, the disk or its timer */
@@ -87,6 +91,8 @@ struct request {
     struct request *wait_next, *wait_previous;
     uint32_t siblings;      /* live versions after the write */
     bool was_applied;       /* by another attempt: spread what was read, change nothing */
+    bool found_damage;      /* the own copy is damaged, or is a damage marker */
+    bool replaces_damage;   /* no owner has a readable copy, so the write starts the key anew */
     bool reads_for_owner;   /* an overwrite at a node that forwards it */
     struct request_id name; /* the id under which the write is stored, but for its variant */
     struct request *next, *previous;

@@ -231,6 +231,22 @@ static enum request_next write_local(struct requests *requests, struct request *
     return writing_step(requests, request, &start);
 }
 
+/* A damaged record may have had writes that another owner still has. So a write replaces it only
+ * if all owners say that they have no readable copy. A marker never had any. */
+static enum request_next write_over_damage(struct requests *requests, struct request *request)
+{
+    request->found_damage = true;
+    if (!request->get_started)
+        return REQUEST_READS;
+    request->replaces_damage = get_coordinator_lost(&request->get);
+    if (request->write_op.marked)
+        return write_local(requests, request, NULL);
+    if (!request->replaces_damage)
+        return decline(request, MESSAGE_UNREADABLE);
+    recent_forget(requests->replica->recent, request->place.position, requests->env->now_ms);
+    return write_local(requests, request, NULL);
+}
+
 enum request_next writing_own_copy(struct requests *requests, struct request *request, int outcome,
                                    const struct store_record *record)
 {
@@ -239,8 +255,10 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
     if (requests->env->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
         return fail_local(requests, request, RPC_TIMEOUT,
                           "the timeout passed before this node could write");
-    if (outcome == 0 || outcome == STORE_E_ABSENT ||
-        (outcome == STORE_E_UNREADABLE && request->write_op.key.space == STORE_HINT))
+    if (request->write_op.key.space == STORE_OWN &&
+        (outcome == STORE_E_UNREADABLE || request->write_op.marked))
+        return write_over_damage(requests, request);
+    if (outcome == 0 || outcome == STORE_E_ABSENT || outcome == STORE_E_UNREADABLE)
         return write_local(requests, request, record);
     return decline(request, MESSAGE_UNREADABLE);
 }
@@ -311,7 +329,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     bool forgotten;
 
     assert(get->answered);
-    if (blind_delete && get->outcome != GET_OK) {
+    if (blind_delete && get->outcome != GET_OK && !get_coordinator_may_delete(get)) {
         return request_fail(requests, request, RPC_INCOMPLETE, &details,
                             "a delete without a context reads first, and fewer than r=%u replicas "
                             "answered",
@@ -334,6 +352,8 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     }
     if (blind_delete || request->options.overwrite) {
         context_of(&request->context, &get->merged);
+        if (blind_delete && get->outcome == GET_E_DAMAGED)
+            clock_add(&request->context.clock, DAMAGE_DOT);
         request->context.epoch = replica_date(requests->replica, NULL);
         request->has_context = true;
     }
@@ -353,6 +373,8 @@ static bool put_there(struct requests *requests, struct request *request, unsign
 
     assert(!request->put_calls[target]);
     cluster_stamp(request->place.epoch, &message);
+    if (request->replaces_damage)
+        message.flags |= MESSAGE_REPAIR;
     if (stands_for >= 0)
         message.target = place_member(&request->place, stands_for)->id;
     request->put_calls[target] = peers_call(

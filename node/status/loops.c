@@ -67,6 +67,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->log_bytes = store.log_bytes;
     status->segments = store.segments;
     status->unreadable_keys = store.unreadable;
+    damaged_keys_observe(node, status);
     status->corrupt_bytes = store.corrupt_bytes;
     status->compactions = store.compactions;
     status->scrubs = store.scrubs;

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 status_lib = static_library('status',
+  'damaged_keys.c',
   'epoch.c',
   'loops.c',
   'observe.c',

@@ -519,14 +519,15 @@ static void pack_versions(struct buffer *buffer)
     pack_entry_uint(buffer, "store", STORE_FORMAT_VERSION);
 }
 
-void status_pack(const struct node *node, const struct auth_token *token, struct buffer *buffer)
+void status_pack(const struct node *node, const struct client *client, struct buffer *buffer)
 {
+    const struct auth_token *token = client ? client_token(&node->clients, client) : NULL;
     char waiting[NODE_ERROR_SIZE];
     struct loop_status sum;
 
     loops_sum(node, &sum);
     observe_waiting(node, waiting);
-    pack_map(buffer, 43);
+    pack_map(buffer, 44);
     pack_entry_str(buffer, "node", node->env.config.name);
     pack_entry_str(buffer, "zone", own_zone(node));
     pack_entry_uint(buffer, "id", node->env.config.node_id);
@@ -546,6 +547,7 @@ void status_pack(const struct node *node, const struct auth_token *token, struct
     pack_entry_bool(buffer, "insecure", node->env.config.cluster_key == NULL);
     pack_entry_text(buffer, "tokens_error", node->clients.tokens_error);
     pack_store(&sum, buffer); /* 7 */
+    damaged_keys_pack(node, &sum, client, buffer);
     pack_entry_text(buffer, "catching_up", sum.catching_up);
     pack_entry_uint(buffer, "partitions_degraded", sum.copies.partitions_degraded);
     pack_entry_uint(buffer, "partitions_below_quorum", sum.copies.partitions_below_quorum);

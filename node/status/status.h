@@ -9,13 +9,19 @@
 
 /* status.c: each appends one packed value. */
 void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer);
-/* Names only the buckets that the token is for; NULL: all. */
-void status_pack(const struct node *node, const struct auth_token *token, struct buffer *buffer);
+/* Names only the buckets that the client's token is for. NULL: all buckets, and no keys. */
+void status_pack(const struct node *node, const struct client *client, struct buffer *buffer);
 void status_pack_layout(const struct node *node, struct buffer *buffer);
 void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
                         struct buffer *buffer);
 /* An entry of a map: "keys" and the ids, the primary first. */
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer);
+
+/* damaged_keys.c */
+void damaged_keys_observe(const struct node *node, struct loop_status *status);
+/* An entry of a map. `own`: the status of this loop. */
+void damaged_keys_pack(const struct node *node, const struct loop_status *own,
+                       const struct client *client, struct buffer *buffer);
 
 /* epoch.c */
 void status_pack_epoch(const struct node *node, struct buffer *buffer);

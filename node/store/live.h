@@ -7,6 +7,7 @@
 #include "node/store/census.h"
 #include "node/store/checkpoint.h"
 #include "node/store/compaction.h"
+#include "node/store/damage.h"
 #include "node/store/hints.h"
 #include "node/store/index.h"
 #include "node/store/mend.h"
@@ -74,6 +75,9 @@ struct store {
     bool stopping;
     bool failed_once, failed;
 };
+
+/* 0, or why the record may not be appended. */
+MUST_CHECK int store_room_for(struct store *store, const struct store_record *record);
 
 uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key);
 struct entry *store_state_find(const struct store *store, const struct store_key *key);

@@ -34,6 +34,8 @@ enum {
     RECORD_TARGET_COUNT = 47,
 };
 
+#define CRC_POLYNOMIAL UINT32_C(0x82f63b78) /* of CRC32C, with the lowest bit first */
+
 static const uint8_t magic[4] = {'S', 'h', 'L', '1'};
 
 static void store_integer(uint8_t *bytes, uint64_t value, unsigned size)
@@ -251,6 +253,68 @@ int log_decode_header(struct log_place place, struct bytes bytes, struct log_rec
     };
     stored->object = bytes_of(NULL, 0);
     return 0;
+}
+
+int log_read_header(struct log_place place, struct bytes bytes, struct log_record *ret_record)
+{
+    if (bytes.size < LOG_RECORD_SIZE || log_measure_record(bytes, ret_record) != 0 ||
+        ret_record->header_size > bytes.size)
+        return LOG_E_DAMAGED;
+    return log_decode_header(place, bytes, ret_record);
+}
+
+/* Keeps the change if it makes a valid header of a key's record. */
+static bool try_flip(struct log_place place, uint8_t *bytes, size_t size, size_t at, uint8_t bits)
+{
+    struct log_record record;
+
+    bytes[at] ^= bits;
+    if (log_read_header(place, bytes_of(bytes, size), &record) == 0 &&
+        (record.kind == LOG_PUT || record.kind == LOG_UNREADABLE))
+        return true;
+    bytes[at] ^= bits;
+    return false;
+}
+
+/* A CRC is linear. So the difference of two checksums, run backwards, fits into one byte where
+ * that byte was changed. */
+static bool correct_by_checksum(struct log_place place, uint8_t *bytes, size_t header_size)
+{
+    const struct bytes sealed =
+        bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);
+    uint32_t difference = crc32c(seed(place), sealed) ^ bytes_load32(bytes + RECORD_CRC);
+
+    for (unsigned i = 0; i < sizeof(difference); i++) {
+        if (try_flip(place, bytes, header_size, RECORD_CRC + i, (uint8_t)(difference >> 8 * i)))
+            return true;
+    }
+    for (size_t at = header_size; at-- > RECORD_OBJECT_CRC;) {
+        for (unsigned bit = 0; bit < 8; bit++)
+            difference = difference << 1 ^ (difference >> 31 ? CRC_POLYNOMIAL << 1 | 1 : 0);
+        if (difference <= UINT8_MAX)
+            return try_flip(place, bytes, header_size, at, (uint8_t)difference);
+    }
+    return false;
+}
+
+bool log_correct_header(struct log_place place, uint8_t *bytes, size_t size)
+{
+    /* With one of these wrong, the header cannot be measured: each value is tried. */
+    static const uint8_t sizes[] = {RECORD_KEY_SIZE, RECORD_KEY_SIZE + 1, RECORD_BUCKET_SIZE,
+                                    RECORD_TARGET_COUNT, RECORD_OBJECT_SIZE + 3};
+    struct log_record record;
+
+    if (size < LOG_RECORD_SIZE)
+        return false;
+    if (log_measure_record(bytes_of(bytes, size), &record) == 0 && record.header_size <= size &&
+        correct_by_checksum(place, bytes, record.header_size))
+        return true;
+    for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
+        for (unsigned bits = 1; bits <= UINT8_MAX; bits++)
+            if (try_flip(place, bytes, size, sizes[i], (uint8_t)bits))
+                return true;
+    }
+    return false;
 }
 
 int log_decode_object(struct bytes bytes, struct log_record *record)

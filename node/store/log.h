@@ -13,6 +13,7 @@ enum {
     LOG_ALIGN = 8,        /* batches and records begin at multiples of it */
     LOG_BATCH_SIZE = 48,  /* a batch's header */
     LOG_RECORD_SIZE = 48, /* the fixed part of a record's header */
+    LOG_HEADER_SIZE_MAX = LOG_RECORD_SIZE + 8 * STORE_TARGETS_MAX + BUCKET_SIZE_MAX + KEY_SIZE_MAX,
     LOG_OBJECT_SIZE_MAX = 64 << 20,
     LOG_LISTED_SIZE = 16, /* one segment in a LOG_SEGMENTS record */
     LOG_PURGED_SIZE = 12, /* one key in a LOG_PURGE record */
@@ -88,6 +89,14 @@ MUST_CHECK int log_measure_record(struct bytes bytes, struct log_record *ret_rec
  * The object's view is empty. */
 MUST_CHECK int log_decode_header(struct log_place place, struct bytes bytes,
                                  struct log_record *record);
+
+/* Both of the above, for bytes of any size. */
+MUST_CHECK int log_read_header(struct log_place place, struct bytes bytes,
+                               struct log_record *ret_record);
+
+/* Corrects one wrong byte in the damaged header of a key's record, so that the key is known. The
+ * record must still count as damaged. False: that is not enough, and nothing was changed. */
+MUST_CHECK bool log_correct_header(struct log_place place, uint8_t *bytes, size_t size);
 
 /* Sets and verifies the object of a decoded record; `bytes` holds its `size` bytes. */
 MUST_CHECK int log_decode_object(struct bytes bytes, struct log_record *record);

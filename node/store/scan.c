@@ -184,15 +184,26 @@ static void hunt(struct store_scan *scan, struct scan_item *item)
     item->offset = scan->hunt_from;
 }
 
-/* The rest of this batch is lost: where its next record begins is not known. */
-static void skip_batch(struct store_scan *scan, struct scan_item *item)
+/* Looks for the next record of this batch behind a header that is destroyed. */
+static void hunt_record(struct store_scan *scan, struct scan_item *item)
 {
-    uint64_t end = MIN(scan->batch_end, scan->size);
+    const uint64_t end = MIN(scan->batch_end, scan->size);
 
-    assert(scan->in_batch);
-    damage(item, scan->at, end);
-    scan->at = end;
-    scan->in_batch = false;
+    assert(scan->in_batch && scan->hunting);
+    for (; scan->at < end; scan->at = MIN(scan->at + LOG_ALIGN, scan->fed)) {
+        const struct bytes bytes = unscanned(scan);
+        struct log_record record;
+
+        if (bytes.size < LOG_HEADER_SIZE_MAX && !at_end(scan)) {
+            item->kind = SCAN_MORE;
+            return;
+        }
+        if (log_read_header(scan_place(scan), bytes, &record) == 0 &&
+            record.size <= scan->batch_end - scan->at)
+            break;
+    }
+    damage(item, scan->hunt_from, scan->at);
+    scan->hunting = false;
 }
 
 /* Its header is decoded. */
@@ -204,46 +215,68 @@ static void yield_record(struct store_scan *scan, struct bytes bytes, struct sca
     item->kind = SCAN_RECORD;
     item->offset = scan->at;
     item->size = record->size;
-    item->object_damaged = bytes.size < record->size || log_decode_object(bytes, record) != 0;
+    item->object_damaged = scan->corrected == scan->at + 1 || bytes.size < record->size ||
+                           log_decode_object(bytes, record) != 0;
     scan->at = MIN(scan->at + record->size, scan->size);
 }
 
-static void next_record(struct store_scan *scan, struct scan_item *item)
+enum correction { CORRECTED, CORRECTION_NEEDS_MORE, CORRECTION_FAILED };
+
+/* A header that cannot be decoded would cost the name of its key. */
+static enum correction correct_header(struct store_scan *scan)
+{
+    const struct bytes bytes = unscanned(scan);
+
+    if (bytes.size < LOG_HEADER_SIZE_MAX && !at_end(scan))
+        return CORRECTION_NEEDS_MORE;
+    if (scan->corrected == scan->at + 1 || bytes.size == 0 ||
+        !log_correct_header(scan_place(scan), scan->buffer.data + (scan->buffer.size - bytes.size),
+                            bytes.size))
+        return CORRECTION_FAILED;
+    scan->corrected = scan->at + 1;
+    return CORRECTED;
+}
+
+/* False: the header is not valid. */
+static bool try_record(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
     struct log_record *record = &item->record;
 
     assert(scan->at < scan->batch_end);
-    if (bytes.size < LOG_RECORD_SIZE && !at_end(scan)) {
-        item->kind = SCAN_MORE;
-        return;
-    }
+    item->kind = SCAN_MORE;
+    if (bytes.size < LOG_RECORD_SIZE && !at_end(scan))
+        return true;
     if (bytes.size < LOG_RECORD_SIZE || log_measure_record(bytes, record) != 0 ||
-        record->size > scan->batch_end - scan->at) {
-        skip_batch(scan, item);
-        return;
-    }
-    if (bytes.size < record->size && !at_end(scan)) {
-        item->kind = SCAN_MORE;
-        return;
-    }
-    if (bytes.size < record->header_size ||
-        log_decode_header(scan_place(scan), bytes, record) != 0) {
-        skip_batch(scan, item);
-        return;
-    }
+        record->size > scan->batch_end - scan->at)
+        return false;
+    if (bytes.size < record->size && !at_end(scan))
+        return true;
+    if (bytes.size < record->header_size || log_decode_header(scan_place(scan), bytes, record) != 0)
+        return false;
     yield_record(scan, bytes, item);
+    return true;
+}
+
+static void next_record(struct store_scan *scan, struct scan_item *item)
+{
+    enum correction correction = CORRECTED;
+
+    while (!scan->hunting && correction == CORRECTED && !try_record(scan, item))
+        correction = correct_header(scan);
+    if (correction == CORRECTION_FAILED) {
+        scan->hunting = true;
+        scan->hunt_from = scan->at;
+    }
+    if (scan->hunting)
+        hunt_record(scan, item);
 }
 
 void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
 {
     *ret_item = (struct scan_item){0};
-    if (scan->at > scan->fed) {
-        /* The rest of a damaged batch need not be read. */
-        buffer_clear(&scan->buffer);
-        scan->fed = scan->at;
-    }
-    if (scan->in_batch && (scan->at >= scan->batch_end || (at_end(scan) && scan->at == scan->size)))
+    if (scan->in_batch && !scan->hunting &&
+        (scan->at >= scan->batch_end || (at_end(scan) && scan->at == scan->size)))
         scan->in_batch = false;
     if (scan->in_batch) {
         next_record(scan, ret_item);
@@ -254,7 +287,7 @@ void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
     hunt(scan, ret_item);
 }
 
-/* False: it stepped over bytes that are no record. */
+/* False: it stepped over bytes that are no record, or corrected them. */
 static bool salvage_here(struct store_scan *scan, struct scan_item *item)
 {
     const struct bytes bytes = unscanned(scan);
@@ -278,6 +311,13 @@ static bool salvage_here(struct store_scan *scan, struct scan_item *item)
             return true;
         }
     }
+    if (scan->at != scan->skipped_to) { /* a record should begin here */
+        const enum correction correction = correct_header(scan);
+
+        if (correction != CORRECTION_FAILED)
+            return correction == CORRECTION_NEEDS_MORE;
+    }
+    scan->skipped_to = scan->at + LOG_ALIGN;
     if (!scan->hunting)
         scan->hunt_from = scan->at;
     scan->hunting = true;

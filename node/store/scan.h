@@ -25,7 +25,7 @@ struct scan_item {
     uint64_t offset, size;
     struct log_batch batch;
     struct log_record record; /* views live until something else than a record is told */
-    bool object_damaged;      /* RECORD: the key is known, its object is not what was written */
+    bool object_damaged;      /* RECORD: the key is known, but the record is not as written */
     uint64_t whole_to;        /* store_scan_salvage: where it first skipped bytes, else `offset` */
 };
 
@@ -39,6 +39,8 @@ struct store_scan { /* private */
     bool in_batch, hunting;
     bool stale; /* the file was another segment's: what lies behind the last batch may be its */
     uint64_t batch_end;
+    uint64_t corrected;  /* 1 + the offset of the last header that was corrected in `buffer` */
+    uint64_t skipped_to; /* store_scan_salvage: the end of the last bytes that were no record */
     uint64_t hunt_from;
     uint64_t nonzero_end; /* behind the last byte of the hunt that is not zero */
     struct buffer buffer; /* [at, fed) */

@@ -97,20 +97,21 @@ static bool same_key(const struct store_key *a, const struct store_key *b)
 }
 
 /* Decodes what lies at an entry's place; the full key decides whose record it is. */
-static int decode_record(const struct store *store, const struct store_key *key,
-                         struct log_place place, struct bytes bytes,
-                         struct store_record *ret_record)
+static int decode_record(struct store *store, const struct store_key *key, struct log_place place,
+                         struct bytes bytes, struct store_record *ret_record)
 {
     struct log_record record;
 
     place.store_id = store->options.store_id;
-    if (log_decode_record(place, bytes, &record) != 0)
+    if (log_decode_record(place, bytes, &record) != 0) {
+        ret_record->key = store_damage_key(store, place, bytes);
         return STORE_E_UNREADABLE;
+    }
+    *ret_record = record.record;
+    if (record.kind == LOG_UNREADABLE)
+        return store_damage_outcome(&record);
     if (!same_key(&record.record.key, key))
         return STORE_E_ABSENT;
-    if (record.kind == LOG_UNREADABLE)
-        return STORE_E_UNREADABLE;
-    *ret_record = record.record;
     ret_record->sequence = record.sequence;
     ret_record->key.fingerprint = key->fingerprint;
     return 0;
@@ -183,6 +184,8 @@ static struct pending *pending_new(struct store *store, const struct store_key *
 static int lookup(const struct store *store, const struct store_key *key, struct entry **ret_entry)
 {
     *ret_entry = store_state_find(store, key);
+    if (!*ret_entry && store->unreadable > 0)
+        *ret_entry = store_nameless_marker(store, key);
     return *ret_entry ? 0 : STORE_E_ABSENT;
 }
 
@@ -390,9 +393,9 @@ uint64_t store_item_hash(const struct store *store, const struct store_key *key)
 
 uint64_t store_size(const struct store *store, const struct store_key *key)
 {
-    struct entry *entry;
+    const struct entry *entry = store_state_find(store, key);
 
-    return lookup(store, key, &entry) == 0 ? entry->size : 0;
+    return entry ? entry->size : 0;
 }
 
 void store_turn_begin(struct store *store, uint64_t now_ms, bool loaded)
@@ -461,7 +464,7 @@ bool store_stop(struct store *store)
 
 /* --- Writing --- */
 
-static int room_for(struct store *store, const struct store_record *record)
+int store_room_for(struct store *store, const struct store_record *record)
 {
     const struct store_options *options = &store->options;
     uint64_t size = log_record_size(record), unsynced = store_writer_unsynced(&store->writer);
@@ -498,30 +501,15 @@ int store_put(struct store *store, const struct store_record *record, uint64_t *
 
     assert(!store->recovery);
     assert(record->key.partition < store->options.partitions);
-    r = room_for(store, record);
+    r = store_room_for(store, record);
     if (r != 0)
         return r;
+    if (store->unreadable > 0)
+        store_remove_nameless_marker(store, &record->key);
     *ret_write = store_writer_append(&store->writer, &put, &segment, &offset);
     store_state_set(store, &put, segment, offset);
     store->put_ms = store->now_ms;
     store->compaction.put_bytes += log_record_size(record);
-    return 0;
-}
-
-int store_put_unreadable(struct store *store, const struct store_record *record,
-                         uint64_t *ret_write)
-{
-    struct log_record mark = {.kind = LOG_UNREADABLE, .record = *record};
-    uint64_t segment, offset;
-    int r;
-
-    assert(!store->recovery);
-    mark.record.object = bytes_of(NULL, 0);
-    r = room_for(store, &mark.record);
-    if (r != 0)
-        return r;
-    *ret_write = store_writer_append(&store->writer, &mark, &segment, &offset);
-    store_state_set(store, &mark, segment, offset);
     return 0;
 }
 

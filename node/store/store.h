@@ -33,6 +33,7 @@ enum store_outcome {
     STORE_E_FULL,       /* refused: no room (disk floor, memory, unsynced bytes) */
     STORE_E_FAILED,     /* the disk failed twice; nothing is written any more */
     STORE_E_LATER,      /* the record is large, and this turn has read enough of those */
+    STORE_E_MARKED,     /* only a damage marker is there (store_put_marker) */
 };
 
 struct store_key {
@@ -61,8 +62,8 @@ struct store_record {
 /* The end of a read that was STORE_E_PENDING. */
 struct store_result {
     uint64_t token;
-    int outcome;                /* 0, STORE_E_ABSENT, STORE_E_UNREADABLE, STORE_E_REFUSED */
-    struct store_record record; /* outcome 0: borrowed until the next call */
+    int outcome;                /* as of store_read, or STORE_E_REFUSED */
+    struct store_record record; /* borrowed until the next call */
 };
 
 /* Files with ids from here on are checkpoints of the index; those below are segments of the log. */
@@ -175,7 +176,8 @@ void store_expect(const struct store *store, struct store_key *key);
 
 /* 0: *ret_record is filled; else STORE_E_ABSENT, STORE_E_PENDING (under `token`, top bit clear,
  * unique among pending reads; only the object's size is filled, about), STORE_E_UNREADABLE,
- * STORE_E_LATER. */
+ * STORE_E_MARKED, STORE_E_LATER. Of an unreadable record or a marker only bucket and key are
+ * filled; they are empty if the damage has destroyed them. */
 MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint64_t token,
                           struct effects *effects, struct store_record *ret_record);
 
@@ -227,6 +229,18 @@ MUST_CHECK int store_put(struct store *store, const struct store_record *record,
  * again. For a copy of a damaged store. The record's object does not count. */
 MUST_CHECK int store_put_unreadable(struct store *store, const struct store_record *record,
                                     uint64_t *ret_write);
+
+/* Appends a damage marker: this store has nothing of the own key, and a record of it was damaged
+ * beyond repair, here or elsewhere. It counts as unreadable until the key is put. If bucket and key
+ * are empty, it stands for any key at the position; at the first position of a partition, for
+ * all its absent keys. Does nothing if a record is there. */
+MUST_CHECK int store_put_marker(struct store *store, const struct store_key *key,
+                                uint64_t *ret_write);
+/* Finds the next own unreadable record or marker from *position on, among `work` entries at most.
+ * Moves *position on; to 0 at the end of the ring. `named`: skips markers without a name. */
+bool store_next_damaged(const struct store *store, uint64_t *position, unsigned work, bool named,
+                        struct tree_item *ret_item);
+bool store_is_damaged(const struct store *store, const struct tree_item *item);
 
 /* Appends a logged removal (R-erase). Erasing what is not there appends nothing. *ret_write 0:
  * there is nothing to wait for. */

@@ -220,7 +220,7 @@ enum shoal_option {
     /* For changes of members; the bit alone turns them on. */
     SHOAL_OPTION_PLAN = 1 << 24,  /* change nothing, only answer with the plan */
     SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost; put: see PROTOCOL.md */
-    SHOAL_OPTION_LOST = 1 << 26,  /* remove: the nodes will not return */
+    SHOAL_OPTION_LOST = 1 << 26,  /* remove: the nodes will not return; repair: PROTOCOL.md */
     /* Has no member. The read before an `overwrite` or a delete is left to the node, which saves a
      * round trip. Danger: if the request is repeated, its first attempt may arrive after the reply
      * (though within the timeout) and remove a newer value. */

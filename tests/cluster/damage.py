@@ -6,7 +6,7 @@ import random
 import re
 import shutil
 
-from cluster import Refused, run, shoald, slow, wait_delivered, wait_until, wait_whole
+from cluster import Refused, refused, run, shoald, slow, wait_delivered, wait_until, wait_whole
 
 BUCKET = 'damage'
 KEYS = [f'key{i}' for i in range(300)]
@@ -127,7 +127,7 @@ def test_a_node_whose_log_is_gone_does_not_serve_as_if_it_were_new(cluster):
     check_stays_whole(nodes, nodes[1])
 
 
-def test_a_lost_key_that_no_peer_has_costs_another_comparison(cluster):
+def test_a_lost_key_that_no_peer_has_is_reported_until_it_is_deleted(cluster):
     nodes = cluster.start('abc', segment_bytes='1 MiB')
     fill(nodes)
     nodes[0].stop()
@@ -138,8 +138,10 @@ def test_a_lost_key_that_no_peer_has_costs_another_comparison(cluster):
     for node in nodes:
         node.start()
     wait_whole(nodes)
+    wait_until('its segment is given up', lambda: 'store-mended' in nodes[1].log())
+    refused('incomplete', 'damaged', nodes[1].call, 'get', BUCKET, 'only here', {'r': 'all'})
+    nodes[1].call('delete', BUCKET, 'only here', {'r': 'all', 'w': 'all'})
     check_recovered(nodes, nodes[1])
-    assert nodes[1].log().count('caught-up') >= 2, nodes[1].log_end()
     check_stays_whole(nodes, nodes[1])
 
 

@@ -26,6 +26,7 @@ cluster_tests = {
   'grow': 'members change under load',
   'guards': 'mistakes do not widen access',
   'hostile': 'what no client sends does no harm',
+  'last_copy': 'a damaged last copy is never silently missing',
   'libshoal': 'the client library is fit for strangers',
   'listing': 'list, drop, export and import agree',
   'limits': 'what passes a limit is refused',

@@ -54,20 +54,13 @@ static uint64_t key_hash(const struct sim_cluster *cluster, unsigned node, unsig
     return source.sum(source.context, (struct tree_range){at.position, 64}).hash;
 }
 
-/* Whether FAULT_DAMAGE hit the last copy of the key on this node. It then stays unreadable. */
-static bool beyond_repair(const struct sim_cluster *cluster, unsigned node, unsigned key)
+/* Whether FAULT_DAMAGE hit the key's last copy. Then all its owners must know of that. */
+static bool is_lost(const struct sim_cluster *cluster, unsigned key)
 {
     const uint64_t damaged = tree_hash(store_key_of(cluster, key).position, bytes_of(NULL, 0));
 
-    if (!(cluster->faults.enabled & FAULT_DAMAGE) || node != cluster->faults.victim ||
-        !driver_is_member(&cluster->driver, node))
-        return false;
-    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
-        if (driver_is_member(&cluster->driver, i) &&
-            key_hash(cluster, i, key) != (i == node ? damaged : 0))
-            return false;
-    }
-    return true;
+    return (cluster->faults.enabled & FAULT_DAMAGE) &&
+           key_hash(cluster, cluster->first_owner[key], key) == damaged;
 }
 
 static bool owners_agree(const struct sim_cluster *cluster, unsigned key)
@@ -76,7 +69,7 @@ static bool owners_agree(const struct sim_cluster *cluster, unsigned key)
 
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
         if (cluster->checker.owners[key] >> i & 1 && key_hash(cluster, i, key) != hash)
-            return beyond_repair(cluster, cluster->faults.victim, key);
+            return false;
     return true;
 }
 
@@ -206,8 +199,9 @@ static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned part
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         const struct store_key at = store_key_of(cluster, key);
         const struct bytes object = buffer_bytes(&holdings->at[key][node]);
+        const bool lost = cluster->checker.owners[key] >> node & 1 && is_lost(cluster, key);
 
-        if (at.partition == partition && (object.size > 0 || beyond_repair(cluster, node, key)))
+        if (at.partition == partition && (object.size > 0 || lost))
             tree_sum_add(&sum,
                          (struct tree_sum){.hash = tree_hash(at.position, object), .count = 1});
     }
@@ -237,7 +231,7 @@ static void read_disk(struct sim_cluster *cluster, unsigned node, unsigned loop,
         const bool owns = checker->owners[key] >> node & 1 && at.partition % machine->loops == loop;
         int r = inspection_read(&inspection, &at, &holdings->at[key][node]);
 
-        if (r != 0 && r != STORE_E_ABSENT && !beyond_repair(cluster, node, key))
+        if (r != 0 && r != STORE_E_ABSENT && !(owns && is_lost(cluster, key)))
             checker_broken(checker, 1, (int)key, "node %u cannot read its record: %d", node, r);
         if (r == 0 && !owns)
             checker_broken(checker, 9, (int)key, "loop %u of node %u has a key of others", loop,
@@ -273,6 +267,35 @@ static void read_finally(struct sim_cluster *cluster, unsigned key, unsigned nod
         checker_final_read(&cluster->checker, (unsigned)(op - cluster->checker.ledger.ops), object);
 }
 
+/* No get may take a lost key for absent, until it is deleted. */
+static void judge_lost_key(struct sim_cluster *cluster, unsigned key)
+{
+    struct workload_order order = {.key = key, .request.method = RPC_GET};
+    struct rpc_options *options = &order.request.options;
+    const struct op *op = NULL;
+
+    rpc_options_default(options);
+    options->r = 1;
+    options->notfound_ok = true;
+    options->set = RPC_OPTION_R | RPC_OPTION_NOTFOUND_OK;
+    for (order.node = 0; order.node < cluster->driver.nodes; order.node++) {
+        op = driver_is_member(&cluster->driver, order.node) ? cluster_call(cluster, &order) : NULL;
+        if (op && op->state == OP_DONE)
+            checker_broken(&cluster->checker, 8, (int)key, "a get succeeds for a damaged key");
+    }
+    order = (struct workload_order){
+        .node = cluster->first_owner[key], .key = key, .request.method = RPC_DELETE};
+    rpc_options_default(options);
+    options->w = options->pw = RPC_QUORUM_ALL;
+    options->set = RPC_OPTION_W | RPC_OPTION_PW;
+    for (unsigned i = 0; i < READS_MAX && cluster_run(cluster, cluster->heap.now_us + SECOND_US);
+         i++) {
+        op = cluster_call(cluster, &order);
+        if (!op || op->state == OP_DONE)
+            break;
+    }
+}
+
 static void judge_key(struct sim_cluster *cluster, unsigned key, const struct buffer *held)
 {
     CLEANUP(object_fini) struct object object = {0};
@@ -290,11 +313,43 @@ static void judge_key(struct sim_cluster *cluster, unsigned key, const struct bu
         checker_broken(&cluster->checker, 6, (int)key, "a dead key was not purged");
     clock_join(&object.clock, &cluster->checker.ledger.key[key].purged);
     checker_settled(&cluster->checker, key, &object);
-    if (beyond_repair(cluster, cluster->faults.victim, key))
-        return;
+    if (is_lost(cluster, key))
+        judge_lost_key(cluster, key);
     for (unsigned i = 0; i < cluster->driver.nodes && !cluster->checker.failed; i++)
         if (driver_is_member(&cluster->driver, i))
             read_finally(cluster, key, i, &object);
+}
+
+static bool has_marked_partition(const struct sim_cluster *cluster, unsigned node)
+{
+    const unsigned shift = 64 - (unsigned)__builtin_ctz(cluster->partitions);
+
+    for (unsigned p = 0; driver_is_member(&cluster->driver, node) && p < cluster->partitions; p++) {
+        const struct tree_source source = store_tree_source(
+            driver_part_of(&cluster->driver.machines[node], p)->node->replica.store);
+
+        if (source.sum(source.context, (struct tree_range){(uint64_t)p << shift, 64}).count > 0)
+            return true;
+    }
+    return false;
+}
+
+/* A store has lost unknown keys while the other owners were catching up. Only an operator can end
+ * that. The ledger still decides whether the loss of each write is excused. */
+static bool give_up_unknown_keys(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        if (!has_marked_partition(cluster, i))
+            continue;
+        if (!cluster->checker.any_lost)
+            checker_broken(&cluster->checker, 6, -1, "node %u reports a loss that never was", i);
+        for (unsigned k = 0; k < cluster->driver.nodes; k++)
+            cluster->driver.machines[k].store_harmed = true; /* its partitions are compared */
+        workload_ask(&cluster->workload, 0, i, RPC_REPAIR);
+        if (!cluster_run(cluster, cluster->heap.now_us + 2 * SECOND_US) || !cluster_quiet(cluster))
+            return false;
+    }
+    return true;
 }
 
 bool cluster_judge(struct sim_cluster *cluster)
@@ -303,7 +358,8 @@ bool cluster_judge(struct sim_cluster *cluster)
 
     /* A message that the network held back may still bring news. */
     if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US) || !cluster_ask(cluster) ||
-        !cluster_quiet(cluster) || !cluster_purged(cluster) || !cluster_quiet(cluster))
+        !cluster_quiet(cluster) || !give_up_unknown_keys(cluster) || !cluster_purged(cluster) ||
+        !cluster_quiet(cluster))
         return false;
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         cluster->checker.started_us[i] = cluster->driver.machines[i].started_us;

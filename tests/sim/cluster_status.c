@@ -81,7 +81,7 @@ bool cluster_ask(struct sim_cluster *cluster)
         for (unsigned i = 0; i < cluster->driver.nodes; i++) {
             if (!driver_is_member(&cluster->driver, i))
                 continue;
-            workload_ask(&cluster->workload, 0, i);
+            workload_ask(&cluster->workload, 0, i, RPC_STATUS);
             if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US / 4))
                 return false;
             well &= check_status(cluster, i, round == ROUNDS_MAX);

@@ -2,6 +2,8 @@
  *
  * Scenarios that neither hints nor reads can mend. When one ends, cluster_judge requires equal
  * copies on all owners before it reads anything. */
+#include "node/machine.h"
+#include "node/store/live.h"
 #include "tests/sim/scenario.h"
 
 /* Writes each key through this node, in place of the last value. */
@@ -81,6 +83,37 @@ static bool damaged_store(struct sim_cluster *cluster)
     return true;
 }
 
+static void damage_values(struct driver_part *part)
+{
+    const uint8_t wrong[4] = {0};
+    struct index_cursor cursor = {0};
+
+    for (const struct entry *entry;
+         (entry = store_index_next(&part->node->replica.store->index, &cursor));) {
+        disk_write(&part->disk, entry->segment,
+                   entry->offset + entry->size - LOG_ALIGN - sizeof(wrong),
+                   bytes_of(wrong, sizeof(wrong)));
+    }
+    disk_sync(&part->disk, disk_mark(&part->disk));
+}
+
+/* The values of one node are damaged, and the two others are wiped. */
+static bool last_copy(struct sim_cluster *cluster)
+{
+    struct machine *machine = &cluster->driver.machines[0];
+
+    if (!write_all(cluster, 0, RPC_PUT))
+        return false;
+    cluster->faults.enabled |= FAULT_DAMAGE;
+    for (unsigned loop = 0; loop < machine->loops; loop++)
+        damage_values(&machine->parts[MACHINE_LOOP + loop]);
+    machine->store_harmed = true;
+    checker_lost(&cluster->checker, 0, true, 1);
+    wipe(cluster, 1);
+    wipe(cluster, 2);
+    return true;
+}
+
 /* A node is restored from a backup that has values which were deleted since. */
 static bool old_snapshot(struct sim_cluster *cluster)
 {
@@ -100,6 +133,7 @@ const struct scenario scenarios_repair[] = {
     {.name = "two_wiped", .run = two_wiped},
     {.name = "lost_hints", .run = lost_hints},
     {.name = "damaged_store", .run = damaged_store, .nodes = 3},
+    {.name = "last_copy", .run = last_copy, .nodes = 3},
     {.name = "old_snapshot", .run = old_snapshot, .nodes = 3},
     {0},
 };

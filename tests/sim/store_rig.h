@@ -123,6 +123,12 @@ const char *rig_check_opened(struct rig *rig);
 
 /* Of the file: flips one bit of what is seen and what is safe. */
 void rig_flip(struct rig *rig, uint64_t file, uint64_t bit);
+/* Flips a bit in two bytes from `offset` on: too much for a header to be corrected. */
+static inline void rig_flip_two(struct rig *rig, uint64_t file, uint64_t offset)
+{
+    rig_flip(rig, file, 8 * offset);
+    rig_flip(rig, file, 8 * (offset + 1));
+}
 
 /* For rig_erase: half of the own keys are erased as items. */
 static inline int rig_remove(struct rig *rig, struct store_key *key, uint64_t *ret_write)

@@ -132,7 +132,10 @@ const struct command_text help_commands[] = {
          "names them. Needs an admin token where nodes ask for tokens.\n"
          "--pace only sets how much time all members give to repair, hints, moves and\n"
          "purging while they serve requests. It holds until all of them are stopped.\n"
-         "Exit code 0: begun, or with --wait done; 2: error, or not done in --seconds.\n"},
+         "With --lost it gives up the keys that have only damaged copies: gets then answer\n"
+         "\"not found\". Use it while all members are up.\n"
+         "Exit code 0: begun, or with --wait done; 2: error, not done in --seconds, or\n"
+         "damaged keys are left.\n"},
     [COMMAND_ADD] =
         {"add", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX, "makes running nodes members",
          "Start each node first, with an empty data_dir, the cluster's key and a seed.\n"
@@ -248,8 +251,8 @@ const struct flag help_flags[] = {
      "only show what would move"},
     {"force", FLAG_ON, C_CHANGE | C_IMPORT, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,
      "accept the risk or pass the limit that the refusal named"},
-    {"lost", FLAG_ON, C_REMOVE, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
-     "the nodes are switched off and will not return"},
+    {"lost", FLAG_ON, C_REMOVE | C_REPAIR, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
+     "give up what is lost for good, as described above"},
     {"requests", FLAG_NUMBER, C_BENCH, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",
      "stop after this many requests"},
     {"rate", FLAG_NUMBER, C_BENCH, ARGUMENT(rate), 0, 1, 10000000, "NUMBER",

@@ -15,6 +15,26 @@ static bool has_state(const json_t *node, const char *state)
     return strcmp(json_get_string(node, "state"), state) == 0;
 }
 
+static void print_damaged_keys(const json_t *status)
+{
+    const json_t *keys = json_object_get(status, "damaged_keys"), *key;
+    const long long more =
+        json_get_number(status, "unreadable_keys") - (long long)json_array_size(keys);
+    size_t i;
+
+    json_array_foreach(keys, i, key)
+    {
+        printf("  %-14s", "damaged key");
+        tool_print_name(json_get_string(key, "bucket"));
+        tool_print_name(json_get_string(key, "key"));
+        (void)fputc('\n', stdout);
+    }
+    if (keys && more > 0)
+        printf("  damaged keys   %lld without a name here; where names were destroyed, a partition "
+               "may count as one\n",
+               more);
+}
+
 static void print_alarms(const json_t *status, const json_t *layout)
 {
     const char *catching_up = json_get_string(status, "catching_up");
@@ -54,6 +74,7 @@ static void print_alarms(const json_t *status, const json_t *layout)
         printf("  ALARM          %lld unreadable keys, %lld corrupt bytes in the store\n",
                (long long)json_get_number(status, "unreadable_keys"),
                (long long)json_get_number(status, "corrupt_bytes"));
+        print_damaged_keys(status);
     }
     if (json_get_bool(layout, "zones_shared"))
         puts("  ALARM          too few zones: some partition has two owners in one");

@@ -16,7 +16,7 @@ struct run {
     json_t *members; /* as of the last status */
     json_t *waiting; /* member's name: why it holds up the repair */
     json_t *told;    /* the last `waiting` that was printed */
-    json_int_t partitions, compared, fetched, uptime_ms;
+    json_int_t partitions, compared, fetched, damaged, uptime_ms;
     bool done;
     struct progress progress;
 };
@@ -87,6 +87,8 @@ void tool_print_replicas(const json_t *members)
         }
         if (pace[0] && strcmp(pace, "normal") != 0)
             printf("  (pace %s)", pace);
+        if (number_of(member, "damaged"))
+            printf("  damaged keys: %lld", number_of(member, "damaged"));
         (void)fputc('\n', stdout);
     }
 }
@@ -132,7 +134,7 @@ static void take_status(struct run *run, const json_t *status)
     json_decref(run->members);
     run->members = json_sorted(json_object_get(status, "members"), "name");
     run->uptime_ms = json_get_number(status, "uptime_ms");
-    run->partitions = run->compared = run->fetched = 0;
+    run->partitions = run->compared = run->fetched = run->damaged = 0;
     (void)json_object_clear(run->waiting);
     json_array_foreach(run->members, i, member)
     {
@@ -144,6 +146,7 @@ static void take_status(struct run *run, const json_t *status)
         run->partitions += number_of(member, "partitions");
         run->compared += number_of(member, "partitions") - number_of(member, "uncompared");
         run->fetched += number_of(member, "fetched");
+        run->damaged += number_of(member, "damaged");
     }
     run->done = run->compared == run->partitions && json_object_size(run->waiting) == 0;
 }
@@ -246,6 +249,42 @@ static void print_report(const struct run *run)
            (double)(shoal_now_us() - run->progress.begun_us) / 1e6, (long long)run->fetched);
 }
 
+/* A comparison may have found damage after its owner had compared. The next one repairs that. */
+static enum exit_code compare_again(struct run *run)
+{
+    struct shoal_request request = {.method = SHOAL_REPAIR};
+    const json_int_t fetched = run->fetched;
+    struct shoal_reply reply;
+
+    if (tool_call(run->tool, &request, &reply) != TOOL_OK)
+        return TOOL_ERROR;
+    shoal_reply_fini(&reply);
+    if (look(run) != TOOL_OK || wait_for_end(run) != TOOL_OK)
+        return TOOL_ERROR;
+    run->fetched += fetched;
+    return TOOL_OK;
+}
+
+static enum exit_code report_damage(const struct run *run)
+{
+    const json_t *member;
+    size_t i;
+
+    (void)fflush(stdout);
+    json_array_foreach(run->members, i, member)
+    {
+        if (number_of(member, "damaged"))
+            (void)fprintf(stderr, "shoal: damaged keys on %s (%s): %lld\n",
+                          json_get_string(member, "name"), json_get_string(member, "address"),
+                          number_of(member, "damaged"));
+    }
+    (void)fputs(
+        "shoal: no owner has a whole copy of them; 'shoal status --node ADDRESS' names them.\n"
+        "Put or delete each, or give all up with 'shoal repair --lost --wait'.\n",
+        stderr);
+    return TOOL_ERROR;
+}
+
 static enum exit_code follow(struct run *run)
 {
     const struct arguments *arguments = &run->tool->arguments;
@@ -253,6 +292,8 @@ static enum exit_code follow(struct run *run)
 
     progress_begin(&run->progress, "comparing", 0, shoal_now_us());
     if (look(run) != TOOL_OK || (waits && wait_for_end(run) != TOOL_OK))
+        return TOOL_ERROR;
+    if (waits && run->done && run->damaged > 0 && compare_again(run) != TOOL_OK)
         return TOOL_ERROR;
     if (arguments->json) {
         print_json(run);
@@ -263,6 +304,8 @@ static enum exit_code follow(struct run *run)
             puts("the nodes compare all replicas now; shoal status shows the result");
         tool_print_waiting(stdout, run->waiting);
     }
+    if (waits && run->done && run->damaged > 0)
+        return report_damage(run);
     return run->done || !waits ? TOOL_OK : TOOL_ERROR;
 }
 
@@ -299,6 +342,7 @@ enum exit_code tool_repair(struct tool *tool)
     }
     if (tool_call(tool, &request, &reply) != TOOL_OK)
         return TOOL_ERROR;
+    tool->arguments.options.set &= ~(uint32_t)SHOAL_OPTION_LOST; /* for the first request only */
     r = tool_stay_with(tool, reply.node); /* only it knows which members have got the demand */
     shoal_reply_fini(&reply);
     if (r)

@@ -44,6 +44,8 @@ int tool_stay_with(struct tool *tool, const char *node);
 void tool_print_waiting(FILE *file, json_t *waiting); /* a map from names to reasons */
 void tool_print_time_left(const json_t *member); /* goes on with a line, if the time is known */
 void tool_print_replicas(const json_t *members); /* of a status */
+/* Prints a space, then a bucket or key as one word, whatever its bytes are. */
+void tool_print_name(const char *base64);
 
 enum { NODE_NAME_SIZE = 64 };
 /* What one node says of itself; the caller owns it. `*ret_serving`: it takes requests. */

@@ -136,8 +136,7 @@ static void ask_member(struct rankings *all, const json_t *member)
     }
 }
 
-/* As one word, whatever its bytes are. */
-static void print_name(const char *base64)
+void tool_print_name(const char *base64)
 {
     CLEANUP(buffer_fini) struct buffer name = {0};
 
@@ -169,8 +168,8 @@ static void print_rows(const char *heading, const json_t *rows, double seconds)
         printf("%9.1f %9.1f %9.2f %9.2f ", number(row, "gets") / seconds,
                number(row, "writes") / seconds, mean_of(row) / 1000, number(row, "max_us") / 1000);
         if (json_object_get(row, "key")) {
-            print_name(json_get_string(row, "bucket"));
-            print_name(json_get_string(row, "key"));
+            tool_print_name(json_get_string(row, "bucket"));
+            tool_print_name(json_get_string(row, "key"));
         } else {
             printf(" %s at %s%s%s", json_get_string(row, "address"), json_get_string(row, "node"),
                    *token ? ", token " : "", token);

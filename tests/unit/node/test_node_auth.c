@@ -329,10 +329,34 @@ static void test_who_asks_for_a_reload_and_sends_no_more_is_answered(void **stat
     assert_true(machine->client_closed);
 }
 
+static bool status_has(struct fixture *f, const char *words)
+{
+    const struct buffer *answer = &f->rig.answers[node_rig_status(&f->rig, 0)].bytes;
+
+    return memmem(answer->data, answer->size, words, strlen(words)) != NULL;
+}
+
+static void test_a_damaged_key_is_named_only_to_tokens_of_its_bucket(void **state)
+{
+    struct fixture *f = *state;
+
+    form_asking(f, 1);
+    assert_string_equal(hello(f, "writer"), "");
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "private", text("precious"), NULL)), "");
+    node_rig_run(&f->rig, 500);
+    damage(f, 0, "precious");
+    assert_string_equal(code(f, node_rig_get(&f->rig, 0, "private", NULL)), "incomplete");
+    node_rig_run(&f->rig, 500);
+    assert_true(status_has(f, "private"));
+    assert_string_equal(hello(f, "other"), "");
+    assert_false(status_has(f, "private"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        TEST(test_a_damaged_key_is_named_only_to_tokens_of_its_bucket),
         TEST(test_hello_without_a_token_tells_the_cluster),
         TEST(test_a_node_without_a_layout_names_no_cluster),
         TEST(test_nothing_is_answered_before_a_token_is_shown),

@@ -164,9 +164,9 @@ static void test_a_damaged_copy_that_nobody_else_has_ends(void **state)
         node_rig_start(&f->rig, i);
     node_rig_run(&f->rig, 10000);
     assert_int_equal(node_hint_count(f->rig.machines[3].node), 0);
-    request = node_rig_get(&f->rig, 3, key, NULL);
-    assert_string_equal(code(f, request), "");
-    assert_int_equal(node_rig_values(&f->rig, request), 0);
+    assert_string_equal(code(f, node_rig_get(&f->rig, 3, key, NULL)), "incomplete");
+    assert_string_equal(code(f, node_rig_delete(&f->rig, 3, key, NULL)), "");
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 3, key, NULL)), 0);
 }
 
 /* The last machine keeps a value for owners that are down, and only one owner has it besides. */

@@ -129,7 +129,7 @@ static void test_what_is_lost_or_unreadable_stays_so(void **state)
     }
     rig_settle(&rig, 10);
     rig_flip(&rig, 1, UINT64_C(8) * 250); /* an object */
-    rig_flip(&rig, 1, UINT64_C(8) * 970); /* a header */
+    rig_flip_two(&rig, 1, 970);           /* a header */
     reopen(&rig);
     assert_true(rig_status(&rig).lost_keys);
     assert_int_equal(rig_status(&rig).unreadable, 1);

@@ -405,18 +405,18 @@ static void test_a_machine_crash_excuses_no_other_damage(void **state)
     (void)state;
     put_five(&rig);
     rig_lose_write(&rig, 1);
-    rig_flip(&rig, 1, UINT64_C(8) * 150); /* the first key's batch */
+    rig_flip_two(&rig, 1, 150); /* the first key's batch */
     rig_open(&rig);
     expect_damage(&rig, true, "");
     rig_end(&rig, RIG_KILL);
-    rig_flip(&rig, 1, UINT64_C(8) * 150);
+    rig_flip_two(&rig, 1, 150);
     rig_open(&rig);
     expect_damage(&rig, false, "mended");
     rig_turn(&rig);
     rig_sync(&rig);
     rig_end(&rig, RIG_KILL);
     assert_false(rig.options.machine_crashed);
-    rig_flip(&rig, 1, UINT64_C(8) * 150);
+    rig_flip_two(&rig, 1, 150);
     rig_open(&rig);
     expect_damage(&rig, true, "");
     rig_fini(&rig);

@@ -89,14 +89,14 @@ static void test_every_flipped_bit_is_noticed_when_the_store_opens(void **state)
             store_status(rig.store, &status);
             lost += status.lost_keys;
             unreadable += status.unreadable > 0;
-            harmless += !status.lost_keys && status.unreadable == 0;
+            harmless += !status.lost_keys && status.corrupt_bytes == 0;
             rig_end(&rig, RIG_KILL);
             rig_flip(&rig, file, bit);
         }
     }
-    /* Padding, objects that were replaced since, and the last note that all is synced. */
+    /* Padding, and the last note that all is synced. */
     assert_true(harmless < (lost + unreadable) / 3);
-    assert_true(unreadable > lost / 4);
+    assert_true(unreadable > lost);
     rig_fini(&rig);
 }
 
@@ -309,7 +309,7 @@ static void outlive_segment(bool late)
         assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);
     rig_turn(&rig);
     rig_sync(&rig);
-    rig_flip(&rig, 1, (batch + LOG_BATCH_SIZE + 20) * 8); /* the header of key 2 */
+    rig_flip_two(&rig, 1, batch + LOG_BATCH_SIZE + 20); /* the header of key 2 */
     for (unsigned i = 0; i < 8; i++) {
         if (late && i == 3)
             assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);

@@ -54,7 +54,7 @@ static void do_harm(enum harm harm)
     else if (harm == HARM_CUT)
         rig.disk.files[0].seen.size = rig.disk.files[0].safe.size = hit_offset;
     else
-        rig_flip(&rig, 1, 8 * bytes[harm]);
+        rig_flip_two(&rig, 1, bytes[harm]);
 }
 
 static void open_harmed(bool checkpoints, enum harm harm)
@@ -179,6 +179,28 @@ static void test_a_damaged_value_needs_no_forgiveness(void **state)
     fetch_from_peers();
     let_work();
     assert_whole();
+}
+
+static void test_one_wrong_byte_in_a_header_costs_only_its_record(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 2 * (LOG_RECORD_SIZE + 4); i++) {
+        init(i % 2);
+        rig_stop(&rig);
+        rig_end(&rig, RIG_KILL);
+        rig.lies = true;
+        rig_flip(&rig, 1, 8 * (hit_offset + i / 2) + i % 7);
+        rig_flip(&rig, 1, 8 * (hit_offset + i / 2) + 7);
+        rig_open(&rig);
+        rig_scrub(&rig, 100);
+        let_work();
+        assert_null(store_segments_find(&rig.store->segments, 1));
+        assert_false(rig_status(&rig).lost_keys);
+        assert_int_equal(rig_status(&rig).keys, KEYS);
+        assert_int_equal(rig_status(&rig).unreadable, 1);
+        assert_true(entry_of(HIT)->flags & ENTRY_UNREADABLE);
+        rig_fini(&rig);
+    }
 }
 
 static void test_records_of_a_missing_file_differ_before_any_read(void **state)
@@ -349,7 +371,7 @@ static void test_a_lost_record_brings_no_older_one_back(void **state)
         rig_settle(&rig, 30);
         lost = *store_state_find(rig.store, &key);
         rig.lies = true;
-        rig_flip(&rig, lost.segment, 8 * (lost.offset + UINT64_C(20)));
+        rig_flip_two(&rig, lost.segment, lost.offset + UINT64_C(20));
         rig_scrub(&rig, SEGMENT);
         let_work();
         forgive();
@@ -369,6 +391,7 @@ int main(void)
         cmocka_unit_test(test_forgiven_damage_ends_wherever_the_node_crashes),
         cmocka_unit_test(test_lost_keys_wait_for_forgiveness),
         cmocka_unit_test(test_a_damaged_value_needs_no_forgiveness),
+        cmocka_unit_test(test_one_wrong_byte_in_a_header_costs_only_its_record),
         cmocka_unit_test(test_records_of_a_missing_file_differ_before_any_read),
         cmocka_unit_test(test_a_key_that_no_peer_has_is_reported_before_its_segment_goes),
         cmocka_unit_test(test_a_damaged_removal_brings_nothing_back),

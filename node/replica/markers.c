@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Damage markers: an owner that lacks a key remembers that another copy of it is damaged, so that
+ * it does not answer "not found". DESIGN.md, "When no copy can be read". */
+#include "node/replica/private.h"
+
+enum {
+    GIVE_UP_MS = 10000, /* by then the other members have removed their markers, too */
+    LATELY_MS = 10000,  /* an owner that helped in a recovery asks within this time */
+    ERASED_TOGETHER = 256,
+};
+
+static const uint8_t empty_object[] = {1, 0, 0, 0, 0, 0, 0};
+
+/* A marker without a name travels in this bucket, with its position as the key. Older nodes merge
+ * it like any empty object, which changes nothing. */
+static const uint8_t nameless_bucket[] = "\0nameless";
+
+bool replica_is_marker(struct bytes object)
+{
+    return object.size == sizeof(empty_object) &&
+           memcmp(object.data, empty_object, sizeof(empty_object)) == 0;
+}
+
+void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer)
+{
+    struct exchange_record marker = {.bucket = replica->unreadable_bucket,
+                                     .key = replica->unreadable_key,
+                                     .object = bytes_of(empty_object, sizeof(empty_object))};
+    uint8_t key[sizeof(position)];
+
+    if (marker.bucket.size == 0) {
+        bytes_store64(key, position);
+        marker.bucket = bytes_of(nameless_bucket, sizeof(nameless_bucket));
+        marker.key = bytes_of(key, sizeof(key));
+    }
+    exchange_record_append(answer, &marker);
+}
+
+void markers_put_nameless(struct replica *replica, uint64_t position)
+{
+    const struct cluster *cluster = replica->cluster;
+    const struct store_key key = {.partition = layout_partition(cluster->layout, position),
+                                  .position = position};
+
+    assert(cluster->self_member >= 0);
+    if (epoch_owns(cluster->epoch, key.partition, (unsigned)cluster->self_member) &&
+        !sibling_for(replica->peers, key.partition) && replica_mark(replica, &key) != 0) {
+        votes_note(replica,
+                   (struct repair_event){.kind = REPAIR_NOT_MERGED, .partition = key.partition});
+    }
+}
+
+bool replica_take_nameless_marker(struct replica *replica, const struct exchange_record *record)
+{
+    if (!replica_is_marker(record->object) || record->key.size != sizeof(uint64_t) ||
+        !bytes_equal(record->bucket, bytes_of(nameless_bucket, sizeof(nameless_bucket))))
+        return false;
+    markers_put_nameless(replica, bytes_load64(record->key.data));
+    return true;
+}
+
+bool replica_recovered_lately(const struct replica *replica)
+{
+    return replica->catching_up ||
+           (replica->recovered_ms > 0 && replica->env->now_ms < replica->recovered_ms + LATELY_MS);
+}
+
+static bool others_lost_data(const struct replica *replica, unsigned partition)
+{
+    const struct layout *layout = replica->cluster->layout;
+    const uint16_t *owners = &layout->owners[(size_t)partition * layout->owner_count];
+
+    for (unsigned i = 0; i < layout->owner_count; i++) {
+        const struct layout_member *owner = &layout->members[owners[i]];
+
+        if (owners[i] != replica->cluster->self_member && !owner->removed &&
+            !map_get(&replica->recovering_peers, owner->id))
+            return false;
+    }
+    return true;
+}
+
+void markers_check_partitions(struct replica *replica)
+{
+    const struct layout *layout = replica->cluster->layout;
+    const unsigned partitions = layout->parameters.partitions;
+
+    assert(replica->cluster->self_member >= 0);
+    for (unsigned p = 0; replica->lost_unknown_keys && p < partitions; p++) {
+        if (layout_owns(layout, p, (unsigned)replica->cluster->self_member) &&
+            others_lost_data(replica, p))
+            markers_put_nameless(replica, (uint64_t)p << (64 - __builtin_ctz(partitions)));
+    }
+}
+
+void replica_note_recovering_peer(struct replica *replica, uint64_t id)
+{
+    if (!replica->lost_unknown_keys || map_get(&replica->recovering_peers, id))
+        return;
+    map_set(&replica->recovering_peers, id, replica);
+    markers_check_partitions(replica);
+}
+
+/* Another owner may have a whole copy, so the partitions are compared before they vote again. */
+static unsigned give_up_items(struct replica *replica, const struct tree_item *items,
+                              unsigned count)
+{
+    for (unsigned i = 0; i < count && replica->cluster->layout->owner_count > 1; i++)
+        votes_lose_key(replica, items[i].position);
+    return replica_erase(replica, items, count) == 0 ? count : 0;
+}
+
+void replica_give_up_damaged(struct replica *replica)
+{
+    struct tree_item items[ERASED_TOGETHER];
+    uint64_t position = 0;
+    unsigned count = 0, total = 0;
+
+    replica->lost_unknown_keys = false;
+    replica->unmarked_until_ms = replica->env->now_ms + GIVE_UP_MS;
+    do {
+        count += store_next_damaged(replica->store, &position, UINT32_MAX, false, &items[count]);
+        if (count == ARRAY_SIZE(items) || (position == 0 && count > 0)) {
+            total += give_up_items(replica, items, count);
+            count = 0;
+        }
+    } while (position != 0);
+    if (total > 0) {
+        effects_log(replica->env->effects, LOG_WARNING, "damaged-keys-given-up loop=%u keys=%u",
+                    replica->env->config.loop, total);
+    }
+}

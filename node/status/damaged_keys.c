@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The names of damaged keys in `status`. A loop's status holds as many as fit: for each the sizes
+ * of bucket (1 byte) and key (2), then both. A size of 0 ends the list. */
+#include "node/status/status.h"
+
+void damaged_keys_observe(const struct node *node, struct loop_status *status)
+{
+    const struct damaged_names *names = &node->replica.damaged_names;
+    CLEANUP(buffer_fini) struct buffer list = {0};
+
+    for (unsigned i = 0; i < names->count; i++) {
+        const struct damaged_name *name = &names->at[i];
+
+        if (name->bucket_size == 0 || !store_is_damaged(node->replica.store, &name->item) ||
+            list.size + 3 + name->names.size > sizeof(status->damaged_keys))
+            continue;
+        buffer_append_u8(&list, (uint8_t)name->bucket_size);
+        buffer_append_u16(&list, (uint16_t)(name->names.size - name->bucket_size));
+        buffer_append(&list, name->names.data, name->names.size);
+    }
+    if (list.size > 0)
+        memcpy(status->damaged_keys, list.data, list.size);
+}
+
+/* Returns how many it has appended. */
+static unsigned pack_names(const struct loop_status *status, const struct auth_token *token,
+                           struct buffer *buffer)
+{
+    struct reader reader = {.rest = bytes_of(status->damaged_keys, sizeof(status->damaged_keys))};
+    unsigned count = 0;
+
+    for (size_t bucket_size; (bucket_size = reader_u8(&reader)) > 0;) {
+        const size_t key_size = reader_u16(&reader);
+        const struct bytes bucket = reader_bytes(&reader, bucket_size);
+        const struct bytes key = reader_bytes(&reader, key_size);
+
+        if (token && !auth_reaches(token, bucket))
+            continue;
+        pack_map(buffer, 2);
+        pack_str(buffer, "bucket");
+        pack_bin(buffer, bucket);
+        pack_str(buffer, "key");
+        pack_bin(buffer, key);
+        count++;
+    }
+    return count;
+}
+
+void damaged_keys_pack(const struct node *node, const struct loop_status *own,
+                       const struct client *client, struct buffer *buffer)
+{
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    unsigned count = 0;
+
+    for (unsigned i = 0; client && i < node->env.config.loops; i++) {
+        count += pack_names(i == node->env.config.loop ? own : &node->loops[i],
+                            client_token(&node->clients, client), &names);
+    }
+    pack_str(buffer, "damaged_keys");
+    pack_array(buffer, count);
+    pack_raw(buffer, buffer_bytes(&names));
+}

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/damage.h"
+
+#include "node/store/live.h"
+
+/* In place of a mint right. A run is 64 random bits, so none is 0. */
+static const struct actor marker_mint = {.run = 0, .e = UINT32_MAX};
+
+int store_damage_outcome(const struct log_record *record)
+{
+    assert(record->kind == LOG_UNREADABLE);
+    return actor_compare(record->record.mint, marker_mint) == 0 ? STORE_E_MARKED
+                                                                : STORE_E_UNREADABLE;
+}
+
+struct store_key store_damage_key(struct store *store, struct log_place place, struct bytes bytes)
+{
+    struct buffer *copy = &store->read_buffer;
+    struct log_record record;
+
+    if (log_read_header(place, bytes, &record) == 0)
+        return record.record.key;
+    assert(bytes.data != copy->data); /* records in memory are whole */
+    buffer_clear(copy);
+    buffer_append(copy, bytes.data, MIN(bytes.size, (size_t)LOG_HEADER_SIZE_MAX));
+    if (log_correct_header(place, copy->data, copy->size) &&
+        log_read_header(place, buffer_bytes(copy), &record) == 0)
+        return record.record.key;
+    return (struct store_key){0};
+}
+
+static struct store_key without_name(const struct store_key *key)
+{
+    return (struct store_key){.partition = key->partition, .position = key->position};
+}
+
+struct entry *store_nameless_marker(const struct store *store, const struct store_key *key)
+{
+    const unsigned shift = 64 - (unsigned)__builtin_ctz(store->options.partitions);
+    struct store_key marker = without_name(key);
+    struct entry *entry;
+
+    if (key->space != STORE_OWN || key->nameless)
+        return NULL;
+    entry = store_state_find(store, &marker);
+    marker.position = shift < 64 ? key->position >> shift << shift : 0;
+    return entry ? entry : store_state_find(store, &marker);
+}
+
+void store_remove_nameless_marker(struct store *store, const struct store_key *key)
+{
+    struct entry *entry = store_nameless_marker(store, key);
+    struct log_record removal = {.kind = LOG_ERASE, .record.key = without_name(key)};
+
+    if (!entry || entry->position != key->position)
+        return;
+    store_state_append_removal(store, &removal);
+    store_state_drop(store, entry);
+}
+
+int store_put_unreadable(struct store *store, const struct store_record *record,
+                         uint64_t *ret_write)
+{
+    struct log_record mark = {.kind = LOG_UNREADABLE, .record = *record};
+    uint64_t segment, offset;
+    int r;
+
+    assert(!store->recovery);
+    mark.record.object = bytes_of(NULL, 0);
+    r = store_room_for(store, &mark.record);
+    if (r != 0)
+        return r;
+    *ret_write = store_writer_append(&store->writer, &mark, &segment, &offset);
+    store_state_set(store, &mark, segment, offset);
+    return 0;
+}
+
+int store_put_marker(struct store *store, const struct store_key *key, uint64_t *ret_write)
+{
+    const struct store_record marker = {.key = *key, .mint = marker_mint, .essential = true};
+    struct index_cursor cursor = store_index_from(&store->index, key->position);
+
+    assert(key->space == STORE_OWN && !key->nameless);
+    *ret_write = 0;
+    if (store_tree_next(store, &cursor, key->position))
+        return 0;
+    return store_put_unreadable(store, &marker, ret_write);
+}
+
+/* Nobody may read a suspect record, and it may be the leftover of a purged key. */
+static bool is_damaged(const struct entry *entry)
+{
+    return (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT | ENTRY_SUSPECT)) == ENTRY_UNREADABLE;
+}
+
+bool store_next_damaged(const struct store *store, uint64_t *position, unsigned work, bool named,
+                        struct tree_item *ret_item)
+{
+    const uint32_t nameless = store_state_fingerprint(store, &(struct store_key){0});
+    struct index_cursor cursor = store_index_from(&store->index, *position);
+
+    for (const struct entry *entry; (entry = store_tree_next(store, &cursor, UINT64_MAX));) {
+        if (is_damaged(entry) && !(named && entry->fingerprint == nameless)) {
+            *position = entry->position + 1;
+            *ret_item = store_tree_item(entry);
+            return true;
+        }
+        if (--work == 0) {
+            *position = entry->position + 1;
+            return false;
+        }
+    }
+    *position = 0;
+    return false;
+}
+
+bool store_is_damaged(const struct store *store, const struct tree_item *item)
+{
+    const struct entry *entry =
+        store_index_find(&store->index, item->position, false, item->fingerprint);
+
+    return entry && is_damaged(entry);
+}
