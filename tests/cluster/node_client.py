@@ -220,7 +220,7 @@ const active = Array.from({ length: 512 }, () => add('', time));
 for (const [name, age] of [['late', 40000], ['older', 1], ['newest', 0]]) add(name, time - age);
 schedule.remove(active[0]);
 ok(started.at(-1) === 'newest', started.at(-1));
-process.exit();
+schedule.add({ submitted: time, deadline: time + 100, expire: () => process.exit() });
 """
 
 
@@ -234,7 +234,7 @@ def test_urls_variables_hooks_and_buckets(cluster):
             cluster.directory / 'token')
 
 
-def test_under_overload_the_newest_request_goes_first(_):
+def test_under_overload_the_newest_request_goes_first_and_queued_ones_expire(_):
     execute(PACKAGE, 'node', '--input-type=module', '-e', OVERLOAD)
 
 

@@ -171,7 +171,12 @@ export class Request {
 
   /** Its work sends nothing more, because #call checks the deadline. */
   expire() {
-    if (!this.done) this.#end(null, this.#timeout());
+    // The stack of a timer tells nothing, and takes most of the time when thousands expire.
+    const limit = Error.stackTraceLimit;
+    Reflect.set(Error, 'stackTraceLimit', 0);
+    const error = this.#timeout();
+    Reflect.set(Error, 'stackTraceLimit', limit);
+    this.#end(null, error);
   }
 
   /** @template T @param {string} method @param {() => Promise<T>} [work] @returns {Promise<T>} */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Limits the requests that are under way, and ends those whose time is over. Only its timers keep the
-// process alive, and only while there are requests.
+// Limits the requests that are under way, and ends those whose time is over. Its timer keeps the
+// process alive only while there are requests.
 import { now } from './clock.js';
 import { Slots } from './slots.js';
 
@@ -9,39 +9,39 @@ import { Slots } from './slots.js';
 const REQUESTS_MAX = 512; // a node stops reading from a connection at 1,024
 const GRACE_MS = 500; // after the deadline, for the node's own answer
 const SLEEP_MS_MAX = 250; // timers stop while the machine is suspended
+const EXPIRY_BATCH = 128;
+const EXPIRY_PAUSE_MS = 2;
 
 export class Schedule {
   /** @type {Slots<Request>} */
   #active = new Slots();
-  /** From #first on. @type {{request: Request, timer: NodeJS.Timeout}[]} */
+  /** From #first on. @type {Request[]} */
   #queue = [];
   #first = 0;
+  /** Their time ran out in the queue. @type {Request[]} */
+  #overdue = [];
+  #queueSweptAt = 0;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
 
   get idle() {
-    return this.#active.size === 0;
+    return this.#active.size === 0 && this.#overdue.length === 0;
   }
 
   /** @param {Request} request */
   add(request) {
-    if (this.#active.size < REQUESTS_MAX) {
-      this.#start(request);
-    } else {
-      // Failing thousands of requests takes time. The grace leaves it to those that can succeed.
-      const ms = Math.round(request.deadline - request.submitted) + GRACE_MS;
-      this.#queue.push({ request, timer: setTimeout(() => request.expire(), ms) });
-    }
+    if (this.#active.size < REQUESTS_MAX) this.#start(request);
+    else this.#queue.push(request);
   }
 
   /** @param {Request} request */
   remove(request) {
     if (!this.#active.take(request.slot)) return;
     while (this.#active.size < REQUESTS_MAX && this.#queue.length > 0) {
-      const { request: next, timer } = this.#nextInLine();
-      clearTimeout(timer);
-      if (now() >= next.deadline) next.expire();
-      if (!next.done) this.#start(next);
+      const time = now();
+      const next = this.#nextInLine(time);
+      if (time < next.deadline) this.#start(next);
+      else this.#overdue.push(next);
     }
     if (this.idle) this.#timer?.unref();
   }
@@ -49,17 +49,18 @@ export class Schedule {
   /**
    * The oldest request, but the newest once the oldest has used half of its time. Under overload,
    * requests would otherwise begin too late to succeed.
+   * @param {number} time
    */
-  #nextInLine() {
-    const { done, submitted, deadline } = this.#queue[this.#first].request;
-    const late = !done && now() > (submitted + deadline) / 2;
-    const entry = this.#queue[late ? this.#queue.length - 1 : this.#first++];
+  #nextInLine(time) {
+    const { submitted, deadline } = this.#queue[this.#first];
+    const late = time > (submitted + deadline) / 2;
+    const request = this.#queue[late ? this.#queue.length - 1 : this.#first++];
     if (late) this.#queue.pop();
     if (2 * this.#first >= this.#queue.length) {
       this.#queue.splice(0, this.#first);
       this.#first = 0;
     }
-    return entry;
+    return request;
   }
 
   /** @param {Request} request */
@@ -79,6 +80,17 @@ export class Schedule {
       if (left <= 0) request.expire();
       else wait = Math.min(wait, Math.ceil(left));
     }
+    if (time - this.#queueSweptAt > SLEEP_MS_MAX / 2) this.#sweepQueue(time);
+    // In batches, because failing thousands at once would starve those that can still succeed.
+    for (const request of this.#overdue.splice(-EXPIRY_BATCH - (this.#overdue.length >> 7))) request.expire();
+    if (this.#overdue.length > 0) wait = EXPIRY_PAUSE_MS;
     this.#timer = this.idle ? undefined : setTimeout(() => this.#sweep(), wait);
+  }
+
+  /** @param {number} time */
+  #sweepQueue(time) {
+    const waiting = this.#queue.slice(this.#first);
+    [this.#queue, this.#first, this.#queueSweptAt] = [[], 0, time];
+    for (const request of waiting) (time < request.deadline ? this.#queue : this.#overdue).push(request);
   }
 }

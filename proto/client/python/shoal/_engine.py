@@ -19,6 +19,7 @@ from ._types import Answer
 
 _REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,024
 _GRACE_S = 0.5  # after the deadline, for the node's own answer
+_EXPIRY_BATCH, _EXPIRY_PAUSE_S = 128, 0.002
 
 
 def closed_error() -> ShoalError:
@@ -63,7 +64,6 @@ class Engine:
             self._settle()
         else:
             self._queue.append(request)
-            # Failing thousands of requests takes time. The grace leaves it to those that can succeed.
             expiry = request.deadline + _GRACE_S
             heapq.heappush(self._expiries, (expiry, next(self._serials), request))
             self._due_at = min(self._due_at, expiry)
@@ -116,12 +116,7 @@ class Engine:
 
     def wake(self, now: float) -> None:
         self.router.now, self._due_at = now, math.inf
-        while self._expiries and self._expiries[0][0] <= now:
-            request = heapq.heappop(self._expiries)[2]
-            if request not in self._active:
-                self._finish(request, request.timeout())
-        if self._expiries:
-            self._due_at = self._expiries[0][0]
+        self._expire_queued(now)
         if now >= self.router.tick_at:
             self.router.tick(searching=bool(self._waiting))
         self.router.news = True
@@ -139,6 +134,17 @@ class Engine:
             self._finish(request, closed_error())
         self._queue, self._expiries, self._waiting = deque(), [], []
         self.router.close()
+
+    def _expire_queued(self, now: float) -> None:
+        """In batches, because failing thousands at once would starve those that can still succeed."""
+        expiries, batch = self._expiries, _EXPIRY_BATCH + len(self._expiries) // 128
+        while expiries and expiries[0][0] <= now and batch:
+            request = heapq.heappop(expiries)[2]
+            if not request.done and request not in self._active:
+                self._finish(request, request.timeout())
+                batch -= 1
+        if expiries:
+            self._due_at = max(expiries[0][0], now + _EXPIRY_PAUSE_S)
 
     def _settle(self) -> None:
         router = self.router
