@@ -41,7 +41,7 @@ def test_threads_share_a_bounded_pool_and_it_starts_none(cluster):
         alone = threading.active_count() == 1
         with ThreadPoolExecutor(400) as pool:
             list(pool.map(work, map(str, range(1500))))
-        assert descriptors() <= before + 400
+        assert descriptors() <= before + 270  # localhost may have two addresses
         work('k', pickle.loads(pickle.dumps(db)))
         db.close()
         print(alone, descriptors() == before)

@@ -60,7 +60,8 @@ def _begin_lookup(cluster: Cluster, host: Host) -> None:
             raise RuntimeError('a new thread would never run')
         _thread.start_new_thread(_look_up, (cluster, host))
     except RuntimeError:
-        if host.nodes:  # known addresses are better than a wait without limit
+        # Known addresses are better than a wait without limit, unless the program goes on and they fail.
+        if any(sys.is_finalizing() or not node.failures for node in host.nodes):
             host.looked_up_at, host.lookup_begun = now(), None
         else:
             _look_up(cluster, host)
