@@ -191,9 +191,33 @@ static void received(struct client_turn *turn, unsigned index, struct link *link
     }
 }
 
+static void probe(struct client_turn *turn, struct link *link)
+{
+    link->probe_us = turn->now_us;
+    dispatch_ask(turn, link, RPC_PING);
+}
+
+/* What has silently dropped one link may have dropped all that were idle. They are asked at the
+ * same time, so that a request does not wait for each in turn. */
+static void probe_idle_links(struct client_turn *turn)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
+            struct link *link = &endpoints->at[i].links[lane];
+
+            if (link->state == LINK_UP && link->under_way == 0 && !link->probe_us &&
+                turn->now_us >= link->heard_us + CLIENT_IDLE_US)
+                probe(turn, link);
+        }
+    }
+}
+
 /* When this link must be looked at again, UINT64_MAX: never; hangs up if its time is over. */
 static uint64_t check_link(struct client_turn *turn, unsigned index, struct link *link)
 {
+    const struct endpoint *endpoint = &turn->client->endpoints.at[index];
     uint64_t due_us = UINT64_MAX;
     const char *reason = "";
 
@@ -212,13 +236,18 @@ static uint64_t check_link(struct client_turn *turn, unsigned index, struct link
         if (link->under_way == 0 && !link->probe_us)
             return UINT64_MAX;
         if (!link->probe_us && turn->now_us >= link->heard_us + CLIENT_SILENCE_US) {
-            link->probe_us = turn->now_us;
-            dispatch_ask(turn, link, RPC_PING);
+            probe(turn, link);
+            probe_idle_links(turn);
         }
         due_us =
             link->probe_us ? link->probe_us + CLIENT_PROBE_US : link->heard_us + CLIENT_SILENCE_US;
         reason = "fell silent and did not answer a ping for a second";
         break;
+    }
+    /* Silent addresses of a name must not use up a request's time. Later rounds are patient. */
+    if (link->state != LINK_UP && endpoint->failures + 1 < endpoint->addresses) {
+        due_us = link->since_us + CLIENT_NEXT_US;
+        reason = "did not answer at one of its addresses";
     }
     if (turn->now_us < due_us)
         return due_us;
@@ -342,9 +371,27 @@ const char *client_address(const struct client *client, uint64_t link)
 void client_resolved(struct client *client, uint64_t link, unsigned addresses)
 {
     unsigned index;
+    const struct link *found = endpoints_link(&client->endpoints, link, &index);
 
-    if (endpoints_link(&client->endpoints, link, &index))
-        client->endpoints.at[index].addresses = MIN(addresses, (unsigned)ENDPOINT_ADDRESSES_MAX);
+    if (!found)
+        return;
+    client->endpoints.at[index].addresses = MIN(addresses, (unsigned)ENDPOINT_ADDRESSES_MAX);
+    if (addresses > 1)
+        dispatch_wake(client, found->since_us + CLIENT_NEXT_US);
+}
+
+void client_blocked(struct client *client, uint64_t blocked_us)
+{
+    const struct endpoints *endpoints = &client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
+            struct link *link = &endpoints->at[i].links[lane];
+
+            if (link->state == LINK_DIALLING)
+                link->since_us += blocked_us;
+        }
+    }
 }
 
 struct bytes client_output(const struct client *client, uint64_t link)

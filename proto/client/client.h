@@ -24,6 +24,8 @@ enum {
     CLIENT_GREET_US = 1000 * 1000,    /* to answer the greeting */
     CLIENT_SILENCE_US = 300 * 1000,   /* of a link that owes answers, before it is asked */
     CLIENT_PROBE_US = 1000 * 1000,    /* to answer that */
+    CLIENT_IDLE_US = 1000 * 1000,     /* a link that was idle so long may have been dropped */
+    CLIENT_NEXT_US = 500 * 1000,      /* to connect or greet, while a name has untried addresses */
     CLIENT_GRACE_US = 500 * 1000,     /* past a request's deadline, for the answer's way home */
     CLIENT_PAUSE_US = 20 * 1000,      /* before the first repetition; doubles */
     CLIENT_LAYOUT_US = 500 * 1000,    /* between two questions for the layout */
@@ -116,6 +118,9 @@ const char *client_address(const struct client *client, uint64_t link);
 
 /* Tells how many addresses the name has that a link dials: `attempt` counts through them. */
 void client_resolved(struct client *client, uint64_t link, unsigned addresses);
+
+/* Tells that a lookup has blocked the driver so long. Dials get that much more time. */
+void client_blocked(struct client *client, uint64_t blocked_us);
 
 /* What waits to be sent on a link, and how much of it was. */
 struct bytes client_output(const struct client *client, uint64_t link);

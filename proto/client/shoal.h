@@ -84,9 +84,11 @@
  *
  * NAMES. A node is "host:port" or "[IPv6]:port". A host that is a name is looked up with
  * getaddrinfo whenever it is connected to, and that blocks the process, for seconds if name servers
- * are away; all its addresses are tried in turn. To never block, name nodes by their addresses and
- * set `numeric_only`, because a layout may name nodes too: those whose address is a name then count
- * as unreachable. A handle connects to whatever addresses the nodes that you named tell.
+ * are away, and past any timeout. The result of a slow lookup is kept three times as long as the
+ * lookup took. All addresses of a name are tried in turn, at first for half a second each. To never
+ * block, name nodes by their addresses and set `numeric_only`, because a layout may name nodes too:
+ * those whose address is a name then count as unreachable. A handle connects to whatever addresses
+ * the nodes that you named tell.
  *
  * LIMITS. At most SHOAL_REQUESTS_MAX requests and SHOAL_REQUEST_BYTES_MAX bytes of them wait or are
  * under way; past that shoal_submit refuses with SHOAL_E_FULL: take replies first. Answers that

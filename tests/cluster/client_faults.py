@@ -10,12 +10,14 @@ import socket
 import sys
 import threading
 import time
+import types
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import node_client
 from client_rules import CLIENTS, behind_proxies, execute, fails
-from cluster import SLOW_S, free_port, run, wait_until
+from cluster import SLOW_S, free_port, run, shoal as tool, wait_until
+from faults import Faults
 from proxy import Proxy
 from python_client import shoal
 
@@ -81,6 +83,13 @@ def black_hole(host, port):
         yield
 
 
+def reaches(db):
+    try:
+        return db.get('b', 'k')
+    except Exception as error:
+        assert type(error).__name__ == 'Unavailable', error
+
+
 def test_a_name_leads_past_addresses_that_refuse_are_silent_or_are_no_members(cluster):
     node, = cluster.start('a', loops=1)
     port = node.client_port
@@ -117,11 +126,13 @@ def test_a_name_may_move_be_slow_or_fail(cluster):
             each(lambda db: wait_until('it is back', lambda: reaches(db)))
 
 
-def reaches(db):
-    try:
-        return db.get('b', 'k')
-    except Exception as error:
-        assert type(error).__name__ == 'Unavailable', error
+def test_libshoal_does_not_repeat_a_slow_lookup_for_each_dial(cluster):
+    process = types.SimpleNamespace(directory=cluster.directory)
+    faults = Faults(process)
+    faults.lookup_ms = 1000
+    said = tool('get', 'b', 'k', '--node', f'pod.test:{free_port()}', variables=process.variables)
+    assert 'refused the connection' in said.stderr, said
+    assert faults.lookups_fail == -1  # each lookup counts it down
 
 
 def test_silently_dropped_connections_cost_one_failover(cluster):

@@ -35,6 +35,7 @@ static struct controls {
     int64_t write_ms;     /* each pwrite takes so much longer */
     int64_t suspended_s;  /* added to CLOCK_BOOTTIME, but not to CLOCK_MONOTONIC or TCP's timers */
     int64_t missing_ip;   /* not 0: no socket can be bound to this IPv4 address */
+    int64_t lookup_ms;    /* each lookup of pod.test takes so much longer */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -126,6 +127,7 @@ int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints
     memcpy(&next, &symbol, sizeof(next));
     if (!controls || !host || strcmp(host, "pod.test") != 0)
         return next(host, port, hints, ret_answers);
+    (void)usleep((useconds_t)controls->lookup_ms * 1000);
     if (__atomic_fetch_sub(&controls->lookups_fail, 1, __ATOMIC_RELAXED) > 0)
         return EAI_NONAME;
     return next("127.0.0.1", port, hints, ret_answers);

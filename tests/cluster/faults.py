@@ -6,7 +6,8 @@ import os
 import struct
 
 NAMES = ('syncs_fail', 'sync_ms', 'reads_fail', 'no_nowait', 'clock_s', 'refused_port', 'syncs',
-         'reads_waited', 'reads_failed', 'lookups_fail', 'write_ms', 'suspended_s', 'missing_ip')
+         'reads_waited', 'reads_failed', 'lookups_fail', 'write_ms', 'suspended_s', 'missing_ip',
+         'lookup_ms')
 
 
 class Faults:

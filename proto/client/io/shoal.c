@@ -34,6 +34,7 @@ struct shoal {
     struct client_effects effects;
     int epoll_fd;
     bool numeric_only;
+    struct socket_names names;
     unsigned count;
     struct connection *connections;
     uint8_t *input; /* READ_SIZE */
@@ -111,6 +112,7 @@ void shoal_close(struct shoal *shoal)
             (void)close(shoal->connections[i].fd);
     }
     (void)close(shoal->epoll_fd);
+    socket_names_fini(&shoal->names);
     client_fini(&shoal->client);
     client_effects_fini(&shoal->effects);
     mem_free(shoal->connections);
@@ -188,7 +190,9 @@ static void open_connection(struct shoal *shoal, const struct client_effect *eff
 
     if (!target.address)
         return;
-    r = socket_dial(&target, &dialled);
+    r = socket_dial(&shoal->names, &target, &dialled);
+    if (dialled.blocked_us)
+        client_blocked(&shoal->client, dialled.blocked_us);
     client_resolved(&shoal->client, effect->link, dialled.addresses);
     if (r < 0) {
         step(shoal, (struct client_event){

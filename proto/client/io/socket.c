@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/io/socket.h"
 
-#include "proto/client/shoal.h"
-
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -10,6 +8,9 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+/* The result of a slow lookup is kept three times as long as the lookup took. */
+enum { LOOKUP_SLOW_US = 100 * 1000, LOOKUP_KEPT_FACTOR = 3 };
 
 const char *socket_reason(int error)
 {
@@ -78,35 +79,94 @@ static const char *resolve_reason(int error, bool numeric_only)
     return "is a name that does not resolve: no such host";
 }
 
-int socket_dial(const struct socket_target *target, struct socket_dialled *ret_dialled)
+static void forget(struct socket_name *name)
+{
+    if (name->found)
+        freeaddrinfo(name->found);
+    *name = (struct socket_name){0};
+}
+
+void socket_names_fini(struct socket_names *names)
+{
+    for (unsigned i = 0; i < SOCKET_NAMES_MAX; i++)
+        forget(&names->at[i]);
+}
+
+/* The entry of this address, or else the one that expires first. */
+static struct socket_name *entry_for(struct socket_names *names, const char *address)
+{
+    struct socket_name *first = &names->at[0];
+
+    for (unsigned i = 0; i < SOCKET_NAMES_MAX; i++) {
+        if (strcmp(names->at[i].address, address) == 0)
+            return &names->at[i];
+        if (names->at[i].until_us < first->until_us)
+            first = &names->at[i];
+    }
+    return first;
+}
+
+/* Returns how long it has blocked, if that was long; otherwise 0. */
+static uint64_t look_up(const struct socket_target *target, struct socket_name *ret_name)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                                    .ai_flags = AI_NUMERICSERV |
                                                (target->numeric_only ? AI_NUMERICHOST : 0)};
-    struct socket_dialled dialled = {.fd = -1, .reason = ""};
+    const uint64_t begun_us = shoal_now_us();
     char host[SHOAL_NODE_SIZE];
-    struct addrinfo *all, *at;
     const char *port;
+    uint64_t took_us;
+
+    *ret_name = (struct socket_name){0};
+    memcpy(ret_name->address, target->address, strlen(target->address) + 1);
+    split(target->address, host, &port);
+    ret_name->error = getaddrinfo(host, port, &hints, &ret_name->found);
+    if (ret_name->error)
+        ret_name->found = NULL;
+    took_us = shoal_now_us() - begun_us;
+    ret_name->until_us = begun_us + (1 + LOOKUP_KEPT_FACTOR) * took_us;
+    return took_us >= LOOKUP_SLOW_US ? took_us : 0;
+}
+
+static int dial_name(const struct socket_name *name, const struct socket_target *target,
+                     struct socket_dialled *dialled)
+{
+    const struct addrinfo *at;
     int r;
 
-    split(target->address, host, &port);
-    r = getaddrinfo(host, port, &hints, &all);
-    if (r) {
-        dialled.reason = resolve_reason(r, target->numeric_only);
-        *ret_dialled = dialled;
+    if (!name->found) {
+        dialled->reason = resolve_reason(name->error, target->numeric_only);
         return -EHOSTUNREACH;
     }
-    for (at = all; at; at = at->ai_next)
-        dialled.addresses++;
-    at = all;
-    assert(dialled.addresses > 0);
-    for (unsigned i = 0; i < target->attempt % dialled.addresses; i++)
+    for (at = name->found; at; at = at->ai_next)
+        dialled->addresses++;
+    at = name->found;
+    for (unsigned i = 0; i < target->attempt % dialled->addresses && at->ai_next; i++)
         at = at->ai_next;
-    r = dial(at, &dialled.fd);
-    freeaddrinfo(all);
+    r = dial(at, &dialled->fd);
     if (r < 0)
-        dialled.reason = socket_reason(r);
-    *ret_dialled = dialled;
+        dialled->reason = socket_reason(r);
+    return r;
+}
+
+int socket_dial(struct socket_names *names, const struct socket_target *target,
+                struct socket_dialled *ret_dialled)
+{
+    struct socket_name *kept = entry_for(names, target->address);
+    struct socket_name fresh;
+    int r;
+
+    *ret_dialled = (struct socket_dialled){.fd = -1, .reason = ""};
+    if (strcmp(kept->address, target->address) == 0 && shoal_now_us() < kept->until_us)
+        return dial_name(kept, target, ret_dialled);
+    ret_dialled->blocked_us = look_up(target, &fresh);
+    r = dial_name(&fresh, target, ret_dialled);
+    if (ret_dialled->blocked_us) {
+        forget(kept);
+        *kept = fresh;
+    } else {
+        forget(&fresh);
+    }
     return r;
 }
 

@@ -4,6 +4,22 @@
 #pragma once
 
 #include "proto/base.h"
+#include "proto/client/shoal.h"
+
+enum { SOCKET_NAMES_MAX = 16 };
+
+/* The results of slow lookups, so that a handle is not blocked again for each address and each
+ * dial. All zeroes is empty. */
+struct socket_names {
+    struct socket_name {
+        char address[SHOAL_NODE_SIZE];
+        struct addrinfo *found; /* NULL: the lookup failed with `error` */
+        int error;
+        uint64_t until_us;
+    } at[SOCKET_NAMES_MAX];
+};
+
+void socket_names_fini(struct socket_names *names);
 
 struct socket_target {
     const char *address; /* "host:port" */
@@ -12,13 +28,15 @@ struct socket_target {
 };
 
 struct socket_dialled {
-    int fd;             /* the socket, if there is one */
-    unsigned addresses; /* that the name has; 0: it does not resolve */
-    const char *reason; /* of a failure: a static phrase */
+    int fd;              /* the socket, if there is one */
+    unsigned addresses;  /* that the name has; 0: it does not resolve */
+    uint64_t blocked_us; /* by a slow lookup */
+    const char *reason;  /* of a failure: a static phrase */
 };
 
 /* Begins to connect, without blocking except to resolve a name. 0, or a negative errno. */
-MUST_CHECK int socket_dial(const struct socket_target *target, struct socket_dialled *ret_dialled);
+MUST_CHECK int socket_dial(struct socket_names *names, const struct socket_target *target,
+                           struct socket_dialled *ret_dialled);
 
 /* What became of the connect: 0 or a negative errno. */
 MUST_CHECK int socket_connected(int fd);

@@ -101,6 +101,48 @@ static void test_tries_each_address_of_a_name_before_it_gives_up(void **state)
     finish(&f);
 }
 
+static void test_passes_quickly_over_silent_addresses_of_a_name(void **state)
+{
+    struct fixture f;
+    uint64_t link, id;
+
+    (void)state;
+    start(&f, 1, false);
+    id = submit(&f, SHOAL_GET, "k");
+    for (unsigned accepts = 0; accepts < 2; accepts++) {
+        link = effect_of(&f, CLIENT_DIAL);
+        client_resolved(&f.client, link, 3);
+        if (accepts)
+            step(&f, CLIENT_CONNECTED, link, bytes_of(NULL, 0));
+        wait_us(&f, CLIENT_NEXT_US);
+        assert_int_equal(effect_of(&f, CLIENT_HANG_UP), link);
+    }
+    wait_us(&f, CLIENT_DIAL_US - 1); /* the last address gets the whole time */
+    link = let_connect(&f);
+    answer(&f, link, hear(&f)->id);
+    expect_reply(&f, id, "");
+    finish(&f);
+}
+
+static void test_does_not_blame_a_node_for_a_slow_lookup(void **state)
+{
+    const uint64_t lookup_us = (uint64_t)3 * SECOND;
+    struct fixture f;
+    uint64_t link, id;
+
+    (void)state;
+    start(&f, 1, false);
+    id = submit(&f, SHOAL_GET, "k");
+    f.now_us += lookup_us;
+    client_blocked(&f.client, lookup_us);
+    wait_us(&f, CLIENT_SILENCE_US);
+    assert_int_equal(effect_of(&f, CLIENT_HANG_UP), 0);
+    link = let_connect(&f);
+    answer(&f, link, hear(&f)->id);
+    expect_reply(&f, id, "");
+    finish(&f);
+}
+
 static void test_two_writes_have_different_request_ids(void **state)
 {
     struct fixture f;
@@ -264,6 +306,21 @@ static void test_asks_a_silent_node_and_gives_it_up(void **state)
     finish(&f);
 }
 
+static void test_gives_up_all_dropped_idle_links_at_once(void **state)
+{
+    uint64_t links[NODES];
+    struct fixture f;
+
+    (void)state;
+    start_with_all(&f, links);
+    wait_us(&f, CLIENT_IDLE_US);
+    (void)submit(&f, SHOAL_PUT, "k");
+    wait_us(&f, CLIENT_SILENCE_US + CLIENT_PROBE_US);
+    for (unsigned i = 0; i < NODES; i++)
+        assert_true(effect_of(&f, CLIENT_HANG_UP) != 0);
+    finish(&f);
+}
+
 static void test_waits_for_a_slow_node_that_answers_pings(void **state)
 {
     struct fixture f;
@@ -412,6 +469,8 @@ int main(void)
         cmocka_unit_test(test_repeats_a_write_under_its_request_id_only),
         cmocka_unit_test(test_repeats_nothing_that_is_to_be_sent_once),
         cmocka_unit_test(test_tries_each_address_of_a_name_before_it_gives_up),
+        cmocka_unit_test(test_passes_quickly_over_silent_addresses_of_a_name),
+        cmocka_unit_test(test_does_not_blame_a_node_for_a_slow_lookup),
         cmocka_unit_test(test_two_writes_have_different_request_ids),
         cmocka_unit_test(test_a_request_id_begins_with_the_time),
         cmocka_unit_test(test_repeats_an_unknown_write_after_a_pause),
@@ -421,6 +480,7 @@ int main(void)
         cmocka_unit_test(test_asks_another_owner_when_one_is_not_ready),
         cmocka_unit_test(test_leaves_other_errors_to_the_caller),
         cmocka_unit_test(test_asks_a_silent_node_and_gives_it_up),
+        cmocka_unit_test(test_gives_up_all_dropped_idle_links_at_once),
         cmocka_unit_test(test_waits_for_a_slow_node_that_answers_pings),
         cmocka_unit_test(test_fails_what_is_late_and_ignores_the_late_answer),
         cmocka_unit_test(test_tells_a_node_what_time_is_left),
