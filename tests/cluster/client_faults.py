@@ -177,7 +177,7 @@ time.clock_gettime = lambda clock: real(clock) + sum(slept) * (clock == time.CLO
 import shoal
 threading.Timer(0.3, slept.append, [3600]).start()
 try:
-    shoal.Client(sys.argv[1], timeout_ms=60000).get('b', 'k')
+    shoal.Client(sys.argv[1], timeout_ms=20000).get('b', 'k')
 except shoal.ShoalError as error:
     print(error.code)
 """
@@ -192,7 +192,7 @@ Date.now = () => date() + slept * 1000;
 syncBuiltinESMExports();
 const { Client } = await import('%s/node/lib/client.js');
 setTimeout(() => { slept = 3600; }, 300);
-await new Client(process.argv[1], { timeoutMs: 60000 }).get('b', 'k').catch(({ code }) => console.log(code));
+await new Client(process.argv[1], { timeoutMs: 20000 }).get('b', 'k').catch(({ code }) => console.log(code));
 """
 
 
@@ -208,7 +208,7 @@ def test_a_timeout_counts_the_time_in_which_the_machine_was_suspended(cluster):
                     ['node', '--input-type=module', '-e', NODE_SLEEPS % CLIENTS]):
         begun = time.monotonic()
         said = execute(CLIENTS / 'python', *command, proxy.address, PYTHONDONTWRITEBYTECODE='1')
-        assert said in ('timeout\n', 'unreachable\n') and time.monotonic() - begun < SLOW_S, said
+        assert said in ('timeout\n', 'unreachable\n') and time.monotonic() - begun < 20, said
 
 
 if __name__ == '__main__':
