@@ -353,8 +353,10 @@ static void take_event(struct repair *repair, const struct repair_event *event,
             hurry_all(repair);
         break;
     case REPAIR_ROOM:
-        for (unsigned i = 0; i < repair->partner_count; i++)
+        for (unsigned i = 0; i < repair->partner_count; i++) {
             repair->partners[i].rest_until_ms = 0;
+            repair->partners[i].failed = false; /* no rest follows the pass under way */
+        }
         hurry_all(repair);
         break;
     case REPAIR_AUDIT:
