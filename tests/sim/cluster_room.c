@@ -54,8 +54,7 @@ static void check_copies_nothing(struct sim_cluster *cluster, unsigned node)
     for (unsigned loop = 0; loop < machine->loops; loop++) {
         const struct node *part = machine->parts[MACHINE_LOOP + loop].node;
 
-        if (part && part->cluster.epoch && part->cluster.epoch->stage == EPOCH_COPYING &&
-            part->env.counters.repair_records > 0)
+        if (part && part->env.counters.repair_records > 0)
             checker_broken(&cluster->checker, 17, -1, "node %u copies into its last room", node);
     }
 }

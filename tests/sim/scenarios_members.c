@@ -177,8 +177,9 @@ const struct scenario scenarios_members[] = {
     /* --- full disks: with 110,000 KiB free, a node takes puts and no copies --- */
 
     {"members_no_room", .nodes = 4, .loops = 1,
-     .script = "A put 3; D free_kib 110000; wait 100; A cannot_drain C; C burn; A lose C;"
-               "wait 6000; D no_keys; A put; E start; A add E; members ABDE; E get 3;"},
+     .script =
+         "A put 3; wait 3000; D free_kib 110000; wait 100; A cannot_drain C; C burn; A lose C;"
+         "wait 6000; D no_keys; A put; E start; A add E; members ABDE; E get 3;"},
     {"members_full_during_move", .nodes = 4, .loops = 1,
      .script = "A put 3; D cut ABC; A drain C; D copying; D free_kib 40000; heal; wait 6000;"
                "D no_keys; D not_ready; D free_kib 1000000; members ABD;"},
