@@ -253,6 +253,38 @@ static void test_unknown_keys_are_reported_only_if_no_owner_has_kept_its_data(vo
     }
 }
 
+static bool only_first_compares(void *context, unsigned from, unsigned to,
+                                const struct message *message)
+{
+    (void)context;
+    (void)to;
+    return from == 0 || message->kind != MESSAGE_EXCHANGE;
+}
+
+/* The repair of a second key makes the store give up the segment with the destroyed record. */
+static void test_a_marker_takes_the_place_of_a_destroyed_record(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    f->rig.filter = only_first_compares;
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "second", text("shared"), NULL)), "");
+    node_rig_kill(&f->rig, 1);
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 100);
+    set_quorum(f, RPC_OPTION_W, 1);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("precious"), &f->options)), "");
+    node_rig_run(&f->rig, 500);
+    harm_record(f, 0, HARM_NAME);
+    damage(f, 0, "shared");
+    assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, NULL)), "incomplete");
+    node_rig_start(&f->rig, 1);
+    node_rig_start(&f->rig, 2);
+    node_rig_run(&f->rig, 20000);
+    assert_int_equal(unreadable(f, 0), 1);
+    assert_string_equal(code(f, node_rig_get(&f->rig, 0, key, NULL)), "incomplete");
+}
+
 static void test_a_get_that_meets_damage_asks_every_owner(void **state)
 {
     struct fixture *f = *state;
@@ -300,6 +332,7 @@ int main(void)
         TEST(test_no_write_replaces_damage_while_an_owner_with_a_copy_is_away),
         TEST(test_a_whole_copy_replaces_markers),
         TEST(test_unknown_keys_are_reported_only_if_no_owner_has_kept_its_data),
+        TEST(test_a_marker_takes_the_place_of_a_destroyed_record),
         TEST(test_a_get_that_meets_damage_asks_every_owner),
         TEST(test_a_hint_replaces_the_damaged_record_of_a_sole_owner),
     };
