@@ -11,9 +11,8 @@ RUN /src/deploy/install-packages image
 COPY . /src
 # For --version, as .git is not copied: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
 ARG SOURCE_COMMIT
-# Another compiler than ours may warn of more: no reason to have no image.
 ARG BUILD_PGO=yes
-RUN /src/deploy/build /build --buildtype=release --auto-features=disabled --prefix=/usr -Dwerror=false && \
+RUN /src/deploy/build /build --buildtype=release --auto-features=disabled --prefix=/usr && \
     ninja -C /build && \
     meson install -C /build --no-rebuild --tags runtime --strip
 

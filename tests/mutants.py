@@ -97,7 +97,7 @@ class Copy:
         copy_tree(self.tree)
         # gcc: both compilers see the tree without a warning. A mutant may leave things unused.
         setup = run([self.tree / 'deploy/configure', self.build, '-Doptimization=0',
-                     '-Ddebug=false', '-Dc_args=-Wno-unused'], self.tree,
+                     '-Ddebug=false', '-Dwerror=true', '-Dc_args=-Wno-unused'], self.tree,
                     env={**os.environ, 'CC': 'gcc'})
         if setup.returncode != 0:
             sys.exit(setup.stdout)

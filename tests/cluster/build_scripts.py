@@ -26,6 +26,7 @@ def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
     execute('ninja', '-C', build, '-n', 'tests/bench/floor', 'tests/bench/bench_open',
             'tests/cluster/faults.so')
     assert ' -o tests/' not in execute('ninja', '-C', build, '-t', 'commands', 'install')
+    assert '-Werror' not in execute('ninja', '-C', build, '-t', 'commands', 'node/io/shoald').split()
     installed = json.loads((build / 'meson-info/intro-installed.json').read_text()).values()
     assert {path.partition('.so')[0].removeprefix('/usr/local/') for path in installed} == {
         'bin/shoal', 'bin/shoald', 'include/shoal.h', 'lib/libshoal', 'lib/libshoal.a',
