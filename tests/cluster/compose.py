@@ -26,6 +26,7 @@ from cluster import (Client, Node, free_port, is_free, refused, shoal, wait_deli
                      wait_whole)
 from engine import ROOT, Engine, Missing, compose_command, run
 from kill import WRITERS, Writer, check_present
+from memory import MEMORY_MAX, bear_crowds, load
 
 PROJECT = 'shoal-test'
 LABEL = f'label=com.docker.compose.project={PROJECT}'
@@ -284,6 +285,25 @@ def test_down_with_volumes_leaves_nothing(composed):
     for kind in (['ps', '-a'], ['volume', 'ls'], ['network', 'ls']):
         left = run('docker', *kind, '-q', '--filter', LABEL).stdout
         assert not left.strip(), f'{kind}: {left}'
+
+
+def test_a_node_serves_in_a_container_of_128_mib(_):
+    node = Container(1)
+    node.client_port = free_port()
+    container = run('docker', 'run', '-d', '--memory=128m', '--memory-swap=128m', '-p',
+                    f'127.0.0.1:{node.client_port}:7401', IMAGE, 'shoald', '--insecure', '--name=node1',
+                    '--listen-node=127.0.0.1:7501', '--listen-client=0.0.0.0:7401',
+                    '--client-open').stdout.split()[-1]
+    node.log = lambda: run('docker', 'logs', container).stdout
+    try:
+        wait_until('it serves', node.serves)
+        assert node.status()['memory_max'] == MEMORY_MAX
+        load([node], 60, 3)
+        bear_crowds(node)
+        state = json.loads(run('docker', 'inspect', container).stdout)[0]['State']
+        assert state['Running'] and not state['OOMKilled'], state
+    finally:
+        run('docker', 'rm', '-f', container, check=False)
 
 
 def run_one(test, composed):
