@@ -22,7 +22,8 @@ static void discharge(struct requests *requests, struct request *request, size_t
 
     assert(request->held >= request->charged);
     if (client) {
-        client_measure(client, request->blind, taken, done);
+        if (request->begun) /* one that timed out in the queue says nothing about its size */
+            client_measure(client, request->blind, taken, done);
         client_discharge(requests->clients, client, request->charged + request->expected);
     }
     overload_answered(&requests->overload, done, requests->env->now_us);

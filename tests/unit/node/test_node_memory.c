@@ -107,6 +107,32 @@ static void test_small_writes_to_a_large_key_hold_few_copies_of_it(void **state)
     assert_non_null(strstr(f->rig.machines[0].refused_line, "overloaded"));
 }
 
+static void test_a_get_that_times_out_in_the_queue_does_not_count_as_small(void **state)
+{
+    struct fixture *f = *state;
+    const struct client *client;
+    uint64_t expected;
+    uint32_t get;
+
+    node_rig_init(&f->rig, 1, 1);
+    f->rig.machines[0].inflight_bytes_max = MIB;
+    node_rig_form(&f->rig);
+    assert_string_equal(code(f, put_large(f, 0, 0)), "");
+    node_rig_run(&f->rig, 500); /* it is on disk only */
+    f->rig.machines[0].reads_stall = true;
+    (void)node_rig_get(&f->rig, 0, "k0", NULL); /* it takes all room */
+    client = map_get(&f->rig.machines[0].node->clients.connections, NODE_RIG_CLIENT);
+    expected = client->expected[false];
+    f->options.set = RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 100;
+    get = node_rig_get(&f->rig, 0, "k0", &f->options);
+    node_rig_run(&f->rig, 200);
+    assert_string_equal(code(f, get), "overloaded");
+    assert_int_equal(client->expected[false], expected);
+    f->rig.machines[0].reads_stall = false;
+    node_rig_release(&f->rig);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -116,6 +142,7 @@ int main(void)
         TEST(test_copies_wait_for_a_slow_disk_and_are_not_refused),
         TEST(test_a_client_is_paused_before_its_requests_are_refused),
         TEST(test_small_writes_to_a_large_key_hold_few_copies_of_it),
+        TEST(test_a_get_that_times_out_in_the_queue_does_not_count_as_small),
     };
 
     if (hash_start() < 0)
