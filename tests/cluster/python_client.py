@@ -104,6 +104,14 @@ def test_under_overload_the_newest_request_goes_first(_):
     assert [shoal._engine.next_in_line(queue, now).submitted for now in (5, 8, 8, 8)] == [1, 4, 3, 2]
 
 
+def test_the_hash_is_that_of_the_protocol(_):
+    layout = shoal._layout.Layout({
+        'version': 1, 'digest': 1, 'seed': bytes(range(16)), 'partitions': 1024, 'owner_count': 1,
+        'members': [{'address': 'others:1'}, {'address': 'owner:1'}],
+        'owners': b''.join(int(partition == 946).to_bytes(2, 'big') for partition in range(1024))})
+    assert layout.owners(b'b', b'k') == layout.owners(b'b', b'k') == ['owner:1']
+
+
 def test_urls_and_variables_name_nodes_and_token(cluster):
     (node,), tokens = start_with_tokens(cluster, 'a')
     token, file = tokens.tokens['app'], cluster.directory / 'token'

@@ -11,7 +11,7 @@ import { Schedule } from './schedule.js';
 const DIALS_MAX = 3; // while no node is ready; as many more every SEARCH_MS, as some may be silent
 const SEARCH_MS = 250;
 const BACKOFF_MS = [100, 200, 400, 800, 1600];
-const READS_IN_A_ROW = 32; // for one owner, so that they share a system call
+const READS_IN_A_TURN = 128;
 const SHUN_MS = 5000;
 const REFRESH_MS = 30_000;
 const REFRESH_SOON_MS = 250;
@@ -78,11 +78,10 @@ export class Cluster {
     if (this.#closed) return undefined;
     this.#pickedAt = time;
     this.#refreshIfDue(time);
-    const owners = this.#layout?.owners(key, use === 'read') ?? [];
-    const first = use === 'read' ? Math.floor(this.#reads++ / READS_IN_A_ROW) : 0;
+    const turn = use === 'read' ? Math.floor(this.#reads++ / READS_IN_A_TURN) : undefined;
     const shunned = [];
-    for (let i = 0; i < owners.length; i++) {
-      const host = this.#hosts.get(owners[(first + i) % owners.length]);
+    for (const address of this.#layout?.owners(key, turn) ?? []) {
+      const host = this.#hosts.get(address);
       if (!host) continue;
       if (time - host.lookedUpAt > NAME_FAILING_AGE_MAX_MS) this.#renew(host, time);
       for (const node of host.nodes) {

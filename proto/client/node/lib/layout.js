@@ -88,15 +88,29 @@ export class Layout {
   }
 
   /**
-   * Their addresses, the best for writes first. Without a key, those of all nodes.
-   * @param {[Buffer, Buffer]?} key @param {boolean} anyOrder
+   * Their addresses, the best first; without a key, those of all nodes. Reads take turns: all reads
+   * of one `turn` prefer the same members, so that they share system calls.
+   * @param {[Buffer, Buffer]?} key @param {number} [turn]
    */
-  owners(key, anyOrder) {
-    // In a small cluster all keys have the same owners.
-    const small = this.#all.length === this.#count && this.#members.length === this.#count;
-    if (!key || (anyOrder && small)) return this.#all;
+  owners(key, turn) {
+    if (!key) {
+      const first = (turn ?? 0) % this.#all.length;
+      return [...this.#all.slice(first), ...this.#all.slice(0, first)];
+    }
     const partition = Math.floor(position(this.#seed, key[0], key[1]) * this.#partitions / 2 ** 32);
-    return this.#owners.slice(partition * this.#count, (partition + 1) * this.#count)
-      .map((index) => this.#members[index][partition % this.#members[index].length]);
+    const count = this.#count, start = partition * count, members = this.#members;
+    let first = 0;
+    for (let i = 0, best = Infinity; turn !== undefined && i < count; i++) {
+      const rank = (this.#owners[start + i] + turn) % members.length;
+      if (rank < best) first = i;
+      best = Math.min(best, rank);
+    }
+    /** @type {string[]} */
+    const addresses = new Array(count);
+    for (let i = 0; i < count; i++) {
+      const loops = members[this.#owners[start + (first + i) % count]];
+      addresses[i] = loops[partition % loops.length];
+    }
+    return addresses;
   }
 }

@@ -5,6 +5,8 @@ import struct
 from typing import Any
 
 _MASK = (1 << 64) - 1
+_BYTES = [bytes([number]) for number in range(256)]
+_RECENT_KEYS_MAX = 4096
 _ADDRESS = re.compile(r'(?:\[([\w:.%-]+)\]|([\w.-]+)):(\d{1,5})', re.ASCII)
 
 
@@ -15,31 +17,29 @@ def split_address(address: str) -> tuple[str, int]:
     return match[1] or match[2], int(match[3])
 
 
-def _sip_rounds(count: int, a: int, b: int, c: int, d: int) -> tuple[int, int, int, int]:
-    for _ in range(count):
-        a = (a + b) & _MASK
-        b = (b << 13 | b >> 51) & _MASK ^ a
-        c = (c + d) & _MASK
-        d = (d << 16 | d >> 48) & _MASK ^ c
-        a = ((a << 32 | a >> 32) + d) & _MASK
-        d = (d << 21 | d >> 43) & _MASK ^ a
-        c = (c + b) & _MASK
-        b = (b << 17 | b >> 47) & _MASK ^ c
-        c = (c << 32 | c >> 32) & _MASK
-    return a, b, c, d
-
-
-def _siphash(seed: bytes, data: bytes) -> int:
-    """SipHash-2-4, which the standard library does not offer."""
-    low, high = struct.unpack('<QQ', seed)
-    a, b = low ^ 0x736f6d6570736575, high ^ 0x646f72616e646f6d
-    c, d = low ^ 0x6c7967656e657261, high ^ 0x7465646279746573
-    padded = data + bytes(7 - len(data) % 8) + bytes([len(data) & 0xff])
-    for word, in struct.iter_unpack('<Q', padded):
-        a, b, c, d = _sip_rounds(2, a, b, c, d ^ word)
-        a ^= word
-    a, b, c, d = _sip_rounds(4, a, b, c ^ 0xff, d)
-    return int(a ^ b ^ c ^ d)
+def _siphash(seed: tuple[int, int, int, int], data: bytes) -> int:
+    """SipHash-2-4, which the standard library does not offer. A word times `twice` is that word
+    twice in a row, so a shift of it is a rotation. Bits above 64 are cut off only before that."""
+    mask, twice = _MASK, _MASK + 2
+    a, b, c, d = seed
+    size = len(data)
+    for word in *struct.unpack(f'<{size // 8 + 1}Q', data + bytes(7 - size % 8) + _BYTES[size & 0xff]), None:
+        if word is None:
+            c ^= 0xff
+        else:
+            d ^= word
+        for _ in (1, 2, 3, 4) if word is None else (1, 2):
+            a = a + b & mask
+            b = b * twice >> 51 & mask ^ a
+            c += d
+            d = (d * twice >> 48 ^ c) & mask
+            a = (a * twice >> 32) + d
+            d = (d * twice >> 43 ^ a) & mask
+            c = c + b & mask
+            b = b * twice >> 47 & mask ^ c
+            c = c * twice >> 32
+        a ^= word or 0
+    return (a ^ b ^ c ^ d) & mask
 
 
 def _loop_addresses(member: dict[str, Any]) -> list[str]:
@@ -55,13 +55,17 @@ class Layout:
     def __init__(self, answer: dict[str, Any]) -> None:
         self.version = int(answer['version'])
         self.digest = int(answer['digest'])
-        self._seed: bytes = answer['seed']
         self._members = [_loop_addresses(member) for member in answer['members']]
         self._partitions: int = answer['partitions']
         self._count: int = answer['owner_count']
         size = self._partitions * self._count
-        if len(self._seed) != 16 or len(answer['owners']) != 2 * size:
+        if len(answer['seed']) != 16 or len(answer['owners']) != 2 * size:
             raise ValueError('the sizes in the layout do not fit')
+        low, high = struct.unpack('<QQ', answer['seed'])
+        self._seed = (low ^ 0x736f6d6570736575, high ^ 0x646f72616e646f6d,
+                      low ^ 0x6c7967656e657261, high ^ 0x7465646279746573)
+        self._by_partition: dict[int, list[str]] = {}
+        self._by_key: dict[bytes, list[str]] = {}  # the hash takes a third of the time of a get
         self._owners = struct.unpack(f'>{size}H', answer['owners'])
         if max(self._owners) >= len(self._members):
             raise ValueError('an owner is no member of the layout')
@@ -72,8 +76,15 @@ class Layout:
 
     def owners(self, bucket: bytes, key: bytes) -> list[str]:
         """Their addresses, the best for writes first."""
-        position = _siphash(self._seed, bytes([len(bucket)]) + bucket + key)
-        partition = position * self._partitions >> 64
-        first = partition * self._count
-        members = (self._members[index] for index in self._owners[first:first + self._count])
-        return [loops[partition % len(loops)] for loops in members]
+        name = _BYTES[len(bucket)] + bucket + key
+        if owners := self._by_key.get(name):
+            return owners
+        partition = _siphash(self._seed, name) * self._partitions >> 64
+        if not (owners := self._by_partition.get(partition)):
+            first = partition * self._count
+            members = (self._members[index] for index in self._owners[first:first + self._count])
+            owners = self._by_partition[partition] = [loops[partition % len(loops)] for loops in members]
+        if len(self._by_key) >= _RECENT_KEYS_MAX:
+            self._by_key = {}
+        self._by_key[name] = owners
+        return owners
