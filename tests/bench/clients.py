@@ -27,7 +27,7 @@ from cluster import Cluster, free_port, wait_until  # noqa: E402
 from redis_peer import PROGRAM  # noqa: E402
 
 IOREDIS = 'ioredis@5.4.1'
-KEYS = [f'key{number:013}' for number in range(6400)]
+KEYS = [f'key{number:013}' for number in range(6400)]  # more than the Python client remembers
 VALUE = b'v' * 100
 AT_ONCE = 64
 
