@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The counts and exit codes of load, import, export and drop equal what is in the cluster."""
 import json
+import queue
 import signal
 import subprocess
 
@@ -74,25 +75,26 @@ def test_load_repeats_what_may_pass_and_counts_what_does_not(cluster):
 
 def test_an_interrupted_command_says_what_it_did(cluster):
     node, = cluster.start('a', partitions=16)
-    proxy, path = Proxy(node), cluster.directory / 'file'
+    proxy, path, running = Proxy(node), cluster.directory / 'file', queue.Queue()
     rows = ''.join(f'k{i};v\n' for i in range(1500))
     export = export_of(*((f'k{i}', {'value': 'x'}, {'value': 'y'}) for i in range(1500)))
     for command, text, number in ('load b', rows, signal.SIGINT), ('import', export, signal.SIGTERM):
         node.call('drop', 'b')
         path.write_text(text)
-        proxy.requests = []
+        Choosy(proxy, 'put', lambda bucket, key, *_: key == b'k100' and running.get().send_signal(number))
         with started(proxy, *command.split(), path, '--no-route', '--json') as process:
-            Choosy(proxy, 'put', lambda bucket, key, *_: key == b'k100' and process.send_signal(number))
+            running.put(process)
             report = json.loads(process.stdout.read())
         assert process.returncode == -number and not report['complete'], report
         assert 100 < report['stored'] == count(node) < 1500, report
     assert len(contents([node])) == 2 * report['stored']
 
-    fill_up = count(node) + loaded(node, rows.replace('k', 'more'))['stored']
+    before = count(node) + loaded(node, rows.replace('k', 'more'))['stored']
+    Choosy(proxy, 'drop', lambda *_: running.get().send_signal(signal.SIGINT))
     with started(proxy, 'drop', 'b', '--no-route') as process:
-        Choosy(proxy, 'drop', lambda *_: process.send_signal(signal.SIGINT))
+        running.put(process)
         said = process.stdout.read()
-    assert said == f'{fill_up - count(node)} keys dropped; stopped early\n' and count(node) > 0, said
+    assert said == f'{before - count(node)} keys dropped; stopped early\n' and count(node) > 0, said
 
 
 def test_drop_counts_deletes_whose_answer_was_lost(cluster):
@@ -114,10 +116,11 @@ def test_drop_counts_deletes_whose_answer_was_lost(cluster):
 
 def test_a_node_says_that_a_page_has_deletes_that_it_could_not_count(cluster):
     node, _, away = cluster.start('abc', partitions=16)
-    fill(node, 1)
+    # A page that fails in its first partition is an error, not a result.
+    node.call('put', 'b', next(key for key in 'klmnopqr' if node.call('locate', 'b', key)['partition']), 'v')
     assert node.call('drop', 'none')['uncounted'] is False
     away.kill()
-    page = wait_until('a page of the drop', lambda: node.call('drop', 'b', {'w': 3}))
+    page = node.call('drop', 'b', {'w': 3, 'timeout_ms': 20000})
     assert page['uncounted'] and page['dropped'] == 0, page
 
 
