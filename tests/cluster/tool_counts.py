@@ -81,7 +81,8 @@ def test_an_interrupted_command_says_what_it_did(cluster):
     for command, text, number in ('load b', rows, signal.SIGINT), ('import', export, signal.SIGTERM):
         node.call('drop', 'b')
         path.write_text(text)
-        Choosy(proxy, 'put', lambda bucket, key, *_: key == b'k100' and running.get().send_signal(number))
+        Choosy(proxy, 'put', lambda bucket, key, value, _: (
+            key == b'k100' and value != b'x' and running.get().send_signal(number)))
         with started(proxy, *command.split(), path, '--no-route', '--json') as process:
             running.put(process)
             report = json.loads(process.stdout.read())
