@@ -261,9 +261,7 @@ static void print_result(const struct wait *wait)
     else if (command == COMMAND_STATUS && !wait->saw_change)
         puts("no change of members is under way");
     else if (command == COMMAND_STATUS && !wait->saw_goals)
-        printf("the change has ended after %.1f s; the nodes' version does not say whether it was "
-               "cancelled\n",
-               seconds);
+        printf("the change has ended after %.1f s\n", seconds);
     else if (command == COMMAND_CANCEL || was_cancelled(wait))
         printf("the change is cancelled after %.1f s\n", seconds);
     else if (wait->goal == CHANGE_COMPLETE)

@@ -147,7 +147,7 @@ static size_t count_digits(struct bytes word, size_t from)
 static bool has_long_exponent(struct bytes word)
 {
     for (size_t i = 1; i + 1 < word.size; i++) {
-        if (tolower(word.data[i]) == 'e' && isdigit(word.data[i - 1]))
+        if (is_one_of(word.data[i], "eE") && isdigit(word.data[i - 1]))
             return count_digits(word, i + 1 + (word.data[i + 1] == '+')) > EXPONENT_DIGITS_MAX;
     }
     return false;
