@@ -273,10 +273,11 @@ static enum exit_code report_damage(const struct run *run)
     (void)fflush(stdout);
     json_array_foreach(run->members, i, member)
     {
-        if (number_of(member, "damaged"))
+        if (number_of(member, "damaged")) {
             (void)fprintf(stderr, "shoal: damaged keys on %s (%s): %lld\n",
                           json_get_string(member, "name"), json_get_string(member, "address"),
                           number_of(member, "damaged"));
+        }
     }
     (void)fputs(
         "shoal: no owner has a whole copy of them; 'shoal status --node ADDRESS' names them.\n"
