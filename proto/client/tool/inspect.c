@@ -29,10 +29,11 @@ static void print_damaged_keys(const json_t *status)
         tool_print_name(json_get_string(key, "key"));
         (void)fputc('\n', stdout);
     }
-    if (keys && more > 0)
+    if (keys && more > 0) {
         printf("  damaged keys   %lld without a name here; where names were destroyed, a partition "
                "may count as one\n",
                more);
+    }
 }
 
 static void print_alarms(const json_t *status, const json_t *layout)
