@@ -7,6 +7,8 @@
 #include "node/requests/request.h"
 #include "proto/token.h"
 
+#include <inttypes.h>
+
 enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20 };
 
 /* The best owner to hand the request to, or -1. */
@@ -98,22 +100,31 @@ static void encode_for_owner(struct requests *requests, struct request *request,
 
 static enum request_next fail_unreachable(struct requests *requests, struct request *request)
 {
+    const struct node_config *config = &requests->env->config;
     struct rpc_details details = {(int)request->w, 0, 0, RETRY_LATER_MS};
     enum rpc_error error = RPC_UNAVAILABLE;
     const char *why = "no node that may coordinate this write can be reached from here";
 
     assert(!request->put_started);
+    /* The limits of the other nodes are not known here, but are usually the same. */
     if (request->refusal == MESSAGE_OVERLOADED) {
-        error = RPC_OVERLOADED;
-        why = "the nodes that may coordinate this write have too much under way";
-    } else if (request->refusal == MESSAGE_DISK_FULL) {
+        return request_fail(requests, request, RPC_OVERLOADED, &details,
+                            "the nodes that may coordinate this write have too much under way "
+                            "(on this node, inflight_bytes_max allows %" PRIu64
+                            " bytes for each loop)",
+                            config->inflight_bytes_max);
+    }
+    if (request->refusal == MESSAGE_MEMORY_FULL) {
+        return request_fail(requests, request, RPC_MEMORY_FULL, &details,
+                            "the nodes that may coordinate this write have no room in memory for "
+                            "new keys (on this node, memory_max is %" PRIu64
+                            " bytes); add nodes or memory",
+                            config->memory_max * config->loops);
+    }
+    if (request->refusal == MESSAGE_DISK_FULL) {
         error = RPC_DISK_FULL;
         why = "the disks of the nodes that may coordinate this write are nearly full (less than 10 "
               "% is free, or less than their reserve); make room (deletes still work)";
-    } else if (request->refusal == MESSAGE_MEMORY_FULL) {
-        error = RPC_MEMORY_FULL;
-        why = "the nodes that may coordinate this write have no room in memory for new keys "
-              "(memory_max); add nodes or memory";
     } else if (request->refusal == MESSAGE_DISK_FAILED) {
         error = RPC_DISK_FAILED;
         why = "the disks of the nodes that may coordinate this write failed";

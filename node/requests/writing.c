@@ -182,9 +182,11 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
 {
     if (request->forwarded_here)
         return decline(request, MESSAGE_OVERLOADED);
-    return request_fail(requests, request, RPC_OVERLOADED,
-                        &(struct rpc_details){-1, -1, 0, RETRY_SOON_MS},
-                        "this node has too much under way for a key of this size; try again later");
+    return request_fail(
+        requests, request, RPC_OVERLOADED, &(struct rpc_details){-1, -1, 0, RETRY_SOON_MS},
+        "this node has too much under way for a key of this size (inflight_bytes_max allows "
+        "%" PRIu64 " bytes for each loop); try again later",
+        requests->env->config.inflight_bytes_max);
 }
 
 static enum request_next write_local(struct requests *requests, struct request *request,
