@@ -162,6 +162,7 @@ def row_instructions(_cluster, arguments):
 def wiped(node):
     node.kill()
     node.wipe()
+    os.sync()  # else the file system frees the space later, and stalls all nodes of this machine
     node.start()
     wait_until(f'{node.name} fetches', lambda: node.status()['keys'] > 0)
     return node
@@ -197,21 +198,21 @@ def row_refill(cluster, arguments):
             node.wipe()
 
 
-def pairs_of_windows(nodes, flags, pairs):
+def pairs_of_windows(nodes, flags, pairs, seconds):
     """Yields the load's result without and with a refill, and the keys a second of that refill."""
     first, _, last = nodes
     with contextlib.closing(Load(first, flags)) as load:
         for _ in range(pairs):
             load.run('--seconds 1')
-            quiet = load.run('--seconds 2')
+            quiet = load.run(f'--seconds {seconds}')
             with load.running():  # an idle node would be done at once
                 wiped(last)
             load.run('--seconds 1')
             before = last.status()['keys']
-            busy = load.run('--seconds 2')
+            busy = load.run(f'--seconds {seconds}')
             status = last.status()
             assert status['catching_up'], 'the refill ended before the window did: give more --keys'
-            yield quiet, busy, (status['keys'] - before) / 2
+            yield quiet, busy, (status['keys'] - before) / seconds
             wait_refilled(last)
 
 
@@ -225,9 +226,9 @@ def figure_of_pairs(name, pairs, field, required, target):
 
 def row_gentle(cluster, arguments):
     nodes = start(cluster, 'abc')
-    insert(nodes, arguments.keys // 4, '--w all --value-size 1000')
+    insert(nodes, arguments.keys // 10, '--w all --value-size 1000')
     assert shoal('repair', '--pace', 'gentle', '--node', nodes[0].address).returncode == 0
-    pairs = list(pairs_of_windows(nodes, LIGHT_LOAD, arguments.pairs))
+    pairs = list(pairs_of_windows(nodes, LIGHT_LOAD, arguments.pairs, 5))
     yield figure_of_pairs('p99 beside a gentle refill, over usual', pairs, 'p99_us', 1.5, 1.2)
 
 
@@ -235,7 +236,8 @@ def row_saturated(cluster, arguments):
     nodes = start(cluster, 'abc')
     insert(nodes, arguments.keys // 2, '--w all')
     for depth in 16, 64:
-        pairs = list(pairs_of_windows(nodes, f'--bucket load --keys 1000 --depth {depth}', arguments.pairs))
+        flags = f'--bucket load --keys 1000 --depth {depth}'
+        pairs = list(pairs_of_windows(nodes, flags, arguments.pairs, 2))
         yield figure_of_pairs(f'throughput beside a refill, depth {depth}', pairs, 'per_second', 0.8, 0.88)
 
 
@@ -253,8 +255,8 @@ def row_catch_up(cluster, arguments):
         for percent, required, target in (10, 0.3, 0.1), (60, 1., 0.5):
             with load.running(f'--seconds 1 --rate {peak * percent // 100:.0f}') as results:
                 last.stop()
-                begun = time.monotonic()
-                wait_until('it was away', lambda: len(results) >= arguments.away, PATIENCE_S)
+                begun, seconds = time.monotonic(), len(results) + arguments.away
+                wait_until('it was away', lambda: len(results) > seconds, PATIENCE_S)
                 returned = time.monotonic()
                 last.start()
                 wait_until('it has caught up', lambda: not is_behind(last), PATIENCE_S)
