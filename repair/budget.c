@@ -17,14 +17,15 @@ enum {
 static const struct pace {
     const char *name;
     unsigned records, bytes; /* of a batch */
+    unsigned batches;        /* under way */
     unsigned least, most;    /* share */
     unsigned steepness;      /* the share falls with this power of the room that requests leave */
     unsigned delay_us;       /* by which requests may wait longer than usual, on average */
     unsigned disk_ms;        /* for which the disk may owe a sync; it is asked for one every 100 */
 } paces[PACE_COUNT] = {
-    [PACE_GENTLE] = {"gentle", 16, 16 << 10, 30, 50, 1, 200, 200},
-    [PACE_NORMAL] = {"normal", 64, 128 << 10, 100, 900, 3, 2000, 300},
-    [PACE_FAST] = {"fast", 256, 512 << 10, 400, BUDGET_WHOLE, 1, 20000, 1000},
+    [PACE_GENTLE] = {"gentle", 16, 8 << 10, 1, 15, 20, 1, 200, 200},
+    [PACE_NORMAL] = {"normal", 128, 128 << 10, 2, 150, 900, 3, 2000, 300},
+    [PACE_FAST] = {"fast", 256, 512 << 10, 2, 400, BUDGET_WHOLE, 1, 20000, 1000},
 };
 
 const char *budget_pace_name(enum budget_pace pace)
@@ -149,6 +150,11 @@ uint64_t budget_bytes(const struct budget *budget)
     const uint64_t bytes = budget->share ? paces[budget->pace].bytes : IDLE_BYTES;
 
     return budget->bytes_per_s ? MIN(bytes, budget->bytes_per_s / LIMITED_BATCHES + 1) : bytes;
+}
+
+unsigned budget_batches(const struct budget *budget)
+{
+    return paces[budget->share ? budget->pace : PACE_FAST].batches;
 }
 
 static uint64_t cost_us(uint64_t records, uint64_t bytes)

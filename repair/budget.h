@@ -10,8 +10,8 @@
 
 enum budget_limits {
     BUDGET_RECORDS_MAX = 1024, /* in a batch when idle */
-    BUDGET_RECORD_US = 3,      /* what moving a record is taken to cost the loop, ... */
-    BUDGET_BYTES_PER_US = 700, /* ... and what its bytes add */
+    BUDGET_RECORD_US = 2,      /* what moving a record is taken to cost the loop, ... */
+    BUDGET_BYTES_PER_US = 300, /* ... and what its bytes add */
     BUDGET_WHOLE = 1000,       /* shares are thousandths */
 };
 
@@ -55,6 +55,8 @@ bool budget_is_loaded(const struct budget *budget);
 /* The size of one batch now; never 0. */
 unsigned budget_records(const struct budget *budget);
 uint64_t budget_bytes(const struct budget *budget);
+/* How many may be under way if the round trip takes no time. */
+unsigned budget_batches(const struct budget *budget);
 
 /* Books a batch. Returns the milliseconds to pause before the next one. */
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes);

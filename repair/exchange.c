@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/exchange.h"
 
-enum { DENSE_ITEMS_MAX = 64 }; /* where all children differ, ranges up to this size are listed */
+enum { DENSE_ITEMS_MAX = 64 }; /* where most children differ, ranges up to this size are listed */
 
 struct query {
     struct tree_range range;
@@ -217,7 +217,7 @@ static void take_sums(struct exchange *exchange, struct tree_range range, unsign
         }
     }
     exchange->work += exchange_scan_work(range.bits + bits, items);
-    if (differing < 1U << bits || items >> bits > DENSE_ITEMS_MAX)
+    if (differing < (3U << bits) / 4 || items >> bits > DENSE_ITEMS_MAX)
         return;
     for (unsigned i = 0; i < differing; i++)
         ((struct query *)peek(ranges, sizeof(struct query), i))->detail = EXCHANGE_LIST;

@@ -5,9 +5,9 @@
 #include "repair/offer.h"
 
 enum {
-    FEW_ITEMS = 4,         /* their list is cheaper than another level */
-    LISTED_PER_RECORD = 4, /* listing so many items costs as much as moving a record */
-    COLLISIONS_MAX = 16,   /* keys with one position */
+    FEW_ITEMS = 4,          /* their list is cheaper than another level */
+    LISTED_PER_RECORD = 16, /* listing so many items costs as much as moving a record */
+    COLLISIONS_MAX = 16,    /* keys with one position */
 };
 
 void exchange_record_append(struct buffer *answer, const struct exchange_record *record)

@@ -7,8 +7,7 @@ enum {
     PARTNER_MS = 50,   /* with many partners the interval is this much for each */
     MANY_CHANGES = 64, /* short digests may have missed one: the next pass follows at once */
     FRUITLESS_MS_MAX = 600000,
-    QUESTIONS_MIN = 2,           /* under way: one is answered while the other is merged */
-    QUESTIONS_PER_MS = 3,        /* more of them for the round trip */
+    QUESTIONS_PER_MS = 3,        /* of the round trip: so many more are under way */
     ANSWERS_BYTES_MAX = 4 << 20, /* that the questions under way are expected to bring */
 };
 
@@ -232,7 +231,8 @@ static bool may_ask(const struct repair *repair)
         return open == 0;
     return open < EXCHANGE_QUESTIONS_MAX &&
            (open + 1) * repair->answer_bytes <= ANSWERS_BYTES_MAX &&
-           open < QUESTIONS_MIN + QUESTIONS_PER_MS * repair->partners[repair->turn].round_trip_ms;
+           open < budget_batches(repair->budget) +
+                      QUESTIONS_PER_MS * repair->partners[repair->turn].round_trip_ms;
 }
 
 static void ask_next(struct repair *repair, struct repair_effects *effects)

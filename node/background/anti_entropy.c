@@ -351,11 +351,13 @@ static void step_repair(struct background *background, struct repair_event event
         background->env->counters.repair_tree_bytes += event.bytes.size - effects.records.size;
         background->env->counters.repair_record_bytes += effects.records.size;
         event = (struct repair_event){.number = effects.number};
-        if (effects.records.size > 0)
-            event.kind =
-                begin_merge(background, asked_in, effects.records) ? REPAIR_TICK : REPAIR_MERGED;
-        else if (effects.question.size > 0)
+        if (effects.records.size > 0) {
+            const bool merging = begin_merge(background, asked_in, effects.records);
+
+            event.kind = merging ? REPAIR_TICK : REPAIR_MERGED;
+        } else if (effects.question.size > 0) {
             event.kind = ask_partner(background, &effects) ? REPAIR_TICK : REPAIR_NO_ANSWER;
+        }
     }
 }
 

@@ -87,11 +87,11 @@ static void test_the_share_follows_the_idle_time_and_not_the_number_of_requests(
     assert_in_range(percent_beside(1, 250, PACE_NORMAL), 30, 45);
 }
 
-static void test_a_saturated_loop_gives_a_tenth_of_its_time(void **state)
+static void test_a_saturated_loop_gives_more_than_a_tenth_of_its_time(void **state)
 {
     (void)state;
-    assert_int_equal(percent_beside(1, 1000, PACE_NORMAL), 10);
-    assert_int_equal(percent_beside(500, 1000, PACE_NORMAL), 10);
+    assert_int_equal(percent_beside(1, 1000, PACE_NORMAL), 15);
+    assert_int_equal(percent_beside(500, 1000, PACE_NORMAL), 15);
 }
 
 static void test_a_slow_machine_keeps_time_for_requests(void **state)
@@ -119,7 +119,7 @@ static void test_it_backs_off_while_requests_wait_longer_than_usual(void **state
     assert_in_range(percent_of(&loop), 65, 85); /* slow requests alone are no reason */
     loop.waits_us = 60000;
     (void)work(&loop, 200);
-    assert_int_equal(loop.budget.share, 100);
+    assert_int_equal(loop.budget.share, 150);
     loop.waits_us = 40000;
     assert_in_range(percent_of(&loop), 65, 85);
 }
@@ -141,8 +141,8 @@ static void test_large_records_take_more_of_the_share(void **state)
 
     (void)state;
     (void)work(&loop, 2000);
-    assert_in_range(work(&loop, 1000) * loop.size, BUDGET_BYTES_PER_US * 90000,
-                    BUDGET_BYTES_PER_US * 100000);
+    assert_in_range(work(&loop, 1000) * loop.size, BUDGET_BYTES_PER_US * 140000,
+                    BUDGET_BYTES_PER_US * 150000);
 }
 
 static void test_the_limit_of_bytes_holds_with_and_without_requests(void **state)
@@ -165,7 +165,7 @@ static void test_load_is_noticed_within_a_tick_and_forgotten_within_a_second(voi
     (void)work(&loop, 1000);
     loop.requests = 100;
     (void)work(&loop, TICK_MS);
-    assert_int_equal(budget_records(&loop.budget), 64);
+    assert_int_equal(budget_records(&loop.budget), 128);
     assert_true(budget_is_loaded(&loop.budget));
     loop.requests = 0;
     (void)work(&loop, 1000);
@@ -203,7 +203,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_an_idle_loop_works_in_large_batches_without_pauses),
         cmocka_unit_test(test_the_share_follows_the_idle_time_and_not_the_number_of_requests),
-        cmocka_unit_test(test_a_saturated_loop_gives_a_tenth_of_its_time),
+        cmocka_unit_test(test_a_saturated_loop_gives_more_than_a_tenth_of_its_time),
         cmocka_unit_test(test_a_slow_machine_keeps_time_for_requests),
         cmocka_unit_test(test_the_paces_differ_under_any_load),
         cmocka_unit_test(test_it_backs_off_while_requests_wait_longer_than_usual),

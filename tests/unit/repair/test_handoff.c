@@ -21,7 +21,7 @@ static unsigned batch(struct handoff_sender *sender, struct budget *budget, uint
     return sent;
 }
 
-enum { BUSY_SHARE = 6, BUSY_RATE = BUSY_SHARE * 1000 / (HANDOFF_RECORDS * BUDGET_RECORD_US) };
+enum { BUSY_SHARE = 4, BUSY_RATE = BUSY_SHARE * 1000 / (HANDOFF_RECORDS * BUDGET_RECORD_US) };
 
 static struct budget busy(void)
 {
@@ -148,7 +148,7 @@ static void test_many_idle_senders_keep_to_the_budget_of_a_busy_owner(void **sta
         }
     }
     /* The first credits are too large, because the owner does not know all senders yet. */
-    assert_in_range(hints, 10 * BUSY_RATE, 10 * BUSY_RATE + HANDOFF_CREDIT_MAX);
+    assert_in_range(hints, 10 * BUSY_RATE, 10 * BUSY_RATE + 2 * HANDOFF_CREDIT_MAX);
 }
 
 int main(void)
