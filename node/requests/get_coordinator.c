@@ -214,7 +214,7 @@ static bool ask_more(struct get_coordinator *get, enum get_outcome lack, struct 
                      uint64_t now_us, struct get_effects *effects)
 {
     const struct get_options *options = &get->options;
-    /* R-read: what the context covers may be with any owner, and so may a whole copy. */
+    /* What the context covers may be with any owner, and so may a whole copy. */
     unsigned n = lack == GET_E_STALE || lack == GET_E_DAMAGED ? get->owner_count : options->n;
     bool asked_now = false;
 
@@ -539,7 +539,7 @@ unsigned get_coordinator_behind(const struct get_coordinator *get, struct bytes 
                                 unsigned ret_targets[static PREFLIST_MAX])
 {
     /* What replaces a damaged record votes from then on. So it must be merged from N-W+1 owners,
-     * which know every write that a majority took (as in R-vote). If no owner has a copy, a hint
+     * which know every write that a majority took. If no owner has a copy, a hint
      * will do. */
     unsigned enough = get->owner_count - get->owner_count / 2;
     unsigned count = 0;
