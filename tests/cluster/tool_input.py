@@ -113,6 +113,8 @@ def test_titles_above_the_header_are_left_out(cluster):
             assert done.stdout.startswith('2 stored') and ('titles' in done.stderr) == bool(head), done
             assert load.get('1001') == ['1001,Ann,12']
     for content, flags, stored, advice in (
+            ('Prices, May 2024\nsku,name\nA,a\n', '--header', 2, 'remove the titles'),
+            ('Prices, May 2024\nsku,name\nA,a\n', '--key sku', 1, 'they are left out'),
             ('Orders\n1001,Ann\n1002,Bob\n', '--header', 2, 'remove the titles'),
             ('Orders\nwho,where\nAnn,Rome\n', '--header', 2, 'remove the titles'),
             ('Orders\n' + table, '', 4, '--header would leave'), (',total\na,b\nc,1\n', '--header', 2, '')):

@@ -67,11 +67,15 @@ struct titles titles_find(const struct row_shape *rows, unsigned count, bool nam
     for (unsigned i = 0; named && i < count; i++) {
         if (rows[i].has_key_name && (i == 0 || rows[i].filled > 1 || width == 1))
             return (struct titles){i, true};
-        if (rows[i].filled == width && width > 1)
+        if (rows[i].filled == width && width > 1 && (i > 0 || rows[i].has_usual_name))
             break;
     }
     while (at < count && is_sparse(&rows[at], width))
         at++;
+    /* A title that contains the delimiter can be as wide as the table. */
+    if (at == 0 && count > 2 && !rows[0].has_usual_name && rows[1].has_usual_name &&
+        !rows[1].numbers)
+        return (struct titles){1, false};
     if (at == 0 || at == count)
         return (struct titles){0};
     return (struct titles){at, rows[at].has_usual_name ||
