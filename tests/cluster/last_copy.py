@@ -47,6 +47,7 @@ def test_damaged_keys_are_named_and_fail_commands_until_they_are_written(cluster
     admin = free_port()
     nodes = cluster.start('abc', segment_bytes='1 MiB', partitions=64)
     fill(nodes[0])
+    exported = shoal('export', 'b', '--prefix', 'key-050', '--node', nodes[0].address).stdout
     for node in nodes:
         node.kill()  # no checkpoint knows the keys
     harm_value(nodes[0], ODD)
@@ -66,14 +67,16 @@ def test_damaged_keys_are_named_and_fail_commands_until_they_are_written(cluster
     assert shoal('list', 'other', *at).stdout == 'k\n'
     result = shoal('get', 'b', 'key-050', *at)
     assert result.returncode == 2 and 'last copy of this key' in result.stderr, result
+    assert 'repair --lost' in result.stderr and 'try again' not in result.stderr, result
     result = shoal('repair', '--wait', *at)
     assert result.returncode == 2 and f'damaged keys on a ({nodes[0].address}): 2' in result.stderr, result
 
-    assert shoal('put', 'b', 'key-050', 'anew', *at).returncode == 0
+    result = shoal('import', '-', *at, stdin=exported)
+    assert result.returncode == 0 and result.stdout.startswith('1 stored, 0 already there'), result
     assert shoal('del', 'b', ODD, *at).returncode == 0
     assert shoal('repair', '--wait', *at).returncode == 0
     assert not any(named(node) for node in nodes)
-    assert shoal('get', 'b', 'key-050', *at).stdout == 'anew'
+    assert shoal('get', 'b', 'key-050', *at).stdout == 'value of 050-yek'
     assert shoal('get', 'b', ODD, *at).returncode == 1
     assert shoal('export', *at).returncode == 0
 
@@ -95,7 +98,7 @@ def test_no_key_is_absent_after_names_were_destroyed_until_they_are_given_up(clu
     assert shoal('export', '--retry-seconds', 0, *at).returncode == 2
     assert shoal('repair', '--wait', *at).returncode == 2
     result = shoal('repair', '--lost', '--wait', *at)
-    assert result.returncode == 0, result
+    assert result.returncode == 0 and 'given up' in result.stdout, result
     wait_unreadable(nodes, 0)
     assert shoal('list', 'b', '--count', *at).stdout == f'{len(KEYS) - 29}\n'
 

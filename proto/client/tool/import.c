@@ -315,6 +315,13 @@ static void resume_jobs(struct import *import)
     import->paused_count = 0;
 }
 
+/* No owner can read the key. A put replaces the damaged record, so there is nothing to compare. */
+static bool found_damage(const struct shoal_reply *reply)
+{
+    return reply->failed && reply->method == SHOAL_GET && strcmp(reply->code, "incomplete") == 0 &&
+           strstr(reply->message, "the last copy of this key");
+}
+
 static void await_replies(struct import *import)
 {
     struct shoal *shoal = import->tool->shoal;
@@ -327,8 +334,10 @@ static void await_replies(struct import *import)
     while (shoal_next(shoal, &reply)) {
         struct job *job = &import->jobs[reply.tag];
 
-        if (!import->stopped &&
-            patience_repeats(&import->patience, import->tool, &reply, &job->failing_us))
+        if (found_damage(&reply))
+            take_result(import, job, &reply);
+        else if (!import->stopped &&
+                 patience_repeats(&import->patience, import->tool, &reply, &job->failing_us))
             pause_job(import, job, &reply);
         else if (reply.failed)
             take_failure(import, job, &reply);

@@ -40,6 +40,11 @@ static const char *advice(const struct shoal_reply *reply)
     };
     const char *code = reply->code;
 
+    if (strstr(reply->message, "damaged") &&
+        (strcmp(code, "incomplete") == 0 || strcmp(code, "unavailable") == 0)) {
+        return "shoal status names damaged keys; put or delete each, or give all up with shoal "
+               "repair --lost --wait";
+    }
     if (reply->method == SHOAL_LIST && strcmp(code, "unavailable") == 0)
         return "try again when more nodes answer; --r 1 needs fewer, but may miss recent changes";
     if (reply->method == SHOAL_DROP && reply->retry_after_ms >= 0)
