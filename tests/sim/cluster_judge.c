@@ -341,7 +341,7 @@ static bool give_up_unknown_keys(struct sim_cluster *cluster)
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         if (!has_marked_partition(cluster, i))
             continue;
-        if (!cluster->checker.any_lost)
+        if (!cluster->checker.any_lost && !cluster->driver.any_disk_failed)
             checker_broken(&cluster->checker, 6, -1, "node %u reports a loss that never was", i);
         for (unsigned k = 0; k < cluster->driver.nodes; k++)
             cluster->driver.machines[k].store_harmed = true; /* its partitions are compared */

@@ -158,7 +158,7 @@ void driver_disk_effect(struct driver *driver, struct driver_part *part,
         disk_unlink(&part->disk, effect->file);
     } else {
         assert(effect->kind == EFFECT_DISK_FAILED);
-        part->disk_failed = true;
+        part->disk_failed = driver->any_disk_failed = true;
         close_unanswered(driver, part);
         drop_held(part);
     }
