@@ -6,7 +6,7 @@
 
 static unsigned sixteenth_with(const struct repair *repair, unsigned partition)
 {
-    return partition / (repair->owners.parameters.partitions / TREE_FANOUT);
+    return partition * TREE_FANOUT / repair->owners.parameters.partitions;
 }
 
 /* Whether the partition lacks data, and may have a turn of its own with this partner. */

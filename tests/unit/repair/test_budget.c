@@ -175,7 +175,7 @@ static void test_load_is_noticed_within_a_tick_and_forgotten_within_a_second(voi
 
 static void test_the_estimate_is_the_time_that_such_work_took(void **state)
 {
-    struct loop loops[] = {{0}, {.requests = 1, .busy = 1000}, {.every_ms = 2}};
+    struct loop loops[] = {{.requests = 0}, {.requests = 1, .busy = 1000}, {.every_ms = 2}};
 
     (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(loops); i++) {
