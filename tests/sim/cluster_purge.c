@@ -16,10 +16,13 @@ bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
     const struct store *store = part->node->replica.store;
     const struct entry *entry =
         store_index_find(&store->index, item->position, false, item->fingerprint);
-    const struct log_place place = {store->options.store_id, entry->segment, entry->offset};
-    struct bytes bytes =
-        store_writer_find(&store->writer, entry->segment, entry->offset, entry->size);
+    struct log_place place;
+    struct bytes bytes;
 
+    if (!entry) /* two batches of a handover may erase the same record */
+        return false;
+    place = (struct log_place){store->options.store_id, entry->segment, entry->offset};
+    bytes = store_writer_find(&store->writer, entry->segment, entry->offset, entry->size);
     return (bytes.size > 0 ||
             disk_read(&part->disk, entry->segment, entry->offset, entry->size, &bytes)) &&
            log_decode_record(place, bytes, ret_record) == 0;
