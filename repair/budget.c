@@ -23,7 +23,7 @@ static const struct pace {
     unsigned delay_us;       /* by which requests may wait longer than usual, on average */
     unsigned disk_ms;        /* for which the disk may owe a sync; it is asked for one every 100 */
 } paces[PACE_COUNT] = {
-    [PACE_GENTLE] = {"gentle", 16, 8 << 10, 1, 15, 20, 1, 200, 200},
+    [PACE_GENTLE] = {"gentle", 16, 8 << 10, 1, 8, 10, 1, 200, 200},
     [PACE_NORMAL] = {"normal", 128, 128 << 10, 2, 150, 900, 3, 2000, 300},
     [PACE_FAST] = {"fast", 256, 512 << 10, 2, 400, BUDGET_WHOLE, 1, 20000, 1000},
 };
