@@ -381,6 +381,17 @@ static void test_no_boot_is_noted_before_the_log_says_what_a_machine_crash_took(
     node_rig_run(&f->rig, 1000);
     assert_string_equal(kept_state(&machine->disk).boot_id, "boot");
     assert_true(kept_state(&machine->disk).log_end.segment > former.log_end.segment);
+
+    former = kept_state(&machine->disk); /* the next run notes its log without a crash, too */
+    node_rig_kill(&f->rig, 0);
+    machine->writes_stall = true;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 1000);
+    machine->writes_stall = false;
+    node_rig_release(&f->rig);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("w"), NULL)), "");
+    node_rig_run(&f->rig, 1000);
+    assert_true(kept_state(&machine->disk).log_end.segment > former.log_end.segment);
 }
 
 /* The note of it goes to the same disk, and is repeated until that takes it. */

@@ -378,7 +378,10 @@ static void test_a_context_that_nobody_covers_is_stale_or_purged(void **state)
     start(f); /* it was purged, if the fallbacks lack it, and after them the owners still do */
     for (unsigned i = 0; i < f->get.count + 3; i++) {
         assert_false(f->get.answered);
-        reply(f, i % f->get.count, &f->a);
+        step(f, &(struct get_event){.kind = GET_REPLY,
+                                    .target = i % f->get.count,
+                                    .caught_up = i != 3, /* a fallback may be a new member */
+                                    .object = buffer_bytes(&f->a)});
     }
     assert_true(f->get.answered);
     assert_int_equal(f->get.outcome, GET_OK);
