@@ -333,13 +333,12 @@ static void await_replies(struct import *import)
     check_outcome(import, shoal_step(shoal, shoal_under_way(shoal) ? -1 : 0));
     while (shoal_next(shoal, &reply)) {
         struct job *job = &import->jobs[reply.tag];
+        const bool damaged = found_damage(&reply);
 
-        if (found_damage(&reply))
-            take_result(import, job, &reply);
-        else if (!import->stopped &&
-                 patience_repeats(&import->patience, import->tool, &reply, &job->failing_us))
+        if (!damaged && !import->stopped &&
+            patience_repeats(&import->patience, import->tool, &reply, &job->failing_us))
             pause_job(import, job, &reply);
-        else if (reply.failed)
+        else if (!damaged && reply.failed)
             take_failure(import, job, &reply);
         else
             take_result(import, job, &reply);
