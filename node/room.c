@@ -7,7 +7,6 @@ static void count_partitions(const struct node *node, struct room *room)
 {
     const struct layout *layout = node->cluster.layout;
     const struct tree_source tree = store_tree_source(node->replica.store);
-    const unsigned bits = (unsigned)__builtin_ctz(layout->parameters.partitions);
     const bool moves = node->cluster.epoch->stage != EPOCH_STABLE ||
                        (node->cluster.epoch->changed > 1 && !node->background.handover.done);
 
@@ -16,8 +15,7 @@ static void count_partitions(const struct node *node, struct room *room)
         if (layout_owns(layout, p, (unsigned)node->cluster.self_member))
             room->partitions++;
         else if (moves)
-            room->moved_bytes +=
-                tree.sum(tree.context, tree_part((struct tree_range){0}, bits, p)).bytes;
+            room->moved_bytes += tree.sum(tree.context, tree_partition(layout, p)).bytes;
     }
 }
 
