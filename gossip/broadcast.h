@@ -5,7 +5,7 @@
  * one by itself. The urgent one first, then the least sent; the newest first among those. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum { BROADCAST_SENT_MAX = 32 };
 

@@ -2,7 +2,7 @@
 #include "gossip/gate.h"
 
 #include "gossip/machine.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     KNOCK_PAUSE_MS = 100,       /* between knocks that a stranger's datagrams cause */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gossip/machine.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { PAYLOAD_VERSION_SHIFT = 20 };
 

@@ -9,8 +9,8 @@
  * PROTOCOL.md, "Gossip". */
 #pragma once
 
-#include "proto/address.h"
-#include "proto/prng.h"
+#include "proto/base/address.h"
+#include "proto/base/prng.h"
 
 enum {
     GOSSIP_SEAL_SIZE_MAX = 64, /* what a driver that seals may add to a datagram */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gossip/member.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 void members_fini(struct members *members)
 {

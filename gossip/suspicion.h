@@ -5,7 +5,7 @@
  * bury a healthy one quickly. Arithmetic only, in integers, the same on every machine. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum {
     SUSPICION_CONFIRMATIONS_MAX = 3,

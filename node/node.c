@@ -3,7 +3,7 @@
 
 #include "node/machine.h"
 #include "node/status/status.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <stdio.h>
 

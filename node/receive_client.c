@@ -4,7 +4,7 @@
  * and drops to node/listing; the other methods are answered here. */
 #include "node/machine.h"
 #include "node/status/status.h"
-#include "proto/key_ring.h"
+#include "proto/crypto/key_ring.h"
 
 #include <stdio.h>
 

@@ -6,7 +6,7 @@
  * its time, which follows what the loop measures. Pure; node/DESIGN.md has the reasons. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum budget_limits {
     BUDGET_RECORDS_MAX = 1024, /* in a batch when idle */

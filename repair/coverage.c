@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/coverage.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 static uint64_t *row_of(const struct coverage *coverage, unsigned partition)
 {

@@ -5,7 +5,7 @@
  * pace and knows when it has everything. PROTOCOL.md, "Exchange", has the bytes. */
 #pragma once
 
-#include "proto/object.h"
+#include "proto/model/object.h"
 #include "repair/tree.h"
 
 enum exchange_question {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The leading side of purging: one batch at a time, erasing before stripping. */
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "repair/purge_private.h"
 
 enum {

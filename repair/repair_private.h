@@ -3,7 +3,7 @@
  * The state that repair.c and priority.c share. */
 #pragma once
 
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "repair/coverage.h"
 #include "repair/repair.h"
 

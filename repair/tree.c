@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/tree.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 void tree_unite(const struct layout *from, const struct layout *to, struct layout *ret_both)
 {

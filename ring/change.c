@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/change.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 static int compare(const struct change *a, const struct change *b)
 {

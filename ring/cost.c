@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/cost.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { RATIO_BITS = 20, VALUE_BITS = 31 };
 

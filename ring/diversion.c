@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/diversion.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 struct diversion {
     const struct layout *from, *to;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/epoch.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "ring/diversion.h"
 #include "ring/progress.h"
 #include "ring/table.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/formation.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <stdarg.h>
 #include <stdio.h>

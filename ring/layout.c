@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/layout.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "ring/placement.h"
 
 enum {

@@ -6,7 +6,7 @@
  * "Layout". */
 #pragma once
 
-#include "proto/hash.h"
+#include "proto/base/hash.h"
 
 enum {
     LAYOUT_MEMBERS_MAX = 256,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/matching.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     EDGE_COST_BITS = 32, /* dearer pairs are left to the augmenting paths: cost 32 and above */

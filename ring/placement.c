@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/placement.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "ring/layout.h"
 #include "ring/rebalance.h"
 

@@ -11,7 +11,7 @@
  * change of anything here is a new LAYOUT_PLACEMENT_VERSION. */
 #pragma once
 
-#include "proto/hash.h"
+#include "proto/base/hash.h"
 
 enum { PLACEMENT_NOBODY = UINT16_MAX };
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/plan.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "ring/plan_room.h"
 #include "ring/table.h"
 

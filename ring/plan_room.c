@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/plan_room.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "ring/diversion.h"
 #include "ring/fit.h"
 #include "ring/table.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/rebalance.h"
 
-#include "proto/memory.h"
-#include "proto/prng.h"
+#include "proto/base/memory.h"
+#include "proto/base/prng.h"
 #include "ring/layout.h"
 
 enum { DETOURS_MAX = 16, NOBODY = PLACEMENT_NOBODY };

@@ -4,7 +4,7 @@
  * against it that a move fits. PROTOCOL.md, "Room". */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 /* For a disk of unknown size. The rooms of all loops can be added without an overflow. */
 #define ROOM_UNLIMITED (UINT64_C(1) << 56)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/table.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 int table_find(const struct table *table, uint64_t id)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/water_fill.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 /* A water level: slots per weight, as a fraction. */
 struct level {

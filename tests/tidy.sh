@@ -116,7 +116,7 @@ function check_system_include(path,    library) {
         if (index(layer, libraries[library]) != 1) breach(path " outside " libraries[library])
         return
     }
-    if (path ~ /^(sys.mman|malloc)[.]h$/ && FILENAME == "proto/memory.c") return # where pages come from
+    if (path ~ /^(sys.mman|malloc)[.]h$/ && FILENAME == "proto/base/memory.c") return # where pages come from
     if (path !~ pure && layer !~ /\/io$/) breach(path " outside node/io and proto/client/io")
 }
 FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/client/examples"; worldly = FILENAME ~ /\/io\/|^tests\/(cluster|bench)\// }
@@ -129,8 +129,8 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
 }
 {
     code = strip($0)
-    if (layer != "tests" && !stranger && FILENAME != "proto/memory.c" && calls(memory))
-        breach("memory is allocated and freed in proto/memory.c only")
+    if (layer != "tests" && !stranger && FILENAME != "proto/base/memory.c" && calls(memory))
+        breach("memory is allocated and freed in proto/base/memory.c only")
     if (!worldly && calls(outside)) breach("time, chance and sleep come in events")
     if (layer != "tests" && !worldly && !stranger &&
         (calls(programs) || (layer != "proto/client/tool" && calls(streams))))
@@ -204,7 +204,7 @@ self_test()
     plant proto/client/io/a.c '#include "node/node.h"' 'proto/client/io includes node'
     plant proto/client/a.c '#include "proto/client/tool/json.h"' 'proto/client includes proto/client/tool'
     plant proto/client/tool/a.c '#include "proto/client/io/a.h"' 'tool includes proto/client/io'
-    plant proto/client/examples/a.c '#include "proto/bytes.h"' 'examples includes proto/bytes.h'
+    plant proto/client/examples/a.c '#include "proto/base/bytes.h"' 'examples includes proto/base/bytes.h'
     plant ring/a.c '#include "gossip/gossip.h"' 'ring includes gossip'
     plant gossip/a.h '# include "ring/layout.h"' 'gossip includes ring'
     plant repair/a.c '#include "node/node.h"' 'repair includes node'
@@ -227,15 +227,15 @@ self_test()
     plant node/a.c '#include <msgpack/unpack.h>' 'msgpack/unpack.h outside proto'
     plant ring/a.c '#include <sodium.h>' 'sodium.h outside proto'
     plant gossip/a.c '#include <sys/socket.h>' 'sys/socket.h outside'
-    plant node/a.c '/* why */ x = malloc(3);' 'proto/memory.c only'
-    plant node/io/a.c 'free (x);' 'proto/memory.c only'
-    plant proto/memory.h 'return strdup(s);' 'proto/memory.c only'
+    plant node/a.c '/* why */ x = malloc(3);' 'proto/base/memory.c only'
+    plant node/io/a.c 'free (x);' 'proto/base/memory.c only'
+    plant proto/base/memory.h 'return strdup(s);' 'proto/base/memory.c only'
     plant proto/client/a.c '#include <poll.h>' 'poll.h outside'
     for header in sys/ioctl.h sys/inotify.h sys/socket.h spawn.h linux/fs.h; do
         plant ring/a.c "#include <$header>" "$header outside node/io and proto/client/io"
     done
     plant proto/client/tool/a.c '#include <fcntl.h>' 'fcntl.h outside'
-    plant proto/bytes.c '#include <sys/mman.h>' 'sys/mman.h outside'
+    plant proto/base/bytes.c '#include <sys/mman.h>' 'sys/mman.h outside'
     plant ring/a.c '#include <jansson.h>' 'jansson.h outside proto'
     plant proto/a.c '#include <ini.h>' 'ini.h outside node/io'
     for call in 'f = fopen(name, "r")' 'x = getenv("X")' 'system("ls")' 'printf("x")' 'exit(1)'; do
@@ -256,7 +256,7 @@ self_test()
     plant node/io/a.c '#include <ev.h>\n#include "node/node.h"\nx = clock_gettime(0, &now);' ''
     plant proto/a.c '#include <msgpack.h>\n/* malloc(1) and\n time(0) */ mem_free(x); // free(x)' ''
     plant ring/a.c 'x->free(y); z.time(1); say("time(1)"); uptime(2); c = \x27"\x27;' ''
-    plant proto/memory.c '#include <sys/mman.h>\nfree(x);' ''
+    plant proto/base/memory.c '#include <sys/mman.h>\nfree(x);' ''
     plant proto/client/tool/a.c '#include <stdio.h>\nx = getenv("X"); f = fopen(x, "r"); puts(x);' ''
     plant node/io/a.c '#include <sys/inotify.h>\n#include <ini.h>\nx = getenv("X"); exit(1);' ''
     plant node/a.c 'snprintf(x, 3, "%d", y); x->exit(1); abort();' ''

@@ -3,7 +3,7 @@
  * Drives repair/repair.h: tells it which partners can be reached, sends its questions, merges the
  * records that come back, and answers the questions of other owners. */
 #include "node/background/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     SILENCE_MS = 5000, /* without a byte of the answer */

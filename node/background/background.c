@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/background/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { SCRUB_LOADED_BYTES = 16 << 10 };
 

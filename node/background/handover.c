@@ -12,7 +12,7 @@
  *
  * Nothing is stored about the progress: after a restart the index shows what remains. */
 #include "node/background/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "repair/offer.h"
 
 enum {

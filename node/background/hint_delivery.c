@@ -4,7 +4,7 @@
  * owner's durable ack (R-hint). repair/handoff.h decides how many are sent, and when. The hints of
  * a batch share one socket write, one disk write and one sync. */
 #include "node/background/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "repair/handoff.h"
 
 /* One hint on its way to one owner. */

@@ -3,7 +3,7 @@
  * R-home: a hint for a node that no longer owns its key, or was removed, becomes a hint for all
  * owners. hint_delivery.c then sends it like any other. */
 #include "node/background/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { LOOKS_MIN = 64, UNDER_WAY_MAX = 1024 };
 

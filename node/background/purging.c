@@ -3,7 +3,7 @@
  * Drives repair/purge.h: sends its questions, answers those of other leaders, and erases or strips
  * the records on which all have agreed. */
 #include "node/background/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 /* Where an answer goes. */
 struct asker {

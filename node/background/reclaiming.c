@@ -4,7 +4,7 @@
  * writes its own records and hints again as if these values had been deleted (DESIGN.md,
  * "Reclaiming expired values"). It sends nothing: the other copies follow as after any write. */
 #include "node/background/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     SEARCH_WORK = 32768,      /* entries of the index that are visited for one batch */

@@ -5,7 +5,7 @@
  * Each loop surveys its partitions and tells its siblings the result in its loop_status. Peers get
  * the sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra message. */
 #include "node/background/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     QUIET_MS = 1000, /* between two surveys: each visits all partitions */

@@ -3,7 +3,7 @@
  * Estimates when a job ends, from how fast the work that is left has lately shrunk. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 struct countdown {
     uint64_t left, changed_ms;

@@ -33,7 +33,7 @@
  * process: nothing that depends on the file has left yet. DISK_UNLINK always waits for `synced`. */
 #pragma once
 
-#include "proto/address.h"
+#include "proto/base/address.h"
 
 enum effect_limits {
     EFFECTS_MAX = 1 << 20, /* per step; a defect if passed */

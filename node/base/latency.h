@@ -3,7 +3,7 @@
  * A peer's recent latency: a mean for ranking, a 95th percentile for hedging. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 struct latency {
     uint64_t mean_us; /* exponentially weighted, 1/8 */

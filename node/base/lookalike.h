@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 /* Names of nodes and zones go into log lines and lists, so they hold none of these. */
 #define NAME_SEPARATORS " \"=,;#"

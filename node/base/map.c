@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/base/map.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { CAPACITY_MIN = 16 };
 

@@ -4,7 +4,7 @@
  * linear probing and backward-shift deletion (Knuth 6.4, algorithm R). */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 struct map_entry {
     uint64_t key; /* 0: empty */

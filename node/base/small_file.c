@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/base/small_file.h"
 
-#include "proto/hash.h"
+#include "proto/base/hash.h"
 
 enum { FILE_VERSION = 1, FRAME_SIZE = 20 };
 

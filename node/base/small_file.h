@@ -5,7 +5,7 @@
 #pragma once
 
 #include "node/base/effect.h"
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 void small_file_begin(struct buffer *contents, uint64_t magic);
 /* Appends the digest. */

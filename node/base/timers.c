@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/base/timers.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { CHILDREN = 4 }; /* of a heap's entry: they lie side by side */
 

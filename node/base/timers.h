@@ -5,7 +5,7 @@
  * touch the owners' memory. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 struct timer {
     unsigned place; /* in the heap, from 1; 0: not in it */

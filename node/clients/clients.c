@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/clients/clients.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     EXPECTED_BYTES = 1 << 20,       /* of a new client's requests, so that few begin at once */

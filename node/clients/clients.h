@@ -7,7 +7,7 @@
 #include "node/base/map.h"
 #include "node/clients/top.h"
 #include "node/env/env.h"
-#include "proto/auth.h"
+#include "proto/wire/auth.h"
 
 struct client {
     uint64_t id;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/clients/top.h"
 
-#include "proto/memory.h"
-#include "proto/pack.h"
+#include "proto/base/memory.h"
+#include "proto/msgpack/write.h"
 
 #include <stdlib.h>
 

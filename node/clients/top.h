@@ -8,9 +8,9 @@
  * kept. Samples are grouped and sorted only when somebody asks. */
 #pragma once
 
-#include "proto/address.h"
-#include "proto/auth.h"
-#include "proto/prng.h"
+#include "proto/base/address.h"
+#include "proto/base/prng.h"
+#include "proto/wire/auth.h"
 
 enum { TOP_WINDOW_MS = 10000, TOP_SLOW_US = 10000, TOP_ROWS_MAX = 20 };
 

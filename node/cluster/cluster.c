@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/cluster/cluster.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "ring/formation.h"
 
 #include <stdio.h>

@@ -6,8 +6,8 @@
 
 #include "gossip/gossip.h"
 #include "node/metrics/metrics.h"
-#include "proto/auth.h"
-#include "proto/hash.h"
+#include "proto/base/hash.h"
+#include "proto/wire/auth.h"
 #include "repair/budget.h"
 #include "ring/layout.h"
 

@@ -2,7 +2,7 @@
 #include "node/control/announcements.h"
 
 #include "gossip/gossip.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { KIND_ANNOUNCE = 1, KIND_FETCH, KIND_PART };
 

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "node/base/map.h"
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "ring/agreement.h"
 
 struct announcements {

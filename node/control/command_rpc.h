@@ -4,7 +4,7 @@
  * members". */
 #pragma once
 
-#include "proto/rpc.h"
+#include "proto/wire/rpc.h"
 #include "ring/plan.h"
 
 /* 0, or RPC_E_REFUSED. */

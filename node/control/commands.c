@@ -3,8 +3,8 @@
  * Changes of members that an operator asks for, or a new node with `join = true`. */
 #include "node/control/command_rpc.h"
 #include "node/control/machine.h"
-#include "proto/memory.h"
-#include "proto/rpc_options.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
 
 #include <stdio.h>
 

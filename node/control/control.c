@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/machine.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
  * if no member uses it. Otherwise a member would be cut off. Nodes outside the layout have no say,
  * unless they are being added: anyone with a leaked key can start one. */
 #include "node/control/machine.h"
-#include "proto/key_ring.h"
+#include "proto/crypto/key_ring.h"
 
 #include <inttypes.h>
 #include <stdio.h>

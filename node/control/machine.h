@@ -9,7 +9,7 @@
 #include "node/cluster/member_record.h"
 #include "node/control/announcements.h"
 #include "node/control/control.h"
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "ring/formation.h"
 #include "ring/progress.h"
 

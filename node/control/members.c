@@ -4,7 +4,7 @@
 #include "gossip/datagram.h"
 #include "node/control/machine.h"
 #include "node/metrics/metrics.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
  * member records: each node takes the latest that it sees, and shows that in its own record. So a
  * node that was away or has restarted learns it from any other. */
 #include "node/control/machine.h"
-#include "proto/rpc_options.h"
+#include "proto/wire/rpc_options.h"
 
 static void take_pace(struct control *control, struct member_pace pace)
 {

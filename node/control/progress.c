@@ -2,7 +2,7 @@
  *
  * Whom the epoch waits for. The loops show it in `status` and in the metrics. */
 #include "node/control/machine.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "ring/table.h"
 
 enum { PAUSE_MS = 50 }; /* a large cluster brings hundreds of announcements at once */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/env/config.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     SIBLINGS_MAX_DEFAULT = 100,

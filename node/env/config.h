@@ -4,7 +4,7 @@
 #pragma once
 
 #include "node/store/store.h"
-#include "proto/rpc.h"
+#include "proto/wire/rpc.h"
 #include "ring/layout.h"
 
 enum {

@@ -6,7 +6,7 @@
 
 #include "node/env/buffer_limits.h"
 #include "node/metrics/counters.h"
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "repair/budget.h"
 
 enum node_phase { NODE_OPENING, NODE_JOINING, NODE_SERVING, NODE_STOPPING, NODE_STOPPED };

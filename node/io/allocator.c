@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/allocator.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <sys/prctl.h>
 

@@ -4,7 +4,7 @@
  * from outside: chance, and the name of this machine's boot. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum { BOOT_ID_SIZE = 64 };
 

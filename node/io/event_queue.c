@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/event_queue.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { BYTES_KEPT_MAX = 1 << 20 }; /* an empty queue that grew larger gives them back */
 

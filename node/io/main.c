@@ -7,8 +7,8 @@
 #include "node/io/core_dump.h"
 #include "node/io/log.h"
 #include "node/io/setup.h"
-#include "proto/commit.h"
-#include "proto/memory.h"
+#include "proto/base/commit.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -11,9 +11,9 @@
 #include "node/io/disk/store_reader.h"
 #include "node/io/log.h"
 #include "node/store/state_file.h"
-#include "proto/commit.h"
-#include "proto/memory.h"
-#include "proto/noise.h"
+#include "proto/base/commit.h"
+#include "proto/base/memory.h"
+#include "proto/crypto/noise.h"
 
 #include <errno.h>
 #include <fcntl.h>

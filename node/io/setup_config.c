@@ -3,7 +3,7 @@
  * Reads the configuration file, and checks the names in it. */
 #include "node/io/log.h"
 #include "node/io/setup.h"
-#include "proto/text_file.h"
+#include "proto/base/text_file.h"
 
 #include <errno.h>
 #include <limits.h>

@@ -4,7 +4,7 @@
  * reads, name resolution. Jobs come back to the loop through ev_async. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 #include <pthread.h>
 

@@ -2,8 +2,8 @@
  *
  * What a page makes of one merged record: an entry of the answer, or a delete. */
 #include "node/listing/private.h"
-#include "proto/memory.h"
-#include "proto/token.h"
+#include "proto/base/memory.h"
+#include "proto/model/context_token.h"
 
 /* One page covers keys of many writers, so the key and its bucket decide, not an option. */
 static bool last_write_wins(const struct page_entry *entry, const struct node_config *config)

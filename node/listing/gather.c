@@ -4,8 +4,8 @@
  * that loop has links to the owners' loops. */
 #include "node/listing/merge.h"
 #include "node/listing/private.h"
-#include "proto/memory.h"
-#include "proto/rpc_options.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
 
 #include <stdio.h>
 

@@ -3,8 +3,8 @@
  * One `list` or `drop` of a client. It walks the ring from the cursor, one merged slice at a time,
  * until the page is full. If it fails after some progress, the client gets that progress. */
 #include "node/listing/private.h"
-#include "proto/memory.h"
-#include "proto/rpc_options.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>
 

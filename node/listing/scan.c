@@ -3,7 +3,7 @@
  * Reads one slice from this loop's store. The index has no names, so every record in the range is
  * read, whichever bucket it belongs to. */
 #include "node/listing/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 struct scan {
     struct scan *next;

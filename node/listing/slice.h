@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "proto/message.h"
+#include "proto/wire/message.h"
 
 enum {
     SLICE_RECORDS_MAX = 256,                      /* that an owner reads for one slice */

@@ -4,8 +4,8 @@
 #pragma once
 
 #include "node/metrics/histogram.h"
-#include "proto/message.h"
-#include "proto/rpc.h"
+#include "proto/wire/message.h"
+#include "proto/wire/rpc.h"
 
 enum {
     METRICS_METHODS = RPC_METHOD_LAST + 1, /* [0]: a method that this node does not know */

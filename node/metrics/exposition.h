@@ -5,7 +5,7 @@
 #pragma once
 
 #include "node/metrics/histogram.h"
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 #define EXPOSITION_CONTENT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 

@@ -4,7 +4,7 @@
  * or two cache lines. What is counted is a whole number: microseconds, bytes or things. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum { HISTOGRAM_BOUNDS_MAX = 18 };
 

@@ -4,7 +4,7 @@
  * "Reports"), and `status` shows it. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 /* The numbers are on the wire: only append. */
 enum survey_field {

@@ -3,7 +3,7 @@
  * Requests to peers that have no answer yet: their ids, and the bound on what waits for one peer.
  */
 #include "node/peers/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     PEER_CALLS_MAX = 1 << 16,

@@ -3,7 +3,7 @@
  * What two nodes tell each other first on a link, and why they refuse one another. PROTOCOL.md,
  * "Hello". */
 #include "node/peers/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  *
  * The life of a link: it is dialled or accepted, greeted, used and closed. */
 #include "node/peers/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>

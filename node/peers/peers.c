@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster)
 {

@@ -8,7 +8,7 @@
 #include "node/base/latency.h"
 #include "node/base/map.h"
 #include "node/cluster/cluster.h"
-#include "proto/remote_clock.h"
+#include "proto/wire/remote_clock.h"
 
 /* Plus a loop's number: the link to that sibling. No driver uses such a number. */
 #define SIBLING_LINK (UINT64_C(1) << 63)

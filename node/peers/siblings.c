@@ -3,7 +3,7 @@
  * The other loops of this node: peers without links, which never fail. A request for a sibling's
  * partition hops to it as a message. */
 #include "node/peers/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 void siblings_init(struct peers *peers)
 {

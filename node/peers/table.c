@@ -4,7 +4,7 @@
  * follows what gossip says of the members. */
 #include "gossip/gossip.h"
 #include "node/peers/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 /* Ids are digests, so no two of them differ only in the loop's bits. */
 uint64_t peer_key(uint64_t id, unsigned loop)

@@ -3,7 +3,7 @@
  * Paces peers' reads of large records: the next one is read only when the link has room. A hundred
  * replies of 8 MiB would overflow the link and delay all other messages on it. */
 #include "node/replica/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { UNSENT_MAX = 4 << 20 }; /* with more under way, no further one is begun for the link */
 

@@ -4,7 +4,7 @@
  * would bring the value back. Every owner must agree to a purge, so one owner that has agreed to
  * none since the first attempt can clear the retry (DESIGN.md, "Late retries"). */
 #include "node/replica/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { SLOTS = 1 << 16 };
 

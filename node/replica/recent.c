@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/recent.h"
 
-#include "proto/memory.h"
-#include "proto/siphash.h"
+#include "proto/base/memory.h"
+#include "proto/base/siphash.h"
 
 enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS, NEWEST_MAX = 32 };
 

@@ -6,9 +6,9 @@
  * collision makes a retry believe it was done, once in 2^42 retries at the worst. */
 #pragma once
 
-#include "proto/hash.h"
-#include "proto/object.h"
-#include "proto/rpc.h"
+#include "proto/base/hash.h"
+#include "proto/model/object.h"
+#include "proto/wire/rpc.h"
 
 enum {
     RECENT_MS = 2 * TIMEOUT_MS_MAX,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 void replica_init(struct replica *replica, struct env *env, const struct cluster *cluster,
                   struct peers *peers)

@@ -2,7 +2,7 @@
  *
  * Serves the READ and APPLY requests of peers. */
 #include "node/replica/private.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     FREE_OPS_MAX = 4096,          /* operations of peers kept for reuse, */

@@ -3,8 +3,8 @@
  * Packs and sends answers and errors. Every request is answered exactly once. */
 #include "node/requests/lww.h"
 #include "node/requests/request.h"
-#include "proto/memory.h"
-#include "proto/token.h"
+#include "proto/base/memory.h"
+#include "proto/model/context_token.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
  * Otherwise its hint would be delivered at once, it would lose the right to mint, and the clock
  * would grow with every put. */
 #include "node/requests/request.h"
-#include "proto/token.h"
+#include "proto/model/context_token.h"
 
 #include <inttypes.h>
 

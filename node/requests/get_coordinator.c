@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/get_coordinator.h"
 
-#include "proto/memory.h"
-#include "proto/message.h"
+#include "proto/base/memory.h"
+#include "proto/wire/message.h"
 #include "repair/tree.h"
 
 enum { REPLY_KEPT_MAX = 4096 }; /* bytes of which the memory is kept */

@@ -8,7 +8,7 @@
  * machine. PROTOCOL.md, "Get". */
 #pragma once
 
-#include "proto/object.h"
+#include "proto/model/object.h"
 #include "ring/layout.h"
 
 enum get_outcome {

@@ -5,7 +5,7 @@
  * clock affects only the keys that were written with it. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum {
     LWW_SKEW_US = 500000,        /* clocks that are set right differ by less */

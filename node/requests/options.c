@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Completes the options of a request from its bucket's defaults, and refuses those that do not fit
- * the cluster. proto/rpc_options.c has already refused unknown names and wrong types. */
+ * the cluster. proto/wire/rpc_options.c has already refused unknown names and wrong types. */
 #include "node/requests/request.h"
-#include "proto/token.h"
+#include "proto/model/context_token.h"
 
 void options_apply_defaults(const struct requests *requests, struct request *request)
 {

@@ -8,7 +8,7 @@
  * OVERLOAD_DELAY_MS. Waiting for peers or the disk counts as idle. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum overload_limits {
     OVERLOAD_BUSY_US = 20000,    /* a shorter busy period is a burst */

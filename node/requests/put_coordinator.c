@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/put_coordinator.h"
 
-#include "proto/message.h"
+#include "proto/wire/message.h"
 
 /* Copies that are there, or that may come: those that w, pw and dw ask for. */
 struct copies {

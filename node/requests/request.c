@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/request.h"
 
-#include "proto/memory.h"
-#include "proto/token.h"
+#include "proto/base/memory.h"
+#include "proto/model/context_token.h"
 
 enum {
     HEDGE_MS_MIN = 2,

@@ -4,7 +4,7 @@
  * copy (mint, merge, write), the copies for the others, the answer. */
 #include "node/requests/lww.h"
 #include "node/requests/request.h"
-#include "proto/token.h"
+#include "proto/model/context_token.h"
 
 #include <inttypes.h>
 

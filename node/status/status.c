@@ -4,7 +4,7 @@
 #include "node/status/status.h"
 
 #include "gossip/datagram.h"
-#include "proto/token.h"
+#include "proto/model/context_token.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/live.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     BITS_MIN = 4,

@@ -11,7 +11,7 @@
  * Private to node/store. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum {
     CHECKPOINT_ROOT_SIZE = 4096, /* of the file: slices begin behind it */

@@ -4,7 +4,7 @@
 #include "node/store/held.h"
 #include "node/store/live.h"
 #include "node/store/memory.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <stdlib.h>

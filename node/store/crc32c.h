@@ -4,7 +4,7 @@
  * one, else by table. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 /* Continues `crc`, which is 0 at the beginning, over `bytes`. */
 uint32_t crc32c(uint32_t crc, struct bytes bytes);

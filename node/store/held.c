@@ -3,7 +3,7 @@
 
 #include "node/store/live.h"
 #include "node/store/memory.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 /* Growing the buffer step by step took a third of compaction's time. The last read, and a record
  * that it completes, may pass the limit. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/hints.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     HEAD_BITS_MIN = 6,

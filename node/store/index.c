@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/index.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     CROWD_ENTRIES = 1024,           /* a longer run without a gap suggests chosen keys */

@@ -15,7 +15,7 @@
  * secret of the store (the store id), and a read compares the key in the record. */
 #pragma once
 
-#include "proto/hash.h"
+#include "proto/base/hash.h"
 
 enum {
     INDEX_SHARD_BITS = 12,

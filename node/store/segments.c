@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/segments.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 void store_segments_fini(struct store_segments *segments)
 {

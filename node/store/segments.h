@@ -3,7 +3,7 @@
  * The segments of the log that are in use, in the order of their ids, with what is live in each. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 struct segment {
     uint64_t id;

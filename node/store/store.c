@@ -5,7 +5,7 @@
 #include "node/store/memory.h"
 #include "node/store/recovery.h"
 #include "node/store/space.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -12,8 +12,8 @@
 #pragma once
 
 #include "node/base/effect.h"
-#include "proto/clock.h"
-#include "proto/object.h"
+#include "proto/model/object.h"
+#include "proto/model/version_vector.h"
 #include "repair/purge_source.h"
 
 enum {

@@ -3,7 +3,7 @@
  * The end of recovery. Once the whole log is read, decides for each damaged place whether it is a
  * torn tail, a hole from a machine crash or corruption (R-torn), and opens the store. */
 #include "node/store/recovery.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 
 #include "node/store/live.h"
 #include "node/store/space.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
  * Which segments the next pass of compaction gives up. Private to node/store. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum { STORE_VICTIMS_MAX = 1024 };
 

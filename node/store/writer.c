@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/writer.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 /* Larger buffers are not kept for the next batch: between two syncs there are hundreds. */
 enum { BUFFER_KEPT_MAX = 64 << 10 };

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/client.h"
 
-#include "proto/auth.h"
+#include "proto/base/memory.h"
 #include "proto/client/dispatch.h"
 #include "proto/client/greeting.h"
 #include "proto/client/refresh.h"
 #include "proto/client/timing.h"
-#include "proto/memory.h"
+#include "proto/wire/auth.h"
 
 /* An answer of so many bytes is taken only if there is memory: for the buffer that holds it, which
  * may be twice its size, and for its copy. */

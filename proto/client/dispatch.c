@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/dispatch.h"
 
+#include "proto/base/memory.h"
 #include "proto/client/greeting.h"
 #include "proto/client/pick.h"
 #include "proto/client/read_first.h"
 #include "proto/client/reply.h"
 #include "proto/client/timing.h"
-#include "proto/memory.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/endpoint.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>

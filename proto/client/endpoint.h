@@ -5,9 +5,9 @@
  * machine (client.h) sends and receives. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
-#include "proto/remote_clock.h"
+#include "proto/wire/remote_clock.h"
 
 enum {
     ENDPOINTS_MAX = 1024 + SHOAL_NODES_MAX,

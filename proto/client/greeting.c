@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/greeting.h"
 
-#include "proto/unpack.h"
+#include "proto/msgpack/tree.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

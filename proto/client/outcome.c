@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/base.h"
+#include "proto/base/base.h"
 #include "proto/client/shoal.h"
 
 #include <string.h>

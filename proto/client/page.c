@@ -2,7 +2,7 @@
  *
  * Reads the answers to `list` and `drop` in place. */
 #include "proto/client/shoal.h"
-#include "proto/packed.h"
+#include "proto/msgpack/read.h"
 
 /* A key of a map that the caller wants. A missing or nil one keeps `value` zero. */
 struct wanted {

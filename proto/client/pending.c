@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/pending.h"
 
+#include "proto/base/memory.h"
 #include "proto/client/reply.h"
-#include "proto/memory.h"
 
 #include <errno.h>
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "proto/client/shoal.h"
-#include "proto/rpc.h"
+#include "proto/wire/rpc.h"
 
 enum {
     PENDING_NONE = UINT16_MAX, /* no place */

@@ -3,7 +3,7 @@
 
 #include "proto/client/greeting.h"
 #include "proto/client/reply.h"
-#include "proto/token.h"
+#include "proto/model/context_token.h"
 
 #include <stdio.h>
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/reply.h"
 
-#include "proto/memory.h"
-#include "proto/unpack.h"
+#include "proto/base/memory.h"
+#include "proto/msgpack/tree.h"
 
 enum { MESSAGE_SIZE_MAX = 1024 }; /* of a sentence in an error; longer ones are cut */
 

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "proto/client/shoal.h"
-#include "proto/rpc.h"
+#include "proto/wire/rpc.h"
 
 /* Everything unknown or empty; `ok` for reply_fail or reply_fill, and for shoal_reply_fini. */
 void reply_init(struct shoal_reply *reply, enum shoal_method method);

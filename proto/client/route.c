@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/route.h"
 
-#include "proto/memory.h"
-#include "proto/unpack.h"
+#include "proto/base/memory.h"
+#include "proto/msgpack/tree.h"
 
 #include <stdio.h>
 

@@ -4,8 +4,8 @@
  * from the answer to `layout`. PROTOCOL.md, "Routing". */
 #pragma once
 
+#include "proto/base/hash.h"
 #include "proto/client/shoal.h"
-#include "proto/hash.h"
 
 enum {
     ROUTE_NODES_MAX = 1024,

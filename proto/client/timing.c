@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/timing.h"
 
-#include "proto/unpack.h"
+#include "proto/msgpack/tree.h"
 
 enum {
     DRIFT_DIVISOR = 5000, /* two clocks drift apart by at most 200 ppm */

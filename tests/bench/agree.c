@@ -4,7 +4,7 @@
  * a zone, and has no weight. The time is virtual, and syncs take none.
  *
  *     bench_agree [NODES] */
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/control_rig.h"
 
 #include <stdio.h>

@@ -10,8 +10,8 @@
  * `waiting` requests are under way at once. Instructions, of the nodes alone and of one phase:
  *
  *     valgrind --tool=callgrind --toggle-collect=counted_turn bench_core 20000 20000 48 100 put */
-#include "proto/memory.h"
-#include "proto/rpc.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc.h"
 #include "tests/sim/whole.h"
 
 #include <stdio.h>

@@ -13,7 +13,7 @@
  *
  *     floor INDEX PORT KEYS LOG     INDEX 0 to 2; peers at PORT + INDEX, clients at PORT + 10 +
  * INDEX */
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/bench/floor_answer.h"
 #include "tests/bench/floor_log.h"
 #include "tests/bench/floor_scan.h"

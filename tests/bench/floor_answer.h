@@ -3,7 +3,7 @@
  * What the floor answers to clients: as long as what shoald says. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 void floor_answer_empty(struct buffer *out, uint32_t id); /* an empty map */
 void floor_answer_put(struct buffer *out, uint32_t id);

@@ -2,7 +2,7 @@
 #include "tests/bench/floor_log.h"
 
 #include "node/store/crc32c.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
  * The floor's store: a log with a CRC for each record, and an open-addressing index in memory. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum {
     FLOOR_KEY_SIZE_MAX = 64,

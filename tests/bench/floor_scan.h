@@ -3,7 +3,7 @@
  * As much of MessagePack as the requests of libshoal need. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 /* Cuts one value off *rest. False: it is not whole. Strings and wide numbers give their bytes. */
 bool floor_scan(struct bytes *rest, struct bytes *ret_bytes);

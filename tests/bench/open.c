@@ -12,9 +12,9 @@
 #include "node/io/deferred.h"
 #include "node/io/disk/disk.h"
 #include "node/io/event_queue.h"
-#include "proto/hash.h"
-#include "proto/memory.h"
-#include "proto/object.h"
+#include "proto/base/hash.h"
+#include "proto/base/memory.h"
+#include "proto/model/object.h"
 
 #include <errno.h>
 #include <fcntl.h>

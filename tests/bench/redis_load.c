@@ -5,10 +5,10 @@
  * redis-benchmark cannot mix two commands.
  *
  *     redis_load PORT CONNECTIONS DEPTH KEYS VALUE_SIZE SECONDS */
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
+#include "proto/base/prng.h"
 #include "proto/client/shoal.h"
 #include "proto/client/tool/histogram.h"
-#include "proto/prng.h"
 
 #include <arpa/inet.h>
 #include <err.h>

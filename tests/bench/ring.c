@@ -3,8 +3,8 @@
  * How evenly a layout spreads its partitions, and how many copies move when one node joins or
  * leaves, both against the best that could be had. Judges the bars below and fails if one is
  * missed. `--quick` draws fewer seeds and leaves out what is only printed. */
-#include "proto/memory.h"
-#include "proto/prng.h"
+#include "proto/base/memory.h"
+#include "proto/base/prng.h"
 #include "ring/layout.h"
 
 #include <stdio.h>

@@ -7,7 +7,7 @@
  *
  * Nothing that the peer did not seal comes out of it, whatever the pieces, and what it has to
  * keep stays small. */
-#include "proto/channel.h"
+#include "proto/crypto/channel.h"
 
 enum { STAGES = 4, ROLE_DIALLED = 1, ROLE_STRANGER = 8 };
 

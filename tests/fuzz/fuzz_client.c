@@ -4,8 +4,8 @@
  * script: requests, connections, bytes, answers that are well formed around what is not, losses,
  * time. Whatever comes, every request that was taken gets exactly one reply, in time, and the
  * machine never asks to be woken again and again for nothing. */
+#include "proto/base/memory.h"
 #include "proto/client/client.h"
-#include "proto/memory.h"
 
 #include <stdlib.h>
 

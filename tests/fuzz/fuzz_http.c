@@ -3,7 +3,7 @@
  * The head of a request, as it arrives: what is read of it is the same however it was cut, and what
  * was refused once stays refused. */
 #include "node/io/admin/http.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <stdlib.h>
 

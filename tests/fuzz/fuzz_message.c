@@ -2,7 +2,7 @@
  *
  * Messages between nodes: what is accepted satisfies the encoder's assertions, and comes back the
  * same. */
-#include "proto/message.h"
+#include "proto/wire/message.h"
 
 #include <stdlib.h>
 

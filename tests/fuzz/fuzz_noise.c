@@ -5,8 +5,8 @@
  *
  *     pattern u8, message u8, kind u8, then
  *     kind even: offset u16, what is changed in that byte u8; kind odd: the message */
-#include "proto/hash.h"
-#include "proto/noise.h"
+#include "proto/base/hash.h"
+#include "proto/crypto/noise.h"
 
 enum { PATTERNS = NOISE_NNPSK0 + 1, MESSAGES = 5 };
 

@@ -2,8 +2,8 @@
  *
  * What object_decode accepts has exactly these bytes, and every operation holds on it. The input
  * is one object, or a u16 size, an object of that size and a second one: those are joined. */
-#include "proto/memory.h"
-#include "proto/object.h"
+#include "proto/base/memory.h"
+#include "proto/model/object.h"
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

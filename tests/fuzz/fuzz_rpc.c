@@ -2,7 +2,7 @@
  *
  * What clients send, and what nodes answer. What was accepted must come back the same after it was
  * encoded again: nothing is lost or made up when a request is handed on. */
-#include "proto/rpc.h"
+#include "proto/wire/rpc.h"
 
 #include <stdlib.h>
 

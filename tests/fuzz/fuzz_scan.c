@@ -2,7 +2,7 @@
  *
  * message_size and packed_next against msgpack-c: all must find the same end of every message that
  * the limits allow, and what is refused must not reach msgpack-c at all. */
-#include "proto/packed.h"
+#include "proto/msgpack/read.h"
 
 #include <stdlib.h>
 

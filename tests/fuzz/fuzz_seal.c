@@ -3,7 +3,7 @@
  * No bytes but a sealed datagram open. The tag keeps a fuzzer out, so the input is also sealed:
  * that opens to the same, and not with one bit changed. And it is read as a key file: what is
  * accepted, written, reads as the same ring. */
-#include "proto/seal.h"
+#include "proto/crypto/datagram_cipher.h"
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

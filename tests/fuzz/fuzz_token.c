@@ -3,7 +3,7 @@
  * No bytes but a sealed token open. The MAC keeps a fuzzer out, so the input is also read as the
  * context within: what context_decode accepts, sealed, opens to the same, and not with one bit
  * changed. */
-#include "proto/token.h"
+#include "proto/model/context_token.h"
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/checker.h"
 
-#include "proto/memory.h"
-#include "proto/message.h"
-#include "proto/rpc.h"
+#include "proto/base/memory.h"
+#include "proto/wire/message.h"
+#include "proto/wire/rpc.h"
 #include "tests/sim/checker_parts.h"
 
 #include <stdarg.h>

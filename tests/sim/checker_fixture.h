@@ -3,7 +3,7 @@
  * The steps of short histories, for the tests of the checker. */
 #pragma once
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/checker.h"
 
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What nodes say of themselves and of each other when all is quiet. */
-#include "proto/unpack.h"
+#include "proto/msgpack/tree.h"
 #include "tests/sim/cluster.h"
 
 enum { SECOND_US = 1000000, ROUNDS_MAX = 16 }; /* 20 s in all */

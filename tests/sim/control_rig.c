@@ -3,7 +3,7 @@
 
 #include "gossip/datagram.h"
 #include "node/cluster/member_record.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>

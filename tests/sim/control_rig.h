@@ -8,7 +8,7 @@
 
 #include "node/base/loop_message.h"
 #include "node/control/control.h"
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "ring/plan.h"
 #include "ring/progress.h"
 

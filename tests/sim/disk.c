@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/disk.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 void disk_init(struct disk *disk, uint64_t seed)
 {

@@ -14,7 +14,7 @@
 #pragma once
 
 #include "node/store/store.h"
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 
 enum {
     DISK_FILES_MAX = 1024, /* what two minutes of a workload leave alive is 100 MB */

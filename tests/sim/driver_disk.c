@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/driver_parts.h"
 
 #include <errno.h>

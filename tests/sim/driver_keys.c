@@ -2,7 +2,7 @@
  *
  * Key rotation. The simulated network does not encrypt. The driver checks what encryption needs
  * instead: after each step that a node accepts, every node has every other node's primary key. */
-#include "proto/key_ring.h"
+#include "proto/crypto/key_ring.h"
 #include "tests/sim/driver_parts.h"
 
 struct key_file {

@@ -2,7 +2,7 @@
  *
  * The driver's mailboxes: one for each machine of a node, into which the others post. What came
  * until it looks, it takes in one turn, in order. */
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/driver_parts.h"
 
 enum { LAG_POLL_US = 10000 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * How the process on a simulated machine starts and ends. */
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/driver_parts.h"
 
 #include <stdio.h>

@@ -4,7 +4,7 @@
  * simulated disks. */
 #include "node/store/copy.h"
 #include "node/store/state_file.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/driver_parts.h"
 #include "tests/sim/inspect.h"
 

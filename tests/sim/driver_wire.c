@@ -2,8 +2,8 @@
  *
  * The driver's sockets: links between nodes, client connections, datagrams. A stream's number in
  * the network is also the node's number of the link or client. */
-#include "proto/memory.h"
-#include "proto/message.h"
+#include "proto/base/memory.h"
+#include "proto/wire/message.h"
 #include "tests/sim/driver_parts.h"
 
 enum { TAG_LINK = 1, TAG_CLIENT, DIAL_US_MAX = 1000000, FRAME_HEAD_SIZE = 4 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/gossip_world.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum { KIND_TICK = HEAP_KIND_DRIVER };
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "gossip/datagram.h"
-#include "proto/seal.h"
+#include "proto/crypto/datagram_cipher.h"
 #include "tests/sim/network.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/heap.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 static bool event_before(const struct heap_event *a, const struct heap_event *b)
 {

@@ -10,7 +10,7 @@
  * order. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 /* Kinds below HEAP_KIND_DRIVER belong to the network; drivers count up from HEAP_KIND_DRIVER. */
 enum { HEAP_KIND_NETWORK = 0, HEAP_KIND_DRIVER = 16 };

@@ -12,8 +12,8 @@
  * the operations that a history draws from. */
 #pragma once
 
-#include "proto/prng.h"
-#include "proto/token.h"
+#include "proto/base/prng.h"
+#include "proto/model/context_token.h"
 
 enum {
     NODES_MAX = 5,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/network.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     RETRANSMIT_FIRST_US = 200000, /* Linux's minimum; doubled at each try */

@@ -17,7 +17,7 @@
  * direction stalls only while that direction is blocked; connecting needs both). */
 #pragma once
 
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "tests/sim/heap.h"
 
 /* What one direction of one pair does to what is sent now. All zeroes: perfect and instant. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/node_rig.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "proto/message.h"
+#include "proto/wire/message.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/whole.h"
 

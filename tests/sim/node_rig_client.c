@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/memory.h"
-#include "proto/unpack.h"
+#include "proto/base/memory.h"
+#include "proto/msgpack/tree.h"
 #include "tests/sim/node_rig.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/machine.h"
 #include "proto/client/reply.h"
-#include "proto/pack.h"
+#include "proto/msgpack/write.h"
 #include "tests/sim/cluster.h"
 
 #include <stdio.h>

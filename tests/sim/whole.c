@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/whole.h"
 
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 int whole_new(const struct node_config *config, struct whole *ret_whole,
               char ret_error[static NODE_ERROR_SIZE])

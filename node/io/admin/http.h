@@ -5,7 +5,7 @@
  * `Connection: close`. Pure. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum {
     HTTP_HEAD_SIZE_MAX = 8192,

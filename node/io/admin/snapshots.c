@@ -4,10 +4,10 @@
 #include "node/clients/top.h"
 #include "node/io/clock.h"
 #include "node/io/timer.h"
-#include "proto/commit.h"
-#include "proto/memory.h"
-#include "proto/pack.h"
-#include "proto/packed_json.h"
+#include "proto/base/commit.h"
+#include "proto/base/memory.h"
+#include "proto/msgpack/json.h"
+#include "proto/msgpack/write.h"
 
 #include <stdio.h>
 

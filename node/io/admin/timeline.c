@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/admin/timeline.h"
 
-#include "proto/pack.h"
+#include "proto/msgpack/write.h"
 
 void timeline_add(struct timeline *timeline, const struct counters *counters, uint64_t now_ms)
 {

@@ -3,7 +3,7 @@
 
 #include "node/io/clock.h"
 #include "node/io/disk/data_dir.h"
-#include "proto/text_file.h"
+#include "proto/base/text_file.h"
 
 #include <fcntl.h>
 #include <stdarg.h>

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * client_auth_file: the tokens of clients (proto/auth.h), kept where others cannot read them. */
+ * client_auth_file: the tokens of clients (proto/wire/auth.h), kept where others cannot read them.
+ */
 #pragma once
 
 #include "node/node.h"
-#include "proto/auth.h"
+#include "proto/wire/auth.h"
 
 enum auth_file_outcome { AUTH_FILE_E_UNUSABLE = 1 };
 

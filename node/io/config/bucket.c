@@ -2,7 +2,7 @@
 #include "node/io/config/private.h"
 #include "node/io/config/text.h"
 #include "node/io/config/value.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include "node/io/config/text.h"
 #include "node/io/config/value.h"
 #include "node/io/net/net.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <inttypes.h>
 #include <limits.h>

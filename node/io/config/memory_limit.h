@@ -5,7 +5,7 @@
  * innermost is seen). */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 uint64_t memory_limit_read(void); /* bytes */
 

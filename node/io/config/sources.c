@@ -3,8 +3,8 @@
 #include "node/io/config/private.h"
 #include "node/io/config/text.h"
 #include "node/io/config/value.h"
-#include "proto/memory.h"
-#include "proto/text_file.h"
+#include "proto/base/memory.h"
+#include "proto/base/text_file.h"
 
 #include <limits.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "node/base/lookalike.h"
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 /* Removes, in place, the blanks around a value, one pair of " or ', and a comment after the closing
  * quote. There are no escapes. Returns NULL, or what is wrong with the text. */

@@ -3,7 +3,7 @@
  * Values of settings as text: numbers, sizes with units, shares of a hundred, durations. Pure. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum { VALUE_TEXT_SIZE = 64, PER_MILLION = 1000000 };
 

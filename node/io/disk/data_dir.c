@@ -6,8 +6,8 @@
 #include "node/io/disk/store_places.h"
 #include "node/io/disk/store_switch.h"
 #include "node/io/log.h"
-#include "proto/memory.h"
-#include "proto/secret_mode.h"
+#include "proto/base/memory.h"
+#include "proto/base/secret_mode.h"
 
 #include <errno.h>
 #include <fcntl.h>

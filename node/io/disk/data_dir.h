@@ -7,7 +7,7 @@
 #pragma once
 
 #include "node/node.h"
-#include "proto/identity.h"
+#include "proto/crypto/identity.h"
 
 struct data_dir {
     const char *path; /* the caller's */

@@ -3,7 +3,7 @@
 
 #include "node/io/clock.h"
 #include "node/io/log.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <fcntl.h>

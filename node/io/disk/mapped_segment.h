@@ -8,7 +8,7 @@
  * read fails and the process goes on. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum { MAPPED_READ_MAX = 64 << 10 }; /* larger reads are copied by the system as cheaply */
 

@@ -4,7 +4,7 @@
 #include "node/io/clock.h"
 #include "node/io/disk/disk.h"
 #include "node/io/log.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <fcntl.h>

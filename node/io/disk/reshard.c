@@ -9,7 +9,7 @@
 #include "node/io/log.h"
 #include "node/store/copy.h"
 #include "node/store/state_file.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>

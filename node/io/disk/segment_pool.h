@@ -8,7 +8,7 @@
  * the slot before that, and calls segment_pool_done afterwards. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum {
     SPARES_MAX = 6,   /* what is given up beyond that is removed */

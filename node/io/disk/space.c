@@ -3,7 +3,7 @@
  * The free space of disk.h, which all loops of a node share, and the spares that are made of it. */
 #include "node/io/disk/disk.h"
 #include "node/io/log.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -2,7 +2,7 @@
 #include "node/io/disk/store_reader.h"
 
 #include "node/store/log.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <unistd.h>

@@ -7,7 +7,7 @@
  * The data directory must be locked. Results are 0 or -errno. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 #define STORE_SWITCH_PARTIAL "copy.partial"
 

@@ -2,7 +2,7 @@
 #include "node/io/net/batch.h"
 
 #include "node/io/net/connection.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 enum {
     READ_SIZE = 256 << 10,   /* per turn: the readable connections of a set share it, ... */

@@ -4,7 +4,7 @@
 #include "node/io/clock.h"
 #include "node/io/log.h"
 #include "node/io/net/net.h"
-#include "proto/rpc.h"
+#include "proto/wire/rpc.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #include "node/io/clock.h"
 #include "node/io/log.h"
 #include "node/io/net/net.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 
 #include "node/io/net/batch.h"
 #include "node/io/net/stream.h"
-#include "proto/address.h"
+#include "proto/base/address.h"
 
 #include <ev.h>
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The node port's UDP side: sealed gossip (proto/seal.h). A datagram that cannot be sent at once is
- * lost. One that cannot be opened is logged and dropped. Its sender is told why, at a bounded rate
- * and in fewer bytes than it sent. */
+ * The node port's UDP side: sealed gossip (proto/crypto/datagram_cipher.h). A datagram that cannot
+ * be sent at once is lost. One that cannot be opened is logged and dropped. Its sender is told why,
+ * at a bounded rate and in fewer bytes than it sent. */
 #pragma once
 
 #include "node/io/feed.h"
 #include "node/io/net/sealing.h"
-#include "proto/seal.h"
+#include "proto/crypto/datagram_cipher.h"
 
 #include <ev.h>
 

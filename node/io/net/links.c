@@ -5,7 +5,7 @@
 #include "node/io/log.h"
 #include "node/io/net/net.h"
 #include "node/io/timer.h"
-#include "proto/channel.h"
+#include "proto/crypto/channel.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -4,7 +4,7 @@
  * moment: the connection that cannot be accepted would wake the loop again at once. */
 #pragma once
 
-#include "proto/address.h"
+#include "proto/base/address.h"
 
 #include <ev.h>
 

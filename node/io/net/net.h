@@ -3,7 +3,7 @@
  * Addresses in text and in the socket API's form, and sockets that listen. */
 #pragma once
 
-#include "proto/address.h"
+#include "proto/base/address.h"
 
 #include <sys/socket.h>
 

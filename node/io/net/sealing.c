@@ -2,7 +2,7 @@
 #include "node/io/net/sealing.h"
 
 #include "node/io/disk/data_dir.h"
-#include "proto/text_file.h"
+#include "proto/base/text_file.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

@@ -7,8 +7,8 @@
 #pragma once
 
 #include "node/io/config/config.h"
-#include "proto/identity.h"
-#include "proto/key_ring.h"
+#include "proto/crypto/identity.h"
+#include "proto/crypto/key_ring.h"
 
 enum { SEALING_IDS_SIZE = 9 * KEY_RING_MAX + 1 };
 
@@ -21,7 +21,7 @@ struct sealing {
     const char *path; /* of the key file, the caller's; NULL: insecure */
     struct bytes cluster_name;
     const struct identity *identity; /* the caller's, set before the node runs */
-    uint64_t run;                    /* the same; random, of this process alone (proto/seal.h) */
+    uint64_t run; /* the same; random, of this process alone (proto/crypto/datagram_cipher.h) */
     struct key_ring ring;
 };
 

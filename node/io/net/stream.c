@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/net/stream.h"
 
-#include "proto/message.h"
-#include "proto/pack.h"
+#include "proto/msgpack/write.h"
+#include "proto/wire/message.h"
 
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
 {

@@ -4,14 +4,14 @@
  * and queueing what leaves. Pure. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum stream_limits {
     FRAME_HEAD_SIZE = 4,          /* the length of a frame's content, big-endian */
     STREAM_KEPT_SIZE_MAX = 65536, /* an empty buffer that grew larger is given back */
 };
 
-/* Where the first message in `bytes` ends, in the terms of message_size (proto/pack.h). */
+/* Where the first message in `bytes` ends, in the terms of message_size (proto/msgpack/write.h). */
 typedef int measure_function(struct bytes bytes, size_t *ret_size, const char **ret_why);
 
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why); /* clients */

@@ -4,7 +4,7 @@
  * Both ways give the same results. No transfer waits, and none is still under way on return. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 #include <sys/types.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/interrupt.h"
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 #include <signal.h>
 #include <time.h>

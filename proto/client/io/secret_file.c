@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/secret_file.h"
 
-#include "proto/secret_mode.h"
+#include "proto/base/secret_mode.h"
 
 #include <errno.h>
 #include <fcntl.h>

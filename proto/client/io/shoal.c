@@ -4,10 +4,10 @@
  * gives to other event loops. */
 #include "proto/client/shoal.h"
 
+#include "proto/base/hash.h"
+#include "proto/base/memory.h"
 #include "proto/client/client.h"
 #include "proto/client/io/socket.h"
-#include "proto/hash.h"
-#include "proto/memory.h"
 
 #include <errno.h>
 #include <sys/epoll.h>

@@ -3,7 +3,7 @@
  * Client sockets: connect to "host:port", and errors as phrases for people. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 #include "proto/client/shoal.h"
 
 enum { SOCKET_NAMES_MAX = 16 };

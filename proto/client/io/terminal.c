@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/terminal.h"
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/arguments.h"
 
-#include "proto/base64.h"
+#include "proto/base/base64.h"
+#include "proto/base/memory.h"
 #include "proto/client/endpoint.h"
 #include "proto/client/tool/help.h"
 #include "proto/client/tool/lines.h"
-#include "proto/memory.h"
 
 #include <errno.h>
 #include <stdarg.h>

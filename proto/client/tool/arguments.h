@@ -4,7 +4,7 @@
  * each takes and what --help shows. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
 
 enum command {

@@ -4,11 +4,11 @@
  * the next one is sent. With --rate it is an open loop: requests are due at fixed times, and a
  * latency counts from that time. With --runs one process does several runs, and remembers from one
  * to the next the contexts that its puts were answered with. */
+#include "proto/base/memory.h"
+#include "proto/base/prng.h"
 #include "proto/client/tool/tally.h"
 #include "proto/client/tool/tool.h"
 #include "proto/client/tool/wait.h"
-#include "proto/memory.h"
-#include "proto/prng.h"
 
 #include <inttypes.h>
 #include <stdio.h>

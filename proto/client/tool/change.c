@@ -5,7 +5,7 @@
 #include "proto/client/tool/lines.h"
 #include "proto/client/tool/tool.h"
 #include "proto/client/tool/wait.h"
-#include "proto/pack.h"
+#include "proto/msgpack/write.h"
 
 #include <stdlib.h>
 

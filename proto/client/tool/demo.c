@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/demo.h"
 
+#include "proto/base/memory.h"
 #include "proto/client/tool/lines.h"
-#include "proto/memory.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

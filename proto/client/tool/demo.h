@@ -5,10 +5,10 @@
  * is there. Then it wipes a node, and checks each replica alone. Not installed. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
+#include "proto/base/prng.h"
 #include "proto/client/shoal.h"
 #include "proto/client/tool/tally.h"
-#include "proto/prng.h"
 
 enum {
     DEMO_NODES = 6,

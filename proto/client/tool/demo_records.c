@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The demo's passes over many keys: load, read back, verify. */
+#include "proto/base/hash.h"
+#include "proto/base/memory.h"
 #include "proto/client/tool/demo.h"
 #include "proto/client/tool/progress.h"
-#include "proto/hash.h"
-#include "proto/memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>

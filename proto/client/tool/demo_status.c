@@ -3,7 +3,7 @@
  * The demo's view of the cluster: what each node says of itself, and the ring. */
 #include "proto/client/tool/demo.h"
 #include "proto/client/tool/json.h"
-#include "proto/unpack.h"
+#include "proto/msgpack/tree.h"
 
 #include <stdio.h>
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/export_file.h"
 
-#include "proto/base64.h"
-#include "proto/memory.h"
-#include "proto/object.h"
-#include "proto/packed_json.h"
+#include "proto/base/base64.h"
+#include "proto/base/memory.h"
+#include "proto/model/object.h"
+#include "proto/msgpack/json.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

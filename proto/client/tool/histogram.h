@@ -3,7 +3,7 @@
  * Latencies, counted in buckets whose width is 1/32 of their value. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 enum {
     HISTOGRAM_SUB_BITS = 5,

@@ -3,14 +3,14 @@
  * import: stores the keys of an export. It uses ordinary gets and puts, so every version of the
  * nodes can take it. For each key it reads the values that are there, checks that the missing ones
  * fit, and puts them one after another. So a second run writes only what the first one left. */
+#include "proto/base/memory.h"
 #include "proto/client/tool/export_file.h"
 #include "proto/client/tool/interrupt.h"
 #include "proto/client/tool/key_set.h"
 #include "proto/client/tool/patience.h"
 #include "proto/client/tool/progress.h"
 #include "proto/client/tool/wait.h"
-#include "proto/memory.h"
-#include "proto/rpc.h"
+#include "proto/wire/rpc.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Answers as JSON (proto/packed_json.h). */
+ * Answers as JSON (proto/msgpack/json.h). */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
-#include "proto/packed_json.h"
+#include "proto/msgpack/json.h"
 
 /* packed_json of what libshoal gave. */
 json_t *json_of_packed(struct shoal_bytes packed);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/json_key.h"
 
-#include "proto/base64.h"
-#include "proto/memory.h"
+#include "proto/base/base64.h"
+#include "proto/base/memory.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
  * The key of a JSON object for `shoal load`. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 #include <jansson.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * get, put, del, locate. */
-#include "proto/base64.h"
+#include "proto/base/base64.h"
 #include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/key_limits.h"
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 #include <inttypes.h>
 

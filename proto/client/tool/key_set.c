@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/key_set.h"
 
-#include "proto/hash.h"
-#include "proto/memory.h"
+#include "proto/base/hash.h"
+#include "proto/base/memory.h"
 
 #include <stdio.h>
 

@@ -5,7 +5,7 @@
  * has no LF. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 #include <stdio.h>
 

@@ -5,6 +5,7 @@
  * Concurrent writes of one key would leave siblings. So the file is read in batches, only the last
  * row of each key in a batch is written, and a batch is finished before the next one begins.
  * Puts that may succeed later are repeated at the end of their batch. */
+#include "proto/base/memory.h"
 #include "proto/client/tool/interrupt.h"
 #include "proto/client/tool/key_set.h"
 #include "proto/client/tool/patience.h"
@@ -13,7 +14,6 @@
 #include "proto/client/tool/tally.h"
 #include "proto/client/tool/tool.h"
 #include "proto/client/tool/wait.h"
-#include "proto/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
+#include "proto/base/commit.h"
 #include "proto/client/tool/interrupt.h"
 #include "proto/client/tool/lines.h"
 #include "proto/client/tool/secret_file.h"
 #include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
-#include "proto/commit.h"
 
 #include <errno.h>
 #include <stdio.h>

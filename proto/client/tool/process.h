@@ -4,7 +4,7 @@
  * proto/client/io. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 /* Starts a program with these arguments (NULL at the end); its output goes nowhere. Its id, or a
  * negative value. */

@@ -4,7 +4,7 @@
  * end otherwise. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 struct progress {
     const char *what; /* "loading" */

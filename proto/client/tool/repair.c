@@ -5,7 +5,7 @@
 #include "proto/client/tool/progress.h"
 #include "proto/client/tool/terminal.h"
 #include "proto/client/tool/tool.h"
-#include "proto/pack.h"
+#include "proto/msgpack/write.h"
 
 #include <stdio.h>
 

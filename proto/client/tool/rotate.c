@@ -4,7 +4,7 @@
  * the nodes read theirs again, and refuses what would leave a member unable to speak or listen. */
 #include "proto/client/tool/secret_file.h"
 #include "proto/client/tool/tool.h"
-#include "proto/key_ring.h"
+#include "proto/crypto/key_ring.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/tool/rows.h"
 
+#include "proto/base/memory.h"
 #include "proto/client/tool/json_key.h"
-#include "proto/memory.h"
 
 #include <csv.h>
 #include <ctype.h>

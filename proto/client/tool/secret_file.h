@@ -4,7 +4,7 @@
  * are sentences that name the file. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum { SECRET_FILE_ERROR_SIZE = 512, SECRET_FILE_SIZE_MAX = 4096 };
 

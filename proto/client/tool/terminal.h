@@ -3,7 +3,7 @@
  * The tool's standard output and standard error. Implemented in proto/client/io. */
 #pragma once
 
-#include "proto/base.h"
+#include "proto/base/base.h"
 
 #include <stdio.h>
 

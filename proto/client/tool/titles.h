@@ -3,7 +3,7 @@
  * Finds the title rows that spreadsheets and reports put above the header of a table. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum { TITLES_ROWS = 24 }; /* at the top of a file, that decide */
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * top: asks every loop of every member, and joins their rankings. */
-#include "proto/base64.h"
+#include "proto/base/base64.h"
 #include "proto/client/tool/tool.h"
 
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gossip/datagram.h"
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "tests/unit/proto/vector_file.h"
 
 enum { CLUSTER = 99 };

@@ -3,7 +3,7 @@
  * `list` and `drop` among whole nodes. */
 #include "node/listing/slice.h"
 #include "node/machine.h"
-#include "proto/unpack.h"
+#include "proto/msgpack/tree.h"
 #include "tests/sim/node_fixture.h"
 
 enum { KEYS = 40, LIMIT = 3 };

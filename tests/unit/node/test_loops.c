@@ -5,8 +5,8 @@
 #include "node/control/control.h"
 #include "node/machine.h"
 #include "node/store/state_file.h"
-#include "proto/memory.h"
-#include "proto/unpack.h"
+#include "proto/base/memory.h"
+#include "proto/msgpack/tree.h"
 #include "tests/sim/disk.h"
 
 #include <setjmp.h>

@@ -2,7 +2,7 @@
  *
  * What nodes count, and what is shown of it: requests are driven, and the numbers must say so. */
 #include "node/machine.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/node_fixture.h"
 #include "tests/unit/node/metrics/exposition_check.h"
 

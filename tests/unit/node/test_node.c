@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/token.h"
+#include "proto/model/context_token.h"
 #include "tests/sim/node_fixture.h"
 
 #include <errno.h>

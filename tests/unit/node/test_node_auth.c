@@ -2,9 +2,9 @@
  *
  * What a node lets clients do that have shown a token, another, or none. */
 #include "node/machine.h"
-#include "proto/auth.h"
-#include "proto/identity.h"
-#include "proto/unpack.h"
+#include "proto/crypto/identity.h"
+#include "proto/msgpack/tree.h"
+#include "proto/wire/auth.h"
 #include "tests/sim/node_fixture.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/overload.h"
 #include "node/store/state_file.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/node_fixture.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads and their limits: in size, in number, in time. */
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/sim/node_fixture.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Anti-entropy among whole nodes. No read takes part in a repair here. */
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/unit/node/machine_fixture.h"
 
 #include <stdio.h>

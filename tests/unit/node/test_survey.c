@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What nodes report about their replicas, and the method `repair`. */
-#include "proto/unpack.h"
+#include "proto/msgpack/tree.h"
 #include "tests/unit/node/machine_fixture.h"
 
 #include <stdio.h>

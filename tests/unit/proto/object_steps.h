@@ -3,7 +3,7 @@
  * What the tests of objects do to them, over and over. */
 #pragma once
 
-#include "proto/object.h"
+#include "proto/model/object.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/auth.h"
-#include "proto/hash.h"
-#include "proto/identity.h"
+#include "proto/base/hash.h"
+#include "proto/crypto/identity.h"
+#include "proto/wire/auth.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

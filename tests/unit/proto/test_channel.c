@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/channel.h"
+#include "proto/crypto/channel.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/prng.h"
-#include "proto/siphash.h"
+#include "proto/base/prng.h"
+#include "proto/base/siphash.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

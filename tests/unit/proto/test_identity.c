@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/hash.h"
-#include "proto/identity.h"
+#include "proto/base/hash.h"
+#include "proto/crypto/identity.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

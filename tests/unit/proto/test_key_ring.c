@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/identity.h"
-#include "proto/key_ring.h"
+#include "proto/crypto/identity.h"
+#include "proto/crypto/key_ring.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/message.h"
+#include "proto/wire/message.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,8 +2,8 @@
  *
  * What the public vectors (test_noise_vectors) cannot show: what becomes of bytes that are not
  * those that were sent. */
-#include "proto/hash.h"
-#include "proto/noise.h"
+#include "proto/base/hash.h"
+#include "proto/crypto/noise.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

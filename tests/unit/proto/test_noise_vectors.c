@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * proto/vectors/noise.json: public test vectors of Noise, whole exchanges with given keys. */
-#include "proto/hash.h"
-#include "proto/identity.h"
-#include "proto/noise.h"
+#include "proto/base/hash.h"
+#include "proto/crypto/identity.h"
+#include "proto/crypto/noise.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Requests that are done twice (R-retry): dead ids and the contexts that carry them. */
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "tests/unit/proto/object_steps.h"
 
 static void test_readers_see_both_attempts_as_one(void **state)

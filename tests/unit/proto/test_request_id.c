@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Lists of dead ids with traces among them: replicas that exchange them must become equal. */
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "tests/unit/proto/object_steps.h"
 
 struct list {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/rpc.h"
-#include "proto/token.h"
+#include "proto/model/context_token.h"
+#include "proto/wire/rpc.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,9 +2,9 @@
  *
  * proto/vectors/: one message of each kind, byte by byte, as PROTOCOL.md describes it. Each is
  * decoded and encoded again; the bytes must be the same. A file's name says what it holds. */
-#include "proto/message.h"
-#include "proto/rpc.h"
-#include "proto/token.h"
+#include "proto/model/context_token.h"
+#include "proto/wire/message.h"
+#include "proto/wire/rpc.h"
 #include "tests/unit/proto/vector_file.h"
 
 #include <dirent.h>

@@ -3,8 +3,8 @@
  * Reads a file of proto/vectors: hexadecimal digits; a '#' begins a comment. */
 #pragma once
 
-#include "proto/bytes.h"
-#include "proto/identity.h"
+#include "proto/base/bytes.h"
+#include "proto/crypto/identity.h"
 
 #include <ctype.h>
 #include <setjmp.h>

@@ -2,8 +2,8 @@
  *
  * Three repair machines over arrays in place of stores. A value is a number; the greater one wins.
  */
-#include "proto/memory.h"
-#include "proto/prng.h"
+#include "proto/base/memory.h"
+#include "proto/base/prng.h"
 #include "repair/repair.h"
 #include "tests/unit/proto/object_steps.h"
 

@@ -3,7 +3,7 @@
  * The promise: one number names one epoch among the members that no operator has given up. Only a
  * new member may begin in another one, and it then changes over. The last two tests explore random
  * schedules; an argument gives their number. */
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 #include "ring/agreement.h"
 #include "tests/unit/ring/epoch_fixture.h"
 

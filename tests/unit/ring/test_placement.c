@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/memory.h"
-#include "proto/prng.h"
+#include "proto/base/memory.h"
+#include "proto/base/prng.h"
 #include "ring/layout.h"
 #include "ring/placement.h"
 #include "ring/water_fill.h"

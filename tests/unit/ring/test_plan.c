@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The planner, and the epochs that its changes lead to. */
-#include "proto/memory.h"
-#include "proto/prng.h"
+#include "proto/base/memory.h"
+#include "proto/base/prng.h"
 #include "ring/plan.h"
 #include "ring/water_fill.h"
 #include "tests/unit/ring/epoch_fixture.h"

@@ -5,7 +5,7 @@
 #include "node/base/latency.h"
 #include "node/base/map.h"
 #include "node/base/timers.h"
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/clients/top.h"
-#include "proto/packed_json.h"
+#include "proto/msgpack/json.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

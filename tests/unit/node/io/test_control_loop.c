@@ -3,7 +3,7 @@
  * The control's driver around a core of the test's own, over loopback. */
 #include "node/io/control_loop.h"
 #include "node/io/net/net.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <setjmp.h>
 #include <signal.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/deferred.h"
-#include "proto/prng.h"
+#include "proto/base/prng.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

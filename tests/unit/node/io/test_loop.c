@@ -4,7 +4,7 @@
  * plays the other ends too: what it sends to a socket comes back as an event. */
 #include "node/io/loop.h"
 #include "node/io/net/net.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/unit/node/io/net/both_paths.h"
 
 #include <errno.h>

@@ -2,7 +2,7 @@
  *
  * A mailbox into which two threads post. */
 #include "node/io/mailbox.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

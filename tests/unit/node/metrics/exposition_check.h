@@ -5,7 +5,7 @@
  * shares nothing with what writes the text. */
 #pragma once
 
-#include "proto/bytes.h"
+#include "proto/base/bytes.h"
 
 enum { EXPOSITION_FAULT_SIZE = 256 };
 

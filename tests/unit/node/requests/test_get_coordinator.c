@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/get_coordinator.h"
-#include "proto/message.h"
+#include "proto/wire/message.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  *
  * Timestamps of last writes, and the bounds on another machine's clock that they rest on. */
 #include "node/requests/lww.h"
-#include "proto/remote_clock.h"
+#include "proto/wire/remote_clock.h"
 #include "tests/unit/proto/object_steps.h"
 
 #define NOW  UINT64_C(1700000000123456)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/put_coordinator.h"
-#include "proto/message.h"
+#include "proto/wire/message.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/index.h"
-#include "proto/memory.h"
-#include "proto/prng.h"
+#include "proto/base/memory.h"
+#include "proto/base/prng.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,8 +3,8 @@
  * The client machine, and the nodes that its tests play. */
 #pragma once
 
+#include "proto/base/memory.h"
 #include "proto/client/client.h"
-#include "proto/memory.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/route.h"
-#include "proto/pack.h"
+#include "proto/msgpack/write.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

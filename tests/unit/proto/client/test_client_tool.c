@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The parts of `shoal` that need no cluster. */
-#include "proto/base64.h"
+#include "proto/base/base64.h"
 #include "proto/client/tool/arguments.h"
 #include "proto/client/tool/histogram.h"
 #include "proto/client/tool/json.h"
 #include "proto/client/tool/lines.h"
 #include "proto/client/tool/tally.h"
-#include "proto/pack.h"
+#include "proto/msgpack/write.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -4,7 +4,7 @@
 #include "node/io/admin/admin.h"
 #include "node/io/admin/io_metrics.h"
 #include "node/io/net/net.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/unit/node/metrics/exposition_check.h"
 
 #include <setjmp.h>

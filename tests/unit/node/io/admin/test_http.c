@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/admin/http.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "node/io/disk/disk.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <fcntl.h>

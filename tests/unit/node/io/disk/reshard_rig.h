@@ -7,7 +7,7 @@
 #include "node/io/disk/store_parts.h"
 #include "node/io/disk/store_reader.h"
 #include "node/store/state_file.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/unit/node/io/disk/failing_calls.h"
 
 #include <fcntl.h>

@@ -2,7 +2,7 @@
  *
  * With real files, in a directory of its own. */
 #include "node/io/disk/data_dir.h"
-#include "proto/hash.h"
+#include "proto/base/hash.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,7 +2,7 @@
  *
  * Many connections that echo, over socket pairs. Linked with a wrapper around io_uring_submit. */
 #include "node/io/net/connection.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/unit/node/io/net/both_paths.h"
 
 #include <errno.h>

@@ -2,7 +2,7 @@
  *
  * Over socket pairs: the other end is the test's. */
 #include "node/io/net/connection.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 #include "tests/unit/node/io/net/both_paths.h"
 
 #include <errno.h>

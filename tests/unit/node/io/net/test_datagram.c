@@ -3,7 +3,7 @@
  * Two nodes' datagrams over loopback in one loop, and a stranger's socket. */
 #include "node/io/net/datagram.h"
 #include "node/io/net/net.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

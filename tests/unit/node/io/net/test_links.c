@@ -3,8 +3,8 @@
  * Two nodes' links over loopback in one loop, and a wire that the test itself holds. */
 #include "node/io/net/links.h"
 #include "node/io/net/net.h"
-#include "proto/channel.h"
-#include "proto/memory.h"
+#include "proto/base/memory.h"
+#include "proto/crypto/channel.h"
 #include "tests/unit/node/io/net/both_paths.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/net/stream.h"
-#include "proto/memory.h"
-#include "proto/message.h"
-#include "proto/pack.h"
+#include "proto/base/memory.h"
+#include "proto/msgpack/write.h"
+#include "proto/wire/message.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

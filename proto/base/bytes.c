@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/base/bytes.h"
+
+#include "proto/base/memory.h"
+
+enum { BUFFER_SIZE_MIN = 64 };
+
+int bytes_compare(struct bytes a, struct bytes b)
+{
+    size_t common = MIN(a.size, b.size);
+    int order = common ? memcmp(a.data, b.data, common) : 0;
+
+    if (order != 0)
+        return order < 0 ? -1 : 1;
+    if (a.size == b.size)
+        return 0;
+    return a.size < b.size ? -1 : 1;
+}
+
+void buffer_grow(struct buffer *buffer, size_t more)
+{
+    const size_t least = MAX(2 * buffer->capacity, (size_t)BUFFER_SIZE_MIN);
+    uint8_t *data;
+
+    assert(more <= SIZE_MAX / 4 - buffer->size);
+    buffer->capacity = MAX(buffer->size + more, least);
+    /* Fresh, as only that comes in huge pages; and of the old only what is in use is copied. */
+    data = mem_resize(NULL, buffer->capacity, 1);
+    if (buffer->data)
+        memcpy(data, buffer->data, buffer->size);
+    mem_free(buffer->data);
+    buffer->data = data;
+}
+
+void buffer_consume(struct buffer *buffer, size_t size)
+{
+    assert(size <= buffer->size);
+    buffer->size -= size;
+    if (size && buffer->size)
+        memmove(buffer->data, buffer->data + size, buffer->size);
+}
+
+void buffer_fini(struct buffer *buffer)
+{
+    mem_free(buffer->data);
+    *buffer = (struct buffer){0};
+}
+
+void buffer_append_text(struct buffer *buffer, const char *text)
+{
+    size_t size = strlen(text);
+
+    assert(size <= UINT8_MAX);
+    buffer_append_u8(buffer, (uint8_t)size);
+    buffer_append(buffer, text, size);
+}
+
+void reader_text(struct reader *reader, char *ret_text, size_t size_max)
+{
+    struct bytes text = reader_bytes(reader, reader_u8(reader));
+
+    if (text.size > size_max || memchr(text.size ? (const char *)text.data : "", 0, text.size))
+        reader->failed = true;
+    if (reader->failed)
+        return;
+    if (text.size)
+        memcpy(ret_text, text.data, text.size);
+    ret_text[text.size] = '\0';
+}
+
+size_t text_character_size(const uint8_t *text, size_t size)
+{
+    /* By size. No longer form than is needed; and below 0x20 and 0xa0 are control characters. */
+    static const uint32_t least[] = {0, 0x20, 0xa0, 0x800, 0x10000};
+    size_t length = 1;
+    uint32_t code = text[0];
+
+    if (code >= 0x80) {
+        length = code >= 0xf0 ? 4 : code >= 0xe0 ? 3 : 2;
+        if (code < 0xc0 || code >= 0xf8 || length > size)
+            return 0;
+        code &= 0x7fU >> length;
+    }
+    for (size_t i = 1; i < length; i++) {
+        if ((text[i] & 0xc0) != 0x80)
+            return 0;
+        code = code << 6 | (text[i] & 0x3f);
+    }
+    if (code < least[length] || code == 0x7f || code > 0x10ffff ||
+        (code >= 0xd800 && code < 0xe000))
+        return 0;
+    return length;
+}
+
+bool text_is_readable(const char *text)
+{
+    size_t left = strlen(text), size = 1;
+
+    for (; left > 0 && size > 0; text += size, left -= size)
+        size = text_character_size((const uint8_t *)text, left);
+    return size > 0;
+}
+
+void text_make_readable(char *text, size_t size)
+{
+    while (size > 0) {
+        size_t step = text_character_size((const uint8_t *)text, size);
+
+        if (step == 0) {
+            *text = '?';
+            step = 1;
+        }
+        text += step;
+        size -= step;
+    }
+}

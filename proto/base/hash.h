@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Hashes and keys, from libsodium but for SipHash (siphash.h).
+ *
+ * Ring position and tree items use SipHash with a 16-byte key: the ring's is public (clients
+ * route with it), the tree's is not. Digests that name things (layouts, identities, lists) are
+ * BLAKE2b cut to 64 bits. */
+#pragma once
+
+#include "proto/base/bytes.h"
+
+enum {
+    HASH_KEY_SIZE = 16,    /* SipHash */
+    CLUSTER_KEY_SIZE = 32, /* each of those that cluster_key_file holds */
+    CLUSTER_KEYS_MAX = 4,
+    CLUSTER_NAME_SIZE_MAX = 64,
+};
+
+struct hash128 {
+    uint64_t low, high;
+};
+
+/* Authenticates context tokens (context_token.h). */
+struct context_key {
+    uint32_t id; /* carried in each token */
+    uint8_t key[HASH_KEY_SIZE];
+};
+
+/* Everything that is derived from the cluster's name and keys. */
+struct cluster_keys {
+    unsigned context_count; /* of the first new tokens are made, any opens one */
+    struct context_key contexts[CLUSTER_KEYS_MAX];
+    uint8_t ring_seed[HASH_KEY_SIZE]; /* these two only from the key that the process began with */
+    uint8_t tree_key[HASH_KEY_SIZE];
+};
+
+/* Call once before anything else here; a negative value: libsodium cannot start. */
+MUST_CHECK int hash_start(void);
+
+/* Derives the keys of a cluster. `cluster_key` NULL means `insecure = true`: the key is then
+ * derived from the name alone and protects nothing. */
+void cluster_keys_derive(struct cluster_keys *keys, struct bytes cluster_name,
+                         const uint8_t cluster_key[CLUSTER_KEY_SIZE]);
+
+/* The cluster's keys changed while the process runs: derives the keys of contexts anew. `secrets`
+ * are 1 to CLUSTER_KEYS_MAX of CLUSTER_KEY_SIZE bytes each, the primary first. */
+void cluster_keys_replace(struct cluster_keys *keys, struct bytes cluster_name,
+                          struct bytes secrets);
+
+uint64_t hash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes); /* SipHash-2-4 */
+struct hash128 hash128(const uint8_t key[static HASH_KEY_SIZE],
+                       struct bytes bytes); /* SipHashx-2-4 */
+
+/* Names bytes: unkeyed BLAKE2b, the first 8 bytes little-endian. */
+uint64_t digest64(struct bytes bytes);
+
+/* Where a key lies on the ring: hash64 over the bucket's length (one byte), the bucket and the
+ * key (PROTOCOL.md, "Routing"). `bucket.size` <= 255. */
+uint64_t ring_position(const uint8_t seed[static HASH_KEY_SIZE], struct bytes bucket,
+                       struct bytes key);

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/crypto/identity.h"
+
+#include "proto/base/hash.h"
+
+#include <sodium.h>
+
+static const char head_label[] = "shoal identity 1\nname = ";
+static const char secret_label[] = "\nsecret = ";
+static const char check_label[] = "check = ";
+
+static bool derive(struct identity *identity)
+{
+    static_assert(IDENTITY_KEY_SIZE == crypto_scalarmult_BYTES, "X25519 public key");
+    static_assert(IDENTITY_KEY_SIZE == crypto_scalarmult_SCALARBYTES, "X25519 secret key");
+    if (crypto_scalarmult_base(identity->public_key, identity->secret_key) != 0)
+        return false;
+    identity->node_id = digest64(bytes_of(identity->public_key, IDENTITY_KEY_SIZE));
+    return identity->node_id != 0;
+}
+
+int identity_init(struct identity *identity, const char *name,
+                  const uint8_t secret_key[static IDENTITY_KEY_SIZE])
+{
+    size_t size = strlen(name);
+
+    assert(size > 0);
+    assert(size <= IDENTITY_NAME_SIZE_MAX);
+    *identity = (struct identity){0};
+    memcpy(identity->name, name, size);
+    memcpy(identity->secret_key, secret_key, IDENTITY_KEY_SIZE);
+    return derive(identity) ? 0 : IDENTITY_E_INVALID;
+}
+
+void hex_append(struct buffer *buffer, struct bytes bytes)
+{
+    static const char digits[] = "0123456789abcdef";
+
+    for (size_t i = 0; i < bytes.size; i++) {
+        buffer_append(buffer, &digits[bytes.data[i] >> 4], 1);
+        buffer_append(buffer, &digits[bytes.data[i] & 15], 1);
+    }
+}
+
+bool hex_decode(struct bytes text, uint8_t *ret_bytes, size_t size)
+{
+    size_t decoded = 0;
+
+    if (text.size != 2 * size)
+        return false;
+    return sodium_hex2bin(ret_bytes, size, (const char *)text.data, text.size, NULL, &decoded,
+                          NULL) == 0 &&
+           decoded == size;
+}
+
+static void append_string(struct buffer *buffer, const char *string)
+{
+    buffer_append(buffer, string, strlen(string));
+}
+
+static void append_check(struct buffer *buffer)
+{
+    uint64_t check = digest64(buffer_bytes(buffer));
+    uint8_t bytes[8];
+
+    for (unsigned i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)(check >> (56 - 8 * i));
+    append_string(buffer, check_label);
+    hex_append(buffer, bytes_of(bytes, sizeof(bytes)));
+    append_string(buffer, "\n");
+}
+
+void identity_encode(const struct identity *identity, struct buffer *buffer)
+{
+    struct buffer text = {0};
+
+    append_string(&text, head_label);
+    append_string(&text, identity->name);
+    append_string(&text, secret_label);
+    hex_append(&text, bytes_of(identity->secret_key, IDENTITY_KEY_SIZE));
+    append_string(&text, "\n");
+    append_check(&text);
+    buffer_append(buffer, text.data, text.size);
+    sodium_memzero(text.data, text.size);
+    buffer_fini(&text);
+}
+
+static bool skip(struct reader *reader, const char *string)
+{
+    return bytes_equal(reader_bytes(reader, strlen(string)), bytes_of_string(string));
+}
+
+static struct bytes line_rest(struct reader *reader)
+{
+    const uint8_t *end =
+        reader->rest.size ? memchr(reader->rest.data, '\n', reader->rest.size) : NULL;
+
+    return reader_bytes(reader, end ? (size_t)(end - reader->rest.data) : SIZE_MAX);
+}
+
+/* Everything is there, and encodes to the same bytes: so no second reading of it exists. */
+int identity_decode(struct bytes text, struct identity *ret_identity)
+{
+    struct reader reader = {.rest = text};
+    struct identity identity = {0};
+    struct buffer again = {0};
+    struct bytes name, secret;
+    bool same;
+
+    if (!skip(&reader, head_label))
+        return IDENTITY_E_INVALID;
+    name = line_rest(&reader);
+    if (name.size == 0 || name.size > IDENTITY_NAME_SIZE_MAX || !skip(&reader, secret_label))
+        return IDENTITY_E_INVALID;
+    memcpy(identity.name, name.data, name.size);
+    secret = line_rest(&reader);
+    if (!hex_decode(secret, identity.secret_key, IDENTITY_KEY_SIZE) || !derive(&identity))
+        return IDENTITY_E_INVALID;
+    identity_encode(&identity, &again);
+    same = bytes_equal(buffer_bytes(&again), text);
+    sodium_memzero(again.data, again.size);
+    buffer_fini(&again);
+    if (!same)
+        return IDENTITY_E_INVALID;
+    *ret_identity = identity;
+    return 0;
+}

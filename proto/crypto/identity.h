@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Who a node is: an X25519 key pair and the name it was made under. The node's id is the digest
+ * of its public key. Kept in a text file of its own, beside the store, readable by its owner only:
+ *
+ *     shoal identity 1
+ *     name = NAME
+ *     secret = 64 hexadecimal digits
+ *     check = 16 hexadecimal digits: digest64 of all bytes before this line */
+#pragma once
+
+#include "proto/base/bytes.h"
+
+enum { IDENTITY_NAME_SIZE_MAX = 63, IDENTITY_KEY_SIZE = 32 };
+
+struct identity {
+    uint64_t node_id; /* never 0 */
+    char name[IDENTITY_NAME_SIZE_MAX + 1];
+    uint8_t public_key[IDENTITY_KEY_SIZE];
+    uint8_t secret_key[IDENTITY_KEY_SIZE];
+};
+
+enum identity_outcome { IDENTITY_E_INVALID = 1 };
+
+/* `secret_key` is drawn by the caller. `name` has 1 to IDENTITY_NAME_SIZE_MAX bytes and no control
+ * characters. IDENTITY_E_INVALID: of this secret no identity can be made; draw another. */
+MUST_CHECK int identity_init(struct identity *identity, const char *name,
+                             const uint8_t secret_key[static IDENTITY_KEY_SIZE]);
+
+/* Appends the file's content. */
+void identity_encode(const struct identity *identity, struct buffer *buffer);
+
+/* IDENTITY_E_INVALID: damaged, or no such file. */
+MUST_CHECK int identity_decode(struct bytes text, struct identity *ret_identity);
+
+void hex_append(struct buffer *buffer, struct bytes bytes);
+/* Exactly 2 * size digits, of either case. */
+MUST_CHECK bool hex_decode(struct bytes text, uint8_t *ret_bytes, size_t size);

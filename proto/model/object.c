@@ -1,0 +1,497 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/model/object.h"
+
+#include "proto/base/memory.h"
+#include "proto/model/object_private.h"
+
+enum { KEPT_MAX = 64 }; /* entries of which object_clear keeps the memory */
+
+static struct id_set marked_of(struct context *context)
+{
+    return (struct id_set){&context->marked, &context->marked_count, &context->marked_capacity};
+}
+
+static struct ids marked_ids(const struct context *context)
+{
+    return (struct ids){context->marked, context->marked_count};
+}
+
+static bool request_id_equal(const struct request_id *a, const struct request_id *b)
+{
+    return request_id_compare(a, b) == 0;
+}
+
+/* Whether `ids` say that the version was replaced. */
+static bool version_dead(const struct version *version, struct ids ids)
+{
+    return ids.count > 0 &&
+           (ids_have(ids, &version->request_id) ||
+            ((version->flags & VERSION_NAMED) && ids_have_trace(ids, &version->request_id)));
+}
+
+void object_fini(struct object *object)
+{
+    clock_fini(&object->clock);
+    mem_free(object->versions);
+    mem_free(object->dead);
+    *object = (struct object){0};
+}
+
+void object_clear(struct object *object)
+{
+    unsigned largest =
+        MAX(MAX(object->version_capacity, object->dead_capacity), object->clock.capacity);
+
+    if (largest > KEPT_MAX)
+        object_fini(object);
+    object->version_count = object->dead_count = object->clock.count = 0;
+}
+
+bool object_empty(const struct object *object)
+{
+    return object->clock.count == 0;
+}
+
+/* clock_covers for a run of rising dots: `*cursor` starts at 0 and only moves on. */
+static bool covers_next(const struct clock *clock, unsigned *cursor, struct dot dot)
+{
+    while (*cursor < clock->count && actor_compare(clock->at[*cursor].actor, dot.actor) < 0)
+        (*cursor)++;
+    return *cursor < clock->count && actor_compare(clock->at[*cursor].actor, dot.actor) == 0 &&
+           dot.counter <= clock->at[*cursor].counter;
+}
+
+void object_check(const struct object *object)
+{
+    unsigned cursor = 0;
+
+    assert(object->clock.count > 0 || (object->version_count == 0 && object->dead_count == 0));
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+
+        assert(covers_next(&object->clock, &cursor, version->dot));
+        assert(i == 0 || dot_compare(version[-1].dot, version->dot) < 0);
+        assert(!ids_have(dead_ids(object), &version->request_id));
+    }
+    assert(object->dead_count <= OBJECT_DEAD_IDS_MAX);
+    for (unsigned i = 1; i < object->dead_count; i++)
+        assert(request_id_compare(&object->dead[i - 1], &object->dead[i]) < 0);
+}
+
+bool object_within_limits(const struct object *object)
+{
+    return object->clock.count <= CLOCK_ENTRIES_MAX && object->version_count <= OBJECT_VERSIONS_MAX;
+}
+
+static void versions_reserve(struct object *object, unsigned count)
+{
+    if (count <= object->version_capacity)
+        return;
+    object->versions = mem_resize(object->versions, count, sizeof(*object->versions));
+    object->version_capacity = count;
+}
+
+/* A dead id means: superseded under another dot of the same request, which the clock covers. Those
+ * too many do their work before they are forgotten. */
+static void apply_dead(struct object *object)
+{
+    unsigned kept = 0;
+
+    for (unsigned i = 0; object->dead_count > 0 && i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+
+        if (!version_dead(version, dead_ids(object)))
+            object->versions[kept++] = *version;
+    }
+    if (object->dead_count > 0)
+        object->version_count = kept;
+    id_set_cut(dead_of(object), REQUEST_TRACES_MAX);
+}
+
+/* Whether joining `other` would leave `object` as it is. */
+static bool object_covers(const struct object *object, const struct object *other)
+{
+    unsigned cursor = 0;
+    unsigned j = 0;
+
+    if (!clock_descends(&object->clock, &other->clock))
+        return false;
+    if (!ids_cover(dead_ids(object), dead_ids(other)))
+        return false;
+    for (unsigned i = 0; i < object->version_count; i++) {
+        struct dot dot = object->versions[i].dot;
+
+        if (version_dead(&object->versions[i], dead_ids(other)))
+            return false;
+        while (j < other->version_count && dot_compare(other->versions[j].dot, dot) < 0)
+            j++;
+        if (j < other->version_count && dot_compare(other->versions[j].dot, dot) == 0) {
+            if (emptied_beside(&other->versions[j], &object->versions[i]))
+                return false;
+            continue;
+        }
+        if (covers_next(&other->clock, &cursor, dot))
+            return false;
+    }
+    return true;
+}
+
+enum object_order object_compare(const struct object *a, const struct object *b)
+{
+    bool newer = object_covers(a, b);
+    bool older = object_covers(b, a);
+
+    if (newer && older)
+        return OBJECT_EQUAL;
+    if (newer)
+        return OBJECT_NEWER;
+    return older ? OBJECT_OLDER : OBJECT_CONCURRENT;
+}
+
+static void join_versions(struct object *object, const struct object *other)
+{
+    size_t room = (size_t)object->version_count + other->version_count;
+    struct version *joined = mem_resize(NULL, room, sizeof(*joined));
+    unsigned my_cursor = 0;
+    unsigned their_cursor = 0;
+    unsigned count = 0;
+    unsigned i = 0;
+    unsigned j = 0;
+
+    while (i < object->version_count || j < other->version_count) {
+        int order = i == object->version_count ? 1
+                    : j == other->version_count
+                        ? -1
+                        : dot_compare(object->versions[i].dot, other->versions[j].dot);
+        const struct version *version = order <= 0 ? &object->versions[i] : &other->versions[j];
+
+        if (order == 0 && emptied_beside(&other->versions[j], version))
+            version = &other->versions[j];
+        i += order <= 0;
+        j += order >= 0;
+        /* One side has it live, the other does not: gone there if its clock covers it. */
+        if (order < 0 && covers_next(&other->clock, &their_cursor, version->dot))
+            continue;
+        if (order > 0 && covers_next(&object->clock, &my_cursor, version->dot))
+            continue;
+        joined[count++] = *version;
+    }
+    mem_free(object->versions);
+    object->versions = joined;
+    object->version_count = count;
+    object->version_capacity = (unsigned)room;
+}
+
+void object_join(struct object *object, const struct object *other)
+{
+    if (object_covers(object, other))
+        return;
+    join_versions(object, other);
+    clock_join(&object->clock, &other->clock);
+    id_set_join(dead_of(object), dead_ids(other));
+    apply_dead(object);
+    object_check(object);
+}
+
+uint64_t object_next_counter(const struct object *object, const struct context *context,
+                             struct actor actor)
+{
+    uint64_t counter = clock_counter(&object->clock, actor);
+
+    if (context)
+        counter = MAX(counter, clock_counter(&context->clock, actor));
+    assert(counter < UINT64_MAX);
+    return counter + 1;
+}
+
+/* Whether the context covers a version of this request. Where it was done twice one is enough: they
+ * are one value. */
+static bool covers_request(const struct object *object, const struct context *context,
+                           const struct request_id *id)
+{
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+
+        if (request_id_equal(&version->request_id, id) &&
+            clock_covers(&context->clock, version->dot))
+            return true;
+    }
+    return false;
+}
+
+/* Drops what the context covers, and remembers the ids whose first attempt may surface later. */
+static void supersede(struct object *object, const struct context *context)
+{
+    unsigned cursor = 0;
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+
+        if ((version->flags & VERSION_RETRY) &&
+            covers_request(object, context, &version->request_id))
+            id_set_add(dead_of(object), &version->request_id);
+    }
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+
+        if (!covers_next(&context->clock, &cursor, version->dot))
+            object->versions[kept++] = *version;
+    }
+    object->version_count = kept;
+    id_set_join(dead_of(object), marked_ids(context));
+    clock_join(&object->clock, &context->clock);
+    apply_dead(object);
+}
+
+/* Whether the request was done and superseded, or would be once `context` is applied. */
+static bool request_superseded(const struct object *object, const struct context *context,
+                               const struct version *version)
+{
+    if (version_dead(version, dead_ids(object)))
+        return true;
+    return context && (version_dead(version, marked_ids(context)) ||
+                       covers_request(object, context, &version->request_id));
+}
+
+bool object_put(struct object *object, const struct context *context, const struct version *version)
+{
+    unsigned index;
+
+    assert(version->dot.actor.e > 0);
+    assert(version->dot.counter == object_next_counter(object, context, version->dot.actor));
+    if (request_superseded(object, context, version))
+        return false;
+    if (context)
+        supersede(object, context);
+
+    versions_reserve(object, object->version_count + 1);
+    index = object->version_count;
+    while (index > 0 && dot_compare(object->versions[index - 1].dot, version->dot) > 0)
+        index--;
+    memmove(object->versions + index + 1, object->versions + index,
+            (object->version_count - index) * sizeof(*object->versions));
+    object->versions[index] = *version;
+    object->version_count++;
+    clock_add(&object->clock, version->dot);
+    object_check(object);
+    return true;
+}
+
+void object_delete(struct object *object, const struct context *context)
+{
+    supersede(object, context);
+    object_check(object);
+}
+
+bool object_has_request(const struct object *object, const struct request_id *id,
+                        const struct version **ret_version)
+{
+    for (unsigned i = 0; i < object->version_count; i++) {
+        if (!request_id_equal(&object->versions[i].request_id, id))
+            continue;
+        if (ret_version)
+            *ret_version = &object->versions[i];
+        return true;
+    }
+    if (ret_version)
+        *ret_version = NULL;
+    return ids_have(dead_ids(object), id);
+}
+
+static enum attempt attempt_of(const struct version *version)
+{
+    return version->flags & VERSION_RETRY ? ATTEMPT_RETRY : ATTEMPT_FIRST;
+}
+
+unsigned object_attempts(const struct object *object, const struct request_id *id)
+{
+    unsigned attempts = ids_attempts(dead_ids(object), id);
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        if (request_id_same_name(&object->versions[i].request_id, id))
+            attempts |= attempt_of(&object->versions[i]);
+    }
+    return attempts;
+}
+
+uint64_t object_stamp(const struct object *object)
+{
+    uint64_t stamp = 0;
+
+    for (unsigned i = 0; i < object->version_count; i++)
+        stamp = MAX(stamp, object->versions[i].stamp);
+    return stamp;
+}
+
+void object_bury(struct object *object, const struct request_id *id)
+{
+    id_set_add(dead_of(object), id);
+    apply_dead(object);
+    object_check(object);
+}
+
+/* It is a first attempt, and a retry of its write was replaced. A retry is never outdated: its
+ * client was still waiting, and it may have replaced writes that are newer than its rivals. */
+static bool version_outdated(const struct object *object, const struct version *version)
+{
+    return (version->flags & (VERSION_NAMED | VERSION_RETRY)) == VERSION_NAMED &&
+           (ids_attempts(dead_ids(object), &version->request_id) & ATTEMPT_RETRY);
+}
+
+/* Order of last-write-wins. A late attempt of a replaced write may have the highest stamp. */
+static bool version_wins(const struct object *object, const struct version *a,
+                         const struct version *b)
+{
+    if (version_outdated(object, a) != version_outdated(object, b))
+        return version_outdated(object, b);
+    if (a->stamp != b->stamp)
+        return a->stamp > b->stamp;
+    return dot_compare(a->dot, b->dot) > 0;
+}
+
+static unsigned shown_winner(const struct object *object, uint64_t wall_ms,
+                             const struct version **ret_shown)
+{
+    const struct version *winner = NULL;
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        if (!winner || version_wins(object, &object->versions[i], winner))
+            winner = &object->versions[i];
+    }
+    if (!winner || !version_visible(winner, wall_ms))
+        return 0;
+    ret_shown[0] = winner;
+    return 1;
+}
+
+/* Older nodes stored different values under one id. */
+static bool same_write(const struct version *a, const struct version *b)
+{
+    if (a->flags & b->flags & VERSION_NAMED)
+        return request_id_same_name(&a->request_id, &b->request_id);
+    return request_id_equal(&a->request_id, &b->request_id) && bytes_equal(a->value, b->value);
+}
+
+unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
+                      const struct version **ret_shown)
+{
+    unsigned count = 0;
+
+    if (lww)
+        return shown_winner(object, wall_ms, ret_shown);
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+        bool repeated = false;
+
+        if (!version_visible(version, wall_ms))
+            continue;
+        for (unsigned j = 0; j < count && !repeated; j++)
+            repeated = same_write(ret_shown[j], version);
+        if (!repeated)
+            ret_shown[count++] = version;
+    }
+    return count;
+}
+
+bool object_expire(struct object *object, uint64_t wall_ms)
+{
+    unsigned before = object->version_count;
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < before; i++) {
+        struct version version = object->versions[i];
+
+        if ((version.flags & VERSION_LWW) || version_visible(&version, wall_ms))
+            object->versions[kept++] = version;
+        else if (version.flags & VERSION_RETRY)
+            id_set_add(dead_of(object), &version.request_id);
+    }
+    if (kept == before) /* nearly always, and every put asks */
+        return false;
+    object->version_count = kept;
+    apply_dead(object);
+    object_check(object);
+    return true;
+}
+
+void object_strip(struct object *object)
+{
+    unsigned kept = 0;
+    unsigned j = 0;
+
+    for (unsigned i = 0; i < object->clock.count; i++) {
+        struct dot entry = object->clock.at[i];
+
+        while (j < object->version_count &&
+               actor_compare(object->versions[j].dot.actor, entry.actor) < 0)
+            j++;
+        if (j < object->version_count &&
+            actor_compare(object->versions[j].dot.actor, entry.actor) == 0)
+            object->clock.at[kept++] = entry;
+    }
+    object->clock.count = kept;
+    object->dead_count = 0;
+    object_check(object);
+}
+
+size_t object_value_bytes(const struct object *object)
+{
+    size_t size = 0;
+
+    for (unsigned i = 0; i < object->version_count; i++)
+        size += object->versions[i].value.size;
+    return size;
+}
+
+void context_fini(struct context *context)
+{
+    clock_fini(&context->clock);
+    mem_free(context->marked);
+    *context = (struct context){0};
+}
+
+void context_clear(struct context *context)
+{
+    if (MAX(context->marked_capacity, context->clock.capacity) > KEPT_MAX)
+        context_fini(context);
+    context->marked_count = context->clock.count = 0;
+    context->stamp = context->epoch = 0;
+}
+
+void context_mark(struct context *context, const struct request_id *id, enum attempt attempt)
+{
+    const struct request_id mark = attempt == ATTEMPT_FIRST ? trace_of(id, &context->clock) : *id;
+
+    id_set_add(marked_of(context), &mark);
+    id_set_cut(marked_of(context), REQUEST_IDS_MAX);
+}
+
+void context_of(struct context *context, const struct object *object)
+{
+    clock_copy(&context->clock, &object->clock);
+    context->marked_count = 0;
+    context->stamp = object_stamp(object);
+    id_set_join_retries(marked_of(context), dead_ids(object));
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+        /* A last write needs no trace: timestamps order its attempts. */
+        bool traced = (version->flags & (VERSION_NAMED | VERSION_LWW)) == VERSION_NAMED;
+
+        if (traced || (version->flags & VERSION_RETRY))
+            context_mark(context, &version->request_id, attempt_of(version));
+    }
+}
+
+void context_join(struct context *context, const struct context *other)
+{
+    clock_join(&context->clock, &other->clock);
+    id_set_join(marked_of(context), marked_ids(other));
+    context->stamp = MAX(context->stamp, other->stamp);
+    id_set_cut(marked_of(context), REQUEST_IDS_MAX);
+}
+
+bool context_covered(const struct context *context, const struct object *object)
+{
+    return clock_descends(&object->clock, &context->clock);
+}

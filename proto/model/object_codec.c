@@ -1,0 +1,344 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Canonical bytes of objects and contexts, all integers little-endian:
+ *
+ *   object    u8 1 | clock | u16 count, dead ids | u16 count, versions
+ *   version   u16 index of its actor in the clock | u64 counter | request id | u8 flags | u8 type
+ *             | u8 fields | stamp u64, if fields & 1 | expires_ms u64, if fields & 2
+ *             | u32 size | value
+ *   context   clock | u16 count, marked ids, and the epoch as one of them | stamp u64
+ *
+ * A field that is 0 is absent. Naming actors by index keeps the dots short, and makes a version
+ * whose actor the clock lacks impossible to write down. */
+#include "proto/base/memory.h"
+#include "proto/model/object.h"
+
+enum {
+    OBJECT_FORMAT = 1,
+    VERSION_SIZE_MIN = 2 + 8 + REQUEST_ID_SIZE + 1 + 1 + 1 + 4, /* of an empty value */
+    FIELD_STAMP = 1 << 0,
+    FIELD_EXPIRES = 1 << 1,
+};
+
+static void append_ids(struct buffer *buffer, const struct request_id *ids, unsigned count)
+{
+    assert(count <= UINT16_MAX);
+    buffer_append_u16(buffer, (uint16_t)count);
+    buffer_append(buffer, ids, count * sizeof(*ids));
+}
+
+/* A sorted list of ids, in the memory of the former one. False: it is not one, or too long. */
+static bool read_ids(struct reader *reader, struct id_set list)
+{
+    unsigned count = reader_u16(reader);
+    struct bytes bytes = reader_bytes(reader, (size_t)count * REQUEST_ID_SIZE);
+
+    static_assert(sizeof(**list.at) == REQUEST_ID_SIZE, "ids are copied as they lie");
+    *list.count = 0;
+    if (reader->failed || count > OBJECT_DEAD_IDS_MAX)
+        return false;
+    for (unsigned i = 1; i < count; i++) {
+        const struct request_id *id = (const struct request_id *)bytes.data + i;
+
+        if (request_id_compare(id - 1, id) >= 0)
+            return false;
+    }
+    if (count > *list.capacity) {
+        *list.at = mem_resize(*list.at, count, sizeof(**list.at));
+        *list.capacity = count;
+    }
+    if (count)
+        memcpy(*list.at, bytes.data, bytes.size);
+    *list.count = count;
+    return true;
+}
+
+static void append_version(struct buffer *buffer, const struct version *version, unsigned actor)
+{
+    unsigned fields =
+        (version->stamp ? FIELD_STAMP : 0U) | (version->expires_ms ? FIELD_EXPIRES : 0U);
+
+    assert(version->value.size <= UINT32_MAX);
+    buffer_append_u16(buffer, (uint16_t)actor);
+    buffer_append_u64(buffer, version->dot.counter);
+    buffer_append(buffer, version->request_id.bytes, REQUEST_ID_SIZE);
+    buffer_append_u8(buffer, version->flags);
+    buffer_append_u8(buffer, version->type);
+    buffer_append_u8(buffer, (uint8_t)fields);
+    if (version->stamp)
+        buffer_append_u64(buffer, version->stamp);
+    if (version->expires_ms)
+        buffer_append_u64(buffer, version->expires_ms);
+    buffer_append_u32(buffer, (uint32_t)version->value.size);
+}
+
+static void append_value_hash(struct buffer *buffer, struct bytes value,
+                              const uint8_t tree_key[static HASH_KEY_SIZE])
+{
+    struct hash128 hash = hash128(tree_key, value);
+
+    buffer_append_u64(buffer, hash.low);
+    buffer_append_u64(buffer, hash.high);
+}
+
+/* With a `tree_key` each value is replaced by its hash. */
+static void append_object(struct buffer *buffer, const struct object *object,
+                          const uint8_t *tree_key)
+{
+    unsigned actor = 0;
+
+    object_check(object);
+    assert(object_within_limits(object));
+    buffer_append_u8(buffer, OBJECT_FORMAT);
+    clock_encode(&object->clock, buffer);
+    append_ids(buffer, object->dead, object->dead_count);
+    buffer_append_u16(buffer, (uint16_t)object->version_count);
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+
+        while (actor_compare(object->clock.at[actor].actor, version->dot.actor) < 0)
+            actor++;
+        append_version(buffer, version, actor);
+        if (tree_key)
+            append_value_hash(buffer, version->value, tree_key);
+        else
+            buffer_append(buffer, version->value.data, version->value.size);
+    }
+}
+
+size_t object_encoded_size(const struct object *object)
+{
+    size_t size = 1 + 2 + (size_t)object->clock.count * DOT_SIZE + 2 +
+                  (size_t)object->dead_count * REQUEST_ID_SIZE + 2;
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+
+        size += VERSION_SIZE_MIN + version->value.size;
+        size += (version->stamp ? 8U : 0U) + (version->expires_ms ? 8U : 0U);
+    }
+    return size;
+}
+
+void object_encode(const struct object *object, struct buffer *buffer)
+{
+    buffer_reserve(buffer, object_encoded_size(object));
+    append_object(buffer, object, NULL);
+}
+
+static bool read_version(struct version *version, const struct clock *clock, struct reader *reader)
+{
+    unsigned actor = reader_u16(reader);
+    struct bytes id;
+    uint8_t fields;
+
+    version->dot.counter = reader_u64(reader);
+    id = reader_bytes(reader, REQUEST_ID_SIZE);
+    version->flags = reader_u8(reader);
+    version->type = reader_u8(reader);
+    fields = reader_u8(reader);
+    version->stamp = fields & FIELD_STAMP ? reader_u64(reader) : 0;
+    version->expires_ms = fields & FIELD_EXPIRES ? reader_u64(reader) : 0;
+    version->value = reader_bytes(reader, reader_u32(reader));
+    if (reader->failed || fields & ~(FIELD_STAMP | FIELD_EXPIRES))
+        return false;
+    if ((fields & FIELD_STAMP) && version->stamp == 0)
+        return false;
+    if ((fields & FIELD_EXPIRES) && version->expires_ms == 0)
+        return false;
+    if (actor >= clock->count)
+        return false;
+    if (version->dot.counter == 0 || version->dot.counter > clock->at[actor].counter)
+        return false;
+    version->dot.actor = clock->at[actor].actor;
+    memcpy(version->request_id.bytes, id.data, REQUEST_ID_SIZE);
+    return true;
+}
+
+static bool read_versions(struct object *object, struct reader *reader)
+{
+    unsigned count = reader_u16(reader);
+
+    if (reader->failed || count > OBJECT_VERSIONS_MAX ||
+        count > reader->rest.size / VERSION_SIZE_MIN)
+        return false;
+    if (count > object->version_capacity) {
+        object->versions = mem_resize(object->versions, count, sizeof(*object->versions));
+        object->version_capacity = count;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        struct version *version = &object->versions[i];
+
+        if (!read_version(version, &object->clock, reader))
+            return false;
+        if (i > 0 && dot_compare(version[-1].dot, version->dot) >= 0)
+            return false;
+        /* version_count is still 0: this asks the dead ids alone. */
+        if (object_has_request(object, &version->request_id, NULL))
+            return false;
+    }
+    object->version_count = count;
+    return true;
+}
+
+static bool read_object(struct object *object, struct reader *reader)
+{
+    struct id_set dead = {&object->dead, &object->dead_count, &object->dead_capacity};
+
+    if (reader_u8(reader) != OBJECT_FORMAT || !clock_decode(&object->clock, reader) ||
+        !read_ids(reader, dead))
+        return false;
+    if (!read_versions(object, reader) || reader->failed || reader->rest.size > 0)
+        return false;
+    return object->clock.count > 0 || object->dead_count == 0;
+}
+
+bool object_decode(struct object *object, struct bytes bytes)
+{
+    struct reader reader = {.rest = bytes};
+
+    object_clear(object);
+    if (read_object(object, &reader))
+        return true;
+    object_fini(object);
+    return false;
+}
+
+/* Returns the index of the version's actor. */
+static unsigned add_to_outlook(struct object_outlook *outlook, struct reader *reader)
+{
+    const unsigned actor = reader_u16(reader);
+    uint64_t expires_ms = UINT64_MAX;
+    uint8_t flags, fields;
+
+    (void)reader_bytes(reader, 8 + REQUEST_ID_SIZE);
+    flags = reader_u8(reader);
+    (void)reader_u8(reader);
+    fields = reader_u8(reader);
+    if (fields & FIELD_STAMP) {
+        const uint64_t passed_ms = (reader_u64(reader) >> 16) + 1;
+
+        outlook->end_ms = MAX(outlook->end_ms, passed_ms);
+    }
+    if (fields & FIELD_EXPIRES)
+        expires_ms = reader_u64(reader);
+    (void)reader_bytes(reader, reader_u32(reader));
+    if (flags & VERSION_DELETED)
+        return actor;
+    outlook->deleted = false;
+    outlook->end_ms = MAX(outlook->end_ms, expires_ms);
+    outlook->expiry_ms = MIN(outlook->expiry_ms, expires_ms);
+    return actor;
+}
+
+bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
+{
+    struct reader reader = {.rest = bytes};
+    struct object_outlook outlook = {.deleted = true, .expiry_ms = UINT64_MAX};
+    unsigned former = UINT32_MAX;
+
+    if (reader_u8(&reader) != OBJECT_FORMAT)
+        return false;
+    outlook.surplus = reader_bytes(&reader, (size_t)reader_u16(&reader) * DOT_SIZE).size;
+    outlook.surplus += reader_bytes(&reader, (size_t)reader_u16(&reader) * REQUEST_ID_SIZE).size;
+    for (unsigned left = reader_u16(&reader); left > 0 && !reader.failed; left--) {
+        const unsigned actor = add_to_outlook(&outlook, &reader);
+
+        if (actor != former)
+            outlook.surplus -= MIN(outlook.surplus, (size_t)DOT_SIZE);
+        former = actor;
+    }
+    *ret_outlook = outlook;
+    return !reader.failed && reader.rest.size == 0;
+}
+
+struct hash128 object_digest(const struct object *object,
+                             const uint8_t tree_key[static HASH_KEY_SIZE], struct bytes bucket,
+                             struct bytes key)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    assert(bucket.size <= BUCKET_SIZE_MAX && key.size <= KEY_SIZE_MAX);
+    buffer_append_u8(&buffer, (uint8_t)bucket.size);
+    buffer_append(&buffer, bucket.data, bucket.size);
+    buffer_append_u16(&buffer, (uint16_t)key.size);
+    buffer_append(&buffer, key.data, key.size);
+    append_object(&buffer, object, tree_key);
+    return hash128(tree_key, buffer_bytes(&buffer));
+}
+
+static bool is_dated(const struct context *context)
+{
+    return context->epoch > CONTEXT_EPOCH_MIN && context->clock.count > 0;
+}
+
+/* In a full list, the epoch displaces the oldest id. */
+static unsigned encoded_id_count(const struct context *context)
+{
+    return context->marked_count +
+           (is_dated(context) && context->marked_count < OBJECT_DEAD_IDS_MAX);
+}
+
+static void append_dated_ids(struct buffer *buffer, const struct context *context)
+{
+    const struct request_id date = request_id_of_epoch(context->epoch);
+    const unsigned count = encoded_id_count(context);
+    unsigned i = context->marked_count + 1 - count;
+
+    assert(i <= 1);
+    buffer_append_u16(buffer, (uint16_t)count);
+    for (; i < context->marked_count && request_id_compare(&context->marked[i], &date) < 0; i++)
+        buffer_append(buffer, &context->marked[i], sizeof(date));
+    buffer_append(buffer, &date, sizeof(date));
+    for (; i < context->marked_count; i++)
+        buffer_append(buffer, &context->marked[i], sizeof(date));
+}
+
+static void take_epoch(struct context *context)
+{
+    context->epoch = CONTEXT_EPOCH_MIN;
+    for (unsigned i = 0; i < context->marked_count; i++) {
+        struct request_id *id = &context->marked[i];
+
+        if (request_id_epoch(id) > CONTEXT_EPOCH_MIN) {
+            context->epoch = request_id_epoch(id);
+            memmove(id, id + 1, (--context->marked_count - i) * sizeof(*id));
+            return;
+        }
+    }
+}
+
+size_t context_encoded_size(const struct context *context)
+{
+    return 2 + (size_t)context->clock.count * DOT_SIZE + 2 +
+           (size_t)encoded_id_count(context) * REQUEST_ID_SIZE + (context->stamp ? 8U : 0U);
+}
+
+void context_encode(const struct context *context, struct buffer *buffer)
+{
+    clock_encode(&context->clock, buffer);
+    if (is_dated(context))
+        append_dated_ids(buffer, context);
+    else
+        append_ids(buffer, context->marked, context->marked_count);
+    if (context->stamp)
+        buffer_append_u64(buffer, context->stamp);
+}
+
+bool context_decode(struct context *context, struct reader *reader)
+{
+    struct id_set marked = {&context->marked, &context->marked_count, &context->marked_capacity};
+
+    if (clock_decode(&context->clock, reader) && read_ids(reader, marked)) {
+        bool stamped = reader->rest.size > 0;
+
+        context->stamp = stamped ? reader_u64(reader) : 0;
+        if (!reader->failed && reader->rest.size == 0 && stamped == (context->stamp > 0) &&
+            (context->clock.count > 0 || (context->marked_count == 0 && !stamped))) {
+            take_epoch(context);
+            return true;
+        }
+    }
+    context_fini(context);
+    return false;
+}

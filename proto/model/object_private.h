@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What object.c and object_reclaim.c share. */
+#pragma once
+
+#include "proto/model/object.h"
+
+static inline struct id_set dead_of(struct object *object)
+{
+    return (struct id_set){&object->dead, &object->dead_count, &object->dead_capacity};
+}
+
+static inline struct ids dead_ids(const struct object *object)
+{
+    return (struct ids){object->dead, object->dead_count};
+}
+
+static inline bool version_visible(const struct version *version, uint64_t wall_ms)
+{
+    if (version->flags & VERSION_DELETED)
+        return false;
+    return version->expires_ms == 0 || version->expires_ms > wall_ms;
+}
+
+/* Of two copies of one version: `a` has given up its expired value, and `b` has not. */
+static inline bool emptied_beside(const struct version *a, const struct version *b)
+{
+    return a->flags & ~b->flags & VERSION_DELETED;
+}
+
+static inline struct request_id trace_of(const struct request_id *id, const struct clock *clock)
+{
+    uint64_t writes = 0; /* orders the traces of a key without a wall clock */
+
+    for (unsigned i = 0; i < clock->count; i++)
+        writes += clock->at[i].counter;
+    return request_id_trace(id, writes);
+}

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Takes the bytes of expired values out of one copy of an object. The result is newer than the
+ * whole copy, so no join brings them back. */
+#include "proto/model/object_private.h"
+
+/* Older nodes take an emptied version and a whole one for equal. With one more dead id the object
+ * is newer for them, too, so they store its bytes. The id is a trace that names no write, and it
+ * sorts below those that do. False: the object has no room for it. */
+static bool add_nameless_trace(struct object *object)
+{
+    struct request_id trace = request_id_trace(&(struct request_id){0}, 1);
+
+    for (unsigned i = 0; i < object->dead_count; i++) {
+        if (request_id_same_name(&object->dead[i], &trace))
+            request_id_set_variant(&trace, (uint16_t)(request_id_variant(&object->dead[i]) + 1));
+    }
+    if (ids_cover(dead_ids(object), (struct ids){&trace, 1}))
+        return false;
+    object_bury(object, &trace);
+    return true;
+}
+
+bool object_expire_last_writes(struct object *object, uint64_t wall_ms)
+{
+    bool any = false;
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        struct version *version = &object->versions[i];
+
+        if ((version->flags & (VERSION_LWW | VERSION_DELETED)) != VERSION_LWW ||
+            version_visible(version, wall_ms))
+            continue;
+        version->flags |= VERSION_DELETED;
+        version->expires_ms = version->value.size = 0;
+        any = true;
+    }
+    if (any)
+        (void)add_nameless_trace(object);
+    return any;
+}
+
+/* Whether a version with this id has not expired. A client may have used the id twice. */
+static bool id_is_visible(const struct object *object, const struct request_id *id,
+                          uint64_t wall_ms)
+{
+    for (unsigned i = 0; i < object->version_count; i++) {
+        if (request_id_same_name(&object->versions[i].request_id, id) &&
+            version_visible(&object->versions[i], wall_ms))
+            return true;
+    }
+    return false;
+}
+
+bool object_reclaim(struct object *object, uint64_t wall_ms)
+{
+    bool dropped;
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const struct version *version = &object->versions[i];
+        struct request_id trace;
+
+        if ((version->flags & (VERSION_NAMED | VERSION_RETRY | VERSION_LWW)) != VERSION_NAMED ||
+            version_visible(version, wall_ms) ||
+            id_is_visible(object, &version->request_id, wall_ms))
+            continue;
+        trace = trace_of(&version->request_id, &object->clock);
+        id_set_add(dead_of(object), &trace);
+    }
+    dropped = object_expire(object, wall_ms);
+    return object_expire_last_writes(object, wall_ms) || dropped;
+}
+
+bool object_supersede_unemptied(struct object *object, const struct object *other)
+{
+    for (unsigned i = 0, j = 0; i < object->version_count && j < other->version_count;) {
+        const int order = dot_compare(object->versions[i].dot, other->versions[j].dot);
+
+        if (order == 0 && emptied_beside(&object->versions[i], &other->versions[j]))
+            return ids_cover(dead_ids(other), dead_ids(object)) && add_nameless_trace(object);
+        i += order <= 0;
+        j += order >= 0;
+    }
+    return false;
+}

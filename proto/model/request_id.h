@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Request ids, and sorted lists of them (R-retry; node/DESIGN.md, "Repeated writes").
+ *
+ * A write that can be repeated is stored under an id that is derived from the client's:
+ *
+ *     bytes 0 to 5    as the client gave them: the time
+ *     bytes 6 to 13   the name: a hash of the client's id and of the value
+ *     bytes 14, 15    the variant: a hash of the clock that this attempt replaces
+ *
+ * A trace is such an id with other bytes 0 to 5: a marker and a serial number. Traces sort below
+ * the ids of this century, and by their serial numbers. Nodes that do not know traces keep them
+ * like any other id. */
+#pragma once
+
+#include "proto/base/hash.h"
+
+enum {
+    REQUEST_ID_SIZE = 16,
+    REQUEST_IDS_MAX = 256,  /* in a list that was cut, ... */
+    REQUEST_TRACES_MAX = 8, /* ... and traces among them */
+};
+
+struct request_id {
+    uint8_t bytes[REQUEST_ID_SIZE];
+};
+
+/* As memcmp, whose call would cost more than the comparison. */
+static inline int request_id_compare(const struct request_id *a, const struct request_id *b)
+{
+    uint64_t x = bytes_load64(a->bytes), y = bytes_load64(b->bytes);
+
+    if (x == y) {
+        x = bytes_load64(a->bytes + 8);
+        y = bytes_load64(b->bytes + 8);
+    }
+    if (x == y)
+        return 0;
+    return __builtin_bswap64(x) < __builtin_bswap64(y) ? -1 : 1;
+}
+
+/* Puts the Unix time into the first 48 bits of an id of random bits, as in a UUIDv7: of two ids the
+ * greater is the newer. */
+void request_id_stamp(struct request_id *id, uint64_t unix_ms);
+uint64_t request_id_unix_ms(const struct request_id *id);
+
+/* The derived id, with variant 0. `content` is a checksum of what is written. */
+struct request_id request_id_derive(const struct request_id *id,
+                                    const uint8_t key[static HASH_KEY_SIZE], uint64_t content);
+bool request_id_same_name(const struct request_id *a, const struct request_id *b);
+uint16_t request_id_variant(const struct request_id *id);
+void request_id_set_variant(struct request_id *id, uint16_t variant);
+struct request_id request_id_trace(const struct request_id *id, uint64_t serial);
+
+/* A context carries its epoch as a trace with serial number 0, which no write leaves. So older
+ * versions accept the context. */
+struct request_id request_id_of_epoch(uint64_t epoch);
+uint64_t request_id_epoch(const struct request_id *id); /* 0: it is another id */
+
+/* Which attempts of a write are known, by bit. */
+enum attempt { ATTEMPT_FIRST = 1 << 0, ATTEMPT_RETRY = 1 << 1 };
+
+/* Sorted ids, each once: a view, and the fields that own such a list. */
+struct ids {
+    const struct request_id *at;
+    unsigned count;
+};
+struct id_set {
+    struct request_id **at;
+    unsigned *count, *capacity;
+};
+
+bool ids_have(struct ids ids, const struct request_id *id);
+bool ids_have_trace(struct ids ids, const struct request_id *id); /* of this name and variant */
+/* enum attempt: of this name in any variant. A trace stands for a first attempt. */
+unsigned ids_attempts(struct ids ids, const struct request_id *id);
+/* Whether joining `others` and cutting would leave `ids` as they are. */
+bool ids_cover(struct ids ids, struct ids others);
+
+void id_set_add(struct id_set set, const struct request_id *id);
+void id_set_join(struct id_set set, struct ids others);
+void id_set_join_retries(struct id_set set, struct ids others); /* without their traces */
+/* Keeps the greatest `traces_max` traces, then the greatest REQUEST_IDS_MAX of all. The result does
+ * not depend on the order of joins and cuts. */
+void id_set_cut(struct id_set set, unsigned traces_max);

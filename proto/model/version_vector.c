@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/model/version_vector.h"
+
+#include "proto/base/memory.h"
+
+enum { CAPACITY_MIN = 4 }; /* objects of three owners rarely have more actors */
+
+int actor_compare(struct actor a, struct actor b)
+{
+    if (a.run != b.run)
+        return a.run < b.run ? -1 : 1;
+    if (a.e != b.e)
+        return a.e < b.e ? -1 : 1;
+    return 0;
+}
+
+int dot_compare(struct dot a, struct dot b)
+{
+    int order = actor_compare(a.actor, b.actor);
+
+    if (order != 0)
+        return order;
+    if (a.counter == b.counter)
+        return 0;
+    return a.counter < b.counter ? -1 : 1;
+}
+
+void clock_fini(struct clock *clock)
+{
+    mem_free(clock->at);
+    *clock = (struct clock){0};
+}
+
+static void clock_reserve(struct clock *clock, unsigned count)
+{
+    if (count <= clock->capacity)
+        return;
+    count = MAX(count, (unsigned)CAPACITY_MIN);
+    clock->at = mem_resize(clock->at, count, sizeof(*clock->at));
+    clock->capacity = count;
+}
+
+void clock_copy(struct clock *clock, const struct clock *other)
+{
+    if (clock == other)
+        return;
+    clock_reserve(clock, other->count);
+    if (other->count)
+        memcpy(clock->at, other->at, other->count * sizeof(*other->at));
+    clock->count = other->count;
+}
+
+/* Where the actor's entry is, or would be inserted. */
+static unsigned clock_find(const struct clock *clock, struct actor actor)
+{
+    unsigned low = 0;
+    unsigned high = clock->count;
+
+    while (low < high) {
+        unsigned middle = low + (high - low) / 2;
+
+        if (actor_compare(clock->at[middle].actor, actor) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool clock_has(const struct clock *clock, unsigned index, struct actor actor)
+{
+    return index < clock->count && actor_compare(clock->at[index].actor, actor) == 0;
+}
+
+uint64_t clock_counter(const struct clock *clock, struct actor actor)
+{
+    unsigned index = clock_find(clock, actor);
+
+    return clock_has(clock, index, actor) ? clock->at[index].counter : 0;
+}
+
+bool clock_covers(const struct clock *clock, struct dot dot)
+{
+    assert(dot.counter > 0);
+    return dot.counter <= clock_counter(clock, dot.actor);
+}
+
+bool clock_descends(const struct clock *clock, const struct clock *other)
+{
+    unsigned at = 0;
+
+    for (unsigned i = 0; i < other->count; i++) {
+        while (at < clock->count && actor_compare(clock->at[at].actor, other->at[i].actor) < 0)
+            at++;
+        if (!clock_has(clock, at, other->at[i].actor))
+            return false;
+        if (clock->at[at].counter < other->at[i].counter)
+            return false;
+    }
+    return true;
+}
+
+bool clock_equal(const struct clock *a, const struct clock *b)
+{
+    if (a->count != b->count)
+        return false;
+    for (unsigned i = 0; i < a->count; i++) {
+        if (dot_compare(a->at[i], b->at[i]) != 0)
+            return false;
+    }
+    return true;
+}
+
+void clock_add(struct clock *clock, struct dot dot)
+{
+    unsigned index = clock_find(clock, dot.actor);
+
+    assert(dot.actor.e > 0);
+    assert(dot.counter > 0);
+    if (clock_has(clock, index, dot.actor)) {
+        clock->at[index].counter = MAX(clock->at[index].counter, dot.counter);
+        return;
+    }
+    clock_reserve(clock, clock->count + 1);
+    memmove(clock->at + index + 1, clock->at + index, (clock->count - index) * sizeof(*clock->at));
+    clock->at[index] = dot;
+    clock->count++;
+}
+
+/* Raises the counters of shared actors; returns how many of the other's actors are missing. */
+static unsigned clock_raise(struct clock *clock, const struct clock *other)
+{
+    unsigned at = 0;
+    unsigned missing = 0;
+
+    for (unsigned i = 0; i < other->count; i++) {
+        while (at < clock->count && actor_compare(clock->at[at].actor, other->at[i].actor) < 0)
+            at++;
+        if (clock_has(clock, at, other->at[i].actor))
+            clock->at[at].counter = MAX(clock->at[at].counter, other->at[i].counter);
+        else
+            missing++;
+    }
+    return missing;
+}
+
+void clock_join(struct clock *clock, const struct clock *other)
+{
+    unsigned missing = clock_raise(clock, other);
+    unsigned mine = clock->count;
+    unsigned theirs = other->count;
+    unsigned to = mine + missing;
+
+    if (missing == 0)
+        return;
+    clock_reserve(clock, to);
+    clock->count = to;
+
+    /* From the back, so that the entries move within the array: what is left of ours when the
+     * other's are placed is already where it belongs. */
+    while (theirs > 0) {
+        const struct dot *entry = &other->at[theirs - 1];
+        int order = mine == 0 ? -1 : actor_compare(clock->at[mine - 1].actor, entry->actor);
+
+        if (order > 0 && mine > 0) {
+            clock->at[--to] = clock->at[--mine];
+            continue;
+        }
+        if (order < 0)
+            clock->at[--to] = *entry;
+        else
+            clock->at[--to] = clock->at[--mine];
+        theirs--;
+    }
+    assert(to == mine);
+}
+
+void clock_remove(struct clock *clock, struct actor actor)
+{
+    unsigned index = clock_find(clock, actor);
+
+    if (!clock_has(clock, index, actor))
+        return;
+    clock->count--;
+    memmove(clock->at + index, clock->at + index + 1, (clock->count - index) * sizeof(*clock->at));
+}
+
+void clock_encode(const struct clock *clock, struct buffer *buffer)
+{
+    assert(clock->count <= CLOCK_ENTRIES_MAX);
+    buffer_reserve(buffer, 2 + clock->count * (size_t)DOT_SIZE);
+    buffer_append_u16(buffer, (uint16_t)clock->count);
+    for (unsigned i = 0; i < clock->count; i++) {
+        buffer_append_u64(buffer, clock->at[i].actor.run);
+        buffer_append_u32(buffer, clock->at[i].actor.e);
+        buffer_append_u64(buffer, clock->at[i].counter);
+    }
+}
+
+static bool clock_read(struct clock *clock, struct reader *reader)
+{
+    unsigned count = reader_u16(reader);
+
+    if (reader->failed || count > CLOCK_ENTRIES_MAX || count > reader->rest.size / DOT_SIZE)
+        return false;
+    clock_reserve(clock, count);
+    for (unsigned i = 0; i < count; i++) {
+        struct dot *dot = &clock->at[i];
+
+        dot->actor.run = reader_u64(reader);
+        dot->actor.e = reader_u32(reader);
+        dot->counter = reader_u64(reader);
+        if (dot->actor.e == 0 || dot->counter == 0 || dot->counter > CLOCK_COUNTER_MAX)
+            return false;
+        if (i > 0 && actor_compare(clock->at[i - 1].actor, dot->actor) >= 0)
+            return false;
+    }
+    clock->count = count;
+    return true;
+}
+
+bool clock_decode(struct clock *clock, struct reader *reader)
+{
+    clock->count = 0;
+    if (clock_read(clock, reader))
+        return true;
+    clock_fini(clock);
+    return false;
+}

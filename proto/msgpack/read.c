@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/msgpack/read.h"
+
+/* `size` bytes, at most 8, big-endian. */
+static uint64_t read_big(struct reader *reader, unsigned size)
+{
+    struct bytes bytes = reader_bytes(reader, size);
+    uint64_t value = 0;
+
+    if (bytes.size == 8)
+        return bytes_load_big64(bytes.data);
+    for (size_t i = 0; i < bytes.size; i++)
+        value = value << 8 | bytes.data[i];
+    return value;
+}
+
+static void read_signed(struct reader *reader, unsigned size, struct packed *value)
+{
+    value->number = read_big(reader, size);
+    value->type = value->number >> (8 * size - 1) ? PACKED_NEGATIVE : PACKED_UINT;
+}
+
+static void read_content(struct reader *reader, enum packed_type type, uint64_t size,
+                         struct packed *value)
+{
+    value->type = type;
+    value->bytes = reader_bytes(reader, size);
+}
+
+static void read_head(enum packed_type type, uint64_t count, struct packed *value)
+{
+    value->type = type;
+    value->number = count;
+}
+
+/* The first bytes 0xc0 to 0xdf. False: there is no such value. */
+static bool read_long(struct reader *reader, uint8_t first, struct packed *value)
+{
+    switch (first) {
+    case 0xc0:
+        read_head(PACKED_NIL, 0, value);
+        break;
+    case 0xc2:
+    case 0xc3:
+        read_head(PACKED_BOOL, first & 1U, value);
+        break;
+    case 0xc4: /* bin 8, 16, 32 */
+    case 0xc5:
+    case 0xc6:
+        read_content(reader, PACKED_BIN, read_big(reader, 1U << (first - 0xc4)), value);
+        break;
+    case 0xc7: /* ext 8, 16, 32: and its type */
+    case 0xc8:
+    case 0xc9:
+        read_content(reader, PACKED_EXT, 1 + read_big(reader, 1U << (first - 0xc7)), value);
+        break;
+    case 0xca: /* float 32, 64 */
+    case 0xcb:
+        read_content(reader, PACKED_FLOAT, 4U << (first - 0xca), value);
+        break;
+    case 0xcc: /* uint 8, 16, 32, 64 */
+    case 0xcd:
+    case 0xce:
+    case 0xcf:
+        read_head(PACKED_UINT, read_big(reader, 1U << (first - 0xcc)), value);
+        break;
+    case 0xd0: /* int 8, 16, 32, 64 */
+    case 0xd1:
+    case 0xd2:
+    case 0xd3:
+        read_signed(reader, 1U << (first - 0xd0), value);
+        break;
+    case 0xd4: /* fixext 1, 2, 4, 8, 16 */
+    case 0xd5:
+    case 0xd6:
+    case 0xd7:
+    case 0xd8:
+        read_content(reader, PACKED_EXT, 1 + (UINT64_C(1) << (first - 0xd4)), value);
+        break;
+    case 0xd9: /* str 8, 16, 32 */
+    case 0xda:
+    case 0xdb:
+        read_content(reader, PACKED_STR, read_big(reader, 1U << (first - 0xd9)), value);
+        break;
+    case 0xdc: /* array 16, 32 */
+    case 0xdd:
+        read_head(PACKED_ARRAY, read_big(reader, 2U << (first - 0xdc)), value);
+        break;
+    case 0xde: /* map 16, 32 */
+    case 0xdf:
+        read_head(PACKED_MAP, read_big(reader, 2U << (first - 0xde)), value);
+        break;
+    default:
+        return false;
+    }
+    return !reader->failed;
+}
+
+bool packed_next(struct reader *reader, struct packed *ret_value)
+{
+    uint8_t first = reader_u8(reader);
+
+    if (reader->failed)
+        return false;
+    if (first <= 0x7f) {
+        read_head(PACKED_UINT, first, ret_value);
+        return true;
+    }
+    if (first >= 0xe0)
+        read_head(PACKED_NEGATIVE, first, ret_value);
+    else if (first <= 0x8f)
+        read_head(PACKED_MAP, first & 0x0fU, ret_value);
+    else if (first <= 0x9f)
+        read_head(PACKED_ARRAY, first & 0x0fU, ret_value);
+    else if (first <= 0xbf)
+        read_content(reader, PACKED_STR, first & 0x1fU, ret_value);
+    else
+        return read_long(reader, first, ret_value);
+    return !reader->failed;
+}
+
+bool packed_any_bytes(struct reader *reader, struct bytes *ret_bytes)
+{
+    struct packed value;
+
+    if (!packed_next(reader, &value) || !packed_is_bytes(&value))
+        return false;
+    *ret_bytes = value.bytes;
+    return true;
+}
+
+bool packed_any_uint(struct reader *reader, uint64_t max, uint64_t *ret_number)
+{
+    struct packed value;
+
+    if (!packed_next(reader, &value) || value.type != PACKED_UINT || value.number > max)
+        return false;
+    *ret_number = value.number;
+    return true;
+}
+
+static double float_of(struct bytes bytes)
+{
+    const uint64_t bits = read_big(&(struct reader){.rest = bytes}, (unsigned)bytes.size);
+    const uint32_t short_bits = (uint32_t)bits;
+    double wide;
+    float narrow;
+
+    memcpy(&wide, &bits, sizeof(wide));
+    memcpy(&narrow, &short_bits, sizeof(narrow));
+    return bytes.size == sizeof(wide) ? wide : narrow;
+}
+
+void packed_float_to_uint(struct packed *value)
+{
+    double number;
+
+    if (value->type != PACKED_FLOAT)
+        return;
+    number = float_of(value->bytes);
+    if (number >= 0 && number <= 0x1p53 && number == (double)(uint64_t)number)
+        read_head(PACKED_UINT, (uint64_t)number, value);
+}
+
+const char *packed_type_text(enum packed_type type)
+{
+    static const char *const texts[] = {
+        [PACKED_NIL] = "nil",         [PACKED_BOOL] = "a boolean",
+        [PACKED_UINT] = "an integer", [PACKED_NEGATIVE] = "a negative integer",
+        [PACKED_FLOAT] = "a float",   [PACKED_STR] = "a string",
+        [PACKED_BIN] = "bytes",       [PACKED_ARRAY] = "an array",
+        [PACKED_MAP] = "a map",       [PACKED_EXT] = "an extension type",
+    };
+
+    assert(type < ARRAY_SIZE(texts));
+    return texts[type];
+}
+
+bool packed_whole(struct bytes bytes, const struct scan_limits *limits)
+{
+    size_t size;
+
+    return message_size(bytes, limits, &size, NULL) == 0 && size == bytes.size;
+}
+
+bool packed_split(struct bytes array, const struct scan_limits *limits, unsigned count_min,
+                  unsigned count_max, struct bytes *ret_elements)
+{
+    struct reader reader = {.rest = array};
+    struct packed head;
+    size_t size;
+    int r;
+
+    if (!packed_whole(array, limits) || !packed_next(&reader, &head) || head.type != PACKED_ARRAY ||
+        head.number < count_min || head.number > count_max)
+        return false;
+    for (unsigned i = 0; i < count_max; i++)
+        ret_elements[i] = bytes_of(NULL, 0);
+    for (uint64_t i = 0; i < head.number; i++) {
+        r = message_size(reader.rest, limits, &size, NULL);
+        assert(r == 0); /* part of what was accepted */
+        ret_elements[i] = reader_bytes(&reader, size);
+    }
+    assert(reader.rest.size == 0);
+    return true;
+}

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reading MessagePack one value after the other, straight from the bytes: nothing is allocated and
+ * nothing is copied, so nothing must be measured first. For what every request and every message
+ * between nodes goes through; who wants a tree takes msgpack/tree.h. */
+#pragma once
+
+#include "proto/msgpack/write.h"
+
+enum packed_type {
+    PACKED_NIL,
+    PACKED_BOOL,
+    PACKED_UINT,     /* in whatever form, but not below 0 */
+    PACKED_NEGATIVE, /* an integer below 0 */
+    PACKED_FLOAT,
+    PACKED_STR,
+    PACKED_BIN,
+    PACKED_ARRAY,
+    PACKED_MAP,
+    PACKED_EXT,
+};
+
+struct packed {
+    enum packed_type type;
+    uint64_t number;    /* UINT; BOOL: 0 or 1; ARRAY, MAP: how many elements, or pairs */
+    struct bytes bytes; /* STR, BIN: a view */
+};
+
+/* Takes the next value; of an array or a map only the head: what is in it follows. False: the bytes
+ * end before, or are no MessagePack; then `reader` may have moved. */
+MUST_CHECK bool packed_next(struct reader *reader, struct packed *ret_value);
+
+/* Takes the next value, which must be of that type: a bin or a str (nobody tells them apart), an
+ * integer from 0 to `max`. */
+MUST_CHECK bool packed_any_bytes(struct reader *reader, struct bytes *ret_bytes);
+MUST_CHECK bool packed_any_uint(struct reader *reader, uint64_t max, uint64_t *ret_number);
+
+/* What is most frequent is read in place: bins of up to 255 bytes, numbers below 128, and those
+ * that take 64 bits. */
+MUST_CHECK static inline bool packed_bytes(struct reader *reader, struct bytes *ret_bytes)
+{
+    const uint8_t *data = reader->rest.data;
+    size_t size = reader->rest.size;
+
+    if (size < 2 || data[0] != 0xc4 || data[1] > size - 2)
+        return packed_any_bytes(reader, ret_bytes);
+    ret_bytes->data = data + 2;
+    ret_bytes->size = data[1];
+    reader->rest.data = data + 2 + data[1];
+    reader->rest.size = size - 2 - data[1];
+    return true;
+}
+
+MUST_CHECK static inline bool packed_uint(struct reader *reader, uint64_t max, uint64_t *ret_number)
+{
+    const uint8_t *data = reader->rest.data;
+    size_t size = reader->rest.size, taken = 1;
+
+    if (size >= 1 && data[0] <= 0x7f) {
+        *ret_number = data[0];
+    } else if (size >= 9 && (data[0] & 0xfc) == 0xcc) { /* uint 8, 16, 32, 64 */
+        taken = (size_t)1 << (data[0] & 3);
+        *ret_number = bytes_load_big64(data + 1) >> (64 - 8 * taken);
+        taken++;
+    } else {
+        return packed_any_uint(reader, max, ret_number);
+    }
+    reader->rest.data = data + taken;
+    reader->rest.size = size - taken;
+    return *ret_number <= max;
+}
+
+static inline bool packed_is_bytes(const struct packed *value)
+{
+    return value->type == PACKED_BIN || value->type == PACKED_STR;
+}
+
+/* Turns a float that is a whole number from 0 to 2^53 into a PACKED_UINT. JavaScript's encoders
+ * send integers from 2^32 as floats, and some of Lua's send every number so. */
+void packed_float_to_uint(struct packed *value);
+
+/* Whether the bytes are exactly one value, within the limits. */
+MUST_CHECK bool packed_whole(struct bytes bytes, const struct scan_limits *limits);
+
+/* Splits one array that is within `limits` into its packed elements: views. False: not exactly
+ * one array, or not `count_min` to `count_max` elements. */
+MUST_CHECK bool packed_split(struct bytes array, const struct scan_limits *limits,
+                             unsigned count_min, unsigned count_max, struct bytes *ret_elements);
+
+/* "a map", "a string", ...: for messages to people. */
+const char *packed_type_text(enum packed_type type);

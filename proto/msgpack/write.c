@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/msgpack/write.h"
+
+enum { SCAN_DEPTH_MAX = 16 };
+
+/* A put has about 30 values at most; the size leaves room for the largest value that can be
+ * configured (8 MiB), its key and its context. */
+const struct scan_limits scan_request = {.depth_max = 8, .objects_max = 256, .size_max = 9 << 20};
+
+/* `status` of 1,024 members, `layout` of 256, all siblings of an object. */
+const struct scan_limits scan_answer = {
+    .depth_max = 16, .objects_max = 1 << 17, .size_max = 64 << 20};
+
+/* Messages between nodes are flat; the rest is for fields of later versions. The size is
+ * FRAME_SIZE_MAX (message.h). */
+const struct scan_limits scan_frame = {.depth_max = 8, .objects_max = 1024, .size_max = 32 << 20};
+
+/* The first byte of a value, and `size` bytes of a number, big-endian. */
+static void put(struct buffer *buffer, unsigned first, uint64_t number, unsigned size)
+{
+    uint8_t *at;
+
+    buffer_reserve(buffer, PACK_HEAD_SIZE_MAX);
+    at = pack_head_at(buffer->data + buffer->size, first, number, size);
+    buffer->size = (size_t)(at - buffer->data);
+}
+
+static void put_byte(struct buffer *buffer, unsigned byte)
+{
+    buffer_append_u8(buffer, (uint8_t)byte);
+}
+
+void pack_nil(struct buffer *buffer)
+{
+    put_byte(buffer, 0xc0);
+}
+
+void pack_bool(struct buffer *buffer, bool value)
+{
+    put_byte(buffer, value ? 0xc3 : 0xc2);
+}
+
+void pack_uint(struct buffer *buffer, uint64_t value)
+{
+    buffer_reserve(buffer, PACK_HEAD_SIZE_MAX);
+    buffer->size = (size_t)(pack_uint_at(buffer->data + buffer->size, value) - buffer->data);
+}
+
+void pack_int(struct buffer *buffer, int64_t value)
+{
+    if (value >= 0)
+        pack_uint(buffer, (uint64_t)value);
+    else if (value >= -32)
+        put_byte(buffer, (uint8_t)value);
+    else if (value >= INT8_MIN)
+        put(buffer, 0xd0, (uint64_t)value, 1);
+    else if (value >= INT16_MIN)
+        put(buffer, 0xd1, (uint64_t)value, 2);
+    else if (value >= INT32_MIN)
+        put(buffer, 0xd2, (uint64_t)value, 4);
+    else
+        put(buffer, 0xd3, (uint64_t)value, 8);
+}
+
+void pack_bin_head(struct buffer *buffer, size_t size)
+{
+    buffer_reserve(buffer, PACK_HEAD_SIZE_MAX);
+    buffer->size = (size_t)(pack_bin_head_at(buffer->data + buffer->size, size) - buffer->data);
+}
+
+void pack_bin(struct buffer *buffer, struct bytes value)
+{
+    pack_bin_head(buffer, value.size);
+    buffer_append(buffer, value.data, value.size);
+}
+
+void pack_str_bytes(struct buffer *buffer, struct bytes value)
+{
+    assert(value.size <= UINT32_MAX);
+    if (value.size <= 0x1f)
+        put_byte(buffer, 0xa0 | (unsigned)value.size);
+    else if (value.size <= UINT8_MAX)
+        put(buffer, 0xd9, value.size, 1);
+    else if (value.size <= UINT16_MAX)
+        put(buffer, 0xda, value.size, 2);
+    else
+        put(buffer, 0xdb, value.size, 4);
+    buffer_append(buffer, value.data, value.size);
+}
+
+void pack_text(struct buffer *buffer, const char *value)
+{
+    size_t size = strlen(value);
+
+    pack_str(buffer, value);
+    text_make_readable((char *)buffer->data + buffer->size - size, size);
+}
+
+void pack_array(struct buffer *buffer, uint32_t count)
+{
+    if (count <= 0x0f)
+        put_byte(buffer, 0x90 | count);
+    else if (count <= UINT16_MAX)
+        put(buffer, 0xdc, count, 2);
+    else
+        put(buffer, 0xdd, count, 4);
+}
+
+void pack_map(struct buffer *buffer, uint32_t count)
+{
+    if (count <= 0x0f)
+        put_byte(buffer, 0x80 | count);
+    else if (count <= UINT16_MAX)
+        put(buffer, 0xde, count, 2);
+    else
+        put(buffer, 0xdf, count, 4);
+}
+
+void pack_raw(struct buffer *buffer, struct bytes packed)
+{
+    buffer_append(buffer, packed.data, packed.size);
+}
+
+/* How a value begins: what its first byte says. */
+struct header {
+    unsigned length_size; /* bytes of the length field that follows the first byte */
+    uint64_t size;        /* bytes of content, besides what the length field adds */
+    unsigned children;    /* values in it, for each one that the length field (or `size`) counts */
+    bool counts;          /* the length counts children, not bytes */
+    bool refused;
+};
+
+/* The first bytes 0xc0 to 0xdf. */
+static const struct header headers[32] = {
+    [0x00] = {0},                /* nil */
+    [0x01] = {.refused = true},  /* never used */
+    [0x02] = {0},                /* false */
+    [0x03] = {0},                /* true */
+    [0x04] = {.length_size = 1}, /* bin 8, 16, 32 */
+    [0x05] = {.length_size = 2},
+    [0x06] = {.length_size = 4},
+    [0x07] = {.length_size = 1, .size = 1}, /* ext 8, 16, 32: and its type */
+    [0x08] = {.length_size = 2, .size = 1},
+    [0x09] = {.length_size = 4, .size = 1},
+    [0x0a] = {.size = 4}, /* float 32, 64 */
+    [0x0b] = {.size = 8},
+    [0x0c] = {.size = 1}, /* uint 8, 16, 32, 64 */
+    [0x0d] = {.size = 2},
+    [0x0e] = {.size = 4},
+    [0x0f] = {.size = 8},
+    [0x10] = {.size = 1}, /* int 8, 16, 32, 64 */
+    [0x11] = {.size = 2},
+    [0x12] = {.size = 4},
+    [0x13] = {.size = 8},
+    [0x14] = {.size = 2}, /* fixext 1, 2, 4, 8, 16 */
+    [0x15] = {.size = 3},
+    [0x16] = {.size = 5},
+    [0x17] = {.size = 9},
+    [0x18] = {.size = 17},
+    [0x19] = {.length_size = 1}, /* str 8, 16, 32 */
+    [0x1a] = {.length_size = 2},
+    [0x1b] = {.length_size = 4},
+    [0x1c] = {.length_size = 2, .children = 1, .counts = true}, /* array 16, 32 */
+    [0x1d] = {.length_size = 4, .children = 1, .counts = true},
+    [0x1e] = {.length_size = 2, .children = 2, .counts = true}, /* map 16, 32 */
+    [0x1f] = {.length_size = 4, .children = 2, .counts = true},
+};
+
+static struct header header_of(uint8_t first)
+{
+    if (first <= 0x7f || first >= 0xe0) /* fixint */
+        return (struct header){0};
+    if (first <= 0x8f) /* fixmap */
+        return (struct header){.size = first & 0x0f, .children = 2, .counts = true};
+    if (first <= 0x9f) /* fixarray */
+        return (struct header){.size = first & 0x0f, .children = 1, .counts = true};
+    if (first <= 0xbf) /* fixstr */
+        return (struct header){.size = first & 0x1f};
+    return headers[first & 0x1f];
+}
+
+static uint64_t read_length(const uint8_t *data, unsigned size)
+{
+    uint64_t length = 0;
+
+    for (unsigned i = 0; i < size; i++)
+        length = length << 8 | data[i];
+    return length;
+}
+
+/* A walk over one message. `at` may pass the end: then the value before it is incomplete. */
+struct scan {
+    uint64_t at;      /* where the next value begins */
+    uint64_t pending; /* values that were announced and not looked at yet: a byte each at least */
+    uint64_t objects;
+    uint32_t depth;                /* containers that are open */
+    uint64_t left[SCAN_DEPTH_MAX]; /* what is still to come in each */
+};
+
+/* Enters a container, or passes a value; then leaves what is complete. */
+static void scan_pass(struct scan *scan, uint64_t children)
+{
+    scan->pending--;
+    if (scan->depth)
+        scan->left[scan->depth - 1]--;
+    if (children)
+        scan->left[scan->depth++] = children;
+    scan->pending += children;
+    scan->objects += children;
+    while (scan->depth && scan->left[scan->depth - 1] == 0)
+        scan->depth--;
+}
+
+/* Takes one value (of a container: its head). 0, or an outcome of message_size. */
+static int scan_value(struct scan *scan, struct bytes bytes, const struct scan_limits *limits,
+                      const char **ret_why)
+{
+    const struct header header = header_of(bytes.data[scan->at]);
+    uint64_t length, children;
+
+    if (header.refused) {
+        *ret_why = "the byte 0xc1, which no message has";
+        return SCAN_E_REFUSED;
+    }
+    if (bytes.size - scan->at < 1 + header.length_size) {
+        scan->at += 1 + header.length_size;
+        scan->pending--;
+        return SCAN_E_MORE;
+    }
+    length = header.size + read_length(bytes.data + scan->at + 1, header.length_size);
+    children = header.counts ? length * header.children : 0;
+    if (header.counts && scan->depth == limits->depth_max) {
+        *ret_why = "nested too deeply";
+        return SCAN_E_REFUSED;
+    }
+    if (children > limits->objects_max - scan->objects) {
+        *ret_why = "too many values";
+        return SCAN_E_REFUSED;
+    }
+    scan->at += 1 + header.length_size + (header.counts ? 0 : length);
+    scan_pass(scan, children);
+    return 0;
+}
+
+int message_size(struct bytes bytes, const struct scan_limits *limits, size_t *ret_size,
+                 const char **ret_why)
+{
+    struct scan scan = {.pending = 1, .objects = 1};
+    const char *why = NULL;
+    int r = 0;
+
+    assert(limits->depth_max <= SCAN_DEPTH_MAX);
+    assert(limits->objects_max > 0);
+    while (r == 0 && scan.pending && scan.at < bytes.size) {
+        r = scan_value(&scan, bytes, limits, &why);
+        if (r != SCAN_E_REFUSED && scan.at + scan.pending > limits->size_max) {
+            why = "too large";
+            r = SCAN_E_REFUSED;
+        }
+    }
+    if (r == SCAN_E_REFUSED) {
+        if (ret_why)
+            *ret_why = why;
+        return r;
+    }
+    *ret_size = scan.at + scan.pending;
+    if (r == 0 && scan.pending == 0 && scan.at <= bytes.size)
+        return 0;
+    assert(*ret_size > bytes.size);
+    return SCAN_E_MORE;
+}

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * MessagePack, bounded: writing it into a buffer, and finding the end of a message in bytes that
+ * are not trusted. Reading: msgpack/read.h, and msgpack/tree.h for those who want a tree.
+ * PROTOCOL.md, "Boundaries". */
+#pragma once
+
+#include "proto/base/bytes.h"
+
+/* Writers: each appends one MessagePack value (or the header of a container), in its shortest
+ * form. */
+void pack_nil(struct buffer *buffer);
+void pack_bool(struct buffer *buffer, bool value);
+void pack_uint(struct buffer *buffer, uint64_t value);
+void pack_int(struct buffer *buffer, int64_t value);
+void pack_bin(struct buffer *buffer, struct bytes value);
+void pack_bin_head(struct buffer *buffer, size_t size); /* the content is appended by the caller */
+void pack_str_bytes(struct buffer *buffer, struct bytes value);
+static inline void pack_str(struct buffer *buffer, const char *value)
+{
+    pack_str_bytes(buffer, bytes_of_string(value));
+}
+/* What others said: MessagePack's strings are UTF-8, so what is none becomes '?'. */
+void pack_text(struct buffer *buffer, const char *value);
+void pack_array(struct buffer *buffer, uint32_t count);
+void pack_map(struct buffer *buffer, uint32_t count);
+void pack_raw(struct buffer *buffer, struct bytes packed); /* values that are packed already */
+
+/* A key of a map, and its value. */
+static inline void pack_entry_uint(struct buffer *buffer, const char *name, uint64_t value)
+{
+    pack_str(buffer, name);
+    pack_uint(buffer, value);
+}
+
+static inline void pack_entry_str(struct buffer *buffer, const char *name, const char *value)
+{
+    pack_str(buffer, name);
+    pack_text(buffer, value);
+}
+
+static inline void pack_entry_bool(struct buffer *buffer, const char *name, bool value)
+{
+    pack_str(buffer, name);
+    pack_bool(buffer, value);
+}
+
+/* Writers at a place with room for PACK_HEAD_SIZE_MAX bytes, and for the content besides; where
+ * the next value goes is returned. For messages of many small fields. */
+enum { PACK_HEAD_SIZE_MAX = 9 };
+
+static inline uint8_t *pack_head_at(uint8_t *at, unsigned first, uint64_t number, unsigned size)
+{
+    assert(size >= 1 && size <= sizeof(number));
+    at[0] = (uint8_t)first;
+    bytes_store_big64(at + 1, number << (64 - 8 * size));
+    return at + 1 + size;
+}
+
+static inline uint8_t *pack_uint_at(uint8_t *at, uint64_t value)
+{
+    if (value > UINT32_MAX)
+        return pack_head_at(at, 0xcf, value, 8);
+    if (value > UINT16_MAX)
+        return pack_head_at(at, 0xce, value, 4);
+    if (value > UINT8_MAX)
+        return pack_head_at(at, 0xcd, value, 2);
+    if (value > 0x7f)
+        return pack_head_at(at, 0xcc, value, 1);
+    *at = (uint8_t)value;
+    return at + 1;
+}
+
+static inline uint8_t *pack_bin_head_at(uint8_t *at, size_t size)
+{
+    assert(size <= UINT32_MAX);
+    if (size > UINT16_MAX)
+        return pack_head_at(at, 0xc6, size, 4);
+    return size > UINT8_MAX ? pack_head_at(at, 0xc5, size, 2) : pack_head_at(at, 0xc4, size, 1);
+}
+
+static inline uint8_t *pack_bin_at(uint8_t *at, struct bytes value)
+{
+    at = pack_bin_head_at(at, value.size);
+    if (value.size)
+        memcpy(at, value.data, value.size);
+    return at + value.size;
+}
+
+struct scan_limits {
+    uint32_t depth_max;   /* nesting */
+    uint32_t objects_max; /* values of any kind in one message */
+    uint64_t size_max;    /* bytes of one message */
+};
+
+/* Limits of a client's request, a client's view of an answer, and a frame between nodes. */
+extern const struct scan_limits scan_request, scan_answer, scan_frame;
+
+enum scan_outcome {
+    SCAN_E_MORE = 1, /* incomplete: *ret_size = how many bytes there must be at least in all
+                        before it is worth calling again (more than there are now) */
+    SCAN_E_REFUSED,  /* no such message, or past a limit; *ret_why says which */
+};
+
+/* Finds the end of the message that begins at `bytes`. 0: complete, *ret_size is its size. Never
+ * allocates. `ret_why` receives a static string and may be NULL. */
+MUST_CHECK int message_size(struct bytes bytes, const struct scan_limits *limits, size_t *ret_size,
+                            const char **ret_why);

@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/wire/auth.h"
+
+#include "proto/base/memory.h"
+#include "proto/base/text_file.h"
+#include "proto/crypto/identity.h"
+
+#include <sodium.h>
+
+static_assert(AUTH_DIGEST_SIZE <= crypto_generichash_BYTES_MAX, "one BLAKE2b");
+
+enum { WORDS_MAX = 3 + AUTH_PREFIXES_MAX };
+
+static const char *const roles[] = {
+    [AUTH_READ] = "read", [AUTH_WRITE] = "write", [AUTH_ADMIN] = "admin"};
+
+const char *auth_role_text(enum auth_role role)
+{
+    assert(role >= AUTH_READ && role <= AUTH_ADMIN);
+    return roles[role];
+}
+
+bool auth_role_of(struct bytes text, enum auth_role *ret_role)
+{
+    for (unsigned i = AUTH_READ; i <= AUTH_ADMIN; i++) {
+        if (!bytes_equal(text, bytes_of_string(roles[i])))
+            continue;
+        *ret_role = (enum auth_role)i;
+        return true;
+    }
+    return false;
+}
+
+void auth_digest(struct bytes token, uint8_t ret_digest[static AUTH_DIGEST_SIZE])
+{
+    static const char key[crypto_generichash_KEYBYTES] = "shoal client token";
+    int r = crypto_generichash(ret_digest, AUTH_DIGEST_SIZE, token.data, token.size,
+                               (const uint8_t *)key, sizeof(key));
+
+    assert(r == 0);
+}
+
+void auth_token_text(const char *name, const uint8_t secret[static AUTH_SECRET_SIZE],
+                     struct buffer *text)
+{
+    buffer_append(text, name, strlen(name));
+    buffer_append(text, ".", 1);
+    hex_append(text, bytes_of(secret, AUTH_SECRET_SIZE));
+}
+
+static bool is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\r';
+}
+
+/* Printable, without blanks; a name not with what begins a comment, either. */
+static bool is_word(struct bytes text, size_t size_max, const char *without)
+{
+    if (text.size < 1 || text.size > size_max)
+        return false;
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] <= ' ' || text.data[i] >= 0x7f || strchr(without, text.data[i]))
+            return false;
+    }
+    return true;
+}
+
+static bool is_name(struct bytes text)
+{
+    return is_word(text, AUTH_NAME_SIZE_MAX, "\"=,;#.");
+}
+
+static bool is_prefix(struct bytes text)
+{
+    return is_word(text, AUTH_PREFIX_SIZE_MAX, "");
+}
+
+static bool has_comment_mark(const char *word)
+{
+    return strpbrk(word, "#;") || strstr(word, "//");
+}
+
+/* Whether the prefix, written without quotes, may be part of a comment or of a list with commas.
+ * Neither reading is safe: each word of a comment would allow more buckets, and a line whose only
+ * prefix is taken for a comment would allow all. */
+static bool needs_quotes(const struct auth_token *token, unsigned index)
+{
+    const char *word = token->prefixes[index];
+
+    if (strchr("#;([<\"'", word[0]) || word[strlen(word) - 1] == ',')
+        return true;
+    if (strspn(word, "/*-") >= 2 || word[strspn(word, "-=>:|%!")] == '\0')
+        return true;
+    /* "carts# for shops" ends in a comment; "user# order#" does not. */
+    return index > 0 && has_comment_mark(token->prefixes[index - 1]) && !has_comment_mark(word);
+}
+
+bool auth_line(const struct auth_token *token, struct buffer *text)
+{
+    const char *role = auth_role_text(token->role);
+    bool fits = is_name(bytes_of_string(token->name)) && token->prefix_count <= AUTH_PREFIXES_MAX;
+
+    for (unsigned i = 0; i < token->prefix_count && fits; i++)
+        fits = is_prefix(bytes_of_string(token->prefixes[i]));
+    if (!fits)
+        return false;
+    buffer_append(text, token->name, strlen(token->name));
+    buffer_append(text, " ", 1);
+    buffer_append(text, role, strlen(role));
+    buffer_append(text, " ", 1);
+    hex_append(text, bytes_of(token->digest, AUTH_DIGEST_SIZE));
+    for (unsigned i = 0; i < token->prefix_count; i++) {
+        const char *quote = needs_quotes(token, i) ? "\"" : "";
+
+        buffer_append(text, " ", 1);
+        buffer_append(text, quote, strlen(quote));
+        buffer_append(text, token->prefixes[i], strlen(token->prefixes[i]));
+        buffer_append(text, quote, strlen(quote));
+    }
+    buffer_append(text, "\n", 1);
+    return true;
+}
+
+/* Takes the next line off, without its end. */
+static struct bytes next_line(struct bytes *rest)
+{
+    const uint8_t *end = memchr(rest->data, '\n', rest->size);
+    struct bytes line = bytes_of(rest->data, end ? (size_t)(end - rest->data) : rest->size);
+    size_t used = line.size + (end ? 1 : 0);
+
+    *rest = bytes_of(rest->data + used, rest->size - used);
+    return line;
+}
+
+/* How many words the line has; WORDS_MAX + 1: too many. */
+static unsigned split(struct bytes line, struct bytes *words)
+{
+    unsigned count = 0;
+
+    for (size_t at = 0; at < line.size;) {
+        size_t start;
+
+        while (at < line.size && is_blank(line.data[at]))
+            at++;
+        start = at;
+        while (at < line.size && !is_blank(line.data[at]))
+            at++;
+        if (at == start)
+            break;
+        if (count == WORDS_MAX)
+            return WORDS_MAX + 1;
+        words[count++] = bytes_of(line.data + start, at - start);
+    }
+    return count;
+}
+
+static bool is_ascii(struct bytes line)
+{
+    for (size_t i = 0; i < line.size; i++) {
+        if (line.data[i] >= 0x80)
+            return false;
+    }
+    return true;
+}
+
+static int decode_prefix(struct bytes word, struct auth_token *token)
+{
+    const bool quoted = word.size >= 2 && (word.data[0] == '"' || word.data[0] == '\'') &&
+                        word.data[word.size - 1] == word.data[0];
+    const unsigned index = token->prefix_count++;
+
+    if (quoted)
+        word = bytes_of(word.data + 1, word.size - 2);
+    if (!is_prefix(word))
+        return AUTH_E_MALFORMED;
+    memcpy(token->prefixes[index], word.data, word.size);
+    return !quoted && needs_quotes(token, index) ? AUTH_E_AMBIGUOUS : 0;
+}
+
+static int decode_token(const struct bytes *words, unsigned count, struct auth_token *ret_token)
+{
+    *ret_token = (struct auth_token){0};
+    if (count < 3 || !is_name(words[0]) || !auth_role_of(words[1], &ret_token->role) ||
+        !hex_decode(words[2], ret_token->digest, sizeof(ret_token->digest)))
+        return AUTH_E_MALFORMED;
+    memcpy(ret_token->name, words[0].data, words[0].size);
+    for (unsigned i = 3; i < count; i++) {
+        int r = i < WORDS_MAX ? decode_prefix(words[i], ret_token) : AUTH_E_MALFORMED;
+
+        if (r != 0)
+            return r;
+    }
+    return 0;
+}
+
+static int add(struct auth *auth, const struct auth_token *token)
+{
+    for (unsigned i = 0; i < auth->count; i++) {
+        if (strcmp(auth->at[i].name, token->name) == 0 ||
+            memcmp(auth->at[i].digest, token->digest, AUTH_DIGEST_SIZE) == 0)
+            return AUTH_E_PRESENT;
+    }
+    if (auth->count == AUTH_TOKENS_MAX)
+        return AUTH_E_FULL;
+    auth->at = mem_resize(auth->at, auth->count + 1, sizeof(*auth->at));
+    auth->at[auth->count++] = *token;
+    return 0;
+}
+
+int auth_decode(struct bytes text, struct auth *ret_auth, unsigned *ret_line)
+{
+    CLEANUP(auth_fini) struct auth auth = {0};
+    struct bytes words[WORDS_MAX];
+    int r = 0;
+
+    *ret_line = 0;
+    while (text.size > 0) {
+        const bool ended = memchr(text.data, '\n', text.size);
+        struct bytes line = text_file_without_bom(next_line(&text)); /* files get concatenated */
+        unsigned count = split(line, words);
+        struct auth_token token;
+
+        ++*ret_line;
+        if (count > 0 && !ended)
+            return AUTH_E_CUT;
+        if (count == 0 || words[0].data[0] == '#')
+            continue;
+        r = is_ascii(line) ? decode_token(words, count, &token) : AUTH_E_NOT_ASCII;
+        if (r == 0)
+            r = add(&auth, &token);
+        if (r != 0)
+            return r;
+    }
+    *ret_line = 0;
+    if (auth.count == 0)
+        return AUTH_E_EMPTY;
+    *ret_auth = auth;
+    auth = (struct auth){0};
+    return 0;
+}
+
+void auth_fini(struct auth *auth)
+{
+    mem_free(auth->at);
+    *auth = (struct auth){0};
+}
+
+int auth_find(const struct auth *auth, const uint8_t digest[static AUTH_DIGEST_SIZE])
+{
+    int found = -1;
+
+    for (unsigned i = 0; i < auth->count; i++) {
+        if (sodium_memcmp(auth->at[i].digest, digest, AUTH_DIGEST_SIZE) == 0)
+            found = (int)i;
+    }
+    return found;
+}
+
+bool auth_reaches(const struct auth_token *token, struct bytes bucket)
+{
+    for (unsigned i = 0; i < token->prefix_count; i++) {
+        size_t size = strlen(token->prefixes[i]);
+
+        if (bucket.size >= size && memcmp(bucket.data, token->prefixes[i], size) == 0)
+            return true;
+    }
+    return token->prefix_count == 0;
+}

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Who may do what as a client: the tokens of client_auth_file. PROTOCOL.md, "Authentication".
+ *
+ * A token is a name, a dot and 64 hexadecimal digits, all of them drawn by whoever makes it. The
+ * file does not hold it but its digest, so that reading the file lets nobody in; a digest without
+ * salt will do for 256 random bits. Each line that is not empty and does not begin with '#' is
+ *
+ *     NAME read|write|admin DIGEST [PREFIX...]
+ *
+ * with blanks between; DIGEST is 64 hexadecimal digits. With prefixes the token is for buckets that
+ * begin with one of them, without for all. A prefix that looks like a comment stands in quotes.
+ * Every line ends with a newline: a line that was cut off would allow more buckets. */
+#pragma once
+
+#include "proto/base/bytes.h"
+
+enum {
+    AUTH_TOKENS_MAX = 1024,
+    AUTH_NAME_SIZE_MAX = 63,
+    AUTH_PREFIXES_MAX = 8,
+    AUTH_PREFIX_SIZE_MAX = 63,
+    AUTH_SECRET_SIZE = 32,
+    AUTH_DIGEST_SIZE = 32,
+    AUTH_TOKEN_SIZE_MAX = 256,      /* what a client may present */
+    AUTH_FILE_SIZE_MAX = 768 << 10, /* AUTH_TOKENS_MAX of the longest lines fit */
+};
+
+/* Each may do what those before it may. */
+enum auth_role {
+    AUTH_READ = 1, /* get, list, locate, layout, status, ping */
+    AUTH_WRITE,    /* put, delete, drop */
+    AUTH_ADMIN,    /* reload */
+};
+
+enum auth_outcome {
+    AUTH_E_MALFORMED = 1, /* a line that is none */
+    AUTH_E_PRESENT,       /* a name or a digest for the second time */
+    AUTH_E_FULL,          /* more than AUTH_TOKENS_MAX */
+    AUTH_E_EMPTY,         /* no token: nobody could do anything */
+    AUTH_E_CUT,           /* the last line has no newline */
+    AUTH_E_AMBIGUOUS,     /* a prefix without quotes that may be a comment */
+    AUTH_E_NOT_ASCII,     /* outside a comment */
+};
+
+struct auth_token {
+    char name[AUTH_NAME_SIZE_MAX + 1];
+    enum auth_role role;
+    uint8_t digest[AUTH_DIGEST_SIZE];
+    unsigned prefix_count; /* 0: every bucket */
+    char prefixes[AUTH_PREFIXES_MAX][AUTH_PREFIX_SIZE_MAX + 1];
+};
+
+/* All zeroes: no tokens. */
+struct auth {
+    unsigned count;
+    struct auth_token *at;
+};
+
+/* Reads a file's content. Not 0: `ret_auth` is untouched, and `ret_line` is the line to blame, from
+ * 1 on (0: the file). The caller ends the result with auth_fini. */
+MUST_CHECK int auth_decode(struct bytes text, struct auth *ret_auth, unsigned *ret_line);
+void auth_fini(struct auth *auth);
+
+/* One line of the file. False: a name, or a prefix, that it cannot hold. */
+MUST_CHECK bool auth_line(const struct auth_token *token, struct buffer *text);
+
+/* The token that is made of a name and a secret. */
+void auth_token_text(const char *name, const uint8_t secret[static AUTH_SECRET_SIZE],
+                     struct buffer *text);
+
+/* Of what a client presents: keyed BLAKE2b-256. Two of them are compared instead of the tokens. */
+void auth_digest(struct bytes token, uint8_t ret_digest[static AUTH_DIGEST_SIZE]);
+
+/* The index of the token with this digest, -1: there is none. Takes the same time for every digest:
+ * all are compared, each to its end. */
+int auth_find(const struct auth *auth, const uint8_t digest[static AUTH_DIGEST_SIZE]);
+
+bool auth_reaches(const struct auth_token *token, struct bytes bucket);
+
+const char *auth_role_text(enum auth_role role);
+MUST_CHECK bool auth_role_of(struct bytes text, enum auth_role *ret_role);

@@ -1,0 +1,418 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/wire/rpc.h"
+
+#include "proto/wire/rpc_options.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { TYPE_REQUEST = 0, TYPE_RESPONSE = 1, TYPE_NOTIFICATION = 2, QUOTED_SIZE_MAX = 32 };
+
+struct method {
+    const char *name;
+    unsigned parameter_count; /* before the options */
+};
+
+static const struct method methods[] = {
+    [RPC_HELLO] = {"hello", 0},     [RPC_PING] = {"ping", 0},     [RPC_GET] = {"get", 2},
+    [RPC_PUT] = {"put", 3},         [RPC_DELETE] = {"delete", 2}, [RPC_STATUS] = {"status", 0},
+    [RPC_LOCATE] = {"locate", 2},   [RPC_LAYOUT] = {"layout", 0}, [RPC_RELOAD] = {"reload", 0},
+    [RPC_REPAIR] = {"repair", 0},   [RPC_ADD] = {"add", 1},       [RPC_REMOVE] = {"remove", 1},
+    [RPC_REPLACE] = {"replace", 1}, [RPC_WEIGHT] = {"weight", 1}, [RPC_ZONE] = {"zone", 1},
+    [RPC_CANCEL] = {"cancel", 0},   [RPC_HOLD] = {"hold", 1},     [RPC_TOP] = {"top", 0},
+    [RPC_LIST] = {"list", 1},       [RPC_DROP] = {"drop", 1},     [RPC_PACE] = {"pace", 1},
+};
+static_assert(ARRAY_SIZE(methods) == RPC_METHOD_LAST + 1, "RPC_METHOD_LAST is the last");
+
+/* Nobody may use these for something else meanwhile: clients could not tell. */
+static const char *const reserved[] = {"scan", "if_absent", "if_match", "auth"};
+
+static const char *const error_texts[] = {[RPC_OK] = "ok",
+#define X(name, text) [RPC_##name] = (text),
+                                          RPC_ERRORS(X)
+#undef X
+};
+
+const char *rpc_error_text(enum rpc_error error)
+{
+    assert(error < ARRAY_SIZE(error_texts));
+    return error_texts[error];
+}
+
+enum rpc_error rpc_error_of(struct bytes text)
+{
+    for (unsigned i = 1; i < ARRAY_SIZE(error_texts); i++) {
+        if (bytes_equal(text, bytes_of_string(error_texts[i])))
+            return (enum rpc_error)i;
+    }
+    return RPC_OK;
+}
+
+const char *rpc_method_text(enum rpc_method method)
+{
+    assert(method >= RPC_HELLO && method < ARRAY_SIZE(methods));
+    return methods[method].name;
+}
+
+bool rpc_reserved(struct bytes name)
+{
+    for (unsigned i = 0; i < ARRAY_SIZE(reserved); i++) {
+        if (bytes_equal(name, bytes_of_string(reserved[i])))
+            return true;
+    }
+    return false;
+}
+
+int rpc_refuse(struct rpc_refusal *refusal, enum rpc_error error, const char *format, ...)
+{
+    va_list arguments;
+
+    refusal->error = error;
+    va_start(arguments, format);
+    (void)vsnprintf(refusal->message, sizeof(refusal->message), format, arguments);
+    va_end(arguments);
+    return RPC_E_REFUSED;
+}
+
+struct rpc_quoted rpc_quote(struct bytes name)
+{
+    struct rpc_quoted quoted = {0};
+    size_t size = MIN(name.size, (size_t)QUOTED_SIZE_MAX);
+
+    static_assert(QUOTED_SIZE_MAX + 4 <= sizeof(quoted.text), "room for the dots");
+    for (size_t i = 0; i < size; i++) {
+        bool plain = name.data[i] >= 0x20 && name.data[i] < 0x7f;
+
+        quoted.text[i] = plain ? (char)name.data[i] : '?';
+    }
+    if (name.size > size)
+        memcpy(quoted.text + size, "...", 4);
+    return quoted;
+}
+
+static int decode_method(struct reader *reader, enum rpc_method *ret_method,
+                         struct rpc_refusal *ret_refusal)
+{
+    struct packed name;
+
+    if (!packed_next(reader, &name))
+        return RPC_E_GARBAGE;
+    if (!packed_is_bytes(&name))
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the method must be a string; got %s",
+                          packed_type_text(name.type));
+    for (unsigned i = RPC_HELLO; i < ARRAY_SIZE(methods); i++) {
+        if (bytes_equal(name.bytes, bytes_of_string(methods[i].name))) {
+            *ret_method = (enum rpc_method)i;
+            return 0;
+        }
+    }
+    if (rpc_reserved(name.bytes)) {
+        return rpc_refuse(ret_refusal, RPC_UNKNOWN_METHOD,
+                          "method '%s' is reserved for a later version",
+                          rpc_quote(name.bytes).text);
+    }
+    return rpc_refuse(ret_refusal, RPC_UNKNOWN_METHOD,
+                      "there is no method '%s'; hello lists those that there are",
+                      rpc_quote(name.bytes).text);
+}
+
+/* A bucket, key or value. */
+static int decode_name(struct reader *reader, const char *what, size_t size_max,
+                       struct bytes *ret_name, struct rpc_refusal *ret_refusal)
+{
+    struct packed name;
+
+    if (!packed_next(reader, &name))
+        return RPC_E_GARBAGE;
+    if (!packed_is_bytes(&name))
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the %s must be bytes; got %s", what,
+                          packed_type_text(name.type));
+    *ret_name = name.bytes;
+    if (size_max > 0 && (name.bytes.size < 1 || name.bytes.size > size_max))
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the %s must have 1 to %zu bytes; got %zu",
+                          what, size_max, name.bytes.size);
+    return 0;
+}
+
+static int decode_packed(struct reader *reader, struct bytes *ret_value)
+{
+    size_t size;
+
+    if (message_size(reader->rest, &scan_request, &size, NULL) != 0)
+        return RPC_E_GARBAGE;
+    *ret_value = reader_bytes(reader, size);
+    return 0;
+}
+
+static bool skip_nil(struct reader *reader)
+{
+    struct reader behind = *reader;
+    struct packed value;
+
+    if (!packed_next(&behind, &value) || value.type != PACKED_NIL)
+        return false;
+    *reader = behind;
+    return true;
+}
+
+static int decode_parameters(struct reader *reader, unsigned count, struct rpc_request *ret_request,
+                             struct rpc_refusal *ret_refusal)
+{
+    int r = 0;
+
+    if (count == 1 && rpc_is_command(ret_request->method))
+        return decode_packed(reader, &ret_request->value);
+    if (ret_request->method == RPC_LIST && skip_nil(reader)) /* all buckets */
+        return 0;
+    if (count > 0)
+        r = decode_name(reader, "bucket", BUCKET_SIZE_MAX, &ret_request->bucket, ret_refusal);
+    if (r == 0 && count > 1)
+        r = decode_name(reader, "key", KEY_SIZE_MAX, &ret_request->key, ret_refusal);
+    if (r == 0 && count > 2)
+        r = decode_name(reader, "value", 0, &ret_request->value, ret_refusal);
+    return r;
+}
+
+static int decode_call(struct reader *reader, struct rpc_request *ret_request,
+                       struct rpc_refusal *ret_refusal)
+{
+    struct packed given;
+    unsigned count;
+    int r;
+
+    r = decode_method(reader, &ret_request->method, ret_refusal);
+    if (r)
+        return r;
+    if (!packed_next(reader, &given))
+        return RPC_E_GARBAGE;
+    if (given.type != PACKED_ARRAY)
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the parameters must be an array; got %s",
+                          packed_type_text(given.type));
+    count = methods[ret_request->method].parameter_count;
+    if (given.number < count || given.number > count + 1) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "%s takes %s and a map of options, if any; got %llu parameters",
+                          methods[ret_request->method].name,
+                          count == 0   ? "no parameters"
+                          : count == 1 ? "one parameter"
+                          : count == 2 ? "bucket, key"
+                                       : "bucket, key, value",
+                          (unsigned long long)given.number);
+    }
+    r = decode_parameters(reader, count, ret_request, ret_refusal);
+    if (r == 0 && given.number > count)
+        r = rpc_options_decode(reader, ret_request->method, &ret_request->options, ret_refusal);
+    return r;
+}
+
+static bool decode_whole_number(struct reader *reader, uint64_t max, uint64_t *ret_number)
+{
+    struct packed value = {0};
+
+    if (!packed_next(reader, &value))
+        return false;
+    packed_float_to_uint(&value);
+    *ret_number = value.number;
+    return value.type == PACKED_UINT && value.number <= max;
+}
+
+int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
+                       struct rpc_refusal *ret_refusal)
+{
+    struct reader reader = {.rest = bytes};
+    struct packed root;
+    uint64_t type, id = 0;
+    int r;
+
+    *ret_request = (struct rpc_request){0};
+    rpc_options_default(&ret_request->options);
+    if (bytes.size > scan_request.size_max || !packed_next(&reader, &root) ||
+        root.type != PACKED_ARRAY || !decode_whole_number(&reader, TYPE_NOTIFICATION, &type))
+        return RPC_E_GARBAGE;
+    if (type == TYPE_NOTIFICATION && root.number == 3) {
+        ret_request->notification = true;
+        return packed_whole(bytes, &scan_request) ? 0 : RPC_E_GARBAGE;
+    }
+    if (type != TYPE_REQUEST || root.number != 4 || !decode_whole_number(&reader, UINT32_MAX, &id))
+        return RPC_E_GARBAGE;
+    ret_request->id = (uint32_t)id;
+    r = decode_call(&reader, ret_request, ret_refusal);
+    if (r == 0) /* it was read to the end: or something follows */
+        return reader.rest.size == 0 ? 0 : RPC_E_GARBAGE;
+    return packed_whole(bytes, &scan_request) ? r : RPC_E_GARBAGE;
+}
+
+void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer)
+{
+    const struct method *method = &methods[request->method];
+    bool options = request->options.set != 0;
+
+    assert(!request->notification);
+    assert(request->method >= RPC_HELLO && request->method < ARRAY_SIZE(methods));
+    pack_array(buffer, 4);
+    pack_uint(buffer, TYPE_REQUEST);
+    pack_uint(buffer, request->id);
+    pack_str(buffer, method->name);
+    pack_array(buffer, method->parameter_count + options);
+    if (method->parameter_count == 1 && rpc_is_command(request->method))
+        pack_raw(buffer, request->value);
+    else if (request->method == RPC_LIST && request->bucket.size == 0)
+        pack_nil(buffer);
+    else if (method->parameter_count > 0)
+        pack_bin(buffer, request->bucket);
+    if (method->parameter_count > 1)
+        pack_bin(buffer, request->key);
+    if (method->parameter_count > 2)
+        pack_bin(buffer, request->value);
+    if (options)
+        rpc_options_encode(&request->options, buffer);
+}
+
+void rpc_answer_begin(struct buffer *buffer, uint32_t id)
+{
+    static const uint8_t begin[] = {0x94, TYPE_RESPONSE}; /* an array of four */
+
+    buffer_append(buffer, begin, sizeof(begin));
+    pack_uint(buffer, id);
+    pack_nil(buffer);
+}
+
+static void encode_details(struct buffer *buffer, const struct rpc_details *details)
+{
+    pack_map(buffer, (uint32_t)((details->needed >= 0) + (details->got >= 0) +
+                                (details->may_apply >= 0) + (details->retry_after_ms >= 0)));
+    if (details->needed >= 0) {
+        pack_str(buffer, "needed");
+        pack_uint(buffer, (uint64_t)details->needed);
+    }
+    if (details->got >= 0) {
+        pack_str(buffer, "got");
+        pack_uint(buffer, (uint64_t)details->got);
+    }
+    if (details->may_apply >= 0) {
+        pack_str(buffer, "may_apply");
+        pack_bool(buffer, details->may_apply > 0);
+    }
+    if (details->retry_after_ms >= 0) {
+        pack_str(buffer, "retry_after_ms");
+        pack_uint(buffer, (uint64_t)details->retry_after_ms);
+    }
+}
+
+/* Up to the details, which are packed next, and then nil. */
+static void error_begin(struct buffer *buffer, uint32_t id, enum rpc_error error,
+                        const char *message)
+{
+    assert(error != RPC_OK);
+    pack_array(buffer, 4);
+    pack_uint(buffer, TYPE_RESPONSE);
+    pack_uint(buffer, id);
+    pack_array(buffer, 3);
+    pack_str(buffer, rpc_error_text(error));
+    pack_str(buffer, message);
+}
+
+void rpc_error_encode(struct buffer *buffer, uint32_t id, enum rpc_error error, const char *message,
+                      const struct rpc_details *details)
+{
+    const struct rpc_details none = RPC_NO_DETAILS;
+
+    error_begin(buffer, id, error, message);
+    encode_details(buffer, details ? details : &none);
+    pack_nil(buffer);
+}
+
+void rpc_unauthorized_encode(struct buffer *buffer, uint32_t id, const char *message,
+                             const char *needs, int may_apply, const char *cluster_id)
+{
+    error_begin(buffer, id, RPC_UNAUTHORIZED, message);
+    pack_map(buffer, 1 + (may_apply >= 0) + (cluster_id != NULL));
+    pack_str(buffer, "needs");
+    pack_str(buffer, needs);
+    if (may_apply >= 0) {
+        pack_str(buffer, "may_apply");
+        pack_bool(buffer, may_apply > 0);
+    }
+    if (cluster_id) {
+        pack_str(buffer, "cluster_id");
+        if (cluster_id[0])
+            pack_str(buffer, cluster_id);
+        else
+            pack_nil(buffer);
+    }
+    pack_nil(buffer);
+}
+
+/* The content of a packed bin or str. */
+static bool only_bytes(struct bytes packed, struct bytes *ret_bytes)
+{
+    struct reader reader = {.rest = packed};
+
+    return packed_bytes(&reader, ret_bytes);
+}
+
+static bool only_uint(struct bytes packed, uint64_t max, uint64_t *ret_value)
+{
+    struct reader reader = {.rest = packed};
+
+    return packed_uint(&reader, max, ret_value);
+}
+
+/* [1, id, nil, result], as nearly all answers are: then the result is what is left. */
+static bool decode_done(struct bytes bytes, struct rpc_response *ret_response)
+{
+    struct reader reader = {.rest = bytes};
+    struct packed value;
+    uint64_t type, id;
+
+    if (!packed_whole(bytes, &scan_answer))
+        return false;
+    if (!packed_next(&reader, &value) || value.type != PACKED_ARRAY || value.number != 4 ||
+        !packed_any_uint(&reader, TYPE_NOTIFICATION, &type) || type != TYPE_RESPONSE ||
+        !packed_any_uint(&reader, UINT32_MAX, &id) || !packed_next(&reader, &value) ||
+        value.type != PACKED_NIL)
+        return false;
+    *ret_response = (struct rpc_response){.id = (uint32_t)id, .result = reader.rest};
+    return true;
+}
+
+int rpc_response_decode(struct bytes bytes, struct rpc_response *ret_response)
+{
+    struct bytes parts[4], error[4];
+    struct rpc_response response = {0};
+    uint64_t type, id;
+
+    if (decode_done(bytes, ret_response))
+        return 0;
+    if (!packed_split(bytes, &scan_answer, 4, 4, parts) ||
+        !only_uint(parts[0], TYPE_NOTIFICATION, &type) || type != TYPE_RESPONSE ||
+        !only_uint(parts[1], UINT32_MAX, &id))
+        return RPC_E_GARBAGE;
+    response.id = (uint32_t)id;
+    /* Later versions may add to an error. */
+    if (!packed_split(parts[2], &scan_answer, 3, ARRAY_SIZE(error), error) ||
+        !only_bytes(error[0], &response.code) || !only_bytes(error[1], &response.message))
+        return RPC_E_GARBAGE;
+    response.failed = true;
+    response.result = error[2];
+    *ret_response = response;
+    return 0;
+}
+
+enum rpc_error rpc_answer_code(struct bytes answer)
+{
+    /* An array of four, the type, then an id of this size by its first byte. */
+    size_t id_size = answer.size < 3          ? 0
+                     : answer.data[2] <= 0x7f ? 1
+                     : answer.data[2] == 0xcc ? 2
+                     : answer.data[2] == 0xcd ? 3
+                     : answer.data[2] == 0xce ? 5
+                                              : 0;
+    struct rpc_response response;
+
+    if (id_size > 0 && answer.size > 2 + id_size && answer.data[2 + id_size] == 0xc0)
+        return RPC_OK;
+    if (rpc_response_decode(answer, &response) != 0 || !response.failed)
+        return RPC_OK;
+    return rpc_error_of(response.code);
+}

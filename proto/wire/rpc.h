@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What clients say and hear: MessagePack-RPC requests, answers, errors. PROTOCOL.md, "Clients".
+ * Decoding copies nothing: the views in a request look into its bytes. */
+#pragma once
+
+#include "proto/model/object.h"
+#include "proto/msgpack/write.h"
+
+enum rpc_method {
+    RPC_HELLO = 1,
+    RPC_PING,
+    RPC_GET,
+    RPC_PUT,
+    RPC_DELETE,
+    RPC_STATUS,
+    RPC_LOCATE,
+    RPC_LAYOUT,
+    RPC_RELOAD,
+    RPC_REPAIR,
+    RPC_LIST,
+    RPC_DROP,
+    RPC_TOP,
+    RPC_ADD,
+    RPC_REMOVE,
+    RPC_REPLACE,
+    RPC_WEIGHT,
+    RPC_ZONE,
+    RPC_CANCEL,
+    RPC_HOLD,
+    RPC_PACE,
+    RPC_METHOD_LAST = RPC_PACE,
+};
+
+/* An operator's commands for the whole cluster. They have one parameter at most, which stays
+ * packed, in the request's `value`. */
+static inline bool rpc_is_command(enum rpc_method method)
+{
+    return method >= RPC_ADD && method <= RPC_PACE;
+}
+
+enum {
+    RPC_PROTOCOL_VERSION = 1,
+    TIMEOUT_MS_DEFAULT = 5000,
+    TIMEOUT_MS_MAX = 60000,
+    RPC_PAGE_KEYS_MAX = 1000,
+    RPC_CURSOR_SIZE_MAX = 64,
+    RPC_COPIES_MAX = 255, /* what n, r, w, ... may say at all; the layout allows less */
+};
+#define TTL_MS_MAX   UINT64_C(3155760000000) /* 100 years: sums with the time never overflow */
+#define RPC_TIME_MAX (UINT64_C(1) << 53)     /* of clocks and timestamps: exact as a double */
+
+/* Quorum options hold a number, or one of these. */
+enum rpc_quorum { RPC_QUORUM_ONE = -1, RPC_QUORUM_MAJORITY = -2, RPC_QUORUM_ALL = -3 };
+
+/* The number that a quorum option means for n copies. */
+int32_t rpc_quorum_of(int32_t value, unsigned n);
+
+/* Which options a request names (`set`), by bit. */
+enum rpc_option {
+    RPC_OPTION_N = 1 << 0,
+    RPC_OPTION_R = 1 << 1,
+    RPC_OPTION_W = 1 << 2,
+    RPC_OPTION_PR = 1 << 3,
+    RPC_OPTION_PW = 1 << 4,
+    RPC_OPTION_DW = 1 << 5,
+    RPC_OPTION_SLOPPY = 1 << 6,
+    RPC_OPTION_LWW = 1 << 7,
+    RPC_OPTION_NOTFOUND_OK = 1 << 8,
+    RPC_OPTION_TIMEOUT_MS = 1 << 9,
+    RPC_OPTION_RETURN_BODY = 1 << 10,
+    RPC_OPTION_HEAD = 1 << 11,
+    RPC_OPTION_EXPLAIN = 1 << 12,
+    RPC_OPTION_CONTEXT = 1 << 13,
+    RPC_OPTION_OVERWRITE = 1 << 14,
+    RPC_OPTION_REQUEST_ID = 1 << 15,
+    RPC_OPTION_RETRY = 1 << 16,
+    RPC_OPTION_TTL_MS = 1 << 17,
+    RPC_OPTION_TOKEN = 1 << 18,
+    RPC_OPTION_CLOCK = 1 << 19,
+    RPC_OPTION_DEADLINE_MS = 1 << 20,
+    RPC_OPTION_SENT_MS = 1 << 21,
+    RPC_OPTION_AFTER_US = 1 << 22,
+    RPC_OPTION_STRING_ERRORS = 1 << 23,
+    RPC_OPTION_PREFIX = 1 << 27,
+    RPC_OPTION_CURSOR = 1 << 28,
+    RPC_OPTION_LIMIT = 1 << 29,
+    RPC_OPTION_PLAN = 1 << 24,
+    RPC_OPTION_FORCE = 1 << 25,
+    RPC_OPTION_LOST = 1 << 26,
+};
+
+struct rpc_options {
+    uint32_t set;             /* enum rpc_option: which were named; the rest hold their defaults */
+    int32_t n;                /* 0: the number of owners of the partition */
+    int32_t r, w, pr, pw, dw; /* r, w default to RPC_QUORUM_MAJORITY; pr, pw to 1; dw to 0 */
+    bool sloppy;              /* default true */
+    bool lww, notfound_ok, return_body, head, explain, overwrite, retry;
+    uint32_t timeout_ms;
+    uint32_t limit;              /* list, drop: keys in a page */
+    struct bytes prefix, cursor; /* list, drop */
+    uint64_t ttl_ms;             /* 0: never expires */
+    struct bytes context;        /* data NULL: none (or nil) */
+    struct request_id request_id;
+    struct bytes token;            /* of a client; data NULL: none */
+    bool string_errors;            /* hello: see rpc_with_string_error */
+    bool clock;                    /* ping: answer with the node's monotonic clock */
+    bool plan, force, lost;        /* of the methods that change members */
+    uint64_t deadline_ms, sent_ms; /* on that clock; 0: not told */
+    uint64_t after_us;             /* lww: the timestamp must be higher */
+};
+
+struct rpc_request {
+    bool notification; /* to be ignored, whatever it says: nothing else is set */
+    uint32_t id;       /* msgid */
+    enum rpc_method method;
+    struct bytes bucket, key, value;
+    struct rpc_options options;
+};
+
+/* Error codes, as strings on the wire. */
+#define RPC_ERRORS(X)                                                                              \
+    X(BAD_REQUEST, "bad_request") /* the request is wrong; the message names the offender */       \
+    X(UNKNOWN_METHOD, "unknown_method")                                                            \
+    X(CONTEXT_EXPIRED, "context_expired") /* read again */                                         \
+    X(INCOMPLETE, "incomplete")           /* not enough owners said "not found" */                 \
+    X(STALE, "stale")                     /* no answer covers the given context */                 \
+    X(UNAVAILABLE, "unavailable")         /* the quorum cannot be met now */                       \
+    X(TIMEOUT, "timeout")                                                                          \
+    X(UNKNOWN, "unknown") /* a coordinator did not answer: it may have happened */                 \
+    X(TOO_LARGE, "too_large")                                                                      \
+    X(TOO_MANY_SIBLINGS, "too_many_siblings")                                                      \
+    X(OVERLOADED, "overloaded")                                                                    \
+    X(DISK_FULL, "disk_full")                                                                      \
+    X(MEMORY_FULL, "memory_full") /* no room for new keys; overwrites and deletes still work */    \
+    X(DISK_FAILED, "disk_failed")                                                                  \
+    X(CLOCK, "clock_skew")    /* only older nodes answer this */                                   \
+    X(NOT_READY, "not_ready") /* no layout yet, or stopping */                                     \
+    X(REFUSED, "refused")     /* two clusters that may not mix */                                  \
+    X(UNAUTHORIZED, "unauthorized")
+
+enum rpc_error {
+    RPC_OK = 0,
+#define X(name, text) RPC_##name,
+    RPC_ERRORS(X)
+#undef X
+        RPC_ERROR_COUNT
+};
+const char *rpc_error_text(enum rpc_error error);
+/* RPC_OK: a code that this version does not know. */
+enum rpc_error rpc_error_of(struct bytes text);
+const char *rpc_method_text(enum rpc_method method);
+
+enum { RPC_MESSAGE_SIZE_MAX = 256 };
+
+/* Why a request cannot be carried out. */
+struct rpc_refusal {
+    enum rpc_error error;
+    char message[RPC_MESSAGE_SIZE_MAX]; /* one sentence: what, and what to do */
+};
+
+enum rpc_outcome {
+    RPC_E_REFUSED = 1, /* answer `ret_refusal` to request->id */
+    RPC_E_GARBAGE,     /* not MessagePack-RPC at all: close the connection */
+};
+
+void rpc_options_default(struct rpc_options *options);
+
+/* `bytes` is one message as message_size delimits it (checked again: it may come from a peer). The
+ * request's `id`, `notification` and, if it is known, `method` are set with RPC_E_REFUSED too.
+ * Checks types, unknown options (by name), combinations that can never be right, sizes of bucket
+ * and key; not what depends on the layout (n, r, w). */
+MUST_CHECK int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
+                                  struct rpc_refusal *ret_refusal);
+/* The other direction, for clients and for handing a request on. Writes the options in `set` only,
+ * so a coordinator that draws a request id adds RPC_OPTION_REQUEST_ID. Nothing is checked but by
+ * assertion: what is encoded may be refused. */
+void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer);
+
+/* An answer is [1, id, nil, result]: call this, then pack exactly one value. */
+void rpc_answer_begin(struct buffer *buffer, uint32_t id);
+
+struct rpc_details { /* of a failed request; fields that are negative are left out */
+    int needed, got;
+    int may_apply; /* 1: the write may still happen or have happened; 0: it has not */
+    int64_t retry_after_ms;
+};
+#define RPC_NO_DETAILS ((struct rpc_details){-1, -1, -1, -1})
+
+/* [1, id, [code, message, details], nil] */
+void rpc_error_encode(struct buffer *buffer, uint32_t id, enum rpc_error error, const char *message,
+                      const struct rpc_details *details);
+
+/* The same with RPC_UNAUTHORIZED. `needs` is what the client lacks: "token", a role, or "bucket";
+ * `may_apply` as in struct rpc_details. `cluster_id`: of the answer to hello; "" is sent as nil,
+ * NULL is left out. */
+void rpc_unauthorized_encode(struct buffer *buffer, uint32_t id, const char *message,
+                             const char *needs, int may_apply, const char *cluster_id);
+
+/* The answer with its error as one string, "code: message [name=value ...]": a view into `scratch`.
+ * An answer without an error is returned unchanged. */
+struct bytes rpc_with_string_error(struct bytes answer, struct buffer *scratch);
+
+/* What travels back from a coordinator, to clients and between nodes: enough to make the client's
+ * answer at the node that the client is connected to. */
+struct rpc_response {
+    uint32_t id;
+    bool failed;
+    struct bytes code, message; /* failed */
+    struct bytes result;        /* the packed result map, or the packed details when failed */
+};
+/* For clients, and for tests: splits [1, id, error, result] into views. RPC_E_GARBAGE when it is
+ * none. */
+MUST_CHECK int rpc_response_decode(struct bytes bytes, struct rpc_response *ret_response);
+/* Why an answer says it failed, at little cost if it does not. RPC_OK: it does not, or for a reason
+ * that this version does not know. */
+enum rpc_error rpc_answer_code(struct bytes answer);

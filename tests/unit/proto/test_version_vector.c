@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/base/prng.h"
+#include "proto/model/version_vector.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { ROUNDS = 2000 };
+
+static const struct actor actor_a = {.run = 1, .e = 1};
+static const struct actor actor_b = {.run = 1, .e = 2};
+static const struct actor actor_c = {.run = 2, .e = 1};
+
+static struct dot dot(struct actor actor, uint64_t counter)
+{
+    return (struct dot){.actor = actor, .counter = counter};
+}
+
+static struct clock clock_random(struct prng *prng)
+{
+    struct clock clock = {0};
+    uint64_t entries = prng_below(prng, 6);
+
+    for (uint64_t i = 0; i < entries; i++) {
+        struct actor actor = {.run = prng_below(prng, 3), .e = 1 + (uint32_t)prng_below(prng, 3)};
+
+        clock_add(&clock, dot(actor, 1 + prng_below(prng, 4)));
+    }
+    return clock;
+}
+
+static void test_actors_are_ordered_by_run_then_number(void **state)
+{
+    (void)state;
+    assert_true(actor_compare(actor_a, actor_b) < 0);
+    assert_true(actor_compare(actor_b, actor_c) < 0);
+    assert_true(actor_compare(actor_c, actor_a) > 0);
+    assert_int_equal(actor_compare(actor_b, actor_b), 0);
+    assert_true(dot_compare(dot(actor_a, 9), dot(actor_b, 1)) < 0);
+    assert_true(dot_compare(dot(actor_a, 2), dot(actor_a, 1)) > 0);
+    assert_int_equal(dot_compare(dot(actor_a, 2), dot(actor_a, 2)), 0);
+}
+
+static void test_an_entry_covers_all_dots_up_to_its_counter(void **state)
+{
+    CLEANUP(clock_fini) struct clock clock = {0};
+
+    (void)state;
+    clock_add(&clock, dot(actor_b, 3));
+    assert_true(clock_covers(&clock, dot(actor_b, 1)));
+    assert_true(clock_covers(&clock, dot(actor_b, 3)));
+    assert_false(clock_covers(&clock, dot(actor_b, 4)));
+    assert_false(clock_covers(&clock, dot(actor_a, 1)));
+    assert_int_equal(clock_counter(&clock, actor_b), 3);
+    assert_int_equal(clock_counter(&clock, actor_c), 0);
+}
+
+static void test_adding_an_older_dot_changes_nothing(void **state)
+{
+    CLEANUP(clock_fini) struct clock clock = {0};
+
+    (void)state;
+    clock_add(&clock, dot(actor_c, 5));
+    clock_add(&clock, dot(actor_c, 2));
+    clock_add(&clock, dot(actor_a, 1));
+    assert_int_equal(clock.count, 2);
+    assert_int_equal(clock_counter(&clock, actor_c), 5);
+    assert_int_equal(actor_compare(clock.at[0].actor, actor_a), 0);
+}
+
+static void test_removing_forgets_one_actor_only(void **state)
+{
+    CLEANUP(clock_fini) struct clock clock = {0};
+
+    (void)state;
+    clock_add(&clock, dot(actor_a, 1));
+    clock_add(&clock, dot(actor_b, 2));
+    clock_add(&clock, dot(actor_c, 3));
+    clock_remove(&clock, actor_b);
+    clock_remove(&clock, actor_b);
+    assert_int_equal(clock.count, 2);
+    assert_int_equal(clock_counter(&clock, actor_a), 1);
+    assert_int_equal(clock_counter(&clock, actor_b), 0);
+    assert_int_equal(clock_counter(&clock, actor_c), 3);
+}
+
+static void test_a_join_is_the_least_clock_above_both(void **state)
+{
+    struct prng prng = {.state = 1};
+
+    (void)state;
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        CLEANUP(clock_fini) struct clock a = clock_random(&prng);
+        CLEANUP(clock_fini) struct clock b = clock_random(&prng);
+        CLEANUP(clock_fini) struct clock joined = {0};
+
+        clock_copy(&joined, &a);
+        clock_join(&joined, &b);
+        assert_true(clock_descends(&joined, &a));
+        assert_true(clock_descends(&joined, &b));
+        for (unsigned i = 0; i < joined.count; i++) {
+            uint64_t mine = clock_counter(&a, joined.at[i].actor);
+            uint64_t theirs = clock_counter(&b, joined.at[i].actor);
+
+            assert_int_equal(joined.at[i].counter, MAX(mine, theirs));
+            if (i > 0)
+                assert_true(actor_compare(joined.at[i - 1].actor, joined.at[i].actor) < 0);
+        }
+        assert_int_equal(clock_descends(&a, &b), clock_equal(&a, &joined));
+        assert_int_equal(clock_equal(&a, &b), clock_descends(&a, &b) && clock_descends(&b, &a));
+    }
+}
+
+static void test_a_clock_survives_encoding(void **state)
+{
+    struct prng prng = {.state = 2};
+
+    (void)state;
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        CLEANUP(clock_fini) struct clock clock = clock_random(&prng);
+        CLEANUP(clock_fini) struct clock decoded = {0};
+        CLEANUP(buffer_fini) struct buffer buffer = {0};
+        struct reader reader;
+
+        clock_encode(&clock, &buffer);
+        assert_int_equal(buffer.size, 2 + clock.count * DOT_SIZE);
+        buffer_append_u8(&buffer, 7);
+        reader = (struct reader){.rest = buffer_bytes(&buffer)};
+        assert_true(clock_decode(&decoded, &reader));
+        assert_true(clock_equal(&clock, &decoded));
+        assert_int_equal(reader.rest.size, 1);
+    }
+}
+
+static bool decodes(struct dot first, struct dot second, size_t cut)
+{
+    CLEANUP(clock_fini) struct clock clock = {0};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct dot entries[] = {first, second};
+    struct reader reader;
+    bool decoded;
+
+    clock_add(&clock, dot(actor_a, 1)); /* is replaced */
+    buffer_append_u16(&buffer, 2);
+    for (unsigned i = 0; i < ARRAY_SIZE(entries); i++) {
+        buffer_append_u64(&buffer, entries[i].actor.run);
+        buffer_append_u32(&buffer, entries[i].actor.e);
+        buffer_append_u64(&buffer, entries[i].counter);
+    }
+    reader = (struct reader){.rest = bytes_of(buffer.data, buffer.size - cut)};
+    decoded = clock_decode(&clock, &reader);
+    assert_int_equal(clock.count, decoded ? 2 : 0);
+    return decoded;
+}
+
+static void test_what_is_not_canonical_is_refused(void **state)
+{
+    const struct actor nobody = {.run = 1, .e = 0};
+
+    (void)state;
+    assert_true(decodes(dot(actor_a, 1), dot(actor_b, CLOCK_COUNTER_MAX), 0));
+    assert_false(decodes(dot(actor_b, 1), dot(actor_a, 1), 0));
+    assert_false(decodes(dot(actor_a, 1), dot(actor_a, 2), 0));
+    assert_false(decodes(dot(actor_a, 0), dot(actor_b, 1), 0));
+    assert_false(decodes(dot(actor_a, 1), dot(actor_b, CLOCK_COUNTER_MAX + 1), 0));
+    assert_false(decodes(dot(nobody, 1), dot(actor_b, 1), 0));
+    for (size_t cut = 1; cut <= 2 + 2 * DOT_SIZE; cut++)
+        assert_false(decodes(dot(actor_a, 1), dot(actor_b, 1), cut));
+}
+
+static void test_a_count_beyond_the_limit_is_refused_before_room_is_made(void **state)
+{
+    CLEANUP(clock_fini) struct clock clock = {0};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct reader reader;
+
+    (void)state;
+    buffer_append_u16(&buffer, CLOCK_ENTRIES_MAX + 1);
+    for (uint64_t i = 1; i <= CLOCK_ENTRIES_MAX + 1; i++) {
+        buffer_append_u64(&buffer, i);
+        buffer_append_u32(&buffer, 1);
+        buffer_append_u64(&buffer, 1);
+    }
+    reader = (struct reader){.rest = buffer_bytes(&buffer)};
+    assert_false(clock_decode(&clock, &reader));
+    assert_null(clock.at);
+    buffer.data[0]--; /* 4,096: the last entry is left over */
+    reader = (struct reader){.rest = buffer_bytes(&buffer)};
+    assert_true(clock_decode(&clock, &reader));
+    assert_int_equal(reader.rest.size, DOT_SIZE);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_actors_are_ordered_by_run_then_number),
+        cmocka_unit_test(test_an_entry_covers_all_dots_up_to_its_counter),
+        cmocka_unit_test(test_adding_an_older_dot_changes_nothing),
+        cmocka_unit_test(test_removing_forgets_one_actor_only),
+        cmocka_unit_test(test_a_join_is_the_least_clock_above_both),
+        cmocka_unit_test(test_a_clock_survives_encoding),
+        cmocka_unit_test(test_what_is_not_canonical_is_refused),
+        cmocka_unit_test(test_a_count_beyond_the_limit_is_refused_before_room_is_made),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
