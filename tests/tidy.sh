@@ -198,11 +198,11 @@ self_test()
     trap 'rm -rf "$scratch"' EXIT
     failed=0
     plant proto/a.c '#include "ring/layout.h"' 'proto includes ring/layout.h'
-    plant proto/a.c '#include "proto/client/client.h"' 'proto includes proto/client'
+    plant proto/a.c '#include "proto/client/lib/client.h"' 'proto includes proto/client'
     plant proto/client/a.c '#include "proto/client/io/a.h"' 'proto/client includes proto/client/io'
     plant proto/client/a.c '#include "ring/layout.h"' 'proto/client includes ring'
     plant proto/client/io/a.c '#include "node/node.h"' 'proto/client/io includes node'
-    plant proto/client/a.c '#include "proto/client/tool/json.h"' 'proto/client includes proto/client/tool'
+    plant proto/client/a.c '#include "proto/client/tool/cli/json.h"' 'proto/client includes proto/client/tool'
     plant proto/client/tool/a.c '#include "proto/client/io/a.h"' 'tool includes proto/client/io'
     plant proto/client/examples/a.c '#include "proto/base/bytes.h"' 'examples includes proto/base/bytes.h'
     plant ring/a.c '#include "gossip/gossip.h"' 'ring includes gossip'

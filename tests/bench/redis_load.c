@@ -8,7 +8,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
-#include "proto/client/tool/histogram.h"
+#include "proto/client/tool/cli/histogram.h"
 
 #include <arpa/inet.h>
 #include <err.h>

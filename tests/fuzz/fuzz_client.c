@@ -5,7 +5,7 @@
  * time. Whatever comes, every request that was taken gets exactly one reply, in time, and the
  * machine never asks to be woken again and again for nothing. */
 #include "proto/base/memory.h"
-#include "proto/client/client.h"
+#include "proto/client/lib/client.h"
 
 #include <stdlib.h>
 

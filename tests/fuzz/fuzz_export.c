@@ -2,7 +2,7 @@
  *
  * The input as a file for `shoal import`, and as a node's answer to `list`. */
 #include "proto/base/memory.h"
-#include "proto/client/tool/export_file.h"
+#include "proto/client/tool/formats/export_file.h"
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

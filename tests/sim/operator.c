@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/machine.h"
-#include "proto/client/reply.h"
+#include "proto/client/lib/reply.h"
 #include "proto/msgpack/write.h"
 #include "tests/sim/cluster.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The blocking calls, written with the others. */
-#include "proto/client/client.h"
+#include "proto/client/lib/client.h"
 #include "proto/client/shoal.h"
 
 int shoal_call(struct shoal *shoal, const struct shoal_request *request,

@@ -6,8 +6,8 @@
 
 #include "proto/base/hash.h"
 #include "proto/base/memory.h"
-#include "proto/client/client.h"
 #include "proto/client/io/socket.h"
+#include "proto/client/lib/client.h"
 
 #include <errno.h>
 #include <sys/epoll.h>

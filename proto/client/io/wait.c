@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/tool/wait.h"
+#include "proto/client/tool/cli/wait.h"
 
 #include <poll.h>
 #include <time.h>

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "proto/base/memory.h"
-#include "proto/client/client.h"
+#include "proto/client/lib/client.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/reply.h"
+#include "proto/client/lib/reply.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/route.h"
+#include "proto/client/lib/route.h"
 #include "proto/msgpack/write.h"
 
 #include <setjmp.h>

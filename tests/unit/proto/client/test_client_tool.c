@@ -2,11 +2,11 @@
  *
  * The parts of `shoal` that need no cluster. */
 #include "proto/base/base64.h"
-#include "proto/client/tool/arguments.h"
-#include "proto/client/tool/histogram.h"
-#include "proto/client/tool/json.h"
-#include "proto/client/tool/lines.h"
-#include "proto/client/tool/tally.h"
+#include "proto/client/tool/cli/arguments.h"
+#include "proto/client/tool/cli/histogram.h"
+#include "proto/client/tool/cli/json.h"
+#include "proto/client/tool/cli/tally.h"
+#include "proto/client/tool/formats/lines.h"
 #include "proto/msgpack/write.h"
 
 #include <setjmp.h>

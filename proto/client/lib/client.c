@@ -1,0 +1,446 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/client.h"
+
+#include "proto/base/memory.h"
+#include "proto/client/lib/dispatch.h"
+#include "proto/client/lib/greeting.h"
+#include "proto/client/lib/refresh.h"
+#include "proto/client/lib/timing.h"
+#include "proto/wire/auth.h"
+
+/* An answer of so many bytes is taken only if there is memory: for the buffer that holds it, which
+ * may be twice its size, and for its copy. */
+enum { ANSWER_SIZE_LARGE = 1 << 16 };
+
+int client_init(struct client *client, const struct client_config *config)
+{
+    assert(config->lanes >= 1);
+    assert(config->lanes <= SHOAL_CONNECTIONS_MAX);
+    if (config->node_count == 0 || config->node_count > SHOAL_NODES_MAX)
+        return SHOAL_E_NODES;
+    if (config->token && (!*config->token || strlen(config->token) > AUTH_TOKEN_SIZE_MAX))
+        return SHOAL_E_OPTIONS;
+    for (unsigned i = 0; i < config->node_count; i++) {
+        if (!config->nodes[i] || !endpoint_address_valid(config->nodes[i]))
+            return SHOAL_E_NODES;
+    }
+    *client = (struct client){.routing = config->routing,
+                              .layout_wanted = config->routing,
+                              .epoch_us = config->epoch_us,
+                              .wake_us = UINT64_MAX};
+    memcpy(client->entropy, config->entropy, sizeof(client->entropy));
+    client->token = config->token ? mem_string(config->token) : NULL;
+    endpoints_init(&client->endpoints, config->lanes);
+    pending_init(&client->pending);
+    for (unsigned i = 0; i < config->node_count; i++) {
+        const int index = endpoints_add(&client->endpoints, config->nodes[i]);
+
+        assert(index >= 0);
+        client->endpoints.at[index].seed = true;
+    }
+    /* Many clients with one list should not all begin with its first node. */
+    client->turn = config->entropy[0];
+    return 0;
+}
+
+void client_fini(struct client *client)
+{
+    endpoints_fini(&client->endpoints);
+    pending_fini(&client->pending);
+    route_fini(&client->route);
+    mem_free(client->token);
+}
+
+int client_expect_cluster(struct client *client, const char *cluster_id)
+{
+    if (client->pending.serial > 0 ||
+        (*cluster_id && !cluster_id_valid(bytes_of_string(cluster_id))))
+        return SHOAL_E_OPTIONS;
+    memcpy(client->cluster_id, cluster_id, strlen(cluster_id) + 1);
+    return 0;
+}
+
+static void close_link(struct client_turn *turn, unsigned index, struct link *link,
+                       const char *reason)
+{
+    struct client *client = turn->client;
+    const uint64_t id = link->id;
+
+    link_reset(link);
+    for (unsigned i = 0; i < client->pending.capacity; i++) {
+        struct pending *pending = &client->pending.at[i];
+
+        if (pending->state == PENDING_SENT && pending->link == id)
+            dispatch_lost(turn, pending, index, reason);
+    }
+}
+
+/* A link that the machine gives up, or that the driver said is closed. */
+static void break_link(struct client_turn *turn, unsigned index, struct link *link,
+                       const char *reason)
+{
+    endpoint_failed(&turn->client->endpoints.at[index], reason, turn->now_us);
+    turn->client->refresh_us = 0; /* it may have a new address */
+    close_link(turn, index, link, reason);
+}
+
+static void hang_up(struct client_turn *turn, unsigned index, struct link *link, const char *reason)
+{
+    dispatch_emit(turn, CLIENT_HANG_UP, link->id, 0);
+    break_link(turn, index, link, reason);
+}
+
+/* Nodes that left the layout and were not named by the user. */
+static void forget_nodes(struct client_turn *turn)
+{
+    struct endpoints *endpoints = &turn->client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        struct endpoint *endpoint = &endpoints->at[i];
+
+        if (endpoint->address[0] == '\0' || endpoint->seed || endpoint->member)
+            continue;
+        for (unsigned lane = 0; lane < endpoints->lanes; lane++) {
+            if (endpoint->links[lane].state == LINK_NONE)
+                continue;
+            dispatch_emit(turn, CLIENT_HANG_UP, endpoint->links[lane].id, 0);
+            close_link(turn, i, &endpoint->links[lane], "left the cluster");
+        }
+        endpoint_forget(endpoints, i);
+    }
+}
+
+static void greeted(struct client_turn *turn, unsigned index, struct link *link)
+{
+    struct endpoint *endpoint = &turn->client->endpoints.at[index];
+
+    link->state = LINK_UP;
+    link->since_us = turn->now_us;
+    endpoint->failures = 0;
+    endpoint->retry_us = 0;
+}
+
+static void take_response(struct client_turn *turn, unsigned index, struct link *link,
+                          const struct rpc_response *response)
+{
+    struct pending *pending;
+
+    if (response->id & DISPATCH_OWN_MSGID) {
+        if (link->state == LINK_GREETING && greeting_answer(turn, link, response))
+            greeted(turn, index, link);
+        if (response->id == (DISPATCH_OWN_MSGID | RPC_LAYOUT))
+            refresh_answer(turn, link, response);
+        else if (response->id == TIMING_MSGID)
+            timing_answer(turn, link, response);
+        return;
+    }
+    pending = pending_find(&turn->client->pending, response->id);
+    if (!pending || pending->link != link->id)
+        return; /* it expired */
+    assert(link->under_way > 0);
+    link->under_way--;
+    link->under_way_bytes -= pending->size;
+    dispatch_answer(turn, pending, index, link, response);
+}
+
+/* Takes the messages that are complete. False: what came is not an answer. */
+static bool take_messages(struct client_turn *turn, unsigned index, struct link *link)
+{
+    size_t at = 0;
+
+    while (!link->refusal[0] && link->in.size - at >= MAX(link->need, (size_t)1)) {
+        const struct bytes rest = bytes_of(link->in.data + at, link->in.size - at);
+        struct rpc_response response;
+        size_t size;
+        const int r = message_size(rest, &scan_answer, &size, NULL);
+
+        if (r == SCAN_E_MORE) {
+            link->need = size;
+            break;
+        }
+        if (r || rpc_response_decode(bytes_of(rest.data, size), &response))
+            return false;
+        link->need = 0;
+        at += size;
+        take_response(turn, index, link, &response);
+    }
+    buffer_consume(&link->in, at);
+    return true;
+}
+
+static void received(struct client_turn *turn, unsigned index, struct link *link,
+                     struct bytes bytes)
+{
+    link->heard_us = turn->now_us;
+    if (link->probe_us) {
+        link->probe_us = 0;
+        dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
+    }
+    buffer_append(&link->in, bytes.data, bytes.size);
+    if (!take_messages(turn, index, link)) {
+        hang_up(turn, index, link, "answered something that is not MessagePack-RPC");
+    } else if (link->need > ANSWER_SIZE_LARGE && !mem_available(3 * link->need)) {
+        hang_up(turn, index, link, "began an answer that is larger than the memory left here");
+    } else if (link->refusal[0]) {
+        const bool unauthorized = link->unauthorized;
+        char reason[ENDPOINT_REASON_SIZE];
+
+        memcpy(reason, link->refusal, sizeof(reason));
+        hang_up(turn, index, link, reason);
+        turn->client->endpoints.at[index].unauthorized = unauthorized;
+    }
+}
+
+static void probe(struct client_turn *turn, struct link *link)
+{
+    link->probe_us = turn->now_us;
+    dispatch_ask(turn, link, RPC_PING);
+}
+
+/* What has silently dropped one link may have dropped all that were idle. They are asked at the
+ * same time, so that a request does not wait for each in turn. */
+static void probe_idle_links(struct client_turn *turn)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
+            struct link *link = &endpoints->at[i].links[lane];
+
+            if (link->state == LINK_UP && link->under_way == 0 && !link->probe_us &&
+                turn->now_us >= link->heard_us + CLIENT_IDLE_US)
+                probe(turn, link);
+        }
+    }
+}
+
+/* When this link must be looked at again, UINT64_MAX: never; hangs up if its time is over. */
+static uint64_t check_link(struct client_turn *turn, unsigned index, struct link *link)
+{
+    const struct endpoint *endpoint = &turn->client->endpoints.at[index];
+    uint64_t due_us = UINT64_MAX;
+    const char *reason = "";
+
+    switch (link->state) {
+    case LINK_NONE:
+        return UINT64_MAX;
+    case LINK_DIALLING:
+        due_us = link->since_us + CLIENT_DIAL_US;
+        reason = "did not accept the connection within 2 seconds";
+        break;
+    case LINK_GREETING:
+        due_us = link->since_us + CLIENT_GREET_US;
+        reason = "accepted the connection but did not answer for a second";
+        break;
+    case LINK_UP:
+        if (link->under_way == 0 && !link->probe_us)
+            return UINT64_MAX;
+        if (!link->probe_us && turn->now_us >= link->heard_us + CLIENT_SILENCE_US) {
+            probe(turn, link);
+            probe_idle_links(turn);
+        }
+        due_us =
+            link->probe_us ? link->probe_us + CLIENT_PROBE_US : link->heard_us + CLIENT_SILENCE_US;
+        reason = "fell silent and did not answer a ping for a second";
+        break;
+    }
+    /* Silent addresses of a name must not use up a request's time. Later rounds are patient. */
+    if (link->state != LINK_UP && endpoint->failures + 1 < endpoint->addresses) {
+        due_us = link->since_us + CLIENT_NEXT_US;
+        reason = "did not answer at one of its addresses";
+    }
+    if (turn->now_us < due_us)
+        return due_us;
+    hang_up(turn, index, link, reason);
+    return UINT64_MAX;
+}
+
+static uint64_t check_pending(struct client_turn *turn, struct pending *pending)
+{
+    const bool sent = pending->state == PENDING_SENT;
+    const uint64_t over_us = pending->deadline_us + (sent ? CLIENT_GRACE_US : 0);
+    struct link *link;
+    unsigned index;
+
+    if (pending->state == PENDING_FREE || pending->state == PENDING_DONE)
+        return UINT64_MAX;
+    if (turn->now_us >= over_us) {
+        link = sent ? endpoints_link(&turn->client->endpoints, pending->link, &index) : NULL;
+        dispatch_expired(turn, pending);
+        if (link) {
+            link->under_way--;
+            link->under_way_bytes -= pending->size;
+        }
+        return UINT64_MAX;
+    }
+    if (pending->state != PENDING_PAUSED)
+        return over_us;
+    if (turn->now_us < pending->resume_us)
+        return MIN(over_us, pending->resume_us);
+    pending_move(&turn->client->pending, pending, PENDING_WAITING);
+    return over_us;
+}
+
+static void tick(struct client_turn *turn)
+{
+    struct client *client = turn->client;
+    uint64_t due_us;
+
+    client->wake_us = UINT64_MAX;
+    for (unsigned i = 0; i < client->endpoints.count; i++) {
+        for (unsigned lane = 0; client->endpoints.at[i].links && lane < client->endpoints.lanes;
+             lane++) {
+            due_us = check_link(turn, i, &client->endpoints.at[i].links[lane]);
+            dispatch_wake(client, due_us);
+        }
+    }
+    for (unsigned i = 0; i < client->pending.capacity; i++) {
+        due_us = check_pending(turn, &client->pending.at[i]);
+        dispatch_wake(client, due_us);
+    }
+}
+
+int client_submit(struct client *client, const struct shoal_request *request, uint64_t now_us,
+                  struct client_effects *effects, uint64_t *ret_id)
+{
+    struct client_turn turn = {client, effects, now_us};
+    struct pending *pending;
+    int r;
+
+    r = pending_check(request);
+    if (r)
+        return r;
+    r = pending_add(&client->pending, request, now_us, &pending);
+    if (r)
+        return r;
+    *ret_id = pending->id;
+    /* Fixed now: a repeated attempt must not overtake writes that were submitted later. */
+    pending->request.options.after_us = client->timestamp_us;
+    client->layout_wanted |= now_us >= client->refresh_us;
+    dispatch_wake(client, pending->deadline_us);
+    refresh_ask(&turn);
+    dispatch_waiting(&turn);
+    return 0;
+}
+
+void client_step(struct client *client, const struct client_event *event,
+                 struct client_effects *effects)
+{
+    struct client_turn turn = {client, effects, event->now_us};
+    unsigned index = 0;
+    struct link *link =
+        event->kind == CLIENT_TICK ? NULL : endpoints_link(&client->endpoints, event->link, &index);
+
+    if (!link && event->kind != CLIENT_TICK)
+        return; /* the driver had not heard yet that it was given up */
+    switch (event->kind) {
+    case CLIENT_CONNECTED:
+        if (link->state == LINK_DIALLING)
+            greeting_begin(&turn, link);
+        break;
+    case CLIENT_BYTES:
+        received(&turn, index, link, event->bytes);
+        break;
+    case CLIENT_CLOSED:
+        break_link(&turn, index, link, event->reason);
+        break;
+    case CLIENT_TICK:
+        tick(&turn);
+        break;
+    }
+    if (client->route.partitions)
+        forget_nodes(&turn);
+    refresh_ask(&turn);
+    dispatch_waiting(&turn);
+}
+
+uint64_t client_wake_us(const struct client *client)
+{
+    return client->wake_us;
+}
+
+const char *client_address(const struct client *client, uint64_t link)
+{
+    unsigned index;
+
+    if (!endpoints_link(&client->endpoints, link, &index))
+        return NULL;
+    return client->endpoints.at[index].address;
+}
+
+void client_resolved(struct client *client, uint64_t link, unsigned addresses)
+{
+    unsigned index;
+    const struct link *found = endpoints_link(&client->endpoints, link, &index);
+
+    if (!found)
+        return;
+    client->endpoints.at[index].addresses = MIN(addresses, (unsigned)ENDPOINT_ADDRESSES_MAX);
+    if (addresses > 1)
+        dispatch_wake(client, found->since_us + CLIENT_NEXT_US);
+}
+
+void client_blocked(struct client *client, uint64_t blocked_us)
+{
+    const struct endpoints *endpoints = &client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
+            struct link *link = &endpoints->at[i].links[lane];
+
+            if (link->state == LINK_DIALLING)
+                link->since_us += blocked_us;
+        }
+    }
+}
+
+struct bytes client_output(const struct client *client, uint64_t link)
+{
+    unsigned index;
+    const struct link *found = endpoints_link(&client->endpoints, link, &index);
+
+    return found ? buffer_bytes(&found->out) : bytes_of(NULL, 0);
+}
+
+void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now_us)
+{
+    unsigned index;
+    struct link *found = endpoints_link(&client->endpoints, link, &index);
+
+    if (!found)
+        return;
+    buffer_consume(&found->out, size);
+    found->announced = found->out.size > 0;
+    /* A large request on a slow way is no silence. */
+    if (size > 0 && !found->probe_us)
+        found->heard_us = now_us;
+}
+
+bool client_take(struct client *client, uint64_t id, struct shoal_reply *ret_reply)
+{
+    struct pending_table *table = &client->pending;
+    struct pending *pending = pending_at(table, table->done.first);
+
+    while (pending && id && pending->id != id)
+        pending = pending_at(table, pending->next);
+    if (!pending)
+        return false;
+    pending_take(table, pending, ret_reply);
+    return true;
+}
+
+unsigned client_under_way(const struct client *client)
+{
+    return client->pending.used - client->pending.done.count;
+}
+
+void client_effects_clear(struct client_effects *effects)
+{
+    effects->count = 0;
+}
+
+void client_effects_fini(struct client_effects *effects)
+{
+    mem_free(effects->at);
+    *effects = (struct client_effects){0};
+}

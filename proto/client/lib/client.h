@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The client machine: everything of libshoal that decides. Pure: it has no socket and no clock;
+ * proto/client/io drives it, and the tests do.
+ *
+ * It dials nodes when there is work, greets them with `hello` (a stopped process accepts
+ * connections too), asks one for the layout, and sends each request to an owner of its key: writes
+ * to the best owner that answers, reads to the owners in turn. Where no owner answers, any node
+ * will do: it hands the request on. A node that is silent while it owes answers is asked with
+ * `ping`, and given up a second later.
+ *
+ * What is repeated, unless a request says `once`: reads, when their link breaks; writes, only under
+ * their request id and with `retry` (R-retry), when their link breaks or the coordinator is
+ * `unknown`; both, when a node is `not_ready`, or refuses for a reason that another node may not
+ * have. Nothing is repeated after its deadline or more than PENDING_ATTEMPTS_MAX times. */
+#pragma once
+
+#include "proto/client/lib/endpoint.h"
+#include "proto/client/lib/pending.h"
+#include "proto/client/lib/route.h"
+
+enum {
+    CLIENT_DIAL_US = 2000 * 1000,     /* to connect */
+    CLIENT_GREET_US = 1000 * 1000,    /* to answer the greeting */
+    CLIENT_SILENCE_US = 300 * 1000,   /* of a link that owes answers, before it is asked */
+    CLIENT_PROBE_US = 1000 * 1000,    /* to answer that */
+    CLIENT_IDLE_US = 1000 * 1000,     /* a link that was idle so long may have been dropped */
+    CLIENT_NEXT_US = 500 * 1000,      /* to connect or greet, while a name has untried addresses */
+    CLIENT_GRACE_US = 500 * 1000,     /* past a request's deadline, for the answer's way home */
+    CLIENT_PAUSE_US = 20 * 1000,      /* before the first repetition; doubles */
+    CLIENT_LAYOUT_US = 500 * 1000,    /* between two questions for the layout */
+    CLIENT_REFRESH_US = 30000 * 1000, /* age at which a request has the layout asked for again */
+    CLIENT_REFRESH_SOON_US = 2000 * 1000, /* the same for a layout that lacks addresses */
+    CLIENT_SHUN_US = 5000 * 1000, /* for which other nodes are preferred to one that refused */
+    CLIENT_CLUSTER_ID_SIZE = 17,
+    CLIENT_DIALS_MAX = 3, /* in each CLIENT_SILENCE_US, while no node answers */
+};
+
+enum client_effect_kind {
+    CLIENT_DIAL = 1, /* link, attempt: connect, then CLIENT_CONNECTED or CLIENT_CLOSED */
+    CLIENT_SEND,     /* link: client_output has bytes; stays so until client_sent took them all */
+    CLIENT_HANG_UP,  /* link: close it, say nothing */
+};
+
+struct client_effect {
+    enum client_effect_kind kind;
+    uint64_t link;
+    unsigned attempt; /* which of several addresses of one name to take */
+};
+
+/* All zeroes is an empty list. */
+struct client_effects {
+    unsigned count, capacity;
+    struct client_effect *at;
+};
+
+enum client_event_kind {
+    CLIENT_CONNECTED = 1, /* link */
+    CLIENT_BYTES,         /* link, bytes */
+    CLIENT_CLOSED,        /* link, reason: it could not connect, or the peer or the system closed */
+    CLIENT_TICK,          /* client_wake_us is reached */
+};
+
+struct client_event {
+    enum client_event_kind kind;
+    uint64_t now_us; /* monotonic */
+    uint64_t link;
+    struct bytes bytes;
+    const char *reason; /* CLOSED: a phrase: "refused the connection" */
+};
+
+struct client_config {
+    const char *const *nodes; /* "host:port" */
+    unsigned node_count;
+    unsigned lanes; /* links to each node, at least 1 */
+    bool routing;
+    const char *token;                /* shown to each node; copied; NULL: none */
+    uint8_t entropy[REQUEST_ID_SIZE]; /* drawn by the driver: request ids grow from here */
+    uint64_t epoch_us;                /* the Unix time at which `now_us` was 0 */
+};
+
+/* Public so that it can be embedded; its fields are the machine's own. */
+struct client {
+    bool routing;
+    char *token;                             /* NULL: none */
+    char cluster_id[CLIENT_CLUSTER_ID_SIZE]; /* "": not known yet */
+    uint64_t timestamp_us;                   /* that the next lww write must exceed */
+    struct endpoints endpoints;
+    struct pending_table pending;
+    struct route route;
+    uint8_t entropy[REQUEST_ID_SIZE];
+    uint64_t epoch_us;
+    uint64_t request_serial;
+    unsigned turn;        /* whose turn it is, where any node will do */
+    unsigned layout_turn; /* the endpoint that is asked for the layout next */
+    uint64_t refresh_us;  /* from then on a request makes the layout wanted */
+    uint64_t layout_us;   /* not to be asked for before */
+    bool layout_wanted;
+    uint64_t wake_us; /* not later than anything is due */
+};
+
+/* SHOAL_E_NODES, or 0. */
+MUST_CHECK int client_init(struct client *client, const struct client_config *config);
+void client_fini(struct client *client);
+
+/* As shoal_expect_cluster. */
+MUST_CHECK int client_expect_cluster(struct client *client, const char *cluster_id);
+
+/* Takes a request. An outcome of enum shoal_outcome, -ENOMEM, or 0. */
+MUST_CHECK int client_submit(struct client *client, const struct shoal_request *request,
+                             uint64_t now_us, struct client_effects *effects, uint64_t *ret_id);
+void client_step(struct client *client, const struct client_event *event,
+                 struct client_effects *effects);
+uint64_t client_wake_us(const struct client *client); /* UINT64_MAX: nothing will be due */
+
+/* Where a link is to go, borrowed until the next step; NULL: it was given up meanwhile. */
+const char *client_address(const struct client *client, uint64_t link);
+
+/* Tells how many addresses the name has that a link dials: `attempt` counts through them. */
+void client_resolved(struct client *client, uint64_t link, unsigned addresses);
+
+/* Tells that a lookup has blocked the driver so long. Dials get that much more time. */
+void client_blocked(struct client *client, uint64_t blocked_us);
+
+/* What waits to be sent on a link, and how much of it was. */
+struct bytes client_output(const struct client *client, uint64_t link);
+void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now_us);
+
+/* Takes the reply to one request (`id` 0: to any); false: there is none yet. */
+bool client_take(struct client *client, uint64_t id, struct shoal_reply *ret_reply);
+unsigned client_under_way(const struct client *client); /* without those that are done */
+
+void client_effects_clear(struct client_effects *effects); /* keeps the memory */
+void client_effects_fini(struct client_effects *effects);

@@ -1,0 +1,441 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/dispatch.h"
+
+#include "proto/base/memory.h"
+#include "proto/client/lib/greeting.h"
+#include "proto/client/lib/pick.h"
+#include "proto/client/lib/read_first.h"
+#include "proto/client/lib/reply.h"
+#include "proto/client/lib/timing.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { SENTENCE_SIZE = 768, REPEATS_SHIFT_MAX = 6, REPLY_SIZE_LARGE = 1 << 16 };
+
+void dispatch_wake(struct client *client, uint64_t at_us)
+{
+    client->wake_us = MIN(client->wake_us, at_us);
+}
+
+void dispatch_emit(struct client_turn *turn, enum client_effect_kind kind, uint64_t link,
+                   unsigned attempt)
+{
+    struct client_effects *effects = turn->effects;
+
+    if (effects->count == effects->capacity) {
+        effects->capacity = MAX(effects->capacity * 2, 16U);
+        effects->at = mem_resize(effects->at, effects->capacity, sizeof(*effects->at));
+    }
+    effects->at[effects->count++] =
+        (struct client_effect){.kind = kind, .link = link, .attempt = attempt};
+}
+
+void dispatch_write(struct client_turn *turn, struct link *link, const struct rpc_request *request)
+{
+    rpc_request_encode(request, &link->out);
+    if (link->announced)
+        return;
+    link->announced = true;
+    dispatch_emit(turn, CLIENT_SEND, link->id, 0);
+}
+
+void dispatch_ask(struct client_turn *turn, struct link *link, enum rpc_method method)
+{
+    const struct rpc_request request = {.id = DISPATCH_OWN_MSGID | method, .method = method};
+
+    dispatch_write(turn, link, &request);
+}
+
+void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t pause_us)
+{
+    pending->resume_us = turn->now_us + pause_us;
+    pending_move(&turn->client->pending, pending, PENDING_PAUSED);
+    dispatch_wake(turn->client, MIN(pending->resume_us, pending->deadline_us));
+}
+
+/* Writes are repeated under their id only, so each has one. Newer ones are greater (R-retry). */
+static void give_request_id(struct client *client, struct rpc_options *options, uint64_t now_us)
+{
+    uint64_t serial = ++client->request_serial;
+
+    if (options->set & RPC_OPTION_REQUEST_ID)
+        return;
+    memcpy(options->request_id.bytes, client->entropy, REQUEST_ID_SIZE);
+    for (unsigned i = 0; i < sizeof(serial); i++)
+        options->request_id.bytes[REQUEST_ID_SIZE - 1 - i] ^= (uint8_t)(serial >> (8 * i));
+    request_id_stamp(&options->request_id, (client->epoch_us + now_us) / 1000);
+    options->set |= RPC_OPTION_REQUEST_ID;
+}
+
+static bool has_deadline(const struct pending *pending)
+{
+    return pending_sends_write(pending) || pending->request.method == RPC_DROP;
+}
+
+static void send_on(struct client_turn *turn, struct pending *pending, struct link *link)
+{
+    struct rpc_options *options = &pending->request.options;
+    const uint64_t left_us = pending->deadline_us - turn->now_us;
+
+    assert(turn->now_us < pending->deadline_us);
+    if (pending_writes(pending))
+        give_request_id(turn->client, options, turn->now_us);
+    read_first_decide(pending, link);
+    if (has_deadline(pending)) {
+        if (timing_postpones(turn, pending, link))
+            return;
+        timing_set_options(turn, pending, link);
+    }
+    if (pending->maybe_applied) { /* R-retry */
+        options->retry = true;
+        options->set |= RPC_OPTION_RETRY;
+    }
+    pending_clear_reply(pending);
+    options->timeout_ms = (uint32_t)((left_us + 999) / 1000);
+    options->set |= RPC_OPTION_TIMEOUT_MS;
+    pending->generation++;
+    pending->request.id = pending_msgid(&turn->client->pending, pending);
+    pending->attempts++;
+    pending->link = link->id;
+    pending_move(&turn->client->pending, pending, PENDING_SENT);
+
+    if (pending_reads_first(pending)) {
+        const struct rpc_request get = read_first_request(pending);
+
+        dispatch_write(turn, link, &get);
+    } else {
+        dispatch_write(turn, link, &pending->request);
+    }
+    if (link->under_way == 0) {
+        link->heard_us = turn->now_us;
+        dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
+    }
+    link->under_way++;
+    link->under_way_bytes += pending->size;
+    dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
+}
+
+static void finish(struct client_turn *turn, struct pending *pending)
+{
+    pending->reply.id = pending->id;
+    pending->reply.tag = pending->tag;
+    pending->reply.method = (enum shoal_method)pending->request.method;
+    if (pending->reply.failed && (pending->maybe_applied || pending_reads_first(pending)))
+        pending->reply.may_apply = pending->maybe_applied;
+    if (pending->reply.failed && pending->request.method == RPC_DROP &&
+        (pending->attempts > 1 || pending->reply.may_apply < 0))
+        pending->reply.may_apply = pending->attempts > 0;
+    pending->reply.attempts = pending->attempts + pending->read_repeats;
+    pending->reply.latency_us = turn->now_us - pending->submitted_us;
+    if (pending_writes(pending))
+        memcpy(pending->reply.request_id, pending->request.options.request_id.bytes,
+               REQUEST_ID_SIZE);
+    turn->client->pending.reply_bytes += pending->reply.result.size;
+    pending_move(&turn->client->pending, pending, PENDING_DONE);
+}
+
+static void fail(struct client_turn *turn, struct pending *pending, int index, const char *code,
+                 const char *format, ...) __attribute__((format(printf, 5, 6)));
+
+static void fail(struct client_turn *turn, struct pending *pending, int index, const char *code,
+                 const char *format, ...)
+{
+    const char *node = index < 0 ? "" : turn->client->endpoints.at[index].address;
+    char sentence[SENTENCE_SIZE];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(sentence, sizeof(sentence), format, arguments);
+    va_end(arguments);
+    pending_clear_reply(pending);
+    reply_fail(&pending->reply, code, node, sentence);
+    if (pending_writes(pending))
+        pending->reply.may_apply = pending->maybe_applied;
+    finish(turn, pending);
+}
+
+/* The time since which every node was tried in vain; 0: there is still hope. `ret_index`
+ * is the one that failed last. */
+static uint64_t hopeless_since(const struct client_turn *turn, int *ret_index)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+    uint64_t since_us = UINT64_MAX;
+
+    *ret_index = -1;
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        const struct endpoint *endpoint = &endpoints->at[i];
+
+        if (endpoint->address[0] == '\0')
+            continue;
+        if (!endpoint_hopeless(endpoints, i))
+            return 0;
+        since_us = MIN(since_us, endpoint->failed_us);
+        if (*ret_index < 0 || endpoint->failed_us > endpoints->at[*ret_index].failed_us)
+            *ret_index = (int)i;
+    }
+    return *ret_index < 0 ? 0 : since_us;
+}
+
+static void fail_hopeless(struct client_turn *turn)
+{
+    struct pending_table *table = &turn->client->pending;
+    struct pending *pending, *next;
+    int index;
+    const uint64_t since_us = hopeless_since(turn, &index);
+
+    if (since_us == 0)
+        return;
+    for (pending = pending_at(table, table->waiting.first); pending; pending = next) {
+        const struct endpoint *last = &turn->client->endpoints.at[index];
+
+        next = pending_at(table, pending->next);
+        if (pending->submitted_us > since_us)
+            continue;
+        if (pending->maybe_applied) {
+            fail(turn, pending, -1, "unknown",
+                 "the node broke off and none can be reached now; the last tried, %s, %s",
+                 last->address, last->reason);
+        } else {
+            fail(turn, pending, -1, last->unauthorized ? "unauthorized" : "unreachable",
+                 "no node can be reached; the last tried, %s, %s", last->address, last->reason);
+        }
+    }
+}
+
+/* The reply is final: it ends the request, or the read before its write. */
+static void settle(struct client_turn *turn, struct pending *pending, uint64_t layout)
+{
+    if (!pending_reads_first(pending) ||
+        !read_first_continue(pending, layout, turn->client->route.owner_count)) {
+        finish(turn, pending);
+        return;
+    }
+    pending_clear_reply(pending);
+    pending->read_repeats += pending->attempts - 1;
+    pending->attempts = pending->refusal_count = 0;
+    pending_move(&turn->client->pending, pending, PENDING_WAITING);
+}
+
+/* A node refused the request, and no other is ready. It waits briefly for one that is dialled. */
+static void await_another(struct client_turn *turn, struct pending *pending)
+{
+    if (turn->now_us < pending->refusal_final_us && pick_expects_another(turn, pending))
+        dispatch_pause(turn, pending, CLIENT_PAUSE_US / 4);
+    else
+        settle(turn, pending, 0);
+}
+
+void dispatch_waiting(struct client_turn *turn)
+{
+    struct pending_table *table = &turn->client->pending;
+    struct pending *pending = pending_at(table, table->waiting.first);
+
+    while (pending) {
+        struct link *link;
+
+        if (turn->now_us >= pending->deadline_us) {
+            dispatch_expired(turn, pending);
+            pending = pending_at(table, table->waiting.first);
+            continue;
+        }
+        link = pick_link(turn, pending);
+        if (link)
+            send_on(turn, pending, link);
+        else if (pending_holds_refusal(pending))
+            await_another(turn, pending);
+        else
+            break;
+        pending = pending_at(table, table->waiting.first);
+    }
+    if (!pending)
+        return;
+    pick_dial_some(turn);
+    fail_hopeless(turn);
+}
+
+/* Puts a request back: the first time at once, then after pauses that grow. */
+static void repeat(struct client_turn *turn, struct pending *pending, unsigned index, bool at_once)
+{
+    const unsigned shift = MIN(pending->attempts, (unsigned)REPEATS_SHIFT_MAX);
+
+    assert(pending->attempts > 0);
+    pending->avoid = (int)index;
+    pending_clear_reply(pending);
+    if (at_once && pending->attempts == 1)
+        pending_move(&turn->client->pending, pending, PENDING_WAITING);
+    else
+        dispatch_pause(turn, pending, (uint64_t)CLIENT_PAUSE_US << (shift - 1));
+}
+
+static bool may_repeat(const struct client_turn *turn, const struct pending *pending)
+{
+    return !pending->once && pending->attempts < PENDING_ATTEMPTS_MAX &&
+           turn->now_us < pending->deadline_us;
+}
+
+/* Errors that may be the node's own trouble: it cannot write, or it cannot reach the others.
+ * `overloaded` is not among them, because overload must not create load. */
+static bool cannot_write(enum rpc_error error)
+{
+    return error == RPC_DISK_FULL || error == RPC_DISK_FAILED || error == RPC_MEMORY_FULL ||
+           error == RPC_CLOCK;
+}
+
+static bool cannot_serve(enum rpc_error error)
+{
+    return error == RPC_UNAVAILABLE || error == RPC_INCOMPLETE || error == RPC_STALE ||
+           error == RPC_REFUSED;
+}
+
+static void shun(struct endpoint *endpoint, enum rpc_error error, uint64_t now_us)
+{
+    const bool wholly = cannot_serve(error) || error == RPC_NOT_READY;
+
+    if (wholly)
+        endpoint->shunned_us[false] = now_us + CLIENT_SHUN_US;
+    if (wholly || cannot_write(error))
+        endpoint->shunned_us[true] = now_us + CLIENT_SHUN_US;
+}
+
+/* A member's refusal of a change or repair is final. A node that is no member cannot judge it. */
+static bool others_may_help(const struct pending *pending, enum rpc_error error)
+{
+    if (rpc_is_command(pending->request.method) || pending->request.method == RPC_REPAIR)
+        return error == RPC_NOT_READY;
+    return pending->request.method == RPC_GET || pending_writes(pending) ||
+           pending_is_page(pending);
+}
+
+/* Takes a node's error. False: the error is final. */
+static bool try_again(struct client_turn *turn, struct pending *pending, unsigned index,
+                      struct link *link, enum rpc_error error)
+{
+    if (pending_sends_write(pending))
+        pending->maybe_applied |= error == RPC_UNKNOWN || pending->reply.may_apply == 1;
+    if (error == RPC_NOT_READY && has_deadline(pending))
+        timing_ask(turn, link);   /* perhaps its clock has jumped past the deadline */
+    if (error == RPC_NOT_READY) { /* all nodes that the client knows may have been removed */
+        turn->client->layout_wanted = true;
+        turn->client->layout_us = MIN(turn->client->layout_us, turn->now_us + CLIENT_PAUSE_US);
+    }
+    shun(&turn->client->endpoints.at[index], error, turn->now_us);
+    if (!may_repeat(turn, pending))
+        return false;
+    if (error == RPC_NOT_READY || error == RPC_UNKNOWN) {
+        repeat(turn, pending, index, false);
+        return true;
+    }
+    if (!(cannot_write(error) || cannot_serve(error) || error == RPC_UNKNOWN_METHOD) ||
+        pending->refusal_count == PENDING_REFUSALS_MAX)
+        return false;
+    pending->refused_by[pending->refusal_count++] = (int)index;
+    pending->refusal_final_us =
+        turn->now_us + MIN((pending->deadline_us - turn->now_us) / 4, (uint64_t)CLIENT_GREET_US);
+    pending_move(&turn->client->pending, pending, PENDING_WAITING);
+    return true;
+}
+
+/* Answers that are not taken may be large. A single one is always kept. */
+static bool room_for(const struct pending_table *table, size_t size)
+{
+    return (table->reply_bytes == 0 || table->reply_bytes + size <= SHOAL_REPLY_BYTES_MAX) &&
+           (size <= REPLY_SIZE_LARGE || mem_available(2 * size));
+}
+
+void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
+                     struct link *link, const struct rpc_response *response)
+{
+    const bool head = pending->request.options.head || pending_reads_first(pending);
+    struct client *client = turn->client;
+    struct reply_notes notes;
+
+    if (!room_for(&client->pending, response->result.size)) {
+        pending->maybe_applied |= pending_sends_write(pending);
+        fail(turn, pending, (int)index, "no_room",
+             "answers that nobody took fill the handle (256 MiB): take them, then repeat this");
+        return;
+    }
+    notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
+    if (response->failed && others_may_help(pending, rpc_error_of(response->code)) &&
+        try_again(turn, pending, index, link, rpc_error_of(response->code)))
+        return;
+    if (notes.layout && notes.layout != client->route.digest) {
+        client->layout_wanted = true;
+        greeting_saw_layout(turn, link, notes.layout);
+    }
+    if (notes.timestamp_us && pending_sends_write(pending))
+        timing_note_timestamp(client, pending, notes.timestamp_us);
+    settle(turn, pending, notes.layout);
+}
+
+void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
+                   const char *reason)
+{
+    if (pending->request.method == RPC_DROP) { /* the node may still begin it, until its deadline */
+        pending->avoid = (int)index;
+        dispatch_pause(turn, pending,
+                       pending->deadline_us - MIN(pending->deadline_us, turn->now_us));
+        return;
+    }
+    pending->maybe_applied |= pending_sends_write(pending);
+    if (may_repeat(turn, pending)) {
+        repeat(turn, pending, index, true);
+        return;
+    }
+    fail(turn, pending, (int)index, pending->maybe_applied ? "unknown" : "unreachable", "%s %s; %s",
+         turn->client->endpoints.at[index].address, reason,
+         pending->once ? "the request was to be sent once" : "there was no time to ask another");
+}
+
+/* Says why nobody could be asked: who failed last, or that all were busy. */
+static void fail_unsent(struct client_turn *turn, struct pending *pending, unsigned timeout_ms)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+    const struct endpoint *last = NULL;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        const struct endpoint *endpoint = &endpoints->at[i];
+
+        if (endpoint->failures > 0 && (!last || endpoint->failed_us > last->failed_us))
+            last = endpoint;
+    }
+    if (last) {
+        fail(turn, pending, -1, "timeout",
+             "no node could be asked within %u ms; the last tried, %s, %s", timeout_ms,
+             last->address, last->reason);
+    } else {
+        fail(turn, pending, -1, "timeout", "no node could be asked within %u ms", timeout_ms);
+    }
+}
+
+/* Says why it was repeated, too, where that was a connection that failed. */
+static void fail_repeated(struct client_turn *turn, struct pending *pending, unsigned timeout_ms)
+{
+    const struct endpoint *last = &turn->client->endpoints.at[pending->avoid];
+    const bool lost = last->failed_us >= pending->submitted_us;
+
+    fail(turn, pending, pending->avoid, "timeout",
+         "no node could complete the request within %u ms, in %u attempts%s%s%s%s", timeout_ms,
+         pending->attempts + pending->read_repeats, lost ? "; the last asked, " : "",
+         lost ? last->address : "", lost ? ", " : "", lost ? last->reason : "");
+}
+
+void dispatch_expired(struct client_turn *turn, struct pending *pending)
+{
+    const unsigned timeout_ms = (unsigned)((pending->deadline_us - pending->submitted_us) / 1000);
+    unsigned index;
+
+    if (pending->state == PENDING_SENT &&
+        endpoints_link(&turn->client->endpoints, pending->link, &index)) {
+        pending->maybe_applied |= pending_sends_write(pending);
+        fail(turn, pending, (int)index, "timeout", "%s did not answer within %u ms",
+             turn->client->endpoints.at[index].address, timeout_ms);
+    } else if (pending_holds_refusal(pending)) {
+        finish(turn, pending);
+    } else if (pending->avoid >= 0) {
+        fail_repeated(turn, pending, timeout_ms);
+    } else {
+        fail_unsent(turn, pending, timeout_ms);
+    }
+}

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/endpoint.h"
+
+#include "proto/base/memory.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+static_assert((ENDPOINTS_MAX * SHOAL_CONNECTIONS_MAX) < (1 << LINK_PLACE_BITS),
+              "every link has a place");
+
+void endpoints_init(struct endpoints *endpoints, unsigned lanes)
+{
+    assert(lanes >= 1);
+    assert(lanes <= SHOAL_CONNECTIONS_MAX);
+    *endpoints = (struct endpoints){.lanes = lanes};
+}
+
+static void links_free(struct endpoint *endpoint, unsigned lanes)
+{
+    for (unsigned lane = 0; endpoint->links && lane < lanes; lane++)
+        link_reset(&endpoint->links[lane]);
+    mem_free(endpoint->links);
+    endpoint->links = NULL;
+}
+
+void endpoints_fini(struct endpoints *endpoints)
+{
+    for (unsigned i = 0; i < endpoints->count; i++)
+        links_free(&endpoints->at[i], endpoints->lanes);
+    mem_free(endpoints->at);
+    *endpoints = (struct endpoints){0};
+}
+
+bool endpoint_address_valid(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+    char *end;
+    unsigned long port;
+
+    /* It is shown to people, and nodes tell addresses too. */
+    for (const char *at = address; *at; at++) {
+        if (*at <= ' ' || *at > '~')
+            return false;
+    }
+    if (!colon || colon == address || strlen(address) >= SHOAL_NODE_SIZE)
+        return false;
+    if (colon[1] < '0' || colon[1] > '9')
+        return false;
+    port = strtoul(colon + 1, &end, 10);
+    if (*end || port == 0 || port > UINT16_MAX)
+        return false;
+    /* More than one colon: only in brackets can the port be told from the address. */
+    if (address[0] == '[' || memchr(address, ':', (size_t)(colon - address)))
+        return address[0] == '[' && colon[-1] == ']' && colon - address > 2;
+    return true;
+}
+
+int endpoints_add(struct endpoints *endpoints, const char *address)
+{
+    unsigned place = endpoints->count;
+
+    assert(endpoint_address_valid(address));
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        if (strcmp(endpoints->at[i].address, address) == 0)
+            return (int)i;
+        if (endpoints->at[i].address[0] == '\0')
+            place = i;
+    }
+    if (place == ENDPOINTS_MAX)
+        return -1;
+    if (place == endpoints->count) {
+        endpoints->at = mem_resize(endpoints->at, endpoints->count + 1, sizeof(*endpoints->at));
+        endpoints->count++;
+    }
+    endpoints->at[place] = (struct endpoint){0};
+    memcpy(endpoints->at[place].address, address, strlen(address) + 1);
+    endpoints->at[place].links = mem_alloc(endpoints->lanes * sizeof(struct link));
+    return (int)place;
+}
+
+void endpoint_forget(struct endpoints *endpoints, unsigned index)
+{
+    struct endpoint *endpoint = &endpoints->at[index];
+
+    for (unsigned lane = 0; lane < endpoints->lanes; lane++)
+        assert(endpoint->links[lane].state == LINK_NONE);
+    links_free(endpoint, endpoints->lanes);
+    *endpoint = (struct endpoint){0};
+}
+
+struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsigned *ret_index)
+{
+    const unsigned place = link_place(id);
+    const unsigned index = place / endpoints->lanes;
+    struct link *link;
+
+    if (id == 0 || index >= endpoints->count || !endpoints->at[index].links)
+        return NULL;
+    link = &endpoints->at[index].links[place % endpoints->lanes];
+    if (link->id != id)
+        return NULL;
+    *ret_index = index;
+    return link;
+}
+
+struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index)
+{
+    const struct endpoint *endpoint = &endpoints->at[index];
+    struct link *best = NULL;
+
+    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+        struct link *link = &endpoint->links[lane];
+
+        /* A link that owes an answer to a probe is not given more to lose. */
+        if (link->state != LINK_UP || link->probe_us || link->under_way >= ENDPOINT_PIPELINE_MAX ||
+            link->under_way_bytes >= ENDPOINT_PIPELINE_BYTES_MAX)
+            continue;
+        if (!best || link->under_way < best->under_way)
+            best = link;
+    }
+    return best;
+}
+
+static bool endpoint_dialling(const struct endpoints *endpoints, unsigned index)
+{
+    const struct endpoint *endpoint = &endpoints->at[index];
+
+    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+        const enum link_state state = endpoint->links[lane].state;
+
+        if (state == LINK_DIALLING || state == LINK_GREETING)
+            return true;
+    }
+    return false;
+}
+
+bool endpoint_open(const struct endpoints *endpoints, unsigned index)
+{
+    const struct endpoint *endpoint = &endpoints->at[index];
+
+    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+        if (endpoint->links[lane].state != LINK_NONE)
+            return true;
+    }
+    return false;
+}
+
+bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index)
+{
+    const struct endpoint *endpoint = &endpoints->at[index];
+
+    return endpoint->failures >= ENDPOINT_ROUNDS * MAX(endpoint->addresses, 1U) &&
+           !endpoint_open(endpoints, index);
+}
+
+struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, uint64_t now_us)
+{
+    const struct endpoint *endpoint = &endpoints->at[index];
+    struct link *spare = NULL;
+
+    if (now_us < endpoint->retry_us || endpoint_dialling(endpoints, index))
+        return NULL;
+    for (unsigned lane = 0; endpoint->links && lane < endpoints->lanes; lane++) {
+        struct link *link = &endpoint->links[lane];
+
+        if (link->state == LINK_UP && link->under_way == 0)
+            return NULL;
+        if (link->state == LINK_NONE && !spare)
+            spare = link;
+    }
+    return spare;
+}
+
+void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, uint64_t now_us)
+{
+    struct endpoint *endpoint = &endpoints->at[index];
+    const uint64_t lane = (uint64_t)(link - endpoint->links);
+
+    assert(link->state == LINK_NONE);
+    endpoint->dials++;
+    *link = (struct link){.id = ++endpoints->serial << LINK_PLACE_BITS |
+                                (index * (uint64_t)endpoints->lanes + lane),
+                          .state = LINK_DIALLING,
+                          .since_us = now_us};
+}
+
+void link_reset(struct link *link)
+{
+    buffer_fini(&link->lww_buckets);
+    buffer_fini(&link->in);
+    buffer_fini(&link->out);
+    *link = (struct link){0};
+}
+
+void endpoint_failed(struct endpoint *endpoint, const char *reason, uint64_t now_us)
+{
+    const unsigned rounds = endpoint->failures++ / MAX(endpoint->addresses, 1U);
+    uint64_t pause_us = ENDPOINT_BACKOFF_US_MIN;
+
+    for (unsigned i = 0; i < rounds && pause_us < ENDPOINT_BACKOFF_US_MAX; i++)
+        pause_us *= 2;
+    /* The next of several addresses is tried at once. */
+    if (endpoint->failures % MAX(endpoint->addresses, 1U))
+        pause_us = 0;
+    endpoint->unauthorized = false;
+    endpoint->failed_us = now_us;
+    endpoint->retry_us = now_us + MIN(pause_us, (uint64_t)ENDPOINT_BACKOFF_US_MAX);
+    (void)snprintf(endpoint->reason, sizeof(endpoint->reason), "%s", reason);
+}

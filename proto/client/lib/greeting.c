@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/greeting.h"
+
+#include "proto/msgpack/tree.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+__attribute__((format(printf, 2, 3))) static bool refuse(struct link *link, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(link->refusal, sizeof(link->refusal), format, arguments);
+    va_end(arguments);
+    return false;
+}
+
+static bool refuse_as_told(struct link *link, const struct rpc_response *response)
+{
+    link->unauthorized = rpc_error_of(response->code) == RPC_UNAUTHORIZED;
+    return refuse(link, "refused this client: %.*s",
+                  (int)MIN(response->message.size, sizeof(link->refusal)),
+                  (const char *)response->message.data);
+}
+
+static enum rpc_method method_of(enum greeting_step step)
+{
+    return step == GREETING_LAYOUT ? RPC_LAYOUT : RPC_HELLO;
+}
+
+static void ask(struct client_turn *turn, struct link *link, enum greeting_step step)
+{
+    struct rpc_request request = {.id = DISPATCH_OWN_MSGID | method_of(step),
+                                  .method = method_of(step)};
+
+    if (step == GREETING_TOKEN) {
+        request.options.token = bytes_of_string(turn->client->token);
+        request.options.set = RPC_OPTION_TOKEN;
+    }
+    link->state = LINK_GREETING;
+    link->step = step;
+    link->since_us = turn->now_us;
+    dispatch_write(turn, link, &request);
+    dispatch_wake(turn->client, turn->now_us + CLIENT_GREET_US);
+}
+
+void greeting_begin(struct client_turn *turn, struct link *link)
+{
+    ask(turn, link, GREETING_CLUSTER);
+}
+
+bool cluster_id_valid(struct bytes id)
+{
+    for (size_t i = 0; i < id.size; i++) {
+        if (!id.data[i] || !strchr("0123456789abcdef", id.data[i]))
+            return false;
+    }
+    return id.size == CLIENT_CLUSTER_ID_SIZE - 1;
+}
+
+static void greet_unverified(struct client_turn *turn)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
+            struct link *link = &endpoints->at[i].links[lane];
+
+            if (link->state == LINK_UP && !link->verified)
+                greeting_begin(turn, link);
+        }
+    }
+}
+
+/* The first id that any node tells becomes the handle's. */
+static bool verify(struct client_turn *turn, struct link *link, struct bytes id)
+{
+    char *own = turn->client->cluster_id;
+
+    if (own[0] && !bytes_equal(id, bytes_of_string(own)))
+        return refuse(link, "belongs to another cluster: %.*s, not %s", (int)id.size,
+                      (const char *)id.data, own);
+    link->verified = true;
+    if (!own[0]) {
+        memcpy(own, id.data, id.size);
+        greet_unverified(turn);
+    }
+    return true;
+}
+
+/* A node older than `cluster_id` knows only its cluster's first layout, whose digest is the id. */
+static bool verify_digest(struct client_turn *turn, struct link *link, uint64_t digest)
+{
+    char id[CLIENT_CLUSTER_ID_SIZE];
+
+    (void)snprintf(id, sizeof(id), "%016" PRIx64, digest);
+    return verify(turn, link, bytes_of_string(id));
+}
+
+void greeting_saw_layout(struct client_turn *turn, struct link *link, uint64_t digest)
+{
+    if (link->verified || link->state != LINK_UP)
+        return;
+    if (link->tells_cluster)
+        greeting_begin(turn, link);
+    else
+        (void)verify_digest(turn, link, digest);
+}
+
+static bool check_cluster(struct client_turn *turn, struct link *link, const msgpack_object *hello)
+{
+    const msgpack_object *told = unpack_find(hello, "cluster_id");
+    struct bytes id;
+
+    link->tells_cluster = told != NULL;
+    if (!told)
+        return true;
+    if (told->type == MSGPACK_OBJECT_NIL)
+        return !turn->client->cluster_id[0] || refuse(link, "has not joined a cluster yet");
+    if (!unpack_bytes(told, &id) || !cluster_id_valid(id))
+        return refuse(link, "told a malformed cluster_id");
+    return verify(turn, link, id);
+}
+
+static void note_lww_buckets(struct link *link, const msgpack_object *buckets)
+{
+    buffer_clear(&link->lww_buckets);
+    if (!buckets || buckets->type != MSGPACK_OBJECT_MAP)
+        return;
+    for (unsigned i = 0; i < buckets->via.map.size; i++) {
+        const msgpack_object_kv *bucket = &buckets->via.map.ptr[i];
+        const msgpack_object *lww = unpack_find(&bucket->val, "lww");
+        struct bytes name;
+
+        if (lww && lww->type == MSGPACK_OBJECT_BOOLEAN && lww->via.boolean &&
+            unpack_bytes(&bucket->key, &name))
+            pack_bin(&link->lww_buckets, name);
+    }
+}
+
+bool greeting_bucket_is_lww(const struct link *link, struct bytes bucket)
+{
+    struct reader names = {.rest = buffer_bytes(&link->lww_buckets)};
+    struct bytes name;
+
+    while (names.rest.size && packed_bytes(&names, &name)) {
+        if (bytes_equal(name, bucket))
+            return true;
+    }
+    return false;
+}
+
+static void note_hello(const struct client_turn *turn, struct link *link,
+                       const msgpack_object *hello)
+{
+    const msgpack_object *defaults = unpack_find(hello, "defaults");
+    const msgpack_object *client = unpack_find(hello, "client");
+    const msgpack_object *allow = client ? unpack_find(client, "allow") : NULL;
+    const msgpack_object *clock = unpack_find(hello, "clock_ms");
+    struct bytes role;
+    uint64_t clock_ms;
+
+    note_lww_buckets(link, defaults ? unpack_find(defaults, "buckets") : NULL);
+    link->read_only =
+        allow && unpack_bytes(allow, &role) && bytes_equal(role, bytes_of_string("read"));
+    if (clock && unpack_uint(clock, RPC_TIME_MAX, &clock_ms))
+        remote_clock_sample(&link->clock, clock_ms, link->since_us / 1000, turn->now_us / 1000);
+}
+
+static bool take_hello(struct client_turn *turn, struct link *link,
+                       const struct rpc_response *response, const msgpack_object *hello)
+{
+    if (response->failed && rpc_error_of(response->code) != RPC_UNAUTHORIZED)
+        return refuse_as_told(link, response);
+    if (!check_cluster(turn, link, hello))
+        return false;
+    if (link->step == GREETING_CLUSTER && turn->client->token) {
+        ask(turn, link, GREETING_TOKEN);
+        return false;
+    }
+    if (response->failed)
+        return refuse_as_told(link, response);
+    note_hello(turn, link, hello);
+    if (link->verified || !turn->client->cluster_id[0])
+        return true;
+    ask(turn, link, GREETING_LAYOUT);
+    return false;
+}
+
+static bool take_layout(struct client_turn *turn, struct link *link,
+                        const struct rpc_response *response, const msgpack_object *layout)
+{
+    const msgpack_object *told = unpack_find(layout, "digest");
+    uint64_t digest;
+
+    if (response->failed)
+        return refuse_as_told(link, response);
+    if (!told || !unpack_uint(told, UINT64_MAX, &digest))
+        return refuse(link, "told a malformed layout");
+    return verify_digest(turn, link, digest);
+}
+
+bool greeting_answer(struct client_turn *turn, struct link *link,
+                     const struct rpc_response *response)
+{
+    CLEANUP(unpacked_fini) struct unpacked unpacked;
+
+    if (!unpack_part(&unpacked, response->result))
+        return refuse(link, "answered the greeting with something malformed");
+    if (response->id != (DISPATCH_OWN_MSGID | method_of(link->step)))
+        return false;
+    if (link->step == GREETING_LAYOUT)
+        return take_layout(turn, link, response, &unpacked.root);
+    return take_hello(turn, link, response, &unpacked.root);
+}

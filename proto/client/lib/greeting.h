@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The first messages on a link. They check that the node belongs to the handle's cluster, and only
+ * then show the token (PROTOCOL.md, "One cluster"). A link that fails gets `refusal` set.
+ *
+ * While the handle knows no cluster, it knows only the nodes that the user named. It uses them even
+ * if they have not joined one, so that `status` can say why. Such links are checked again as soon
+ * as the cluster is known. */
+#pragma once
+
+#include "proto/client/lib/dispatch.h"
+
+void greeting_begin(struct client_turn *turn, struct link *link);
+/* Takes an answer to `hello` or `layout` while the link is LINK_GREETING. True: it is up now. */
+bool greeting_answer(struct client_turn *turn, struct link *link,
+                     const struct rpc_response *response);
+/* The node answered under a layout, so it has a cluster. May begin the greeting again. */
+void greeting_saw_layout(struct client_turn *turn, struct link *link, uint64_t digest);
+
+/* Whether the node's configuration makes `lww` the default of this bucket. */
+bool greeting_bucket_is_lww(const struct link *link, struct bytes bucket);
+bool cluster_id_valid(struct bytes id);

@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/pending.h"
+
+#include "proto/base/memory.h"
+#include "proto/client/lib/reply.h"
+
+#include <errno.h>
+
+enum {
+    PLACE_BITS = 15,
+    COPIES_MAX = RPC_COPIES_MAX,
+    OPTIONS_ALL =
+        ((RPC_OPTION_TTL_MS << 1) - 1) | RPC_OPTION_PLAN | RPC_OPTION_FORCE | RPC_OPTION_LOST,
+};
+
+/* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
+enum { REQUEST_SIZE_LARGE = 4 << 10 };
+
+static_assert((int)SHOAL_OPTION_N == (int)RPC_OPTION_N &&
+                  (int)SHOAL_OPTION_TTL_MS == (int)RPC_OPTION_TTL_MS &&
+                  (int)SHOAL_OPTION_LOST == (int)RPC_OPTION_LOST &&
+                  (int)SHOAL_OPTION_CONTEXT == (int)RPC_OPTION_CONTEXT,
+              "the library's option bits are the protocol's");
+static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL,
+              "and so are its words");
+static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE,
+              "and its methods");
+static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
+static_assert((int)SHOAL_BUCKET_SIZE_MAX == (int)BUCKET_SIZE_MAX &&
+                  (int)SHOAL_KEY_SIZE_MAX == (int)KEY_SIZE_MAX,
+              "and its sizes");
+
+void pending_init(struct pending_table *table)
+{
+    const struct pending_list empty = {PENDING_NONE, PENDING_NONE, 0};
+
+    *table =
+        (struct pending_table){.free = empty, .waiting = empty, .paused = empty, .done = empty};
+}
+
+void pending_fini(struct pending_table *table)
+{
+    for (unsigned i = 0; i < table->capacity; i++) {
+        mem_free(table->at[i].memory);
+        buffer_fini(&table->at[i].context);
+        shoal_reply_fini(&table->at[i].reply);
+    }
+    mem_free(table->at);
+    pending_init(table);
+}
+
+static uint16_t place_of(const struct pending_table *table, const struct pending *pending)
+{
+    return (uint16_t)(pending - table->at);
+}
+
+static struct pending_list *list_of(struct pending_table *table, enum pending_state state)
+{
+    switch (state) {
+    case PENDING_FREE:
+        return &table->free;
+    case PENDING_WAITING:
+        return &table->waiting;
+    case PENDING_PAUSED:
+        return &table->paused;
+    case PENDING_DONE:
+        return &table->done;
+    case PENDING_SENT:
+        break;
+    }
+    return NULL;
+}
+
+static void leave(struct pending_table *table, struct pending *pending)
+{
+    struct pending_list *list = list_of(table, pending->state);
+
+    if (!list)
+        return;
+    if (pending->previous == PENDING_NONE)
+        list->first = pending->next;
+    else
+        table->at[pending->previous].next = pending->next;
+    if (pending->next == PENDING_NONE)
+        list->last = pending->previous;
+    else
+        table->at[pending->next].previous = pending->previous;
+    list->count--;
+}
+
+static void enter(struct pending_table *table, struct pending *pending, bool at_front)
+{
+    struct pending_list *list = list_of(table, pending->state);
+    const uint16_t place = place_of(table, pending);
+
+    if (!list)
+        return;
+    pending->previous = at_front ? PENDING_NONE : list->last;
+    pending->next = at_front ? list->first : PENDING_NONE;
+    if (pending->previous == PENDING_NONE)
+        list->first = place;
+    else
+        table->at[pending->previous].next = place;
+    if (pending->next == PENDING_NONE)
+        list->last = place;
+    else
+        table->at[pending->next].previous = place;
+    list->count++;
+}
+
+void pending_move(struct pending_table *table, struct pending *pending, enum pending_state state)
+{
+    leave(table, pending);
+    pending->state = state;
+    enter(table, pending, state == PENDING_WAITING);
+}
+
+static bool has_key(enum shoal_method method)
+{
+    return method == SHOAL_GET || method == SHOAL_PUT || method == SHOAL_DELETE ||
+           method == SHOAL_LOCATE;
+}
+
+static bool view_valid(struct shoal_bytes view)
+{
+    return view.data || view.size == 0;
+}
+
+/* It is sent as it is, so it must be exactly one value. */
+static bool parameter_valid(const struct shoal_request *request)
+{
+    const struct bytes packed = bytes_of(request->value.data, request->value.size);
+    size_t size;
+
+    if (!rpc_is_command((enum rpc_method)request->method) || request->method == SHOAL_CANCEL)
+        return true;
+    return packed.size > 0 && message_size(packed, &scan_request, &size, NULL) == 0 &&
+           size == packed.size;
+}
+
+static int check_sizes(const struct shoal_request *request)
+{
+    const struct shoal_bytes *context = &request->options.context;
+
+    if (!view_valid(request->bucket) || !view_valid(request->key) || !view_valid(request->value) ||
+        !view_valid(*context) || !parameter_valid(request))
+        return SHOAL_E_ARGUMENT;
+    if (request->bucket.size > SHOAL_BUCKET_SIZE_MAX || request->key.size > SHOAL_KEY_SIZE_MAX ||
+        request->value.size > SHOAL_VALUE_SIZE_MAX || context->size > SHOAL_VALUE_SIZE_MAX)
+        return SHOAL_E_SIZE;
+    if (has_key(request->method) && (request->bucket.size == 0 || request->key.size == 0))
+        return SHOAL_E_SIZE;
+    return 0;
+}
+
+/* A context or another of these that is given and would not be sent is a slip that costs data. */
+static bool forgotten(const struct shoal_options *options)
+{
+    return (options->context.size && !(options->set & SHOAL_OPTION_CONTEXT)) ||
+           (options->ttl_ms && !(options->set & SHOAL_OPTION_TTL_MS)) ||
+           (options->lww && !(options->set & SHOAL_OPTION_LWW));
+}
+
+int pending_check(const struct shoal_request *request)
+{
+    const struct shoal_options *options = &request->options;
+    const int32_t counts[] = {options->n,  options->r,  options->w,
+                              options->pr, options->pw, options->dw};
+    int r;
+
+    /* As a number: a caller may have put anything there. */
+    if ((unsigned)request->method < SHOAL_HELLO || (unsigned)request->method > SHOAL_PACE)
+        return SHOAL_E_ARGUMENT;
+    r = check_sizes(request);
+    if (r)
+        return r;
+    if ((options->set & ~(uint32_t)(OPTIONS_ALL | SHOAL_OPTION_NODE_READS)) || forgotten(options))
+        return SHOAL_E_OPTIONS;
+    for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
+        if (counts[i] < SHOAL_ALL || counts[i] > COPIES_MAX)
+            return SHOAL_E_OPTIONS;
+    }
+    if (options->n < 0 || options->timeout_ms > SHOAL_TIMEOUT_MS_MAX)
+        return SHOAL_E_OPTIONS;
+    if ((options->set & SHOAL_OPTION_TIMEOUT_MS) && options->timeout_ms == 0)
+        return SHOAL_E_OPTIONS;
+    return 0;
+}
+
+static struct bytes copy_part(uint8_t **at, struct shoal_bytes part)
+{
+    const struct bytes copy = bytes_of(*at, part.size);
+
+    if (part.size)
+        memcpy(*at, part.data, part.size);
+    *at += part.size;
+    return copy;
+}
+
+static void copy_options(struct rpc_options *options, const struct shoal_options *from)
+{
+    rpc_options_default(options);
+    options->set = from->set & OPTIONS_ALL;
+    options->n = from->n;
+    options->r = from->r;
+    options->w = from->w;
+    options->pr = from->pr;
+    options->pw = from->pw;
+    options->dw = from->dw;
+    options->sloppy = from->sloppy;
+    options->lww = from->lww;
+    options->notfound_ok = from->notfound_ok;
+    options->return_body = from->return_body;
+    options->head = from->head;
+    options->explain = from->explain;
+    options->overwrite = from->overwrite;
+    options->retry = from->retry;
+    options->plan = from->set & SHOAL_OPTION_PLAN;
+    options->force = from->set & SHOAL_OPTION_FORCE;
+    options->lost = from->set & SHOAL_OPTION_LOST;
+    options->ttl_ms = from->ttl_ms;
+    if (from->set & SHOAL_OPTION_TIMEOUT_MS)
+        options->timeout_ms = from->timeout_ms;
+    memcpy(options->request_id.bytes, from->request_id, REQUEST_ID_SIZE);
+}
+
+static void copy_request(struct pending *pending, const struct shoal_request *from)
+{
+    struct rpc_request *request = &pending->request;
+    uint8_t *at;
+
+    pending->size =
+        from->bucket.size + from->key.size + from->value.size + from->options.context.size;
+    pending->once = from->once;
+    pending->memory = mem_alloc(pending->size);
+    at = pending->memory;
+    *request = (struct rpc_request){.method = (enum rpc_method)from->method};
+    copy_options(&request->options, &from->options);
+    request->bucket = copy_part(&at, from->bucket);
+    request->key = copy_part(&at, from->key);
+    request->value = copy_part(&at, from->value);
+    if (from->options.context.size)
+        request->options.context = copy_part(&at, from->options.context);
+    if (pending_is_page(pending)) {
+        request->options.set |= RPC_OPTION_PREFIX | RPC_OPTION_CURSOR;
+        request->options.prefix = request->key;
+        request->options.cursor = request->value;
+        request->key = request->value = bytes_of(NULL, 0);
+    }
+}
+
+static int grow(struct pending_table *table)
+{
+    const unsigned capacity = MIN(MAX(table->capacity * 2, 64U), (unsigned)SHOAL_REQUESTS_MAX);
+
+    if (table->capacity == capacity)
+        return SHOAL_E_FULL;
+    if (!mem_available(capacity * sizeof(*table->at)))
+        return -ENOMEM;
+    table->at = mem_resize(table->at, capacity, sizeof(*table->at));
+    for (unsigned i = table->capacity; i < capacity; i++) {
+        table->at[i] = (struct pending){.state = PENDING_FREE};
+        enter(table, &table->at[i], false);
+    }
+    table->capacity = capacity;
+    return 0;
+}
+
+int pending_add(struct pending_table *table, const struct shoal_request *request, uint64_t now_us,
+                struct pending **ret_pending)
+{
+    const uint64_t size = request->bucket.size + request->key.size + request->value.size +
+                          request->options.context.size;
+    struct pending *pending;
+    int r;
+
+    if (table->used > 0 && table->bytes + size > SHOAL_REQUEST_BYTES_MAX)
+        return SHOAL_E_FULL;
+    if (size > REQUEST_SIZE_LARGE && !mem_available(3 * size))
+        return -ENOMEM;
+    r = table->free.count == 0 ? grow(table) : 0;
+    if (r)
+        return r;
+    pending = pending_at(table, table->free.first);
+    leave(table, pending);
+    *pending = (struct pending){.state = PENDING_WAITING,
+                                .generation = (uint16_t)(pending->generation + 1),
+                                .id = ++table->serial,
+                                .submitted_us = now_us,
+                                .size = size,
+                                .avoid = -1};
+    enter(table, pending, false);
+    table->used++;
+    table->bytes += size;
+    copy_request(pending, request);
+    pending->deadline_us = now_us + (uint64_t)pending->request.options.timeout_ms * 1000;
+    reply_init(&pending->reply, request->method);
+    pending->tag = request->tag;
+    if (pending_writes(pending)) {
+        pending->maybe_applied =
+            (request->options.set & SHOAL_OPTION_RETRY) && request->options.retry;
+        if (!request->once && !(request->options.set & SHOAL_OPTION_NODE_READS))
+            pending->read = READ_UNDECIDED;
+    }
+    *ret_pending = pending;
+    return 0;
+}
+
+uint32_t pending_msgid(const struct pending_table *table, const struct pending *pending)
+{
+    return (uint32_t)pending->generation << PLACE_BITS | place_of(table, pending);
+}
+
+struct pending *pending_find(struct pending_table *table, uint32_t msgid)
+{
+    const uint32_t place = msgid & ((1U << PLACE_BITS) - 1);
+    struct pending *pending;
+
+    if (place >= table->capacity)
+        return NULL;
+    pending = &table->at[place];
+    if (pending->state != PENDING_SENT || pending_msgid(table, pending) != msgid)
+        return NULL;
+    return pending;
+}
+
+void pending_take(struct pending_table *table, struct pending *pending,
+                  struct shoal_reply *ret_reply)
+{
+    assert(pending->state == PENDING_DONE);
+    *ret_reply = pending->reply;
+    reply_init(&pending->reply, pending->reply.method);
+    mem_free(pending->memory);
+    pending->memory = NULL;
+    buffer_fini(&pending->context);
+    pending_move(table, pending, PENDING_FREE);
+    table->used--;
+    table->bytes -= pending->size;
+    table->reply_bytes -= ret_reply->result.size;
+}
+
+bool pending_is_page(const struct pending *pending)
+{
+    return pending->request.method == RPC_LIST || pending->request.method == RPC_DROP;
+}
+
+bool pending_writes(const struct pending *pending)
+{
+    return pending->request.method == RPC_PUT || pending->request.method == RPC_DELETE;
+}
+
+void pending_clear_reply(struct pending *pending)
+{
+    shoal_reply_fini(&pending->reply);
+    pending->reply.method =
+        pending_reads_first(pending) ? SHOAL_GET : (enum shoal_method)pending->request.method;
+}

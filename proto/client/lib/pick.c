@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/pick.h"
+
+/* Which nodes a request may go to; each level includes those before it. */
+enum choice { CHOOSE_UNSHUNNED, CHOOSE_UNTRIED, CHOOSE_ANY };
+
+static bool dial(struct client_turn *turn, unsigned index)
+{
+    struct endpoints *endpoints = &turn->client->endpoints;
+    struct link *link = endpoint_spare(endpoints, index, turn->now_us);
+
+    if (!link)
+        return false;
+    link_dial(endpoints, index, link, turn->now_us);
+    dispatch_emit(turn, CLIENT_DIAL, link->id, endpoints->at[index].dials);
+    dispatch_wake(turn->client, turn->now_us + CLIENT_DIAL_US);
+    return true;
+}
+
+/* A link that is ready now. One that is busy makes a further one be dialled beside it. */
+static struct link *use(struct client_turn *turn, unsigned index)
+{
+    struct link *link = endpoint_ready(&turn->client->endpoints, index);
+
+    if (!link || link->under_way > 0)
+        (void)dial(turn, index);
+    return link;
+}
+
+static bool eligible(const struct client_turn *turn, const struct pending *pending, int index,
+                     enum choice choice)
+{
+    if (index < 0 || choice == CHOOSE_ANY)
+        return index >= 0;
+    for (unsigned i = 0; i < pending->refusal_count; i++) {
+        if (pending->refused_by[i] == index)
+            return false;
+    }
+    if (index == pending->avoid)
+        return false;
+    return choice == CHOOSE_UNTRIED ||
+           turn->now_us >= turn->client->endpoints.at[index].shunned_us[pending_writes(pending)];
+}
+
+static struct link *pick_owner(struct client_turn *turn, const struct pending *pending,
+                               enum choice choice)
+{
+    struct client *client = turn->client;
+    const struct rpc_request *request = &pending->request;
+    const uint16_t *owners;
+    unsigned first;
+
+    if (!client->routing || client->route.partitions == 0 || request->bucket.size == 0)
+        return NULL;
+    owners = route_owners(&client->route, request->bucket, request->key);
+    first = pending_writes(pending) ? 0 : client->turn++;
+    for (unsigned i = 0; i < client->route.owner_count; i++) {
+        const uint16_t owner = owners[(first + i) % client->route.owner_count];
+        const int index = client->route.nodes[owner].endpoint;
+        struct link *link =
+            eligible(turn, pending, index, choice) ? use(turn, (unsigned)index) : NULL;
+
+        if (link)
+            return link;
+    }
+    return NULL;
+}
+
+static struct link *pick_any(struct client_turn *turn, const struct pending *pending,
+                             enum choice choice)
+{
+    struct client *client = turn->client;
+    const unsigned count = client->endpoints.count;
+    const unsigned first = client->turn++;
+
+    for (unsigned i = 0; i < count; i++) {
+        const unsigned index = (first + i) % count;
+        struct link *link;
+
+        if (!eligible(turn, pending, (int)index, choice))
+            continue;
+        /* Without routing the named nodes take turns, so all of them are wanted. */
+        link = client->routing ? endpoint_ready(&client->endpoints, index) : use(turn, index);
+        if (link)
+            return link;
+    }
+    return NULL;
+}
+
+struct link *pick_link(struct client_turn *turn, const struct pending *pending)
+{
+    struct link *link = pick_owner(turn, pending, CHOOSE_UNSHUNNED);
+
+    if (!link)
+        link = pick_owner(turn, pending, CHOOSE_UNTRIED);
+    if (!link)
+        link = pick_any(turn, pending, CHOOSE_UNSHUNNED);
+    if (!link)
+        link = pick_any(turn, pending, CHOOSE_UNTRIED);
+    if (!link && !pending_holds_refusal(pending))
+        link = pick_any(turn, pending, CHOOSE_ANY);
+    return link;
+}
+
+bool pick_expects_another(struct client_turn *turn, const struct pending *pending)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        if (endpoints->at[i].failures == 0 && eligible(turn, pending, (int)i, CHOOSE_UNTRIED) &&
+            (endpoint_open(endpoints, i) || dial(turn, i)))
+            return true;
+    }
+    return false;
+}
+
+/* Whether the node was dialled just now. An older dial may be to a silent address, and must not
+ * keep the other nodes from being tried. */
+static bool just_dialled(const struct client_turn *turn, unsigned index)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+    const struct link *links = endpoints->at[index].links;
+
+    for (unsigned lane = 0; links && lane < endpoints->lanes; lane++) {
+        if ((links[lane].state == LINK_DIALLING || links[lane].state == LINK_GREETING) &&
+            turn->now_us < links[lane].since_us + CLIENT_SILENCE_US)
+            return true;
+    }
+    return false;
+}
+
+void pick_dial_some(struct client_turn *turn)
+{
+    struct endpoints *endpoints = &turn->client->endpoints;
+    unsigned dialling = 0;
+
+    for (unsigned i = 0; i < endpoints->count; i++)
+        dialling += just_dialled(turn, i);
+    for (unsigned i = 0; i < endpoints->count && dialling < CLIENT_DIALS_MAX; i++)
+        dialling += dial(turn, (turn->client->turn + i) % endpoints->count);
+    if (dialling >= CLIENT_DIALS_MAX)
+        dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
+    turn->client->turn++;
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        if (endpoints->at[i].retry_us > turn->now_us)
+            dispatch_wake(turn->client, endpoints->at[i].retry_us);
+    }
+}

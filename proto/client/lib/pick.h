@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Chooses the link for a request, and dials the nodes that it would have preferred. */
+#pragma once
+
+#include "proto/client/lib/dispatch.h"
+
+/* Prefers owners of the key to other nodes, and within both those that are not shunned. A request
+ * that holds a refusal goes to no node that has refused it. NULL: no link is ready. */
+struct link *pick_link(struct client_turn *turn, const struct pending *pending);
+/* Whether a node that has not refused this request is likely to be ready soon; dials one. */
+bool pick_expects_another(struct client_turn *turn, const struct pending *pending);
+/* No link is ready: dials a few nodes. */
+void pick_dial_some(struct client_turn *turn);

@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/read_first.h"
+
+#include "proto/client/lib/greeting.h"
+#include "proto/client/lib/reply.h"
+#include "proto/model/context_token.h"
+
+#include <stdio.h>
+
+static bool well_formed(struct rpc_request request)
+{
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+    struct rpc_refusal refusal;
+
+    request.value.size = 0;
+    rpc_request_encode(&request, &encoded);
+    return rpc_request_decode(buffer_bytes(&encoded), &request, &refusal) == 0;
+}
+
+static bool needs_read(const struct rpc_request *request, const struct link *link)
+{
+    const struct rpc_options *options = &request->options;
+    const bool overwrites = (options->set & RPC_OPTION_OVERWRITE) && options->overwrite;
+
+    if (options->context.data || !(overwrites || request->method == RPC_DELETE))
+        return false;
+    if (options->set & RPC_OPTION_LWW ? options->lww
+                                      : greeting_bucket_is_lww(link, request->bucket))
+        return false;
+    /* A request that the node will refuse is sent as it is, so that the error is about it. */
+    return !link->read_only && well_formed(*request);
+}
+
+void read_first_decide(struct pending *pending, const struct link *link)
+{
+    if (pending->read == READ_UNDECIDED)
+        pending->read = needs_read(&pending->request, link) ? READ_QUORUM : READ_NONE;
+}
+
+struct rpc_request read_first_request(const struct pending *pending)
+{
+    struct rpc_request get = pending->request;
+    struct rpc_options *options = &get.options;
+
+    get.method = RPC_GET;
+    get.value = bytes_of(NULL, 0);
+    options->set &=
+        RPC_OPTION_N | RPC_OPTION_R | RPC_OPTION_PR | RPC_OPTION_SLOPPY | RPC_OPTION_LWW;
+    options->set |= RPC_OPTION_HEAD | RPC_OPTION_NOTFOUND_OK | RPC_OPTION_TIMEOUT_MS;
+    options->head = true;
+    options->notfound_ok = pending->request.method == RPC_PUT;
+    options->timeout_ms = (options->timeout_ms + 1) / 2; /* the write needs time too */
+    if (pending->read == READ_ANY) {
+        options->set |= RPC_OPTION_R | RPC_OPTION_PR;
+        options->r = 1;
+        options->pr = 0;
+    }
+    return get;
+}
+
+static void take_context(struct pending *pending)
+{
+    const struct shoal_bytes context = pending->reply.context;
+    struct rpc_options *options = &pending->request.options;
+
+    pending->read = READ_NONE;
+    options->overwrite = false;
+    options->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
+    if (context.size == 0)
+        return;
+    /* The node refuses a longer one anyway. */
+    buffer_append(&pending->context, context.data, MIN(context.size, (size_t)TOKEN_SIZE_MAX));
+    options->context = buffer_bytes(&pending->context);
+    options->set |= RPC_OPTION_CONTEXT;
+}
+
+static void pack_number(struct buffer *buffer, const char *key, uint64_t value)
+{
+    pack_str(buffer, key);
+    pack_uint(buffer, value);
+}
+
+/* An older node gave no context, as the key never had a value: answers the delete as it would. */
+static void answer_nothing_to_delete(struct pending *pending, uint64_t layout)
+{
+    const struct rpc_options *options = &pending->request.options;
+    const bool body = (options->set & RPC_OPTION_RETURN_BODY) && options->return_body;
+    const bool explain = (options->set & RPC_OPTION_EXPLAIN) && options->explain;
+    CLEANUP(buffer_fini) struct buffer result = {0};
+    char node[SHOAL_NODE_SIZE];
+
+    pack_map(&result, 4U + body + explain);
+    pack_number(&result, "layout", layout);
+    pack_number(&result, "siblings", 0);
+    pack_str(&result, "acks");
+    pack_map(&result, 3);
+    pack_number(&result, "owners", (uint64_t)MAX(pending->reply.counts.owners, 0));
+    pack_number(&result, "fallbacks", (uint64_t)MAX(pending->reply.counts.fallbacks, 0));
+    pack_number(&result, "durable", 0);
+    pack_str(&result, "context");
+    pack_nil(&result);
+    if (body) {
+        pack_str(&result, "values");
+        pack_array(&result, 0);
+    }
+    if (explain) {
+        pack_str(&result, "explain");
+        pack_array(&result, 0);
+    }
+    (void)snprintf(node, sizeof(node), "%s", pending->reply.node);
+    pending->read = READ_NONE;
+    pending_clear_reply(pending);
+    (void)reply_fill(&pending->reply, &(struct rpc_response){.result = buffer_bytes(&result)},
+                     false, node);
+}
+
+/* Then the node refuses the write, and says why. */
+static bool asks_too_many(const struct rpc_options *options, int32_t copies)
+{
+    return copies > 0 && (((options->set & RPC_OPTION_W) && options->w > copies) ||
+                          ((options->set & RPC_OPTION_PW) && options->pw > copies) ||
+                          ((options->set & RPC_OPTION_DW) && options->dw > copies));
+}
+
+bool read_first_continue(struct pending *pending, uint64_t layout, unsigned copies)
+{
+    struct shoal_reply *reply = &pending->reply;
+    const enum rpc_error error = rpc_error_of(bytes_of_string(reply->code));
+    const bool incomplete = error == RPC_UNAVAILABLE || error == RPC_TIMEOUT ||
+                            error == RPC_INCOMPLETE || error == RPC_TOO_LARGE;
+
+    if (reply->failed && !incomplete)
+        return false;
+    if (pending->request.method == RPC_DELETE && incomplete) {
+        (void)snprintf(reply->code, sizeof(reply->code), "%s", rpc_error_text(RPC_INCOMPLETE));
+        return false;
+    }
+    if (pending->request.method == RPC_DELETE && reply->context.size == 0 &&
+        !asks_too_many(&pending->request.options, (int32_t)copies)) {
+        answer_nothing_to_delete(pending, layout);
+        return false;
+    }
+    /* An overwrite goes on with whatever can be read. */
+    if (incomplete && pending->read == READ_QUORUM)
+        pending->read = READ_ANY;
+    else
+        take_context(pending);
+    return true;
+}

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A put with `overwrite` and a delete without a context replace what the node finds when it carries
+ * them out. An attempt that arrives late would then remove newer values. So the client reads the
+ * context itself, and every attempt carries that context (R-retry). The caller gets the results
+ * that the node's own read would give. */
+#pragma once
+
+#include "proto/client/lib/endpoint.h"
+#include "proto/client/lib/pending.h"
+
+/* Decides before the first attempt, which goes to `link`, whether this request reads first. */
+void read_first_decide(struct pending *pending, const struct link *link);
+/* The get that is sent in place of the write while it reads. */
+struct rpc_request read_first_request(const struct pending *pending);
+/* Takes the get's outcome from `pending->reply`. True: the request is to be sent again. False: it
+ * is over, and the reply is the write's. `copies`: of each key; 0: not known. */
+bool read_first_continue(struct pending *pending, uint64_t layout, unsigned copies);

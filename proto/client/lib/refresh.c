@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/refresh.h"
+
+#include "proto/client/lib/greeting.h"
+
+void refresh_ask(struct client_turn *turn)
+{
+    struct client *client = turn->client;
+
+    if (!client->routing || !client->layout_wanted)
+        return;
+    /* Nodes take turns: one that is silent or cut off must not be the only source. */
+    for (unsigned i = 0; i < client->endpoints.count && turn->now_us >= client->layout_us; i++) {
+        const unsigned index = client->layout_turn++ % client->endpoints.count;
+        struct link *link = endpoint_ready(&client->endpoints, index);
+
+        if (!link || link->layout_asked)
+            continue;
+        link->layout_asked = true;
+        client->layout_us = turn->now_us + CLIENT_LAYOUT_US;
+        dispatch_ask(turn, link, RPC_LAYOUT);
+    }
+    if (turn->now_us < client->layout_us)
+        dispatch_wake(client, client->layout_us);
+}
+
+static bool has_all_addresses(const struct route *route)
+{
+    for (unsigned i = 0; i < route->node_count; i++) {
+        if (!endpoint_address_valid(route->nodes[i].address))
+            return false;
+    }
+    return true;
+}
+
+static void adopt(struct client_turn *turn, struct route *route)
+{
+    struct client *client = turn->client;
+    const bool complete = has_all_addresses(route);
+
+    /* A node that has just started knows few addresses: keep the others until they fail. */
+    for (unsigned i = 0; i < client->endpoints.count; i++) {
+        if (complete || client->endpoints.at[i].failures > 0)
+            client->endpoints.at[i].member = false;
+    }
+    for (unsigned i = 0; i < route->node_count; i++) {
+        struct route_node *node = &route->nodes[i];
+
+        node->endpoint = endpoint_address_valid(node->address)
+                             ? endpoints_add(&client->endpoints, node->address)
+                             : -1;
+        if (node->endpoint >= 0)
+            client->endpoints.at[node->endpoint].member = true;
+    }
+    client->refresh_us = turn->now_us + (complete ? CLIENT_REFRESH_US : CLIENT_REFRESH_SOON_US);
+    route_fini(&client->route);
+    client->route = *route;
+    *route = (struct route){0};
+}
+
+void refresh_answer(struct client_turn *turn, struct link *link,
+                    const struct rpc_response *response)
+{
+    CLEANUP(route_fini) struct route route = {0};
+    struct client *client = turn->client;
+    const bool asked = link->layout_asked;
+
+    link->layout_asked = false;
+    if (!asked || response->failed || route_decode(&route, response->result))
+        return;
+    greeting_saw_layout(turn, link, route.digest);
+    if (!link->verified)
+        return;
+    client->layout_wanted = false;
+    /* A node that lags behind tells an older one. */
+    if (route.version >= client->route.version)
+        adopt(turn, &route);
+}

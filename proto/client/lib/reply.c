@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/reply.h"
+
+#include "proto/base/memory.h"
+#include "proto/msgpack/tree.h"
+
+enum { MESSAGE_SIZE_MAX = 1024 }; /* of a sentence in an error; longer ones are cut */
+
+void reply_init(struct shoal_reply *reply, enum shoal_method method)
+{
+    *reply = (struct shoal_reply){.method = method,
+                                  .message = "",
+                                  .needed = -1,
+                                  .got = -1,
+                                  .may_apply = -1,
+                                  .retry_after_ms = -1,
+                                  .siblings = -1,
+                                  .counts = {-1, -1, -1, -1},
+                                  .node = ""};
+}
+
+void shoal_reply_fini(struct shoal_reply *reply)
+{
+    if (!reply)
+        return;
+    mem_free(reply->memory);
+    reply_init(reply, reply->method);
+}
+
+static int find_count(const msgpack_object *map, const char *key)
+{
+    const msgpack_object *found = unpack_find(map, key);
+    uint64_t value;
+
+    return found && unpack_uint(found, INT32_MAX, &value) ? (int)value : -1;
+}
+
+static void fill_counts(struct shoal_reply *reply, const msgpack_object *map)
+{
+    if (!map)
+        return;
+    reply->counts = (struct shoal_counts){.owners = find_count(map, "owners"),
+                                          .fallbacks = find_count(map, "fallbacks"),
+                                          .unknown = find_count(map, "unknown"),
+                                          .durable = find_count(map, "durable")};
+}
+
+static void fill_details(struct shoal_reply *reply, const msgpack_object *details)
+{
+    const msgpack_object *may_apply = unpack_find(details, "may_apply");
+    const msgpack_object *retry = unpack_find(details, "retry_after_ms");
+    uint64_t retry_after_ms;
+
+    reply->needed = find_count(details, "needed");
+    reply->got = find_count(details, "got");
+    if (may_apply && may_apply->type == MSGPACK_OBJECT_BOOLEAN)
+        reply->may_apply = may_apply->via.boolean;
+    if (retry && unpack_uint(retry, INT64_MAX, &retry_after_ms))
+        reply->retry_after_ms = (int64_t)retry_after_ms;
+}
+
+/* A view into the response, as the same bytes of its copy. */
+static struct shoal_bytes copied(const struct shoal_reply *reply, struct bytes result,
+                                 struct bytes view)
+{
+    const uint8_t *copy = reply->result.data;
+
+    assert(view.size == 0 ||
+           (view.data >= result.data && view.data + view.size <= result.data + result.size));
+    return (struct shoal_bytes){view.size ? copy + (view.data - result.data) : copy, view.size};
+}
+
+/* What a result has that takes memory besides its own bytes. */
+struct parts {
+    bool head;
+    const msgpack_object *values;   /* with `head` sizes; NULL: none */
+    const msgpack_object *explains; /* NULL: none */
+    unsigned value_count, explanation_count;
+    size_t text_size; /* of the texts in `explains`, with terminators */
+};
+
+static const msgpack_object *find_array(const msgpack_object *map, const char *key)
+{
+    const msgpack_object *found = unpack_find(map, key);
+
+    return found && found->type == MSGPACK_OBJECT_ARRAY ? found : NULL;
+}
+
+static struct bytes find_text(const msgpack_object *map, const char *key)
+{
+    const msgpack_object *found = unpack_find(map, key);
+    struct bytes text = {0};
+
+    if (found && !unpack_bytes(found, &text))
+        text = bytes_of(NULL, 0);
+    return text;
+}
+
+/* A value, or with `head` its size in place of it. */
+static bool read_value(const msgpack_object *object, bool head, struct bytes *ret_value)
+{
+    uint64_t size;
+
+    if (!head)
+        return unpack_bytes(object, ret_value);
+    if (!unpack_uint(object, SIZE_MAX, &size))
+        return false;
+    *ret_value = bytes_of(NULL, size);
+    return true;
+}
+
+static const char *const explained[] = {"node", "role", "verdict"};
+
+static void measure_explains(const msgpack_object *explains, struct parts *parts)
+{
+    parts->explains = explains;
+    parts->explanation_count = explains ? explains->via.array.size : 0;
+    for (unsigned i = 0; i < parts->explanation_count; i++) {
+        for (unsigned j = 0; j < ARRAY_SIZE(explained); j++)
+            parts->text_size += find_text(&explains->via.array.ptr[i], explained[j]).size + 1;
+    }
+}
+
+/* False: not what PROTOCOL.md says. A value that is left out would be one that its reader replaces
+ * unseen, and a get without values one that says "not found". */
+static bool measure(enum shoal_method method, bool head, const msgpack_object *result,
+                    struct parts *parts)
+{
+    const char *key = head ? "sizes" : "values";
+    const bool wanted = method == SHOAL_GET;
+    struct bytes value;
+
+    *parts = (struct parts){.head = head};
+    if (result->type != MSGPACK_OBJECT_MAP)
+        return false;
+    if (!wanted && method != SHOAL_PUT && method != SHOAL_DELETE)
+        return true;
+    measure_explains(find_array(result, "explain"), parts);
+    parts->values = find_array(result, key);
+    if (!parts->values)
+        return !wanted && !unpack_find(result, key);
+    parts->value_count = parts->values->via.array.size;
+    for (unsigned i = 0; i < parts->value_count; i++) {
+        if (!read_value(&parts->values->via.array.ptr[i], head, &value))
+            return false;
+    }
+    return true;
+}
+
+/* Text from the network is shown to people: one line, and nothing that moves their cursor. Returns
+ * where the next one goes. */
+static char *copy_printable(char *to, struct bytes text)
+{
+    for (size_t i = 0; i < text.size; i++)
+        to[i] = text.data[i] < 0x20 || text.data[i] == 0x7f ? '?' : (char)text.data[i];
+    to[text.size] = '\0';
+    return to + text.size + 1;
+}
+
+static void fill_values(struct shoal_reply *reply, struct bytes result, const struct parts *parts)
+{
+    struct bytes value;
+
+    for (unsigned i = 0; i < parts->value_count; i++) {
+        if (read_value(&parts->values->via.array.ptr[i], parts->head, &value))
+            reply->values[reply->value_count++] =
+                parts->head ? (struct shoal_bytes){NULL, value.size} : copied(reply, result, value);
+    }
+}
+
+static void fill_explanations(struct shoal_reply *reply, const struct parts *parts, char *text)
+{
+    for (unsigned i = 0; i < parts->explanation_count; i++) {
+        const msgpack_object *map = &parts->explains->via.array.ptr[i];
+        const msgpack_object *us = unpack_find(map, "us");
+        const char *texts[ARRAY_SIZE(explained)];
+        uint64_t value;
+
+        for (unsigned j = 0; j < ARRAY_SIZE(explained); j++) {
+            texts[j] = text;
+            text = copy_printable(text, find_text(map, explained[j]));
+        }
+        reply->explanations[reply->explanation_count++] = (struct shoal_explanation){
+            .node = texts[0],
+            .role = texts[1],
+            .verdict = texts[2],
+            .us = us && unpack_uint(us, INT64_MAX, &value) ? (int64_t)value : -1};
+    }
+}
+
+static void fill_result(struct shoal_reply *reply, struct bytes bytes, const msgpack_object *result)
+{
+    const msgpack_object *context = unpack_find(result, "context");
+    const msgpack_object *answers = unpack_find(result, "answers");
+    struct bytes token;
+
+    if (context && unpack_bytes(context, &token) && token.size > 0)
+        reply->context = copied(reply, bytes, token);
+    reply->siblings = find_count(result, "siblings");
+    fill_counts(reply, answers ? answers : unpack_find(result, "acks"));
+}
+
+/* One piece of memory holds the views, the packed result and the texts, in this order. Returns
+ * where the texts of explanations go. */
+static char *take_memory(struct shoal_reply *reply, const struct parts *parts, struct bytes result,
+                         struct bytes message, const char *node)
+{
+    const size_t views_size = parts->value_count * sizeof(*reply->values);
+    const size_t explanations_size = parts->explanation_count * sizeof(*reply->explanations);
+    const struct bytes name = bytes_of_string(node);
+    uint8_t *memory = mem_alloc(views_size + explanations_size + result.size + message.size + 1 +
+                                name.size + 1 + parts->text_size);
+    uint8_t *at = memory + views_size + explanations_size;
+    char *text = (char *)at + result.size;
+
+    assert(!reply->memory);
+    reply->memory = memory;
+    if (parts->value_count)
+        reply->values = (struct shoal_bytes *)(void *)memory;
+    if (parts->explanation_count)
+        reply->explanations = (struct shoal_explanation *)(void *)(memory + views_size);
+    if (result.size)
+        memcpy(at, result.data, result.size);
+    reply->result = (struct shoal_bytes){at, result.size};
+    reply->message = text;
+    text = copy_printable(text, message);
+    reply->node = text;
+    return copy_printable(text, name);
+}
+
+static void fill_failure(struct shoal_reply *reply, const struct rpc_response *response,
+                         const char *node, const msgpack_object *details)
+{
+    const struct parts none = {0};
+    struct bytes code = response->code, message = response->message;
+
+    code.size = MIN(code.size, sizeof(reply->code) - 1);
+    message.size = MIN(message.size, (size_t)MESSAGE_SIZE_MAX);
+    (void)take_memory(reply, &none, response->result, message, node);
+    (void)copy_printable(reply->code, code);
+    fill_details(reply, details);
+}
+
+static uint64_t find_note(const msgpack_object *map, const char *key, uint64_t max)
+{
+    const msgpack_object *found = unpack_find(map, key);
+    uint64_t value;
+
+    return found && unpack_uint(found, max, &value) ? value : 0;
+}
+
+struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_response *response,
+                              bool head, const char *node)
+{
+    CLEANUP(unpacked_fini) struct unpacked unpacked;
+    struct parts parts;
+    bool valid;
+
+    reply->failed = response->failed;
+    valid = unpack_part(&unpacked, response->result);
+    if (valid && response->failed) {
+        fill_failure(reply, response, node, &unpacked.root);
+    } else if (valid && measure(reply->method, head, &unpacked.root, &parts)) {
+        char *text = take_memory(reply, &parts, response->result, bytes_of(NULL, 0), node);
+
+        fill_values(reply, response->result, &parts);
+        fill_explanations(reply, &parts, text);
+        fill_result(reply, response->result, &unpacked.root);
+    } else {
+        reply_fail(reply, "malformed", node, "the answer is not what the protocol says");
+        if (reply->method == SHOAL_PUT || reply->method == SHOAL_DELETE)
+            reply->may_apply = 1;
+        return (struct reply_notes){0};
+    }
+    return (struct reply_notes){find_note(&unpacked.root, "layout", UINT64_MAX),
+                                find_note(&unpacked.root, "timestamp_us", RPC_TIME_MAX)};
+}
+
+void reply_fail(struct shoal_reply *reply, const char *code, const char *node, const char *message)
+{
+    const struct parts none = {0};
+
+    assert(strlen(code) < sizeof(reply->code));
+    reply->failed = true;
+    memcpy(reply->code, code, strlen(code) + 1);
+    (void)take_memory(reply, &none, bytes_of(NULL, 0), bytes_of_string(message), node);
+}

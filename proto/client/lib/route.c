@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/route.h"
+
+#include "proto/base/memory.h"
+#include "proto/msgpack/tree.h"
+
+#include <stdio.h>
+
+void route_fini(struct route *route)
+{
+    mem_free(route->nodes);
+    mem_free(route->owners);
+    *route = (struct route){0};
+}
+
+static bool find_uint(const msgpack_object *map, const char *key, uint64_t max, uint64_t *ret_value)
+{
+    const msgpack_object *found = unpack_find(map, key);
+
+    return found && unpack_uint(found, max, ret_value);
+}
+
+static bool find_bytes(const msgpack_object *map, const char *key, struct bytes *ret_bytes)
+{
+    const msgpack_object *found = unpack_find(map, key);
+
+    return found && unpack_bytes(found, ret_bytes);
+}
+
+static bool decode_numbers(struct route *route, const msgpack_object *map)
+{
+    uint64_t partitions, owner_count;
+    struct bytes seed;
+
+    if (!find_uint(map, "version", UINT64_MAX, &route->version) ||
+        !find_uint(map, "digest", UINT64_MAX, &route->digest) ||
+        !find_uint(map, "partitions", ROUTE_PARTITIONS_MAX, &partitions) ||
+        !find_uint(map, "owner_count", ROUTE_OWNERS_MAX, &owner_count) ||
+        !find_bytes(map, "seed", &seed))
+        return false;
+    if (partitions == 0 || (partitions & (partitions - 1)) || owner_count == 0 ||
+        seed.size != sizeof(route->ring_seed))
+        return false;
+    route->partitions = (unsigned)partitions;
+    route->owner_count = (unsigned)owner_count;
+    memcpy(route->ring_seed, seed.data, seed.size);
+    return true;
+}
+
+/* Where a member's loops are among the nodes. */
+struct loops {
+    unsigned first, count;
+};
+
+/* What a member says of its loops; one that says nothing has one. False: nonsense. */
+static bool find_ports(const msgpack_object *member, const msgpack_object_array **ret_ports)
+{
+    const msgpack_object *ports = unpack_find(member, "ports");
+
+    *ret_ports = NULL;
+    if (!ports || ports->type != MSGPACK_OBJECT_ARRAY || ports->via.array.size < 2)
+        return true;
+    *ret_ports = &ports->via.array;
+    return ports->via.array.size <= ROUTE_LOOPS_MAX;
+}
+
+/* The member's host with the port of one of its loops; left empty if that does not fit. */
+static void set_address(struct route_node *node, struct bytes address, const msgpack_object *port)
+{
+    const uint8_t *colon = address.size ? memrchr(address.data, ':', address.size) : NULL;
+    uint64_t number = 0;
+    int size;
+
+    node->endpoint = -1;
+    if (address.size == 0 || address.size >= sizeof(node->address) ||
+        (port && (!colon || !unpack_uint(port, UINT16_MAX, &number))))
+        return;
+    if (!port) {
+        memcpy(node->address, address.data, address.size);
+        return;
+    }
+    size = snprintf(node->address, sizeof(node->address), "%.*s:%u", (int)(colon - address.data),
+                    (const char *)address.data, (unsigned)number);
+    if (size < 0 || (size_t)size >= sizeof(node->address))
+        node->address[0] = '\0';
+}
+
+/* A member without an address that fits is one that cannot be asked; it keeps its index. */
+static bool decode_nodes(struct route *route, const msgpack_object_array *members,
+                         struct loops *ret_loops)
+{
+    for (unsigned i = 0; i < members->size; i++) {
+        const msgpack_object_array *ports;
+        struct bytes address = {0};
+
+        if (!find_ports(&members->ptr[i], &ports))
+            return false;
+        if (ports && route->node_count + ports->size + members->size - i > ROUTE_NODES_MAX)
+            ports = NULL; /* it hands what is for its other loops on */
+        ret_loops[i] = (struct loops){route->node_count, ports ? ports->size : 1};
+        route->node_count += ret_loops[i].count;
+        (void)find_bytes(&members->ptr[i], "address", &address);
+        route->nodes = mem_resize(route->nodes, route->node_count, sizeof(*route->nodes));
+        for (unsigned loop = 0; loop < ret_loops[i].count; loop++) {
+            struct route_node *node = &route->nodes[ret_loops[i].first + loop];
+
+            *node = (struct route_node){0};
+            set_address(node, address, ports ? &ports->ptr[loop] : NULL);
+        }
+    }
+    return true;
+}
+
+static bool decode_owners(struct route *route, const msgpack_object *map, const struct loops *loops,
+                          unsigned members)
+{
+    const size_t count = (size_t)route->partitions * route->owner_count;
+    struct bytes packed;
+
+    if (!find_bytes(map, "owners", &packed) || packed.size != count * sizeof(uint16_t))
+        return false;
+    route->owners = mem_alloc(packed.size);
+    for (size_t i = 0; i < count; i++) {
+        unsigned member = (unsigned)(packed.data[2 * i] << 8 | packed.data[2 * i + 1]);
+        unsigned partition = (unsigned)(i / route->owner_count);
+
+        if (member >= members)
+            return false;
+        route->owners[i] = (uint16_t)(loops[member].first + partition % loops[member].count);
+    }
+    return true;
+}
+
+static bool decode_members(struct route *route, const msgpack_object *map)
+{
+    const msgpack_object *members = unpack_find(map, "members");
+    CLEANUP(mem_freep) struct loops *loops = NULL;
+
+    if (!members || members->type != MSGPACK_OBJECT_ARRAY || members->via.array.size == 0 ||
+        members->via.array.size > ROUTE_NODES_MAX)
+        return false;
+    loops = mem_alloc(members->via.array.size * sizeof(*loops));
+    return decode_nodes(route, &members->via.array, loops) &&
+           decode_owners(route, map, loops, members->via.array.size);
+}
+
+int route_decode(struct route *route, struct bytes result)
+{
+    CLEANUP(unpacked_fini) struct unpacked unpacked;
+    CLEANUP(route_fini) struct route decoded = {0};
+
+    if (!unpack(&unpacked, result, &scan_answer) || !decode_numbers(&decoded, &unpacked.root) ||
+        !decode_members(&decoded, &unpacked.root))
+        return ROUTE_E_MALFORMED;
+    route_fini(route);
+    *route = decoded;
+    decoded = (struct route){0};
+    return 0;
+}
+
+const uint16_t *route_owners(const struct route *route, struct bytes bucket, struct bytes key)
+{
+    uint64_t partition = 0;
+
+    assert(route->partitions > 0);
+    /* No partition bits at all: a shift by 64 would be undefined. */
+    if (route->partitions > 1)
+        partition = ring_position(route->ring_seed, bucket, key) >>
+                    (64 - (unsigned)__builtin_ctz(route->partitions));
+    assert(partition < route->partitions);
+    return &route->owners[partition * route->owner_count];
+}

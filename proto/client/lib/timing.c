@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/timing.h"
+
+#include "proto/msgpack/tree.h"
+
+enum {
+    DRIFT_DIVISOR = 5000, /* two clocks drift apart by at most 200 ppm */
+    CLOCK_WAITS_MAX = 2,  /* the first answer may have lain in the socket while the caller slept */
+};
+
+void timing_ask(struct client_turn *turn, struct link *link)
+{
+    const struct rpc_request ping = {.id = TIMING_MSGID,
+                                     .method = RPC_PING,
+                                     .options = {.set = RPC_OPTION_CLOCK, .clock = true}};
+
+    if (!link->clock.known || link->clock_asked_us)
+        return;
+    link->clock_asked_us = turn->now_us;
+    dispatch_write(turn, link, &ping);
+}
+
+static void resume_writes(struct pending_table *table, const struct link *link)
+{
+    struct pending *previous;
+
+    /* Backwards, because each one goes to the front of the waiting list. */
+    for (struct pending *at = pending_at(table, table->paused.last); at; at = previous) {
+        previous = pending_at(table, at->previous);
+        if (at->clock_waits > 0 && at->link == link->id)
+            pending_move(table, at, PENDING_WAITING);
+    }
+}
+
+void timing_answer(struct client_turn *turn, struct link *link, const struct rpc_response *response)
+{
+    CLEANUP(unpacked_fini) struct unpacked unpacked;
+    const msgpack_object *told =
+        unpack_part(&unpacked, response->result) ? unpack_find(&unpacked.root, "clock_ms") : NULL;
+    uint64_t clock_ms;
+
+    if (link->clock_asked_us && told && unpack_uint(told, RPC_TIME_MAX, &clock_ms))
+        remote_clock_sample(&link->clock, clock_ms, link->clock_asked_us / 1000,
+                            turn->now_us / 1000);
+    link->clock_asked_us = 0;
+    resume_writes(&turn->client->pending, link);
+}
+
+bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link)
+{
+    const struct remote_clock *clock = &link->clock;
+    const uint64_t spare_us = (pending->deadline_us - turn->now_us) / 4;
+    const uint64_t error_ms = (uint64_t)(clock->ahead_max_ms - clock->ahead_min_ms) +
+                              (turn->now_us / 1000 - clock->sampled_ms) / DRIFT_DIVISOR;
+
+    if (!clock->known || pending->clock_waits == CLOCK_WAITS_MAX ||
+        error_ms <= MIN(spare_us / 1000 + 1, (uint64_t)CLIENT_GRACE_US / 1000))
+        return false;
+    timing_ask(turn, link);
+    pending->clock_waits++;
+    pending->link = link->id;
+    dispatch_pause(turn, pending, MIN(spare_us, (uint64_t)CLIENT_SILENCE_US));
+    return true;
+}
+
+void timing_set_options(struct client_turn *turn, struct pending *pending, struct link *link)
+{
+    struct rpc_options *options = &pending->request.options;
+
+    pending->clock_waits = 0;
+    options->set &= ~(uint32_t)(RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS | RPC_OPTION_AFTER_US);
+    if (!link->clock.known)
+        return;
+    if (remote_clock_due(&link->clock, turn->now_us / 1000))
+        timing_ask(turn, link);
+    options->deadline_ms = remote_clock_earliest(&link->clock, pending->deadline_us / 1000);
+    options->set |= RPC_OPTION_DEADLINE_MS;
+    if (pending->request.method == RPC_DROP)
+        return;
+    options->sent_ms = remote_clock_latest(&link->clock, pending->submitted_us / 1000);
+    options->set |= RPC_OPTION_SENT_MS;
+    if (options->after_us)
+        options->set |= RPC_OPTION_AFTER_US;
+}
+
+void timing_note_timestamp(struct client *client, const struct pending *pending,
+                           uint64_t timestamp_us)
+{
+    /* A node answers below `after_us` if that came from a clock that was far ahead. */
+    if (timestamp_us > client->timestamp_us ||
+        pending->request.options.after_us == client->timestamp_us)
+        client->timestamp_us = timestamp_us;
+}

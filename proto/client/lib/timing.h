@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The times that a write carries: its deadline and its submission on the node's own clock
+ * (R-deadline), and the lww timestamp that it must exceed. Nodes that do not tell their clock know
+ * none of these options. */
+#pragma once
+
+#include "proto/client/lib/dispatch.h"
+
+#define TIMING_MSGID (DISPATCH_OWN_MSGID | 1U << 8 | RPC_PING)
+
+/* Asks the node for its clock, unless that question is open already. */
+void timing_ask(struct client_turn *turn, struct link *link);
+/* Takes the answer, and resumes the writes that waited for it. */
+void timing_answer(struct client_turn *turn, struct link *link,
+                   const struct rpc_response *response);
+
+/* Pauses a write until the node has told its clock again, if the clock is known too vaguely for the
+ * time that is left. False: send it now. */
+bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link);
+/* Sets the options for an attempt on this link. */
+void timing_set_options(struct client_turn *turn, struct pending *pending, struct link *link);
+/* A write was answered with this lww timestamp. */
+void timing_note_timestamp(struct client *client, const struct pending *pending,
+                           uint64_t timestamp_us);

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/tool/cli/arguments.h"
+
+#include "proto/base/base64.h"
+#include "proto/base/memory.h"
+#include "proto/client/lib/endpoint.h"
+#include "proto/client/tool/cli/help.h"
+#include "proto/client/tool/formats/lines.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define NODE_DEFAULT "127.0.0.1:7401"
+
+static void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+static void complain(const char *format, ...)
+{
+    va_list arguments;
+
+    (void)fputs("shoal: ", stderr);
+    va_start(arguments, format);
+    (void)vfprintf(stderr, format, arguments);
+    va_end(arguments);
+    (void)fputs("; see shoal --help\n", stderr);
+}
+
+static bool parse_number(const struct flag *flag, const char *text, uint64_t *ret_number)
+{
+    char *end = NULL;
+
+    errno = 0;
+    *ret_number = strtoull(text, &end, 10);
+    if (*text >= '0' && *text <= '9' && !*end && !errno && *ret_number >= flag->min &&
+        *ret_number <= flag->max)
+        return true;
+    complain("--%s takes a number from %llu to %llu%s, not '%s'", flag->name,
+             (unsigned long long)flag->min, (unsigned long long)flag->max,
+             flag->type == FLAG_QUORUM ? " or one, quorum, all" : "", text);
+    return false;
+}
+
+static bool parse_quorum(const struct flag *flag, const char *text, int32_t *ret_quorum)
+{
+    static const struct {
+        const char *name;
+        enum shoal_quorum value;
+    } words[] = {{"one", SHOAL_ONE}, {"quorum", SHOAL_QUORUM}, {"all", SHOAL_ALL}};
+    uint64_t number;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(words); i++) {
+        if (strcmp(text, words[i].name) == 0) {
+            *ret_quorum = words[i].value;
+            return true;
+        }
+    }
+    if (!parse_number(flag, text, &number))
+        return false;
+    *ret_quorum = (int32_t)number;
+    return true;
+}
+
+static bool add_node(struct arguments *arguments, const char *node)
+{
+    if (arguments->node_count == SHOAL_NODES_MAX) {
+        complain("more than %d nodes are named", SHOAL_NODES_MAX);
+        return false;
+    }
+    if (!endpoint_address_valid(node)) {
+        complain("a node is named HOST:PORT or [IPv6]:PORT, not '%s'%s", node,
+                 strpbrk(node, ", ;")
+                     ? "; for several nodes, repeat --node or use a comma in SHOAL_NODES"
+                     : "");
+        return false;
+    }
+    arguments->nodes[arguments->node_count++] = node;
+    return true;
+}
+
+static bool parse_context(struct arguments *arguments, const char *text)
+{
+    buffer_clear(&arguments->context);
+    if (!base64_decode(text, &arguments->context) || arguments->context.size == 0) {
+        complain("--context takes the base64 text that get or put printed");
+        return false;
+    }
+    arguments->options.context =
+        (struct shoal_bytes){arguments->context.data, arguments->context.size};
+    return true;
+}
+
+static bool parse_request_id(struct arguments *arguments, const char *text)
+{
+    CLEANUP(buffer_fini) struct buffer id = {0};
+
+    if (!base64_decode(text, &id) || id.size != SHOAL_REQUEST_ID_SIZE) {
+        complain("--request-id takes 16 bytes in base64");
+        return false;
+    }
+    memcpy(arguments->options.request_id, id.data, id.size);
+    return true;
+}
+
+static bool set_value(struct arguments *arguments, const struct flag *flag, const char *text)
+{
+    void *field = (char *)arguments + flag->offset;
+    uint64_t number;
+
+    arguments->options.set |= flag->option;
+    switch (flag->type) {
+    case FLAG_ON:
+        *(bool *)field = true;
+        return true;
+    case FLAG_OFF:
+        *(bool *)field = false;
+        return true;
+    case FLAG_TEXT:
+        *(const char **)field = text;
+        return true;
+    case FLAG_QUORUM:
+        return parse_quorum(flag, text, field);
+    case FLAG_NUMBER:
+        return parse_number(flag, text, field);
+    case FLAG_NUMBER32:
+        if (!parse_number(flag, text, &number))
+            return false;
+        *(uint32_t *)field = (uint32_t)number;
+        return true;
+    case FLAG_NODE:
+        return add_node(arguments, text);
+    case FLAG_CONTEXT:
+        return parse_context(arguments, text);
+    case FLAG_REQUEST_ID:
+        return parse_request_id(arguments, text);
+    }
+    return false;
+}
+
+static bool takes_value(const struct flag *flag)
+{
+    return flag->type != FLAG_ON && flag->type != FLAG_OFF;
+}
+
+static const struct flag *find_flag(const char *name, size_t size)
+{
+    for (unsigned i = 0; i < help_flag_count; i++) {
+        if (strlen(help_flags[i].name) == size && memcmp(help_flags[i].name, name, size) == 0)
+            return &help_flags[i];
+    }
+    return NULL;
+}
+
+/* Suggests a flag of the command that begins like the unknown one, as --ttl-ms for --ttl. */
+static void complain_of_flag(enum command command, const char *word, const char *name, size_t size)
+{
+    for (unsigned i = 0; size >= 3 && i < help_flag_count; i++) {
+        const struct flag *flag = &help_flags[i];
+
+        if ((flag->commands & 1U << command) && strncmp(flag->name, name, size) == 0) {
+            complain("there is no flag '%s', but there is --%s", word, flag->name);
+            return;
+        }
+    }
+    complain("there is no flag '%s'; put -- before arguments that begin with a dash", word);
+}
+
+static const char *flag_name(const char *word)
+{
+    if (strcmp(word, "-h") == 0)
+        return "help";
+    if (strcmp(word, "-V") == 0)
+        return "version";
+    /* -n, -r and -w are so usual in writing that one dash will do for any flag. */
+    return word + (word[1] == '-' ? 2 : 1);
+}
+
+/* Parses the flag at argv[*at], and its value; moves *at to what it used last. */
+static bool parse_flag(struct arguments *arguments, int argc, char *const *argv, int *at,
+                       uint64_t *seen)
+{
+    const char *name = flag_name(argv[*at]);
+    const size_t size = strcspn(name, "=");
+    const struct flag *flag = find_flag(name, size);
+    const char *value = name[size] == '=' ? name + size + 1 : NULL;
+
+    if (!flag) {
+        complain_of_flag(arguments->command, argv[*at], name, size);
+        return false;
+    }
+    if (takes_value(flag) && !value) {
+        if (*at + 1 == argc) {
+            complain("--%s needs a value", flag->name);
+            return false;
+        }
+        value = argv[++*at];
+    }
+    if (!takes_value(flag) && value) {
+        complain("--%s takes no value", flag->name);
+        return false;
+    }
+    *seen |= UINT64_C(1) << (flag - help_flags);
+    return set_value(arguments, flag, value);
+}
+
+static bool parse_word(struct arguments *arguments, const char *word)
+{
+    if (arguments->command == COMMAND_NONE && strcmp(word, "help") == 0) {
+        arguments->help = true;
+        return true;
+    }
+    if (arguments->command == COMMAND_NONE) {
+        if (strcmp(word, "delete") == 0) /* as the protocol says */
+            word = "del";
+        for (unsigned i = 1; i < help_command_count; i++) {
+            if (strcmp(help_commands[i].name, word) == 0)
+                arguments->command = (enum command)i;
+        }
+        if (arguments->command == COMMAND_NONE)
+            complain("there is no command '%s'", word);
+        return arguments->command != COMMAND_NONE;
+    }
+    if (arguments->positional_count == help_commands[arguments->command].max) {
+        const struct command_text *command = &help_commands[arguments->command];
+
+        complain("'%s' is one argument too many (at most %u): shoal %s%s%s", word, command->max,
+                 command->name, *command->arguments ? " " : "", command->arguments);
+        return false;
+    }
+    arguments->positional[arguments->positional_count++] = word;
+    return true;
+}
+
+/* What only makes sense once everything was read. */
+static bool check(struct arguments *arguments, uint64_t seen)
+{
+    const struct command_text *command = &help_commands[arguments->command];
+
+    for (unsigned i = 0; i < help_flag_count; i++) {
+        if ((seen & UINT64_C(1) << i) && !(help_flags[i].commands & 1U << arguments->command)) {
+            complain("--%s has no meaning for %s", help_flags[i].name, command->name);
+            return false;
+        }
+    }
+    if (arguments->positional_count < command->min) {
+        complain("usage: shoal %s %s", command->name, command->arguments);
+        return false;
+    }
+    if (arguments->command == COMMAND_PUT &&
+        (arguments->positional_count == 3) == (arguments->file != NULL)) {
+        complain("put takes one value: as an argument, as '-' for standard input, or with --file");
+        return false;
+    }
+    if (arguments->watch && arguments->wait) {
+        complain("--watch and --wait exclude each other");
+        return false;
+    }
+    if (arguments->sibling && arguments->options.context.size) {
+        complain("--sibling and --context exclude each other");
+        return false;
+    }
+    if (arguments->sibling && arguments->options.overwrite) {
+        complain("--sibling and --overwrite exclude each other");
+        return false;
+    }
+    return true;
+}
+
+/* host:port,host:port: cuts a copy up in place. */
+static bool add_nodes(struct arguments *arguments, const char *text)
+{
+    char *at;
+
+    arguments->nodes_text = mem_string(text);
+    for (at = arguments->nodes_text; at;) {
+        char *comma = strchr(at, ',');
+        struct bytes node;
+
+        if (comma)
+            *comma = '\0';
+        node = line_trim(bytes_of_string(at));
+        memmove(at, node.data, node.size);
+        at[node.size] = '\0';
+        if (*at && !add_node(arguments, at))
+            return false;
+        at = comma ? comma + 1 : NULL;
+    }
+    return true;
+}
+
+static void set_defaults(struct arguments *arguments)
+{
+    *arguments = (struct arguments){.connections = 1,
+                                    .depth = 16,
+                                    .retry_seconds = 30,
+                                    .keys = 100000,
+                                    .value_size = 100,
+                                    .get_percent = 50,
+                                    .bucket = "bench",
+                                    .mode = "mixed"};
+    arguments->options.sloppy = true;
+}
+
+bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)
+{
+    bool flags_over = false;
+    uint64_t seen = 0;
+
+    set_defaults(arguments);
+    for (int i = 1; i < argc; i++) {
+        const bool flag = !flags_over && argv[i][0] == '-' && argv[i][1] != '\0';
+
+        if (flag && strcmp(argv[i], "--") == 0) {
+            flags_over = true;
+            continue;
+        }
+        if (flag ? !parse_flag(arguments, argc, argv, &i, &seen) : !parse_word(arguments, argv[i]))
+            return false;
+    }
+    if (arguments->help || arguments->version)
+        return true;
+    if (arguments->command == COMMAND_NONE) {
+        complain("no command was given");
+        return false;
+    }
+    if (!check(arguments, seen))
+        return false;
+    if (arguments->node_count == 0 && nodes && !add_nodes(arguments, nodes))
+        return false;
+    return arguments->node_count > 0 || add_node(arguments, NODE_DEFAULT);
+}
+
+void arguments_fini(struct arguments *arguments)
+{
+    mem_free(arguments->nodes_text);
+    buffer_fini(&arguments->context);
+}

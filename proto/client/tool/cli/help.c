@@ -1,0 +1,320 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/tool/cli/help.h"
+
+#include <stdio.h>
+
+enum {
+    C_GET = 1 << COMMAND_GET,
+    C_PUT = 1 << COMMAND_PUT,
+    C_DEL = 1 << COMMAND_DEL,
+    C_LOAD = 1 << COMMAND_LOAD,
+    C_LIST = 1 << COMMAND_LIST,
+    C_DROP = 1 << COMMAND_DROP,
+    C_EXPORT = 1 << COMMAND_EXPORT,
+    C_IMPORT = 1 << COMMAND_IMPORT,
+    C_PAGES = C_LIST | C_DROP | C_EXPORT,
+    C_BENCH = 1 << COMMAND_BENCH,
+    C_HEALTH = 1 << COMMAND_HEALTH,
+    C_REPAIR = 1 << COMMAND_REPAIR,
+    C_STATUS = 1 << COMMAND_STATUS,
+    C_REMOVE = 1 << COMMAND_REMOVE,
+    C_HOLD = 1 << COMMAND_HOLD,
+    C_CHANGE = C_HOLD - (1 << COMMAND_ADD), /* add to cancel */
+    C_WAITS = C_REPAIR | C_STATUS | C_CHANGE | C_HOLD,
+    C_ALL = ~0,
+    C_WRITE = C_PUT | C_DEL | C_LOAD | C_BENCH,
+    C_KEY = C_GET | C_WRITE,
+    C_ONE = C_GET | C_PUT | C_DEL,
+    COPIES_MAX = 64,
+};
+
+#define CHANGE_MORE                                                                                \
+    "Requests go on meanwhile. The change waits while a member is away. Interrupting\n"            \
+    "the tool does not stop it. Needs an admin token where nodes ask for tokens.\n"                \
+    "Exit code 0: begun, or with --wait done; 2: refused, cancelled or overridden by\n"            \
+    "another command, or not done in --seconds.\n"
+
+const struct command_text help_commands[] = {
+    [COMMAND_NONE] = {"", "", 0, 0, "", ""},
+    [COMMAND_GET] = {"get", "BUCKET KEY", 2, 2, "prints the value of a key",
+                     "Exit code 0: one value; 1: not found; 2: error; 3: more than one value.\n"
+                     "Siblings, the values of concurrent writes, are printed with numbers;\n"
+                     "the context for resolving them is printed on standard error.\n"},
+    [COMMAND_PUT] =
+        {"put", "BUCKET KEY [VALUE | -]", 2, 3, "stores a value",
+         "The value is an argument, '-' for standard input, or --file.\n"
+         "It replaces all values of the key. With --context it replaces only the values\n"
+         "that were read with that context. With --sibling it replaces none.\n"},
+    [COMMAND_DEL] =
+        {"del", "BUCKET KEY", 2, 2, "deletes a key (also: delete)",
+         "With --context it deletes only the values that were read with that context.\n"},
+    [COMMAND_STATUS] =
+        {"status", "", 0, 0, "shows one node and the members it knows",
+         "Asks the first node that answers, and another if that one was removed.\n"
+         "Name one with --node. For each member:\n"
+         "  state          the cluster's view of the member\n"
+         "  answers in     its recent response time, as this node measures it\n"
+         "  routed around  it does not answer this node, which asks others instead\n"
+         "  keys           the ids of its secret cluster keys; see shoal key\n"
+         "  behind         partitions in which it may lack writes; it fetches them\n"
+         "  stray          the node runs, but is not a member\n"
+         "--wait follows a change of members, and says whether it was completed or cancelled.\n"
+         "Exit code 2: it was cancelled or overridden meanwhile, or not done in --seconds.\n"},
+    [COMMAND_LOCATE] = {"locate", "BUCKET KEY", 2, 2, "shows which nodes own a key", ""},
+    [COMMAND_HEALTH] = {"health", "", 0, 0, "asks each node named whether it serves",
+                        "Exit code 0: all of them do, and have reached another member since they\n"
+                        "started; 2: not all.\n"},
+    [COMMAND_TOP] =
+        {"top", "", 0, 0, "shows the busiest keys and the slowest clients",
+         "The numbers are estimates from samples of the last ten seconds on all members.\n"
+         "With --no-route it asks only the ports that you name. A token shows only its\n"
+         "own buckets, and only an admin token shows clients. To follow: watch shoal top\n"
+         "Exit code 0: some node answered (the others are named); 2: none did.\n"},
+    [COMMAND_LOAD] =
+        {"load", "BUCKET FILE", 2, 2, "stores each row of a file",
+         "The value is the whole row; the key is its first column, or --key. If rows have\n"
+         "the same key, the last one wins. FILE is UTF-8 or UTF-16; '-' is standard input.\n"
+         "The format comes from --format, or else from the file's extension:\n"
+         "  csv, tsv   fields may be quoted; the delimiter of csv is detected\n"
+         "  jsonl      JSON objects, one on each line or in an array. The key is the member\n"
+         "             key, id or _id, or else the first; --key user.id names a nested one\n"
+         "  lines      any other file: fields end at ';', and quotes are text\n"
+         "  keys       the whole line is the key\n"
+         "Empty rows are ignored. 'stored' counts each key once. Exit code 2: rows failed,\n"
+         "were skipped for want of a usable key, or the file was not read to its end.\n"},
+    [COMMAND_LIST] =
+        {"list", "BUCKET", 1, 1, "prints the keys of a bucket",
+         "One key on each line, unsorted. With --json each line is an object with the key\n"
+         "in base64: use that for keys that may contain line ends. The nodes read the\n"
+         "records of all buckets for this, also with --prefix.\n"},
+    [COMMAND_DROP] =
+        {"drop", "BUCKET", 1, 1, "deletes all keys of a bucket",
+         "Does not ask first. Like del, it removes only the values that it has read:\n"
+         "values that are written meanwhile may stay. If it stops early, run it again.\n"
+         "To see how many keys it would delete, run shoal list BUCKET --count.\n"},
+    [COMMAND_EXPORT] =
+        {"export", "[BUCKET]", 0, 1, "prints all keys and values, for import",
+         "Redirect the output to a file. It has one line of JSON for each key, with all\n"
+         "siblings and their expiry. It is not a snapshot: keys are read one by one.\n"},
+    [COMMAND_IMPORT] =
+        {"import", "FILE", 1, 1, "stores the keys of an export",
+         "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
+         "of a key stay as siblings, unless --overwrite is given. An lww value is left\n"
+         "out if its key has another value. The whole FILE is checked before the first\n"
+         "write. Standard input ('-') and pipes are checked while they are stored.\n"
+         "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"},
+    [COMMAND_BENCH] =
+        {"bench", "", 0, 0, "measures gets and puts",
+         "Keeps NODES x CONNECTIONS x DEPTH requests under way (closed loop), on random\n"
+         "keys. Ends after --seconds or --requests. The keys stay: see shoal drop.\n"
+         "With --rate, requests are due at fixed times (open loop). A latency counts from\n"
+         "that time, also if the request had to wait. The modes are:\n"
+         "  mixed    gets, and puts that overwrite\n"
+         "  get      only gets\n"
+         "  insert   puts of new keys, in order\n"
+         "  update   puts with the context of the key's previous put, or else of a get\n"},
+    [COMMAND_KEY] =
+        {"key", "add|use|remove FILE [SUCCESSOR | ID]", 2, 3,
+         "replaces the cluster's key while all nodes run",
+         "FILE is the nodes' cluster_key_file, one for all or one for each. In this order:\n"
+         "  add FILE              puts a new key into FILE, unless it has a second one;\n"
+         "  add FILE SUCCESSOR    puts the keys of another key file into it\n"
+         "  use FILE ID           encrypts with this key from now on\n"
+         "  remove FILE ID        removes a key\n"
+         "Each then has all nodes read their files again, at --node or else where they\n"
+         "say that clients find them, and may be repeated. A key is used only when every\n"
+         "member has it, and removed only when every member uses another.\n"},
+    [COMMAND_REPAIR] =
+        {"repair", "[--wait | --pace PACE]", 0, 0, "makes all nodes compare their replicas now",
+         "Nodes do this by themselves every few seconds. Use --wait to know that every\n"
+         "owner has all that any owner had when you asked, for example before you stop\n"
+         "the next node. It waits for members that are down or run an older version, and\n"
+         "names them. Needs an admin token where nodes ask for tokens.\n"
+         "--pace only sets how much time all members give to repair, hints, moves and\n"
+         "purging while they serve requests. It holds until all of them are stopped.\n"
+         "With --lost it gives up the keys that have only damaged copies: gets then answer\n"
+         "\"not found\". Use it while all members are up.\n"
+         "Exit code 0: begun, or with --wait done; 2: error, not done in --seconds, or\n"
+         "damaged keys are left.\n"},
+    [COMMAND_ADD] =
+        {"add", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX, "makes running nodes members",
+         "Start each node first, with an empty data_dir, the cluster's key and a seed.\n"
+         "The command waits up to 10 s for nodes that were just started.\n" CHANGE_MORE},
+    [COMMAND_REMOVE] =
+        {"remove", "NAME...", 1, ARGUMENTS_POSITIONAL_MAX,
+         "moves the data off members, then removes them",
+         "Keep the nodes running until the change is complete. With --lost they are given\n"
+         "up at once, and the other members restore the missing copies.\n" CHANGE_MORE},
+    [COMMAND_REPLACE] =
+        {"replace", "OLD NEW", 2, 2, "puts a new node in the place of a lost member",
+         "Switch OLD off, and start NEW as for add. Both may have the same name.\n" CHANGE_MORE},
+    [COMMAND_WEIGHT] =
+        {"weight", "NAME=WEIGHT...", 1, ARGUMENTS_POSITIONAL_MAX,
+         "changes the members' shares of the data",
+         "A weight is 0 to 1000, at first 100. A member of weight 0 owns no data.\n" CHANGE_MORE},
+    [COMMAND_ZONE] =
+        {"zone", "NAME=ZONE...", 1, ARGUMENTS_POSITIONAL_MAX, "moves members to other zones",
+         "The copies of a key are in different zones, if there are enough zones.\n" CHANGE_MORE},
+    [COMMAND_CANCEL] = {"cancel", "", 0, 0, "takes back a change that is still copying",
+                        "Nodes that were being added are removed. A member that was given up stays "
+                        "so.\n" CHANGE_MORE},
+    [COMMAND_HOLD] = {"hold", "TIME", 1, 1, "pauses purging and changes of members, for a backup",
+                      "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
+                      "Returns when all members have agreed. Requests go on.\n"},
+};
+const unsigned help_command_count = ARRAY_SIZE(help_commands);
+
+#define ARGUMENT(field) offsetof(struct arguments, field)
+#define OPTION(field)   offsetof(struct arguments, options.field)
+
+const struct flag help_flags[] = {
+    {"node", FLAG_NODE, C_ALL, 0, 0, 0, 0, "HOST:PORT",
+     "a node to begin with; may be repeated (SHOAL_NODES; 127.0.0.1:7401)"},
+    {"json", FLAG_ON, C_ALL, ARGUMENT(json), 0, 0, 0, NULL, "print JSON; bytes in base64"},
+    {"verbose", FLAG_ON, C_ALL, ARGUMENT(verbose), 0, 0, 0, NULL, "also say who answered, and how"},
+    {"no-route", FLAG_ON, C_ALL, ARGUMENT(no_route), 0, 0, 0, NULL,
+     "ask the named nodes themselves, not the owners of the key"},
+    {"token-file", FLAG_TEXT, C_ALL, ARGUMENT(token_file), 0, 0, 0, "FILE",
+     "holds the token that nodes ask for (SHOAL_TOKEN_FILE)"},
+    {"help", FLAG_ON, C_ALL, ARGUMENT(help), 0, 0, 0, NULL,
+     "this text, or that of a command (also -h, shoal help)"},
+    {"version", FLAG_ON, C_ALL, ARGUMENT(version), 0, 0, 0, NULL,
+     "the version of the tool (also -V)"},
+
+    {"n", FLAG_NUMBER32, C_KEY, OPTION(n), SHOAL_OPTION_N, 1, COPIES_MAX, "NUMBER",
+     "how many copies quorum and all refer to"},
+    {"r", FLAG_QUORUM, C_KEY | C_PAGES | C_IMPORT, OPTION(r), SHOAL_OPTION_R, 1, COPIES_MAX,
+     "QUORUM", "answers to wait for when reading"},
+    {"w", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(w), SHOAL_OPTION_W, 1, COPIES_MAX,
+     "QUORUM", "acks to wait for when writing"},
+    {"pr", FLAG_QUORUM, C_KEY, OPTION(pr), SHOAL_OPTION_PR, 0, COPIES_MAX, "QUORUM",
+     "how many of the answers must be owners'"},
+    {"pw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(pw), SHOAL_OPTION_PW, 0, COPIES_MAX,
+     "QUORUM", "how many of the acks must be owners'"},
+    {"dw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(dw), SHOAL_OPTION_DW, 0, COPIES_MAX,
+     "QUORUM", "how many of the acks must say: synced to disk"},
+    {"timeout-ms", FLAG_NUMBER32, C_ALL, OPTION(timeout_ms), SHOAL_OPTION_TIMEOUT_MS, 1,
+     SHOAL_TIMEOUT_MS_MAX, "MS", "time for the request (5000; for health 1000)"},
+    {"no-sloppy", FLAG_OFF, C_KEY, OPTION(sloppy), SHOAL_OPTION_SLOPPY, 0, 0, NULL,
+     "owners only: no node stands in for one that is down"},
+    {"lww", FLAG_ON, C_KEY, OPTION(lww), SHOAL_OPTION_LWW, 0, 0, NULL,
+     "last write wins; loses one of two concurrent writes"},
+    {"context", FLAG_CONTEXT, C_ONE, 0, SHOAL_OPTION_CONTEXT, 0, 0, "BASE64",
+     "put, del: replace what was read with it; get: nothing older"},
+    {"notfound-ok", FLAG_ON, C_GET | C_BENCH, OPTION(notfound_ok), SHOAL_OPTION_NOTFOUND_OK, 0, 0,
+     NULL, "take 'not found' from nodes that are not owners"},
+    {"head", FLAG_ON, C_GET, OPTION(head), SHOAL_OPTION_HEAD, 0, 0, NULL,
+     "sizes instead of values"},
+    {"explain", FLAG_ON, C_ONE, OPTION(explain), SHOAL_OPTION_EXPLAIN, 0, 0, NULL,
+     "list the nodes that were asked, and their answers"},
+    {"return-body", FLAG_ON, C_PUT | C_DEL, OPTION(return_body), SHOAL_OPTION_RETURN_BODY, 0, 0,
+     NULL, "print the values that are there afterwards"},
+    {"overwrite", FLAG_ON, C_PUT | C_LOAD | C_BENCH | C_IMPORT, OPTION(overwrite),
+     SHOAL_OPTION_OVERWRITE, 0, 0, NULL,
+     "read first and replace that: the default, except for import"},
+    {"sibling", FLAG_ON, C_PUT | C_LOAD | C_BENCH, ARGUMENT(sibling), 0, 0, 0, NULL,
+     "replace nothing: add the value beside the others"},
+    {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0,
+     UINT64_C(3155760000000), "MS", "the value expires after this time; 0: never"},
+    {"after-us", FLAG_NUMBER, C_PUT | C_DEL | C_LOAD, ARGUMENT(after_us), 0, 0, UINT64_C(1) << 53,
+     "US", "lww: win over the write that had this timestamp_us"},
+    {"request-id", FLAG_REQUEST_ID, C_PUT | C_DEL, 0, SHOAL_OPTION_REQUEST_ID, 0, 0, "BASE64",
+     "16 bytes that name this write"},
+    {"retry", FLAG_ON, C_PUT | C_DEL, OPTION(retry), SHOAL_OPTION_RETRY, 0, 0, NULL,
+     "this may have been done under --request-id before"},
+
+    {"file", FLAG_TEXT, C_PUT, ARGUMENT(file), 0, 0, 0, "FILE", "take the value from a file"},
+    {"delimiter", FLAG_TEXT, C_LOAD, ARGUMENT(delimiter), 0, 0, 0, "C",
+     "the character between fields; '\\t' is a tab"},
+    {"format", FLAG_TEXT, C_LOAD, ARGUMENT(format), 0, 0, 0, "FORMAT",
+     "csv, tsv, jsonl, lines or keys"},
+    {"key", FLAG_TEXT, C_LOAD, ARGUMENT(key), 0, 0, 0, "COLUMN",
+     "a number from 1, a name in the header, or a JSON member"},
+    {"header", FLAG_ON, C_LOAD, ARGUMENT(header), 0, 0, 0, NULL,
+     "leave out the row of column names, and titles above it"},
+    {"prefix", FLAG_TEXT, C_PAGES, ARGUMENT(prefix), 0, 0, 0, "TEXT",
+     "only keys that begin with this"},
+    {"count", FLAG_ON, C_LIST, ARGUMENT(count), 0, 0, 0, NULL, "print only the number of keys"},
+    {"retry-seconds", FLAG_NUMBER, C_PAGES | C_IMPORT | C_LOAD, ARGUMENT(retry_seconds), 0, 0,
+     86400, "NUMBER", "repeat a failed request for so long (30)"},
+    {"connections", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(connections), 0, 1,
+     SHOAL_CONNECTIONS_MAX, "NUMBER", "connections to each node (1)"},
+    {"depth", FLAG_NUMBER, C_LOAD | C_BENCH, ARGUMENT(depth), 0, 1, 512, "NUMBER",
+     "requests under way on each connection (16)"},
+    {"seconds", FLAG_NUMBER, C_BENCH | C_HEALTH | C_WAITS, ARGUMENT(seconds), 0, 1, 86400, "NUMBER",
+     "bench: how long (10); others: wait or watch at most so long"},
+    {"wait", FLAG_ON, C_WAITS, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress until it is done"},
+    {"pace", FLAG_TEXT, C_REPAIR, ARGUMENT(pace), 0, 0, 0, "PACE",
+     "gentle, normal or fast: the share of time for background work"},
+    {"watch", FLAG_ON, C_STATUS, ARGUMENT(watch), 0, 0, 0, NULL, "show it again every second"},
+    {"plan", FLAG_ON, C_CHANGE, ARGUMENT(plan), SHOAL_OPTION_PLAN, 0, 0, NULL,
+     "only show what would move"},
+    {"force", FLAG_ON, C_CHANGE | C_IMPORT, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,
+     "accept the risk or pass the limit that the refusal named"},
+    {"lost", FLAG_ON, C_REMOVE | C_REPAIR, ARGUMENT(lost), SHOAL_OPTION_LOST, 0, 0, NULL,
+     "give up what is lost for good, as described above"},
+    {"requests", FLAG_NUMBER, C_BENCH, ARGUMENT(requests), 0, 1, UINT64_C(1000000000000), "NUMBER",
+     "stop after this many requests"},
+    {"rate", FLAG_NUMBER, C_BENCH, ARGUMENT(rate), 0, 1, 10000000, "NUMBER",
+     "requests per second (as many as are answered)"},
+    {"keys", FLAG_NUMBER, C_BENCH, ARGUMENT(keys), 0, 1, UINT64_C(1000000000), "NUMBER",
+     "number of different keys (100000)"},
+    {"value-size", FLAG_NUMBER, C_BENCH, ARGUMENT(value_size), 0, 0, 1 << 20, "BYTES",
+     "size of values (100)"},
+    {"gets", FLAG_NUMBER, C_BENCH, ARGUMENT(get_percent), 0, 0, 100, "PERCENT",
+     "how many of the requests are gets (50)"},
+    {"mode", FLAG_TEXT, C_BENCH, ARGUMENT(mode), 0, 0, 0, "MODE",
+     "mixed, insert, update or get (mixed)"},
+    {"runs", FLAG_ON, C_BENCH, ARGUMENT(runs), 0, 0, 0, NULL,
+     "a run for each line of standard input, which has the run's flags"},
+    {"bucket", FLAG_TEXT, C_BENCH, ARGUMENT(bucket), 0, 0, 0, "BUCKET",
+     "where the keys are (bench)"},
+};
+const unsigned help_flag_count = ARRAY_SIZE(help_flags);
+
+static_assert(ARRAY_SIZE(help_flags) <= 64, "flags that were seen are bits of one number");
+
+static void print_flag(const struct flag *flag)
+{
+    char text[32];
+
+    (void)snprintf(text, sizeof(text), "--%s%s%s", flag->name, flag->value ? " " : "",
+                   flag->value ? flag->value : "");
+    printf("  %-24s %s\n", text, flag->help);
+}
+
+static void print_command(enum command command)
+{
+    const struct command_text *text = &help_commands[command];
+
+    printf("usage: shoal %s %s [flags]\n%s\n%s\n", text->name, text->arguments, text->help,
+           text->more);
+    for (unsigned i = 0; i < help_flag_count; i++) {
+        if (help_flags[i].commands & 1U << command)
+            print_flag(&help_flags[i]);
+    }
+}
+
+void arguments_help(enum command command)
+{
+    if (command != COMMAND_NONE) {
+        print_command(command);
+        return;
+    }
+    puts("usage: shoal COMMAND [arguments] [flags]\n");
+    for (unsigned i = 1; i < help_command_count; i++) {
+        char usage[64];
+
+        (void)snprintf(usage, sizeof(usage), "%s %s", help_commands[i].name,
+                       help_commands[i].arguments);
+        printf("  %-32s %s\n", usage, help_commands[i].help);
+    }
+    puts("\nFlags of every command (shoal COMMAND --help shows the others):");
+    for (unsigned i = 0; i < help_flag_count; i++) {
+        if (help_flags[i].commands == (uint32_t)C_ALL)
+            print_flag(&help_flags[i]);
+    }
+    puts("\nQUORUM is a number, or one, quorum or all.\n"
+         "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get).\n"
+         "Without --node, the tool uses SHOAL_NODES: HOST:PORT,HOST:PORT,...");
+}

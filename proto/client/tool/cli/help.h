@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The tables behind the command line: commands and flags, in the words that --help shows. */
+#pragma once
+
+#include "proto/client/tool/cli/arguments.h"
+
+struct command_text {
+    const char *name;
+    const char *arguments; /* "BUCKET KEY" */
+    unsigned min, max;     /* how many of them */
+    const char *help;      /* one line */
+    const char *more;      /* what else there is to know; ends with a newline */
+};
+
+enum flag_type {
+    FLAG_ON,       /* bool */
+    FLAG_OFF,      /* bool */
+    FLAG_TEXT,     /* const char * */
+    FLAG_QUORUM,   /* int32_t */
+    FLAG_NUMBER,   /* uint64_t */
+    FLAG_NUMBER32, /* uint32_t, or int32_t with a maximum that fits */
+    FLAG_NODE,
+    FLAG_CONTEXT,
+    FLAG_REQUEST_ID,
+};
+
+struct flag {
+    const char *name;
+    enum flag_type type;
+    uint32_t commands; /* 1 << enum command: where it has a meaning */
+    size_t offset;     /* in struct arguments */
+    uint32_t option;   /* enum shoal_option that it names; 0: none */
+    uint64_t min, max; /* of numbers */
+    const char *value; /* "NUMBER" */
+    const char *help;  /* one line */
+};
+
+extern const struct command_text help_commands[]; /* by enum command */
+extern const unsigned help_command_count;
+extern const struct flag help_flags[];
+extern const unsigned help_flag_count;

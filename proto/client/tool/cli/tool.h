@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commands of `shoal`. Each gets a handle and the command line, prints, and returns an exit
+ * code. */
+#pragma once
+
+#include "proto/client/tool/cli/arguments.h"
+#include "proto/client/tool/cli/json.h"
+
+#include <stdio.h>
+
+struct tool {
+    struct arguments arguments;
+    struct shoal *shoal;
+    const char *token; /* of --token-file; NULL: none */
+};
+
+enum exit_code tool_get(struct tool *tool);
+enum exit_code tool_put(struct tool *tool);
+enum exit_code tool_del(struct tool *tool);
+enum exit_code tool_locate(struct tool *tool);
+enum exit_code tool_status(struct tool *tool);
+enum exit_code tool_health(struct tool *tool);
+enum exit_code tool_top(struct tool *tool);
+enum exit_code tool_load(struct tool *tool);
+enum exit_code tool_list(struct tool *tool);
+enum exit_code tool_drop(struct tool *tool);
+enum exit_code tool_export(struct tool *tool);
+enum exit_code tool_import(struct tool *tool);
+enum exit_code tool_bench(struct tool *tool);
+enum exit_code tool_key(struct tool *tool);
+enum exit_code tool_repair(struct tool *tool);
+enum exit_code tool_change(struct tool *tool);
+
+enum change_goal { CHANGE_COMPLETE, CHANGE_HELD, CHANGE_RELEASED };
+/* `plan` is the answer of `node`, or an empty map. The result is added to it, and printed.
+ * `asked` lists what must hold at the end: maps with `name`, `leaves`, and perhaps `weight` or
+ * `zone`. NULL: the goals that the nodes report meanwhile. */
+enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum change_goal goal,
+                                    json_t *plan, const json_t *asked);
+/* From now on the handle asks only this node. Returns an outcome of libshoal. */
+int tool_stay_with(struct tool *tool, const char *node);
+
+void tool_print_waiting(FILE *file, json_t *waiting); /* a map from names to reasons */
+void tool_print_time_left(const json_t *member); /* goes on with a line, if the time is known */
+void tool_print_replicas(const json_t *members); /* of a status */
+/* Prints a space, then a bucket or key as one word, whatever its bytes are. */
+void tool_print_name(const char *base64);
+
+enum { NODE_NAME_SIZE = 64 };
+/* What one node says of itself; the caller owns it. `*ret_serving`: it takes requests. */
+json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_serving);
+
+/* Says what went wrong: a sentence for people on standard error, or JSON on standard output. */
+enum exit_code tool_failed(const struct tool *tool, const struct shoal_reply *reply);
+void tool_print_failure(const struct shoal_reply *reply); /* always the sentence */
+enum exit_code tool_refused(int outcome); /* of shoal_open, shoal_submit, shoal_call */
+
+/* Sends the request with the flags' options and waits for the reply. On TOOL_OK the caller ends it
+ * with shoal_reply_fini; otherwise what went wrong was printed. */
+enum exit_code tool_call(struct tool *tool, struct shoal_request *request,
+                         struct shoal_reply *ret_reply);

@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * add, remove, replace, weight, zone, cancel and hold. The node checks names and plans. */
+#include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/cli/wait.h"
+#include "proto/client/tool/commands/change_view.h"
+#include "proto/client/tool/formats/lines.h"
+#include "proto/msgpack/write.h"
+
+#include <stdlib.h>
+
+enum { WEIGHT_MAX = 1000, HOLD_S_MAX = 7 * 86400 };
+enum { NEWS_WAIT_S = 10, NEWS_POLL_US = 100000, NEWS_QUIET_US = 1000000 };
+
+static bool complain(const char *expected, const char *word)
+{
+    (void)fprintf(stderr, "shoal: expected %s, not '%s'\n", expected, word);
+    return false;
+}
+
+/* Returns the text behind the number; NULL: there is no number up to `max`. */
+static const char *read_number(const char *text, uint64_t max, uint64_t *ret_number)
+{
+    char *end;
+
+    *ret_number = strtoull(text, &end, 10);
+    return *text >= '0' && *text <= '9' && *ret_number <= max ? end : NULL;
+}
+
+static bool read_duration(const char *text, uint64_t *ret_ms)
+{
+    static const struct {
+        const char *name;
+        uint64_t seconds;
+    } units[] = {{"", 1}, {"s", 1}, {"m", 60}, {"min", 60}, {"h", 3600}, {"d", 86400}};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(units); i++) {
+        const char *unit = read_number(text, HOLD_S_MAX / units[i].seconds, ret_ms);
+
+        if (unit && strcmp(unit, units[i].name) == 0) {
+            *ret_ms *= units[i].seconds * 1000;
+            return true;
+        }
+    }
+    return complain("a time of up to seven days, such as 90s, 30m, 2h or 1d", text);
+}
+
+static void pack_word(struct buffer *buffer, struct bytes word, json_t *target, const char *key)
+{
+    pack_str_bytes(buffer, line_trim(word));
+    (void)json_object_set_new(target, key, json_text(line_trim(word)));
+}
+
+static bool pack_setting(struct buffer *buffer, const char *word, bool is_weight, json_t *target)
+{
+    const char *equals = strrchr(word, '=');
+    const char *form = is_weight ? "NAME=WEIGHT with a whole number from 0 to 1000" : "NAME=ZONE";
+    const char *rest;
+    uint64_t weight;
+
+    if (!equals || equals == word || !equals[1])
+        return complain(form, word);
+    pack_word(buffer, bytes_of(word, (size_t)(equals - word)), target, "name");
+    if (!is_weight) {
+        pack_word(buffer, bytes_of_string(equals + 1), target, "zone");
+        return true;
+    }
+    rest = read_number(equals + 1, WEIGHT_MAX, &weight);
+    pack_uint(buffer, weight);
+    (void)json_object_set_new(target, "weight", json_integer((json_int_t)weight));
+    return (rest && line_trim(bytes_of_string(rest)).size == 0) || complain(form, word);
+}
+
+static bool pack_names(const struct arguments *arguments, struct buffer *buffer, json_t *asked)
+{
+    const bool settings =
+        arguments->command == COMMAND_WEIGHT || arguments->command == COMMAND_ZONE;
+
+    (settings ? pack_map : pack_array)(buffer, arguments->positional_count);
+    for (unsigned i = 0; i < arguments->positional_count; i++) {
+        const char *word = arguments->positional[i];
+        json_auto_t *target = json_pack("{sb}", "leaves", arguments->command == COMMAND_REMOVE);
+
+        if (!settings)
+            pack_word(buffer, bytes_of_string(word), target, "name");
+        else if (!pack_setting(buffer, word, arguments->command == COMMAND_WEIGHT, target))
+            return false;
+        /* A replaced member never returns, and the new one may have its name. */
+        if (arguments->command != COMMAND_REPLACE || i > 0)
+            (void)json_array_append(asked, target);
+    }
+    return true;
+}
+
+static const char *result_of(const struct arguments *arguments, const json_t *plan)
+{
+    if (arguments->plan)
+        return "this is only the plan: nothing was changed";
+    if (json_get_number(plan, "changes") == 0)
+        return "nothing to change: this is done or under way already";
+    if (arguments->command == COMMAND_CANCEL)
+        return "the change is being cancelled; shoal status --wait follows that";
+    return "the change was accepted; shoal status --wait follows it";
+}
+
+static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
+                           enum change_goal goal, const json_t *asked)
+{
+    const struct arguments *arguments = &tool->arguments;
+    const bool waits = goal != CHANGE_COMPLETE || arguments->wait || arguments->seconds;
+    json_auto_t *plan = json_of_reply(reply);
+
+    if (!arguments->json && goal == CHANGE_COMPLETE)
+        change_print_plan(plan);
+    if (waits && !arguments->plan)
+        return tool_wait_for_change(tool, reply->node, goal, plan, asked);
+    if (arguments->json)
+        json_print(json_incref(plan));
+    else
+        puts(result_of(arguments, plan));
+    return TOOL_OK;
+}
+
+/* Whether the refusal may only mean that gossip has not yet told the member of a node that was just
+ * started or stopped. Members of all versions say so in these words (ring/plan.c). */
+static bool may_lack_news(enum shoal_method method, const struct shoal_reply *reply)
+{
+    if (!reply->failed || (method != SHOAL_ADD && method != SHOAL_REPLACE))
+        return false;
+    return strstr(reply->message, "no new node called") ||
+           strstr(reply->message, "If it has just crashed");
+}
+
+/* As tool_call, but it repeats such a refused request for some seconds. */
+static enum exit_code call_patiently(struct tool *tool, struct shoal_request *request,
+                                     struct shoal_reply *ret_reply)
+{
+    const uint64_t begun_us = shoal_now_us();
+    bool told = tool->arguments.json;
+
+    request->options = tool->arguments.options;
+    for (;;) {
+        const int r = shoal_call(tool->shoal, request, ret_reply);
+        const uint64_t waited_us = shoal_now_us() - begun_us;
+
+        if (r)
+            return tool_refused(r);
+        if (!may_lack_news(request->method, ret_reply) ||
+            waited_us >= NEWS_WAIT_S * UINT64_C(1000000))
+            break;
+        if (!told && waited_us >= NEWS_QUIET_US) {
+            (void)fprintf(stderr, "shoal: waiting up to %d s for nodes that start or stop\n",
+                          NEWS_WAIT_S);
+            told = true;
+        }
+        shoal_reply_fini(ret_reply);
+        wait_readable(-1, NEWS_POLL_US);
+    }
+    if (!ret_reply->failed)
+        return TOOL_OK;
+    (void)tool_failed(tool, ret_reply);
+    shoal_reply_fini(ret_reply);
+    return TOOL_ERROR;
+}
+
+enum exit_code tool_change(struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
+    struct shoal_request request = {.method = SHOAL_ADD + (arguments->command - COMMAND_ADD)};
+    CLEANUP(buffer_fini) struct buffer parameter = {0};
+    json_auto_t *asked = json_array();
+    enum change_goal goal = CHANGE_COMPLETE;
+    struct shoal_reply reply;
+    enum exit_code code;
+    uint64_t hold_ms;
+
+    static_assert(SHOAL_HOLD - SHOAL_ADD == COMMAND_HOLD - COMMAND_ADD, "the same order");
+    if (request.method == SHOAL_HOLD) {
+        if (!read_duration(arguments->positional[0], &hold_ms))
+            return TOOL_ERROR;
+        pack_uint(&parameter, hold_ms);
+        goal = hold_ms ? CHANGE_HELD : CHANGE_RELEASED;
+    } else if (!pack_names(arguments, &parameter, asked)) {
+        return TOOL_ERROR;
+    }
+    request.value = shoal_view(parameter.data, parameter.size);
+    if (call_patiently(tool, &request, &reply) != TOOL_OK)
+        return TOOL_ERROR;
+    code = show(tool, &reply, goal, asked);
+    shoal_reply_fini(&reply);
+    return code;
+}

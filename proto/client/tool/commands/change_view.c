@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A change of members as text: its plan, and its part in `shoal status`. */
+#include "proto/client/tool/commands/change_view.h"
+
+#include "proto/client/tool/cli/progress.h"
+#include "proto/client/tool/cli/tool.h"
+
+enum {
+    ROUTINE_MS = 2000,   /* members wait for each other in every epoch */
+    HANDOVER_MS = 10000, /* by then a full member has freed what it hands over, as a rule */
+};
+
+static long long number(const json_t *map, const char *key)
+{
+    return json_get_number(map, key);
+}
+
+static void print_cost(const json_t *plan)
+{
+    const double mib = (double)number(plan, "bytes") / (1 << 20);
+    char time[DURATION_SIZE];
+
+    printf("%lld partitions get a new owner: %lld copies to fetch (the minimum without zones is "
+           "%lld)\n",
+           number(plan, "partitions"), number(plan, "copies"), number(plan, "copies_min"));
+    if (json_is_integer(json_object_get(plan, "bytes"))) {
+        printf("about %.1f %s, and %s at the present load\n", mib < 1024 ? mib : mib / 1024,
+               mib < 1024 ? "MiB" : "GiB", tool_duration(number(plan, "seconds") * 1000, time));
+    }
+}
+
+/* The name of the member that gets the most partitions for its weight. */
+static const char *fullest_of(const json_t *members)
+{
+    const json_t *member, *fullest = NULL;
+    size_t i;
+
+    json_array_foreach(members, i, member)
+    {
+        if (number(member, "weight") == 0)
+            continue;
+        if (!fullest || number(member, "after") * number(fullest, "weight") >
+                            number(fullest, "after") * number(member, "weight"))
+            fullest = member;
+    }
+    return json_get_string(fullest, "name");
+}
+
+static void print_room(const json_t *member)
+{
+    const char *name = json_get_string(member, "name");
+    const long long need = number(member, "need_bytes"), room = number(member, "room_bytes");
+
+    if (need > room) {
+        printf("%s must fetch %.1f MiB but has room for %.1f MiB: the change waits for room\n",
+               name, (double)need / (1 << 20), (double)room / (1 << 20));
+    } else if (json_get_bool(member, "full")) {
+        printf("%s lacks room for its share, so other members take its new partitions\n", name);
+    }
+}
+
+void change_print_plan(const json_t *plan)
+{
+    json_auto_t *members = json_sorted(json_object_get(plan, "members"), "name");
+    const json_t *member;
+    size_t i;
+
+    printf("  %-12s %-8s %6s %16s %12s %10s\n", "member", "zone", "weight", "partitions now",
+           "afterwards", "to fetch");
+    json_array_foreach(members, i, member)
+    {
+        printf("  %-12s %-8s %6lld %16lld %12lld %10lld", json_get_string(member, "name"),
+               json_get_string(member, "zone"), number(member, "weight"), number(member, "before"),
+               number(member, "after"), number(member, "fetches"));
+        if (json_get_string(member, "replaces")[0])
+            printf("  replaces %s", json_get_string(member, "replaces"));
+        (void)fputc('\n', stdout);
+    }
+    if (number(plan, "copies") > 0)
+        print_cost(plan);
+    else
+        puts("no partition has to be copied");
+    printf("the fullest member, %s, gets %lld %% of its share by weight\n", fullest_of(members),
+           number(plan, "balance_percent"));
+    puts(json_get_bool(plan, "zones_shared")
+             ? "too few zones: some partitions get two owners in one zone"
+             : "no partition gets two owners in one zone");
+    json_array_foreach(members, i, member)
+    {
+        print_room(member);
+        if (json_get_bool(member, "awaited")) {
+            printf("%s is away: the change waits until it is started, replaced or given up\n",
+                   json_get_string(member, "name"));
+        }
+    }
+    if (json_get_string(plan, "risk")[0])
+        printf("RISK: %s\n", json_get_string(plan, "risk"));
+}
+
+static const char *condition_of(const char *reason)
+{
+    static const char *const conditions[][2] = {
+        {"away", "is away"},
+        {"old_version", "runs an older version"},
+        {"announce", "has not confirmed the epoch"},
+        {"agree", "has not agreed yet"},
+    };
+
+    for (unsigned i = 0; i < ARRAY_SIZE(conditions); i++)
+        if (strcmp(reason, conditions[i][0]) == 0)
+            return conditions[i][1];
+    return NULL;
+}
+
+/* `handing_over`: former owners keep each record that this member cannot store. */
+static void add_member_obstacle(json_t *obstacles, const json_t *member, bool handing_over)
+{
+    const json_t *report = json_object_get(member, "repair");
+    const char *name = json_get_string(member, "name");
+    const char *other = json_get_string(report, "waits_for");
+    json_t *text = NULL;
+
+    if (json_object_get(obstacles, name) || json_get_bool(member, "stray") ||
+        (number(report, "uncopied") == 0 && !handing_over))
+        return;
+    if (number(report, "stalled_loops") || number(report, "failed"))
+        text = json_string("could not store some records: check its disk and memory_max");
+    else if (other[0] && !json_object_get(obstacles, other))
+        text = json_sprintf("has no link to %s: check that node and the network", other);
+    if (text)
+        (void)json_object_set_new(obstacles, name, text);
+}
+
+json_t *change_obstacles(const json_t *status)
+{
+    const json_t *epoch = json_object_get(status, "epoch"), *each;
+    const bool handing_over =
+        number(epoch, "handover_keys") > 0 && number(epoch, "age_ms") >= HANDOVER_MS;
+    json_t *obstacles = json_object();
+    size_t i;
+
+    json_array_foreach(json_object_get(epoch, "waits_for"), i, each)
+    {
+        const char *reason = json_get_string(each, "reason");
+        const bool routine = strcmp(reason, "announce") == 0 || strcmp(reason, "agree") == 0;
+        const char *condition =
+            json_get_bool(each, "full") ? "has no room to copy" : condition_of(reason);
+
+        if (condition && (!routine || number(each, "for_ms") >= ROUTINE_MS)) {
+            (void)json_object_set_new(
+                obstacles, json_get_string(each, "name"),
+                json_sprintf("%s: %s", condition, json_get_string(each, "advice")));
+        }
+    }
+    if (number(epoch, "age_ms") >= ROUTINE_MS)
+        json_array_foreach(json_object_get(status, "members"), i, each)
+            add_member_obstacle(obstacles, each, handing_over);
+    if (json_get_bool(epoch, "needs_force")) {
+        (void)json_object_set_new(
+            obstacles, "a removal",
+            json_string("is unsafe together with another: repeat one of them with --force"));
+    }
+    return obstacles;
+}
+
+static void print_moves(const json_t *member)
+{
+    const json_t *report = json_object_get(member, "repair");
+    const long long incoming = number(report, "incoming");
+
+    if (incoming > 0) {
+        printf("  copying        %s has %lld of %lld new partitions",
+               json_get_string(member, "name"), incoming - number(report, "uncopied"), incoming);
+        tool_print_time_left(member);
+        (void)fputc('\n', stdout);
+    }
+    if (number(report, "handover_keys") > 0) {
+        printf("  handing over   %s has %lld keys left", json_get_string(member, "name"),
+               number(report, "handover_keys"));
+        tool_print_time_left(member);
+        (void)fputc('\n', stdout);
+    }
+}
+
+void change_print_status(const json_t *status, const json_t *members)
+{
+    const json_t *epoch = json_object_get(status, "epoch"), *each;
+    json_auto_t *obstacles = change_obstacles(status);
+    char time[DURATION_SIZE];
+    const char *name;
+    size_t i;
+
+    if (!json_is_object(epoch))
+        return;
+    printf("  epoch          %lld, %s for %s", number(epoch, "number"),
+           json_get_string(epoch, "stage"), tool_duration(number(epoch, "age_ms"), time));
+    if (number(epoch, "copies") > 0)
+        printf(", %lld of %lld copies fetched", number(epoch, "copied"), number(epoch, "copies"));
+    if (number(epoch, "wanted") > 0)
+        printf("; a change waits for the members to agree");
+    if (number(epoch, "held_ms") > 0)
+        printf("; held for %s more", tool_duration(number(epoch, "held_ms"), time));
+    (void)fputc('\n', stdout);
+    json_array_foreach(members, i, each) print_moves(each);
+    json_object_foreach(obstacles, name, each)
+    {
+        printf("  waits for      %s, which %s\n", name, json_string_value(each));
+    }
+}

@@ -1,0 +1,426 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * key: replaces the cluster's key while all nodes run (PROTOCOL.md, "Keys"). Edits a key file, has
+ * the nodes read theirs again, and refuses what would leave a member unable to speak or listen. */
+#include "proto/client/tool/cli/secret_file.h"
+#include "proto/client/tool/cli/tool.h"
+#include "proto/crypto/key_ring.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum {
+    STEP_MS = 200, /* between two looks at what members say */
+    PATIENCE = 10, /* looks: gossip takes a moment to tell everybody */
+    PATIENCE_REPORT = 5,
+    NAMES_SIZE = 1024, /* of members, for a sentence */
+};
+
+struct key_work {
+    struct tool *tool;
+    const char *path;
+    struct key_ring ring;
+    uint32_t id; /* the key that is added, used or removed */
+    bool changed;
+};
+
+__attribute__((format(printf, 1, 2))) static enum exit_code complain(const char *format, ...)
+{
+    va_list arguments;
+
+    (void)fputs("shoal: ", stderr);
+    va_start(arguments, format);
+    (void)vfprintf(stderr, format, arguments);
+    va_end(arguments);
+    (void)fputc('\n', stderr);
+    return TOOL_ERROR;
+}
+
+/* --- the file --- */
+
+static enum exit_code load(const char *path, struct key_ring *ret_ring)
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    char error[SECRET_FILE_ERROR_SIZE];
+    unsigned line;
+    int r = secret_file_load(path, &text, error);
+
+    if (r != 0)
+        return complain("%s", error);
+    r = key_ring_decode(buffer_bytes(&text), ret_ring, &line);
+    explicit_bzero(text.data, text.size);
+    if (r == 0)
+        return TOOL_OK;
+    if (r == KEY_RING_E_EMPTY)
+        return complain("%s holds no key: copy the file of a node that has one", path);
+    return complain("%s, line %u: not a key file as 'shoald --make-key FILE' writes it", path,
+                    line);
+}
+
+static enum exit_code store(const struct key_work *work)
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    char error[SECRET_FILE_ERROR_SIZE];
+    int r;
+
+    if (!work->changed)
+        return TOOL_OK;
+    key_ring_encode(&work->ring, &text);
+    r = secret_file_store(work->path, buffer_bytes(&text), error);
+    explicit_bzero(text.data, text.size);
+    return r == 0 ? TOOL_OK : complain("%s", error);
+}
+
+static enum exit_code add_secret(struct key_work *work, const struct ring_key *key)
+{
+    int r = key_ring_add(&work->ring, key->secret);
+
+    work->id = key->id;
+    if (r == KEY_RING_E_FULL)
+        return complain("%s holds %d keys already: remove one first", work->path, KEY_RING_MAX);
+    work->changed = work->changed || r == 0;
+    return TOOL_OK;
+}
+
+static enum exit_code add(struct key_work *work)
+{
+    const struct arguments *arguments = &work->tool->arguments;
+    struct key_ring more = {0};
+    uint8_t secret[CLUSTER_KEY_SIZE];
+    enum exit_code code = TOOL_OK;
+
+    if (arguments->positional_count == 3) {
+        code = load(arguments->positional[2], &more);
+    } else if (work->ring.count > 1) {
+        /* Said before, to nodes that did not hear it, perhaps. */
+        work->id = work->ring.at[work->ring.count - 1].id;
+    } else if (secret_draw(secret, sizeof(secret)) < 0 || key_ring_add(&more, secret) != 0) {
+        code = complain("no key can be drawn");
+    }
+    explicit_bzero(secret, sizeof(secret));
+    for (unsigned i = 0; i < more.count && code == TOOL_OK; i++)
+        code = add_secret(work, &more.at[i]);
+    key_ring_fini(&more);
+    return code;
+}
+
+/* The key that the command line names. */
+static enum exit_code name_key(struct key_work *work)
+{
+    const struct arguments *arguments = &work->tool->arguments;
+    const char *text = arguments->positional_count == 3 ? arguments->positional[2] : "";
+
+    for (unsigned i = 0; i < work->ring.count; i++) {
+        char id[9];
+
+        (void)snprintf(id, sizeof(id), "%08x", work->ring.at[i].id);
+        if (strcmp(id, text) != 0)
+            continue;
+        work->id = work->ring.at[i].id;
+        return TOOL_OK;
+    }
+    (void)complain("%s%s: name a key of %s by its id:", *text ? text : "which key",
+                   *text ? " is not there" : "", work->path);
+    for (unsigned i = 0; i < work->ring.count; i++)
+        (void)fprintf(stderr, "  %08x%s\n", work->ring.at[i].id, i == 0 ? " (used)" : "");
+    return TOOL_ERROR;
+}
+
+/* --- the members --- */
+
+/* What a node says of the cluster; NULL: it was printed why not. The caller owns it. */
+static json_t *ask_members(struct tool *tool)
+{
+    struct shoal_request request = {.method = SHOAL_STATUS};
+    struct shoal_reply reply;
+    json_t *status, *members;
+
+    if (tool_call(tool, &request, &reply) != TOOL_OK)
+        return NULL;
+    status = json_of_packed(reply.result);
+    members = json_sorted(json_object_get(status, "members"), "name");
+    json_decref(status);
+    shoal_reply_fini(&reply);
+    return members;
+}
+
+/* A stray neither blocks a step nor is asked to reload: that would show it the admin token. */
+static bool takes_part(const json_t *member)
+{
+    return strcmp(json_get_string(member, "state"), "removed") != 0 &&
+           !json_get_bool(member, "stray");
+}
+
+static bool has_key(const json_t *member, uint32_t id)
+{
+    const json_t *keys = json_object_get(member, "keys");
+    const json_t *key;
+    size_t i;
+
+    json_array_foreach(keys, i, key)
+    {
+        if (json_integer_value(key) == (json_int_t)id)
+            return true;
+    }
+    return false;
+}
+
+static bool uses_key(const json_t *member, uint32_t id)
+{
+    const json_t *keys = json_object_get(member, "keys");
+
+    return json_array_size(keys) > 0 &&
+           json_integer_value(json_array_get(keys, 0)) == (json_int_t)id;
+}
+
+/* The names of members that take part and that do not have (use) the key. */
+static unsigned without_key(const json_t *members, uint32_t id, bool used,
+                            char ret_names[static NAMES_SIZE])
+{
+    const json_t *member;
+    unsigned count = 0;
+    size_t i, size = 0;
+
+    ret_names[0] = '\0';
+    json_array_foreach(members, i, member)
+    {
+        if (!takes_part(member) || (used ? uses_key(member, id) : has_key(member, id)))
+            continue;
+        if (size < NAMES_SIZE) {
+            size += (size_t)snprintf(ret_names + size, NAMES_SIZE - size, "%s%s (%s)",
+                                     count ? ", " : "", json_get_string(member, "name"),
+                                     json_get_string(member, "state"));
+        }
+        count++;
+    }
+    return count;
+}
+
+static void wait_a_moment(struct tool *tool)
+{
+    const uint64_t end_us = shoal_now_us() + UINT64_C(1000) * STEP_MS;
+
+    while (shoal_now_us() < end_us) {
+        if (shoal_step(tool->shoal, STEP_MS))
+            return;
+    }
+}
+
+/* Until every member has (uses) the key: 0. Otherwise how many do not; -1: nobody could be asked.
+ */
+static int await_members(struct tool *tool, uint32_t id, bool used, unsigned looks,
+                         char ret_names[static NAMES_SIZE])
+{
+    int without = -1;
+
+    for (unsigned i = 0; i < looks && without != 0; i++) {
+        json_t *members;
+
+        if (i > 0)
+            wait_a_moment(tool);
+        members = ask_members(tool);
+        if (!members)
+            return -1;
+        without = (int)without_key(members, id, used, ret_names);
+        json_decref(members);
+    }
+    return without;
+}
+
+static enum exit_code check_use(struct key_work *work)
+{
+    char names[NAMES_SIZE];
+    int without = await_members(work->tool, work->id, false, PATIENCE, names);
+
+    if (without > 0) {
+        return complain("%08x is not used yet: %d members lack it: %s; add it to their key files "
+                        "first (shoal key add)",
+                        work->id, without, names);
+    }
+    return without == 0 ? TOOL_OK : TOOL_ERROR;
+}
+
+static enum exit_code check_remove(struct key_work *work)
+{
+    uint32_t successor = work->ring.at[0].id;
+    char names[NAMES_SIZE];
+    int without;
+
+    if (work->id == successor)
+        return complain("%08x is the key that %s says to use: use another first (shoal key use)",
+                        work->id, work->path);
+    without = await_members(work->tool, successor, true, PATIENCE, names);
+    if (without > 0) {
+        return complain("%08x is not removed yet: %d members do not use its successor %08x: %s; "
+                        "make them use it first (shoal key use)",
+                        work->id, without, successor, names);
+    }
+    return without == 0 ? TOOL_OK : TOOL_ERROR;
+}
+
+/* --- having them read it --- */
+
+/* True: it read its files and can use them. */
+static bool ask_reload(struct tool *tool, const char *node, const char *name)
+{
+    const struct shoal_config config = {
+        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
+    const struct shoal_request request = {
+        .method = SHOAL_RELOAD, .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = 1000}};
+    struct shoal_reply reply;
+    struct shoal *shoal;
+    bool done = false, again;
+
+    if (!*node) {
+        (void)complain("%s has not been heard of: give it the new file before it starts", name);
+        return false;
+    }
+    if (shoal_open(&config, &shoal))
+        return false;
+    /* A member's address may lead to another cluster, which must not see the token. */
+    again = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal)) == 0;
+    for (unsigned i = 0; i < PATIENCE && again; i++) {
+        if (shoal_call(shoal, &request, &reply))
+            break;
+        done = !reply.failed;
+        /* What it heard of the others may be older than what was heard here. */
+        again = reply.failed &&
+                (strcmp(reply.code, "refused") == 0 || strcmp(reply.code, "overloaded") == 0) &&
+                i + 1 < PATIENCE;
+        if (reply.failed && !again)
+            (void)complain("%s at %s did not take it: %s: %s", name, node, reply.code,
+                           reply.message);
+        shoal_reply_fini(&reply);
+        if (again)
+            wait_a_moment(tool);
+    }
+    shoal_close(shoal);
+    return done;
+}
+
+/* The address under which the command line names a member of this name; NULL: it does not. */
+static const char *named_address(const struct tool *tool, char names[][NODE_NAME_SIZE],
+                                 const char *name)
+{
+    for (unsigned i = 0; i < tool->arguments.node_count; i++) {
+        if (strcmp(names[i], name) == 0)
+            return tool->arguments.nodes[i];
+    }
+    return NULL;
+}
+
+static void ask_name(const struct tool *tool, const char *node,
+                     char ret_name[static NODE_NAME_SIZE])
+{
+    bool serving;
+    json_t *health = tool_ask_health(tool, node, &serving);
+
+    (void)snprintf(ret_name, NODE_NAME_SIZE, "%s", json_get_string(health, "name"));
+    json_decref(health);
+}
+
+static enum exit_code reload_all(struct key_work *work)
+{
+    struct tool *tool = work->tool;
+    char names[SHOAL_NODES_MAX][NODE_NAME_SIZE];
+    json_t *members = ask_members(tool);
+    const json_t *member;
+    unsigned failed = 0;
+    size_t i;
+
+    if (!members)
+        return TOOL_ERROR;
+    for (unsigned n = 0; n < tool->arguments.node_count; n++)
+        ask_name(tool, tool->arguments.nodes[n], names[n]);
+    json_array_foreach(members, i, member)
+    {
+        const char *name = json_get_string(member, "name");
+        const char *address = named_address(tool, names, name);
+
+        if (takes_part(member) &&
+            !ask_reload(tool, address ? address : json_get_string(member, "address"), name))
+            failed++;
+    }
+    json_decref(members);
+    return failed == 0 ? TOOL_OK
+                       : complain("%s is changed, but %u nodes did not read theirs: run "
+                                  "the same command again when they can",
+                                  work->path, failed);
+}
+
+static void print_json(const struct key_work *work, int without)
+{
+    json_t *json = json_object();
+    char id[9];
+
+    (void)snprintf(id, sizeof(id), "%08x", work->id);
+    (void)json_object_set_new(json, "key", json_string(id));
+    (void)json_object_set_new(json, "file", json_text(bytes_of_string(work->path)));
+    (void)json_object_set_new(json, "changed", json_boolean(work->changed));
+    (void)json_object_set_new(json, "members_without", json_integer(without));
+    json_print(json);
+}
+
+static enum exit_code report(struct key_work *work, const char *done, bool used)
+{
+    bool removed = strcmp(done, "removed from") == 0;
+    char names[NAMES_SIZE];
+    int without = 0;
+
+    if (!removed)
+        without = await_members(work->tool, work->id, used, PATIENCE_REPORT, names);
+    if (without < 0)
+        return TOOL_ERROR;
+    if (work->tool->arguments.json) {
+        print_json(work, without);
+        return TOOL_OK;
+    }
+    printf("%08x is %s %s%s\n", work->id, done, work->path, work->changed ? "" : ", as before");
+    if (without > 0)
+        printf("%d members do not %s it yet: %s\n", without, used ? "use" : "have", names);
+    else if (!removed)
+        printf("every member %s it\n", used ? "uses" : "has");
+    return TOOL_OK;
+}
+
+static enum exit_code work_on(struct key_work *work, const char *what)
+{
+    bool uses = strcmp(what, "use") == 0, removes = strcmp(what, "remove") == 0;
+    enum exit_code code = uses || removes ? name_key(work) : add(work);
+    int r = 0;
+
+    if (code == TOOL_OK && uses)
+        code = check_use(work);
+    if (code == TOOL_OK && removes)
+        code = check_remove(work);
+    if (code == TOOL_OK && uses && work->ring.at[0].id != work->id) {
+        r = key_ring_use(&work->ring, work->id);
+        work->changed = true;
+    } else if (code == TOOL_OK && removes) {
+        r = key_ring_remove(&work->ring, work->id);
+        work->changed = true;
+    }
+    assert(r == 0);
+    if (code == TOOL_OK)
+        code = store(work);
+    if (code == TOOL_OK)
+        code = reload_all(work);
+    if (code != TOOL_OK)
+        return code;
+    return report(work, uses ? "used first in" : removes ? "removed from" : "in", uses);
+}
+
+enum exit_code tool_key(struct tool *tool)
+{
+    const char *what = tool->arguments.positional[0];
+    struct key_work work = {.tool = tool, .path = tool->arguments.positional[1]};
+    enum exit_code code;
+
+    if (strcmp(what, "add") != 0 && strcmp(what, "use") != 0 && strcmp(what, "remove") != 0)
+        return complain("key takes add, use or remove, not '%s'; see shoal key --help", what);
+    code = load(work.path, &work.ring);
+    if (code == TOOL_OK)
+        code = work_on(&work, what);
+    key_ring_fini(&work.ring);
+    return code;
+}

@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * list, drop and export: each asks for page after page, and keeps only the present one. */
+#include "proto/client/tool/cli/interrupt.h"
+#include "proto/client/tool/cli/progress.h"
+#include "proto/client/tool/cli/retry.h"
+#include "proto/client/tool/cli/terminal.h"
+#include "proto/client/tool/formats/export_file.h"
+
+#include <inttypes.h>
+
+struct walk {
+    struct tool *tool;
+    enum shoal_method method;
+    const char *doing; /* for the progress bar; NULL: none */
+    void (*take)(struct walk *walk, struct shoal_entry entry); /* NULL: only count */
+    struct patience patience;
+    struct export_totals exported;
+    uint64_t count;
+    bool uncounted;     /* a failed delete or write of the output may have taken effect */
+    bool counted_first; /* drop: `first_count` keys were there before it began */
+    uint64_t first_count;
+    json_t *report; /* drop --json: takes the error in place of standard output */
+};
+
+static struct shoal_request page_request(const struct arguments *arguments,
+                                         enum shoal_method method, const struct shoal_page *before)
+{
+    return (struct shoal_request){.method = method,
+                                  .bucket = shoal_text(arguments->positional[0]),
+                                  .key = shoal_text(arguments->prefix),
+                                  .value = {before->cursor, before->cursor_size},
+                                  .options = arguments->options};
+}
+
+/* On TOOL_OK the reply is a result. */
+static enum exit_code fetch(struct walk *walk, const struct shoal_request *request,
+                            struct shoal_reply *ret_reply)
+{
+    const int r = patience_call(&walk->patience, walk->tool, request, ret_reply);
+    json_auto_t *answer = r == 0 && walk->method == SHOAL_DROP ? json_of_reply(ret_reply) : NULL;
+
+    walk->uncounted |= walk->patience.may_have_applied || json_get_bool(answer, "uncounted");
+    if (r)
+        return tool_refused(r);
+    if (!ret_reply->failed)
+        return TOOL_OK;
+    if (!walk->report)
+        return tool_failed(walk->tool, ret_reply);
+    (void)json_object_update(walk->report, answer);
+    return TOOL_ERROR;
+}
+
+/* Replaces `page` with the one behind it. */
+static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
+{
+    const struct shoal_request request = page_request(&walk->tool->arguments, walk->method, page);
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    struct shoal_entry entry;
+    uint64_t count;
+
+    if (interrupted() || fetch(walk, &request, &reply) != TOOL_OK)
+        return TOOL_ERROR;
+    if (!shoal_page_open(&reply, page)) {
+        (void)fprintf(stderr, "shoal: %s sent a malformed page\n", reply.node);
+        return TOOL_ERROR;
+    }
+    count = page->count;
+    while (walk->take && shoal_page_next(page, &entry))
+        walk->take(walk, entry);
+    if (fflush(stdout) != 0 || ferror(stdout)) {
+        walk->uncounted = true;
+        return TOOL_ERROR;
+    }
+    walk->count += count;
+    return TOOL_OK;
+}
+
+/* An unset shell variable must not stand for all buckets, or drop all keys. */
+static bool check_names(const struct arguments *arguments)
+{
+    if (arguments->positional_count > 0 && !arguments->positional[0][0]) {
+        (void)fputs("shoal: the name of the bucket is empty\n", stderr);
+        return false;
+    }
+    if (arguments->command == COMMAND_DROP && arguments->prefix && !arguments->prefix[0]) {
+        (void)fputs("shoal: --prefix is empty; leave it out to drop all keys\n", stderr);
+        return false;
+    }
+    return true;
+}
+
+static enum exit_code walk_pages(struct walk *walk)
+{
+    const struct arguments *arguments = &walk->tool->arguments;
+    struct shoal_page page = {0};
+    struct progress progress;
+
+    progress_begin(&progress, walk->doing, 1000000, shoal_now_us());
+    progress.quiet = !walk->doing || arguments->json || (walk->take && terminal_is(stdout));
+    do {
+        if (next_page(walk, &page) != TOOL_OK) {
+            (void)fprintf(stderr,
+                          "shoal: stopped early, after %s%" PRIu64 " keys; run the command again\n",
+                          walk->uncounted ? "at least " : "", walk->count);
+            return TOOL_ERROR;
+        }
+        progress_show(&progress, page.done_ppm, walk->count, shoal_now_us());
+    } while (page.cursor_size > 0);
+    if (walk->uncounted && walk->counted_first) {
+        walk->count = MAX(walk->count, walk->first_count);
+        walk->uncounted = false;
+    }
+    progress_end(&progress, walk->count, shoal_now_us());
+    return TOOL_OK;
+}
+
+static void print_key(struct walk *walk, struct shoal_entry entry)
+{
+    if (walk->tool->arguments.json) {
+        json_print(json_pack("{s:o}", "key", json_bytes(bytes_of(entry.key.data, entry.key.size))));
+        return;
+    }
+    (void)fwrite(entry.key.data, 1, entry.key.size, stdout);
+    (void)fputc('\n', stdout);
+}
+
+enum exit_code tool_list(struct tool *tool)
+{
+    struct walk walk = {.tool = tool,
+                        .method = SHOAL_LIST,
+                        .doing = tool->arguments.count && terminal_is(stderr) ? "counting" : NULL,
+                        .take = tool->arguments.count ? NULL : print_key};
+
+    if (!check_names(&tool->arguments) || walk_pages(&walk) != TOOL_OK)
+        return TOOL_ERROR;
+    if (tool->arguments.count && tool->arguments.json)
+        json_print(json_pack("{s:I}", "count", (json_int_t)walk.count));
+    else if (tool->arguments.count)
+        printf("%" PRIu64 "\n", walk.count);
+    return TOOL_OK;
+}
+
+/* If a node fails during a drop, nobody knows how many of its deletes took effect. The number of
+ * keys before the drop then gives the count. False: they could not be counted. */
+static bool count_first(const struct tool *tool, uint64_t *ret_count)
+{
+    struct shoal_page page = {0};
+    struct progress progress;
+
+    progress_begin(&progress, "counting", 1000000, shoal_now_us());
+    progress.quiet = tool->arguments.json;
+    do {
+        struct shoal_request request = page_request(&tool->arguments, SHOAL_LIST, &page);
+        CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+        request.options.set &= SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
+        if (interrupted() || shoal_call(tool->shoal, &request, &reply) != 0 ||
+            !shoal_page_open(&reply, &page))
+            return false;
+        *ret_count += page.count;
+        progress_show(&progress, page.done_ppm, *ret_count, shoal_now_us());
+    } while (page.cursor_size > 0);
+    return true;
+}
+
+enum exit_code tool_drop(struct tool *tool)
+{
+    json_auto_t *report = tool->arguments.json ? json_object() : NULL;
+    struct walk walk = {.tool = tool, .method = SHOAL_DROP, .doing = "dropping", .report = report};
+    enum exit_code code;
+
+    if (!check_names(&tool->arguments))
+        return TOOL_ERROR;
+    interrupt_defer();
+    walk.counted_first = count_first(tool, &walk.first_count);
+    code = walk_pages(&walk);
+    if (report) {
+        (void)json_object_set_new(report, "dropped", json_integer((json_int_t)walk.count));
+        if (walk.uncounted)
+            (void)json_object_set_new(report, "at_least", json_true());
+        if (code != TOOL_OK)
+            (void)json_object_set_new(report, "complete", json_false());
+        json_print(json_incref(report));
+    } else {
+        printf("%s%" PRIu64 " %s dropped%s\n", walk.uncounted ? "at least " : "", walk.count,
+               walk.count == 1 ? "key" : "keys", code == TOOL_OK ? "" : "; stopped early");
+    }
+    return code;
+}
+
+static void export_key(struct walk *walk, struct shoal_entry entry)
+{
+    export_write_key(stdout, &walk->exported, entry);
+}
+
+enum exit_code tool_export(struct tool *tool)
+{
+    struct walk walk = {
+        .tool = tool, .method = SHOAL_LIST, .doing = "exporting", .take = export_key};
+    struct key_limits limits;
+
+    tool->arguments.json = false; /* errors do not belong into the file */
+    tool->arguments.options.set |= SHOAL_OPTION_RETURN_BODY;
+    tool->arguments.options.return_body = true;
+    if (!check_names(&tool->arguments) || !patience_ask_limits(&walk.patience, tool, &limits))
+        return TOOL_ERROR;
+    export_write_header(stdout, &limits);
+    if (walk_pages(&walk) != TOOL_OK)
+        return TOOL_ERROR;
+    export_write_end(stdout, &walk.exported);
+    if (walk.count == 0 && tool->arguments.positional_count > 0) {
+        (void)fprintf(
+            stderr,
+            "shoal: found no keys in the bucket '%s'; 'shoal export >FILE' exports all buckets\n",
+            tool->arguments.positional[0]);
+    }
+    return TOOL_OK;
+}

@@ -1,0 +1,419 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * status and health. */
+#include "proto/client/tool/cli/progress.h"
+#include "proto/client/tool/cli/terminal.h"
+#include "proto/client/tool/cli/tool.h"
+#include "proto/client/tool/commands/change_view.h"
+
+#include <stdio.h>
+
+enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
+
+static bool has_state(const json_t *node, const char *state)
+{
+    return strcmp(json_get_string(node, "state"), state) == 0;
+}
+
+static void print_damaged_keys(const json_t *status)
+{
+    const json_t *keys = json_object_get(status, "damaged_keys"), *key;
+    const long long more =
+        json_get_number(status, "unreadable_keys") - (long long)json_array_size(keys);
+    size_t i;
+
+    json_array_foreach(keys, i, key)
+    {
+        printf("  %-14s", "damaged key");
+        tool_print_name(json_get_string(key, "bucket"));
+        tool_print_name(json_get_string(key, "key"));
+        (void)fputc('\n', stdout);
+    }
+    if (keys && more > 0) {
+        printf("  damaged keys   %lld without a name here; where names were destroyed, a partition "
+               "may count as one\n",
+               more);
+    }
+}
+
+static void print_alarms(const json_t *status, const json_t *layout)
+{
+    const char *catching_up = json_get_string(status, "catching_up");
+    const char *waiting_for = json_get_string(status, "waiting_for");
+    const json_t *refused = json_object_get(status, "refused");
+
+    if (waiting_for[0])
+        printf("  %-14s %s\n", has_state(status, "joining") ? "not serving" : "waiting for",
+               waiting_for);
+    if (json_is_object(refused)) {
+        printf("  refused        %s, %lld s ago: %s\n", json_get_string(refused, "address"),
+               (long long)json_get_number(refused, "ago_ms") / 1000,
+               json_get_string(refused, "reason"));
+    }
+    if (catching_up[0])
+        printf("  catching up    %s\n", catching_up);
+    if (json_get_number(status, "partitions_degraded"))
+        printf("  degraded       %lld partitions have an owner that is unreachable or behind\n",
+               (long long)json_get_number(status, "partitions_degraded"));
+    if (json_get_number(status, "partitions_below_quorum")) {
+        printf(
+            "  ALARM          %lld partitions have good copies on less than a quorum of owners\n",
+            (long long)json_get_number(status, "partitions_below_quorum"));
+    }
+    if (json_get_bool(status, "alone"))
+        puts("  ALARM          no machine of the others answers: probably this node is cut off; "
+             "look at its network");
+    if (json_get_bool(status, "disk_failed"))
+        puts("  ALARM          the disk failed: this node writes nothing any more");
+    if (json_get_string(status, "tokens_error")[0])
+        printf("  ALARM          revoked tokens still work: %s\n",
+               json_get_string(status, "tokens_error"));
+    if (json_get_bool(status, "disk_full"))
+        puts("  ALARM          the disk is nearly full (under 10 %, or its reserve, is free): this "
+             "node forwards puts; make room");
+    if (json_get_number(status, "unreadable_keys") || json_get_number(status, "corrupt_bytes")) {
+        printf("  ALARM          %lld unreadable keys, %lld corrupt bytes in the store\n",
+               (long long)json_get_number(status, "unreadable_keys"),
+               (long long)json_get_number(status, "corrupt_bytes"));
+        print_damaged_keys(status);
+    }
+    if (json_get_bool(layout, "zones_shared"))
+        puts("  ALARM          too few zones: some partition has two owners in one");
+    if (json_get_bool(status, "insecure"))
+        puts("  insecure       no cluster key: anyone who reaches the node ports can join");
+}
+
+static bool differs_in(const json_t *member, const char *setting)
+{
+    const json_t *differs = json_object_get(member, "differs");
+    const json_t *name;
+    size_t i;
+
+    json_array_foreach(differs, i, name)
+    {
+        if (json_is_string(name) && strcmp(json_string_value(name), setting) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void print_member_alarms(const json_t *member)
+{
+    const char *name = json_get_string(member, "name");
+    const double offset_s = (double)json_get_number(member, "clock_offset_ms") / 1000;
+
+    if (json_get_bool(member, "stray") || !has_state(member, "alive"))
+        return;
+    if (json_get_bool(member, "clock_differs"))
+        printf("  ALARM          the clock of %s is %.1f s %s this node's: check NTP\n", name,
+               MAX(offset_s, -offset_s), offset_s > 0 ? "ahead of" : "behind");
+    if (differs_in(member, "client_auth_file")) {
+        printf("  ALARM          either %s or this node has no client_auth_file, and serves all "
+               "data without a token\n",
+               name);
+    }
+    if (differs_in(member, "tokens")) {
+        printf("  ALARM          %s has other tokens than this node: give both the same file, and "
+               "reload\n",
+               name);
+    }
+}
+
+static void begin_note(unsigned *count, const char *text)
+{
+    printf("%s%s", (*count)++ ? "; " : "  ", text);
+}
+
+/* `version`: of the node that was asked; in the middle of an upgrade others have another. */
+static void print_member_notes(const json_t *member, const char *version)
+{
+    const char *its_version = json_get_string(member, "version");
+    unsigned count = 0;
+    const json_t *each;
+    size_t i;
+
+    if (json_get_bool(member, "stray"))
+        begin_note(&count, "stray");
+    else if (json_get_bool(member, "routed_around"))
+        begin_note(&count, "routed around");
+    if (json_get_number(member, "weight") != WEIGHT_DEFAULT) {
+        begin_note(&count, "weight");
+        printf(" %lld", (long long)json_get_number(member, "weight"));
+    }
+    if (json_get_bool(member, "catching_up"))
+        begin_note(&count, "catching up");
+    if (its_version[0] && strcmp(its_version, version) != 0) {
+        begin_note(&count, "version");
+        printf(" %s", its_version);
+    }
+    json_array_foreach(json_object_get(member, "differs"), i, each)
+    {
+        if (i == 0)
+            begin_note(&count, "differs in");
+        printf("%s %s", i ? "," : "", json_string_value(each));
+    }
+    json_array_foreach(json_object_get(member, "keys"), i, each)
+    {
+        if (i == 0)
+            begin_note(&count, "cluster key");
+        printf("%s%08llx", i ? "," : " ", (unsigned long long)json_integer_value(each));
+    }
+    if (json_get_string(member, "refusal")[0]) {
+        begin_note(&count, "no link");
+        printf(": %s", json_get_string(member, "refusal"));
+    }
+}
+
+static void print_member(const json_t *member, const char *version)
+{
+    const json_int_t latency_us = json_get_number(member, "latency_us");
+
+    printf("  %-12s %-8s %-8s %-22s %-22s ", json_get_string(member, "name"),
+           json_get_string(member, "zone"), json_get_string(member, "state"),
+           json_get_string(member, "address"), json_get_string(member, "node_address"));
+    if (latency_us > 0 && (has_state(member, "alive") || has_state(member, "suspect")))
+        printf("%7.1f ms", (double)latency_us / 1000);
+    else
+        printf("%10s", "");
+    print_member_notes(member, version);
+    (void)fputc('\n', stdout);
+}
+
+static void print_purge(const json_t *purge)
+{
+    const char *member = json_get_string(purge, "waits_for");
+    char waited[DURATION_SIZE];
+
+    if (json_get_number(purge, "waiting") == 0)
+        return;
+    printf("  to be purged   %lld deleted or expired keys, for %s%s%s\n",
+           (long long)json_get_number(purge, "waiting"),
+           tool_duration(json_get_number(purge, "waiting_ms"), waited),
+           member[0] ? "; waits for " : "", member);
+}
+
+static void print_status(const json_t *status)
+{
+    const json_t *layout = json_object_get(status, "layout");
+    json_auto_t *members = json_sorted(json_object_get(status, "members"), "name");
+    char uptime[DURATION_SIZE];
+    const json_t *member;
+    size_t i;
+
+    printf("%s of cluster %s", json_get_string(status, "node"), json_get_string(status, "cluster"));
+    if (json_get_string(status, "zone")[0])
+        printf(", in zone %s", json_get_string(status, "zone"));
+    printf(": %s, version %s, up %s", json_get_string(status, "state"),
+           json_get_string(status, "version"),
+           tool_duration(json_get_number(status, "uptime_ms"), uptime));
+    if (json_get_string(status, "commit")[0])
+        printf("\n  commit         %s", json_get_string(status, "commit"));
+    printf("\n  keys           %lld (%lld bytes live, log %lld bytes in %lld segments)\n",
+           (long long)json_get_number(status, "keys"), (long long)json_get_number(status, "bytes"),
+           (long long)json_get_number(status, "log_bytes"),
+           (long long)json_get_number(status, "segments"));
+    if (has_state(status, "removed")) { /* its view of the cluster is outdated */
+        printf("  %s\n", json_get_string(status, "waiting_for"));
+        return;
+    }
+    print_purge(json_object_get(status, "purge"));
+    printf("  hints pending  %lld\n", (long long)json_get_number(status, "hints_pending"));
+    if (json_is_object(layout)) {
+        printf("  layout         version %lld, %s, %lld partitions, up to %lld owners each\n",
+               (long long)json_get_number(layout, "version"), json_get_string(layout, "digest"),
+               (long long)json_get_number(layout, "partitions"),
+               (long long)json_get_number(layout, "n_max"));
+    }
+    change_print_status(status, members);
+    print_alarms(status, layout);
+    json_array_foreach(members, i, member) print_member_alarms(member);
+    printf("\n  %-12s %-8s %-8s %-22s %-22s %10s\n", "member", "zone", "state", "clients", "nodes",
+           "answers in");
+    json_array_foreach(members, i, member) print_member(member, json_get_string(status, "version"));
+    if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
+        !has_state(status, "joining"))
+        tool_print_replicas(members);
+}
+
+/* The status of this node, or a map with `error`. NULL: the request could not be made. */
+static json_t *ask_status(const struct tool *tool, const char *node)
+{
+    const struct shoal_config config = {
+        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
+    const struct shoal_options *given = &tool->arguments.options;
+    struct shoal_request request = {
+        .method = SHOAL_STATUS,
+        .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
+                    .timeout_ms = given->timeout_ms ? given->timeout_ms : HEALTH_TIMEOUT_MS}};
+    struct shoal_reply reply;
+    struct shoal *shoal;
+    json_t *status = NULL;
+
+    if (shoal_open(&config, &shoal))
+        return NULL;
+    if (shoal_call(shoal, &request, &reply) == 0) {
+        status = json_of_reply(&reply);
+        shoal_reply_fini(&reply);
+    }
+    shoal_close(shoal);
+    return status;
+}
+
+/* A removed node cannot show its cluster, so another named node is asked. Takes the reference. */
+static json_t *prefer_member(const struct tool *tool, json_t *status)
+{
+    for (unsigned i = 0; has_state(status, "removed") && i < tool->arguments.node_count; i++) {
+        json_auto_t *other = ask_status(tool, tool->arguments.nodes[i]);
+
+        if (json_equal(json_object_get(other, "cluster_id"),
+                       json_object_get(status, "cluster_id"))) {
+            json_decref(status);
+            status = json_incref(other);
+        }
+    }
+    return status;
+}
+
+static enum exit_code show_status(struct tool *tool)
+{
+    struct shoal_request request = {.method = SHOAL_STATUS};
+    struct shoal_reply reply;
+    const enum exit_code code = tool_call(tool, &request, &reply);
+    json_auto_t *status = NULL;
+
+    if (code != TOOL_OK)
+        return code;
+    status = prefer_member(tool, json_of_reply(&reply));
+    shoal_reply_fini(&reply);
+    if (tool->arguments.json) {
+        json_print(json_incref(status));
+    } else {
+        if (tool->arguments.watch)
+            terminal_new_page();
+        print_status(status);
+    }
+    return TOOL_OK;
+}
+
+/* A node that does not answer may be restarting, so an error does not end it. */
+static enum exit_code watch_status(struct tool *tool)
+{
+    const uint64_t end_us = shoal_now_us() + tool->arguments.seconds * 1000000;
+
+    for (;;) {
+        const enum exit_code code = show_status(tool);
+        const uint64_t next_us = shoal_now_us() + WATCH_MS * UINT64_C(1000);
+
+        if (fflush(stdout) != 0 || ferror(stdout) || (tool->arguments.seconds && next_us > end_us))
+            return code;
+        while (shoal_now_us() < next_us) {
+            const int r = shoal_step(tool->shoal, HEALTH_PAUSE_MS);
+
+            if (r)
+                return tool_refused(r);
+        }
+    }
+}
+
+static enum exit_code wait_for_change(struct tool *tool)
+{
+    json_auto_t *result = json_object(), *status = NULL;
+    struct shoal_reply reply;
+    enum exit_code code = tool_call(tool, &(struct shoal_request){.method = SHOAL_STATUS}, &reply);
+
+    if (code != TOOL_OK)
+        return code;
+    status = json_of_packed(reply.result);
+    if (json_object_get(status, "epoch")) {
+        code = tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result, NULL);
+    } else {
+        (void)fprintf(stderr, "shoal: %s runs a version that cannot change members\n", reply.node);
+        code = TOOL_ERROR;
+    }
+    shoal_reply_fini(&reply);
+    return code;
+}
+
+enum exit_code tool_status(struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
+
+    if (arguments->watch)
+        return watch_status(tool);
+    return arguments->wait || arguments->seconds ? wait_for_change(tool) : show_status(tool);
+}
+
+json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_serving)
+{
+    json_auto_t *status = ask_status(tool, node);
+    json_t *json = json_object(), *error = json_object_get(status, "error");
+
+    *ret_serving = has_state(status, "serving") && !json_get_string(status, "waiting_for")[0] &&
+                   !json_get_bool(status, "disk_failed");
+    (void)json_object_set_new(json, "node", json_text(bytes_of_string(node)));
+    if (error) {
+        (void)json_object_set(json, "error", error);
+    } else if (status) {
+        (void)json_object_set(json, "name", json_object_get(status, "node"));
+        (void)json_object_set(json, "state", json_object_get(status, "state"));
+        (void)json_object_set(json, "waiting_for", json_object_get(status, "waiting_for"));
+        (void)json_object_set(json, "disk_failed", json_object_get(status, "disk_failed"));
+    }
+    return json;
+}
+
+static void print_health(const json_t *health)
+{
+    const json_t *node;
+    size_t i;
+
+    json_array_foreach(health, i, node)
+    {
+        const json_t *error = json_object_get(node, "error");
+
+        printf("%-22s %-12s %s", json_get_string(node, "node"), json_get_string(node, "name"),
+               error ? json_get_string(error, "message") : json_get_string(node, "state"));
+        if (json_get_string(node, "waiting_for")[0])
+            printf(": %s", json_get_string(node, "waiting_for"));
+        if (json_get_bool(node, "disk_failed"))
+            printf(", but its disk failed");
+        (void)fputc('\n', stdout);
+    }
+}
+
+static json_t *ask_all(const struct tool *tool, bool *ret_serving)
+{
+    json_t *health = json_array();
+
+    *ret_serving = true;
+    for (unsigned i = 0; i < tool->arguments.node_count; i++) {
+        bool serving;
+
+        (void)json_array_append_new(health,
+                                    tool_ask_health(tool, tool->arguments.nodes[i], &serving));
+        *ret_serving = *ret_serving && serving;
+    }
+    return health;
+}
+
+enum exit_code tool_health(struct tool *tool)
+{
+    const uint64_t end_us = shoal_now_us() + tool->arguments.seconds * 1000000;
+    bool serving;
+    json_t *health = ask_all(tool, &serving);
+
+    while (!serving && shoal_now_us() < end_us) {
+        /* Nothing is under way, so this only waits. */
+        if (shoal_step(tool->shoal, HEALTH_PAUSE_MS))
+            break;
+        json_decref(health);
+        health = ask_all(tool, &serving);
+    }
+    if (tool->arguments.json) {
+        json_print(health);
+    } else {
+        print_health(health);
+        json_decref(health);
+    }
+    return serving ? TOOL_OK : TOOL_ERROR;
+}

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * top: asks every loop of every member, and joins their rankings. */
+#include "proto/base/base64.h"
+#include "proto/client/tool/cli/tool.h"
+
+#include <stdio.h>
+
+enum { ROWS_MAX = 20, TIMEOUT_MS = 2000, ADDRESS_SIZE = 320 };
+
+struct rankings {
+    const struct tool *tool;
+    json_int_t window_ms, requests; /* window_ms 0: no loop has answered */
+    json_t *keys;                   /* rows by bucket and key */
+    json_t *clients;                /* the slowest first; NULL: the token does not allow them */
+    json_t *missing;                /* reasons by node */
+};
+
+static double number(const json_t *row, const char *name)
+{
+    return (double)json_get_number(row, name);
+}
+
+static double requests_of(const json_t *row)
+{
+    return number(row, "gets") + number(row, "writes");
+}
+
+static double mean_of(const json_t *row)
+{
+    return number(row, "mean_us");
+}
+
+static void keep_best(json_t *best, json_t *row, double (*score)(const json_t *row))
+{
+    size_t at = 0;
+
+    while (at < json_array_size(best) && score(json_array_get(best, at)) >= score(row))
+        at++;
+    (void)json_array_insert(best, at, row);
+    (void)json_array_remove(best, ROWS_MAX);
+}
+
+static void set_number(json_t *row, const char *name, double value)
+{
+    (void)json_object_set_new(row, name, json_integer((json_int_t)value));
+}
+
+static void add_key(json_t *keys, json_t *row)
+{
+    json_auto_t *name =
+        json_sprintf("%s %s", json_get_string(row, "bucket"), json_get_string(row, "key"));
+    const json_t *old = json_object_get(keys, json_string_value(name));
+    const double total_us = mean_of(row) * requests_of(row) + mean_of(old) * requests_of(old);
+
+    set_number(row, "gets", number(row, "gets") + number(old, "gets"));
+    set_number(row, "writes", number(row, "writes") + number(old, "writes"));
+    set_number(row, "max_us", MAX(number(row, "max_us"), number(old, "max_us")));
+    set_number(row, "mean_us", total_us / MAX(requests_of(row), 1.));
+    (void)json_object_set(keys, json_string_value(name), row);
+}
+
+static void add_answer(struct rankings *all, const char *node, struct shoal_bytes packed)
+{
+    json_auto_t *answer = json_of_packed(packed);
+    const json_t *clients = json_object_get(answer, "clients");
+    json_t *row;
+    size_t i;
+
+    all->window_ms = json_get_number(answer, "window_ms");
+    all->requests += json_get_number(answer, "requests");
+    json_array_foreach(json_object_get(answer, "keys"), i, row) add_key(all->keys, row);
+    if (json_is_array(clients) && !all->clients)
+        all->clients = json_array();
+    json_array_foreach(clients, i, row)
+    {
+        (void)json_object_set_new(row, "node", json_string(node));
+        keep_best(all->clients, row, mean_of);
+    }
+}
+
+static void miss(struct rankings *all, const char *node, const char *reason)
+{
+    (void)json_object_set_new(all->missing, node, json_text(bytes_of_string(reason)));
+    (void)fprintf(stderr, "shoal: requests to %s are missing: %s\n", node, reason);
+}
+
+static void ask_loop(struct rankings *all, const char *node, const char *address)
+{
+    const struct shoal_config config = {
+        .nodes = &address, .node_count = 1, .no_routing = true, .token = all->tool->token};
+    const uint32_t given_ms = all->tool->arguments.options.timeout_ms;
+    const struct shoal_request request = {
+        .method = SHOAL_TOP,
+        .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
+                    .timeout_ms = given_ms ? given_ms : TIMEOUT_MS}};
+    struct shoal *shoal = NULL;
+    struct shoal_reply reply;
+    int r = shoal_open(&config, &shoal);
+
+    if (r == 0)
+        r = shoal_expect_cluster(shoal, shoal_cluster_id(all->tool->shoal));
+    if (r == 0)
+        r = shoal_call(shoal, &request, &reply);
+    if (r != 0)
+        miss(all, node, shoal_outcome_text(r));
+    else if (!reply.failed)
+        add_answer(all, node, reply.result);
+    else if (strcmp(reply.code, "unknown_method") == 0)
+        miss(all, node, "it runs an older version");
+    else
+        miss(all, node, reply.message);
+    if (r == 0)
+        shoal_reply_fini(&reply);
+    shoal_close(shoal);
+}
+
+static void ask_member(struct rankings *all, const json_t *member)
+{
+    const char *name = json_get_string(member, "name"), *host = json_get_string(member, "address");
+    const char *colon = strrchr(host, ':');
+    const json_t *ports = json_object_get(member, "ports");
+
+    if (json_get_bool(member, "removed"))
+        return;
+    if (!colon || strcmp(json_get_string(member, "state"), "dead") == 0) {
+        miss(all, name, "it is down");
+        return;
+    }
+    for (size_t i = 0; i < json_array_size(ports) && !json_object_get(all->missing, name); i++) {
+        char address[ADDRESS_SIZE];
+
+        (void)snprintf(address, sizeof(address), "%.*s:%lld", (int)(colon - host), host,
+                       (long long)json_integer_value(json_array_get(ports, i)));
+        ask_loop(all, name, address);
+    }
+}
+
+void tool_print_name(const char *base64)
+{
+    CLEANUP(buffer_fini) struct buffer name = {0};
+
+    if (!base64_decode(base64, &name))
+        return;
+    (void)fputc(' ', stdout);
+    for (size_t at = 0; at < name.size;) {
+        const uint8_t *next = name.data + at;
+        const size_t size = strchr(" \\", *next) ? 0 : text_character_size(next, name.size - at);
+
+        if (size > 0)
+            printf("%.*s", (int)size, (const char *)next);
+        else
+            printf("\\x%02x", *next);
+        at += MAX(size, (size_t)1);
+    }
+}
+
+static void print_rows(const char *heading, const json_t *rows, double seconds)
+{
+    const json_t *row;
+    size_t i;
+
+    printf("\n%9s %9s %9s %9s  %s\n", "gets/s", "writes/s", "mean ms", "worst ms", heading);
+    json_array_foreach(rows, i, row)
+    {
+        const char *token = json_get_string(row, "token");
+
+        printf("%9.1f %9.1f %9.2f %9.2f ", number(row, "gets") / seconds,
+               number(row, "writes") / seconds, mean_of(row) / 1000, number(row, "max_us") / 1000);
+        if (json_object_get(row, "key")) {
+            tool_print_name(json_get_string(row, "bucket"));
+            tool_print_name(json_get_string(row, "key"));
+        } else {
+            printf(" %s at %s%s%s", json_get_string(row, "address"), json_get_string(row, "node"),
+                   *token ? ", token " : "", token);
+        }
+        (void)fputc('\n', stdout);
+    }
+    if (json_array_size(rows) == 0)
+        printf("%41s%s\n", "", rows ? "none stands out" : "only an admin token shows them");
+}
+
+static void print_rankings(const struct rankings *all)
+{
+    const double seconds = (double)all->window_ms / 1000;
+    json_auto_t *keys = json_array();
+    const char *name;
+    json_t *row;
+
+    json_object_foreach(all->keys, name, row) keep_best(keys, row, requests_of);
+    if (all->tool->arguments.json) {
+        json_print(json_pack("{sI sI sO sO? sO}", "window_ms", all->window_ms, "requests",
+                             all->requests, "keys", keys, "clients", all->clients, "missing",
+                             all->missing));
+    } else if (seconds > 0) {
+        printf("%.1f requests/s in the last %.0f s\n", (double)all->requests / seconds, seconds);
+        print_rows("busiest keys", keys, seconds);
+        print_rows("slowest clients", all->clients, seconds);
+    }
+}
+
+enum exit_code tool_top(struct tool *tool)
+{
+    json_auto_t *keys = json_object(), *missing = json_object(), *layout = NULL;
+    struct rankings all = {.tool = tool, .keys = keys, .missing = missing};
+    struct shoal_reply reply;
+    const json_t *members;
+
+    if (tool_call(tool, &(struct shoal_request){.method = SHOAL_LAYOUT}, &reply) != TOOL_OK)
+        return TOOL_ERROR;
+    layout = json_of_packed(reply.result);
+    shoal_reply_fini(&reply);
+    members = json_object_get(layout, "members");
+    if (tool->arguments.no_route) {
+        for (unsigned i = 0; i < tool->arguments.node_count; i++)
+            ask_loop(&all, tool->arguments.nodes[i], tool->arguments.nodes[i]);
+    } else {
+        for (size_t i = 0; i < json_array_size(members); i++)
+            ask_member(&all, json_array_get(members, i));
+    }
+    print_rankings(&all);
+    json_decref(all.clients);
+    return all.window_ms > 0 ? TOOL_OK : TOOL_ERROR;
+}

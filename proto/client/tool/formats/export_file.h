@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes and reads the file of `shoal export`: JSON Lines with a header, a line for each key, and
+ * an end line (CLIENTS.md, "The export file"). */
+#pragma once
+
+#include "proto/client/shoal.h"
+#include "proto/client/tool/commands/key_limits.h"
+#include "proto/client/tool/formats/lines.h"
+
+struct export_totals {
+    uint64_t keys;
+    uint64_t check; /* the sum of the keys' checksums */
+};
+
+void export_write_header(FILE *file, const struct key_limits *limits);
+void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry);
+void export_write_end(FILE *file, const struct export_totals *totals);
+
+/* One key of the file, in one piece of memory. */
+struct export_key {
+    uint64_t line;
+    size_t size; /* of that memory */
+    struct shoal_bytes bucket, key;
+    bool unedited;            /* it has its checksum */
+    struct key_limits source; /* of the cluster that exported it */
+    unsigned value_count;
+    struct shoal_value values[];
+};
+
+struct export_reader {
+    struct lines lines;
+    struct export_totals totals;
+    bool begun, inside; /* a header was read; and its end line was not */
+    bool may_repeat;    /* exports were joined or edited, so a key may come twice */
+    struct key_limits source;
+    char error[384]; /* "": none */
+};
+
+void export_reader_init(struct export_reader *reader, FILE *file);
+/* The caller frees the key with mem_free. NULL: the file has ended, or `error`. */
+struct export_key *export_read(struct export_reader *reader);
+void export_reader_fini(struct export_reader *reader); /* leaves the file open */
