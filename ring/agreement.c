@@ -2,7 +2,7 @@
 #include "ring/agreement.h"
 
 #include "proto/base/memory.h"
-#include "ring/loss.h"
+#include "ring/plan/loss.h"
 
 struct heard {
     uint64_t id;

@@ -2,7 +2,7 @@
 #include "ring/epoch.h"
 
 #include "proto/base/memory.h"
-#include "ring/diversion.h"
+#include "ring/placement/diversion.h"
 #include "ring/progress.h"
 #include "ring/table.h"
 

@@ -2,7 +2,7 @@
 #include "ring/layout.h"
 
 #include "proto/base/memory.h"
-#include "ring/placement.h"
+#include "ring/placement/placement.h"
 
 enum {
     FORMAT_FIRST = 1,

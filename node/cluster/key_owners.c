@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds the owners and fallbacks of a key: hashes it to a partition, and looks that up in the
- * epoch's layouts. ring/placement.c has assigned the partitions to the members. */
+ * epoch's layouts. ring/placement/placement.c has assigned the partitions to the members. */
 #include "node/cluster/cluster.h"
 
 static unsigned list_add(struct preflist *list, uint16_t member)

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "proto/wire/rpc.h"
-#include "ring/plan.h"
+#include "ring/plan/plan.h"
 
 /* 0, or RPC_E_REFUSED. */
 MUST_CHECK int command_decode(const struct rpc_request *request, struct plan_command *ret_command,

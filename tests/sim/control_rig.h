@@ -9,7 +9,7 @@
 #include "node/base/loop_message.h"
 #include "node/control/control.h"
 #include "proto/base/prng.h"
-#include "ring/plan.h"
+#include "ring/plan/plan.h"
 #include "ring/progress.h"
 
 enum { CONTROL_RIG_MACHINES = 64, CONTROL_RIG_MACHINES_MAX = LAYOUT_MEMBERS_MAX };

@@ -2,8 +2,8 @@
 #include "proto/base/memory.h"
 #include "proto/base/prng.h"
 #include "ring/layout.h"
-#include "ring/placement.h"
-#include "ring/water_fill.h"
+#include "ring/placement/placement.h"
+#include "ring/placement/water_fill.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,8 +3,8 @@
  * The planner, and the epochs that its changes lead to. */
 #include "proto/base/memory.h"
 #include "proto/base/prng.h"
-#include "ring/plan.h"
-#include "ring/water_fill.h"
+#include "ring/placement/water_fill.h"
+#include "ring/plan/plan.h"
 #include "tests/unit/ring/epoch_fixture.h"
 
 enum { NODES = 24, FORCE = 1, LOST = 2 };

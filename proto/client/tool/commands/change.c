@@ -122,7 +122,7 @@ static enum exit_code show(struct tool *tool, const struct shoal_reply *reply,
 }
 
 /* Whether the refusal may only mean that gossip has not yet told the member of a node that was just
- * started or stopped. Members of all versions say so in these words (ring/plan.c). */
+ * started or stopped. Members of all versions say so in these words (ring/plan/plan.c). */
 static bool may_lack_news(enum shoal_method method, const struct shoal_reply *reply)
 {
     if (!reply->failed || (method != SHOAL_ADD && method != SHOAL_REPLACE))

@@ -4,7 +4,7 @@
  * the same size. A member whose room is not known is taken to have enough. */
 #pragma once
 
-#include "ring/plan.h"
+#include "ring/plan/plan.h"
 
 struct fit {
     uint64_t need_bytes; /* that the member has still to fetch */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/diversion.h"
+#include "ring/placement/diversion.h"
 
 #include "proto/base/memory.h"
 

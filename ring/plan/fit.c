@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/fit.h"
+#include "ring/plan/fit.h"
 
 /* Partitions of one member. */
 struct share {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/plan.h"
+#include "ring/plan/plan.h"
 
 #include "proto/base/memory.h"
-#include "ring/plan_room.h"
+#include "ring/plan/plan_room.h"
 #include "ring/table.h"
 
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/loss.h"
+#include "ring/plan/loss.h"
 
 static void count_partitions(const struct layout *layout, const bool *given_up, struct loss *loss)
 {

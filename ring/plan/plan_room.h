@@ -3,7 +3,7 @@
  * The planner's part that concerns disk space. Private to plan.c. */
 #pragma once
 
-#include "ring/plan.h"
+#include "ring/plan/plan.h"
 
 /* Sets `from` and `to` for the plan's changes, and the room of each member. Adds the changes that
  * mark members as full. Writes to `ret_risk` if the command makes a move too large, and to the

@@ -12,7 +12,7 @@
  * against 1.08. u alone moves least, but strays from shares near one. */
 #pragma once
 
-#include "ring/water_fill.h"
+#include "ring/placement/water_fill.h"
 
 enum { COST_BITS = 27 }; /* costs are fixed-point: 1 << COST_BITS is the cost where u equals p */
 

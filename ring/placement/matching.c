@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/matching.h"
+#include "ring/placement/matching.h"
 
 #include "proto/base/memory.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/plan_room.h"
+#include "ring/plan/plan_room.h"
 
 #include "proto/base/memory.h"
-#include "ring/diversion.h"
-#include "ring/fit.h"
+#include "ring/placement/diversion.h"
+#include "ring/plan/fit.h"
 #include "ring/table.h"
 
 #include <stdio.h>

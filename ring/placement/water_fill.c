@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/water_fill.h"
+#include "ring/placement/water_fill.h"
 
 #include "proto/base/memory.h"
 

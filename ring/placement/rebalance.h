@@ -6,7 +6,7 @@
  * above its cap, or a new or changed node is below its share. */
 #pragma once
 
-#include "ring/matching.h"
+#include "ring/placement/matching.h"
 
 /* Replaces the owners of `matching`, which has the caps, by ones close to `input->before`. Where
  * zones leave little choice, a node may stay slightly above its cap. */

@@ -4,7 +4,7 @@
  * paths where it got stuck. placement.h says why it is done this way. */
 #pragma once
 
-#include "ring/cost.h"
+#include "ring/placement/cost.h"
 
 struct matching {
     const struct placement_input *input;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/rebalance.h"
+#include "ring/placement/rebalance.h"
 
 #include "proto/base/memory.h"
 #include "proto/base/prng.h"

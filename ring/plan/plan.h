@@ -5,7 +5,7 @@
  * changes that are wanted already, and the change under way. */
 #pragma once
 
-#include "ring/loss.h"
+#include "ring/plan/loss.h"
 #include "ring/room.h"
 
 enum { PLAN_TEXT_SIZE = 256 };

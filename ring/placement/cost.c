@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/cost.h"
+#include "ring/placement/cost.h"
 
 #include "proto/base/memory.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ring/placement.h"
+#include "ring/placement/placement.h"
 
 #include "proto/base/memory.h"
 #include "ring/layout.h"
-#include "ring/rebalance.h"
+#include "ring/placement/rebalance.h"
 
 enum { PRIMARY_SWEEPS = 8 };
 

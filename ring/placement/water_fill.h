@@ -5,7 +5,7 @@
  * others, again in proportion to weight. */
 #pragma once
 
-#include "ring/placement.h"
+#include "ring/placement/placement.h"
 
 __extension__ typedef unsigned __int128 uint128; /* for intermediate products */
 
