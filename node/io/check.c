@@ -6,7 +6,7 @@
 #include "node/io/disk/data_dir.h"
 #include "node/io/disk/store_parts.h"
 #include "node/io/disk/store_reader.h"
-#include "node/store/check.h"
+#include "node/store/recovery/check.h"
 #include "node/store/state_file.h"
 
 #include <stdio.h>

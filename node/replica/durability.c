@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Follows what the disk has written and synced. An answer that shows or acknowledges a write waits
- * for that (replica_after). node/store/writer.c emits the writes, and node/io/disk syncs them. */
+ * for that (replica_after). node/store/log/writer.c emits the writes, and node/io/disk syncs them.
+ */
 #include "node/replica/private.h"
 
 #include <inttypes.h>

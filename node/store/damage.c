@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/damage.h"
 
-#include "node/store/live.h"
+#include "node/store/private.h"
 
 /* In place of a mint right. A run is 64 random bits, so none is 0. */
 static const struct actor marker_mint = {.run = 0, .e = UINT32_MAX};

@@ -3,8 +3,8 @@
  * Unreadable records and damage markers (STORE.md, "Damage markers"). Private to node/store. */
 #pragma once
 
-#include "node/store/index.h"
-#include "node/store/log.h"
+#include "node/store/index/index.h"
+#include "node/store/log/log.h"
 
 /* The outcome of reading a record of kind LOG_UNREADABLE. */
 int store_damage_outcome(const struct log_record *record);

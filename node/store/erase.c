@@ -2,7 +2,7 @@
  *
  * Removals (R-erase). A key leaves the index at once. A record in the log hides its older records
  * from the next start. */
-#include "node/store/live.h"
+#include "node/store/private.h"
 
 static int check_erasable(const struct store *store)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/store/live.h"
+#include "node/store/private.h"
 
 uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/memory.h"
 
-#include "node/store/live.h"
+#include "node/store/private.h"
 
 uint64_t store_key_memory(const struct store *store)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/store.h"
 
-#include "node/store/compaction.h"
 #include "node/store/memory.h"
-#include "node/store/recovery.h"
-#include "node/store/space.h"
+#include "node/store/recovery/recovery.h"
+#include "node/store/upkeep/compaction.h"
+#include "node/store/upkeep/space.h"
 #include "proto/base/memory.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/bench/floor_log.h"
 
-#include "node/store/crc32c.h"
+#include "node/store/log/crc32c.h"
 #include "proto/base/memory.h"
 
 #include <fcntl.h>

@@ -2,7 +2,7 @@
  *
  * Shows the checker what the nodes purge, and waits until they have purged all that they can. */
 #include "node/machine.h"
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "repair/purge.h"
 #include "tests/sim/cluster.h"
 

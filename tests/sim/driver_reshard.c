@@ -2,7 +2,7 @@
  *
  * A node's store dealt out to another number of loops, as node/io/disk/reshard.c does it, over
  * simulated disks. */
-#include "node/store/copy.h"
+#include "node/store/recovery/copy.h"
 #include "node/store/state_file.h"
 #include "proto/base/memory.h"
 #include "tests/sim/driver_parts.h"

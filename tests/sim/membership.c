@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/machine.h"
 #include "node/machine.h"
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "tests/sim/cluster.h"
 
 #include <stdio.h>

@@ -3,7 +3,7 @@
  * An old value hides somewhere while its key is deleted. The checker sees if it is ever stored
  * after the purge, and cluster_judge requires that the purge does happen. */
 #include "node/machine.h"
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "tests/sim/scenario.h"
 
 enum { AMPLE_US = 10 * SECOND_US }; /* for a purge that nothing hinders */

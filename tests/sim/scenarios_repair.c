@@ -3,7 +3,7 @@
  * Scenarios that neither hints nor reads can mend. When one ends, cluster_judge requires equal
  * copies on all owners before it reads anything. */
 #include "node/machine.h"
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "tests/sim/scenario.h"
 
 /* Writes each key through this node, in place of the last value. */

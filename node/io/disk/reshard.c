@@ -7,7 +7,7 @@
 #include "node/io/disk/store_reader.h"
 #include "node/io/disk/store_switch.h"
 #include "node/io/log.h"
-#include "node/store/copy.h"
+#include "node/store/recovery/copy.h"
 #include "node/store/state_file.h"
 #include "proto/base/memory.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/disk/store_reader.h"
 
-#include "node/store/log.h"
+#include "node/store/log/log.h"
 #include "proto/base/memory.h"
 
 #include <errno.h>

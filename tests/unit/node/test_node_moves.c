@@ -3,7 +3,7 @@
  * What loops do while owners change. Four nodes, three copies: OLD gets the weight 0, so that one
  * key moves from A, B and OLD to A, B and NEW. */
 #include "node/status/status.h"
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "tests/unit/node/machine_fixture.h"
 
 #include <stdio.h>

@@ -3,7 +3,7 @@
  * Writes that are repeated or late, with the default quorums. Four nodes, three owners. A split has
  * owner 0 and the fallback 3 on one side, owners 1 and 2 on the other: both acknowledge w = 2. */
 #include "node/machine.h"
-#include "node/store/crc32c.h"
+#include "node/store/log/crc32c.h"
 #include "tests/sim/node_fixture.h"
 
 enum { RETRY = RPC_OPTION_RETRY, LWW = RPC_OPTION_LWW, OVERWRITE = RPC_OPTION_OVERWRITE };

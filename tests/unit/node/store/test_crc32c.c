@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/store/crc32c.h"
+#include "node/store/log/crc32c.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/store/hints.h"
-#include "node/store/index.h"
-#include "node/store/scan.h"
+#include "node/store/index/hints.h"
+#include "node/store/index/index.h"
+#include "node/store/recovery/scan.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>

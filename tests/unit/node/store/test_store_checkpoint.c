@@ -2,8 +2,8 @@
  *
  * A store that opens from a checkpoint shows what reading its whole log would show, and a
  * checkpoint that cannot be believed is none. Ends at every moment of a round: test_store_crash. */
-#include "node/store/checkpoint.h"
-#include "node/store/live.h"
+#include "node/store/private.h"
+#include "node/store/recovery/checkpoint.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>

@@ -2,8 +2,8 @@
  *
  * Every single-bit error of a small log, found while opening, while reading and while compacting:
  * each key shows what was put last or is unreadable, or the store says that it lost keys. */
-#include "node/store/check.h"
-#include "node/store/log.h"
+#include "node/store/log/log.h"
+#include "node/store/recovery/check.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The store finds the records and hints that have expired values, as fast as its room allows. */
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/store/index.h"
+#include "node/store/index/index.h"
 #include "proto/base/memory.h"
 #include "proto/base/prng.h"
 

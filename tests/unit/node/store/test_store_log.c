@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The bytes of STORE.md, and the scan that reads them in pieces of any size. */
-#include "node/store/log.h"
-#include "node/store/scan.h"
+#include "node/store/log/log.h"
+#include "node/store/recovery/scan.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Damage ends, for good and at no cost to whole records. The tests play the node and its peers. */
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The store finds what waits to be purged, and gives back its memory and its space. */
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>

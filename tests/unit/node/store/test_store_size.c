@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The store under amounts of data: what it writes, and how large its log grows. */
-#include "node/store/live.h"
+#include "node/store/private.h"
 #include "tests/sim/store_rig.h"
 
 #include <setjmp.h>

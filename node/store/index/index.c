@@ -1,0 +1,416 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/index/index.h"
+
+#include "proto/base/memory.h"
+
+enum {
+    CROWD_ENTRIES = 1024,           /* a longer run without a gap suggests chosen keys */
+    TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
+    EXPECTED_SLOTS = 5,             /* most entries lie in these, from the one before their home */
+    SPARSE_MS = 15000,              /* new keys may fill the gaps of removed ones in this time */
+    SHRINK_SLOTS = 65536,           /* moved in one call */
+    FULL_PERCENT = 88,              /* of a table: 44 bytes an entry are 50 to 57 */
+};
+
+static struct index_shard *shard_of(const struct store_index *index, uint64_t position)
+{
+    return (struct index_shard *)&index->shards[position >> (64 - INDEX_SHARD_BITS)];
+}
+
+/* Monotone in the position: entries in the order of their homes are in the order of the ring. */
+static uint32_t home_of(const struct index_shard *shard, uint64_t position)
+{
+    uint64_t rest = (position << INDEX_SHARD_BITS) >> 32;
+
+    return (uint32_t)((rest * shard->capacity) >> 32);
+}
+
+uint32_t store_index_fingerprint(uint64_t store_id, struct bytes bucket, struct bytes key)
+{
+    uint8_t secret[HASH_KEY_SIZE] = "fingerpr";
+
+    memcpy(secret + 8, &store_id, sizeof(store_id));
+    return (uint32_t)ring_position(secret, bucket, key);
+}
+
+static struct index_table table_new(uint64_t slots, uint32_t room)
+{
+    assert(slots > 0 && room > 0);
+    return (struct index_table){
+        .at = mem_pages(slots * sizeof(struct entry)), .slots = slots, .room = room};
+}
+
+/* Gives back what lies before `end`; NULL: all of it. */
+static void table_free(struct index_table *table, const struct entry *end)
+{
+    size_t to = table->slots * sizeof(struct entry);
+
+    if (end)
+        to = (size_t)(end - table->at) * sizeof(*end) & ~(size_t)(MEM_PAGES_ALIGNMENT - 1);
+    if (to > table->freed)
+        mem_pages_free((uint8_t *)table->at + table->freed, to - table->freed);
+    table->freed = to;
+    if (!end)
+        *table = (struct index_table){0};
+}
+
+static void array_free(struct store_index *index, const struct index_shard *shard)
+{
+    assert(index->slots >= shard->slots);
+    index->slots -= shard->slots;
+    if (shard->apart)
+        mem_free(shard->at);
+}
+
+void store_index_fini(struct store_index *index)
+{
+    for (unsigned i = 0; i < INDEX_SHARDS; i++)
+        array_free(index, &index->shards[i]);
+    table_free(&index->table, NULL);
+    table_free(&index->former, NULL);
+    *index = (struct store_index){0};
+}
+
+/* In these functions a slot before the first wraps around, and so lies behind the last. */
+static bool is_taken(const struct index_shard *shard, uint32_t slot)
+{
+    return slot < shard->slots && shard->at[slot].size != 0;
+}
+
+static bool is_gap(const struct index_shard *shard, uint32_t slot)
+{
+    return slot < shard->slots && shard->at[slot].size == 0;
+}
+
+static bool is_below(const struct index_shard *shard, uint32_t slot, uint64_t position)
+{
+    return is_taken(shard, slot) && shard->at[slot].position < position;
+}
+
+static bool is_at_least(const struct index_shard *shard, uint32_t slot, uint64_t position)
+{
+    return is_taken(shard, slot) && shard->at[slot].position >= position;
+}
+
+/* The lower bound of `position`, searched from its home. Clients can choose keys that cluster, so
+ * the search gallops. */
+static uint32_t seek(const struct index_shard *shard, uint64_t position)
+{
+    uint32_t slot = home_of(shard, position), step = 1;
+
+    if (is_at_least(shard, slot - 1, position)) {
+        for (; is_at_least(shard, slot - step, position); step *= 2)
+            slot -= step;
+        for (step /= 2; step > 0; step /= 2)
+            slot -= is_at_least(shard, slot - step, position) ? step : 0;
+        return slot;
+    }
+    for (; is_below(shard, slot + step - 1, position); step *= 2)
+        slot += step;
+    for (step /= 2; step > 0; step /= 2)
+        slot += is_below(shard, slot + step - 1, position) ? step : 0;
+    return slot;
+}
+
+void store_index_expect(const struct store_index *index, uint64_t position)
+{
+    const struct index_shard *shard = shard_of(index, position);
+    const uint32_t home = home_of(shard, position);
+
+    if (shard->count > 0)
+        mem_prefetch(&shard->at[home - (home > 0)], EXPECTED_SLOTS * sizeof(struct entry));
+}
+
+static bool slot_has(const struct index_shard *shard, uint32_t slot, uint64_t position)
+{
+    return is_taken(shard, slot) && shard->at[slot].position == position;
+}
+
+struct entry *store_index_find(const struct store_index *index, uint64_t position, bool hint,
+                               uint32_t fingerprint)
+{
+    struct index_shard *shard = shard_of(index, position);
+
+    if (shard->count == 0)
+        return NULL;
+    for (uint32_t slot = seek(shard, position); slot_has(shard, slot, position); slot++) {
+        struct entry *entry = &shard->at[slot];
+
+        if (entry->fingerprint == fingerprint && ((entry->flags & ENTRY_HINT) != 0) == hint)
+            return entry;
+    }
+    return NULL;
+}
+
+struct entry *store_index_find_at(const struct store_index *index, uint64_t position,
+                                  uint64_t segment, uint64_t offset)
+{
+    struct index_shard *shard = shard_of(index, position);
+
+    if (shard->count == 0)
+        return NULL;
+    for (uint32_t slot = seek(shard, position); slot_has(shard, slot, position); slot++) {
+        struct entry *entry = &shard->at[slot];
+
+        if (entry->segment == segment && entry->offset == offset)
+            return entry;
+    }
+    return NULL;
+}
+
+/* Moves the neighbours toward the nearest gap. NULL: it belongs behind a crowd that reaches the
+ * last slot. Loading such a shard in order would move the whole crowd for each entry. */
+static struct entry *insert_entry(struct index_shard *shard, const struct entry *entry)
+{
+    uint32_t slot = seek(shard, entry->position), moved = 0;
+
+    assert(shard->count < shard->slots);
+    while (!is_gap(shard, slot + moved) && !is_gap(shard, slot - 1 - moved))
+        moved++;
+    if (slot == shard->slots && moved > CROWD_ENTRIES)
+        return NULL;
+    if (is_gap(shard, slot + moved)) {
+        memmove(&shard->at[slot + 1], &shard->at[slot], moved * sizeof(*entry));
+    } else {
+        slot--;
+        memmove(&shard->at[slot - moved], &shard->at[slot - moved + 1], moved * sizeof(*entry));
+    }
+    shard->at[slot] = *entry;
+    shard->count++;
+    return &shard->at[slot];
+}
+
+/* Puts all entries of a shard into the empty one `to`, which replaces it. A gap is copied onto a
+ * gap: that is cheaper than a branch that the processor cannot predict. */
+static void move_shard(struct store_index *index, struct index_shard *shard, struct index_shard to)
+{
+    const uint32_t count = shard->count;
+    uint32_t next = 0;
+
+    assert(count <= to.slots && to.count == 0);
+    for (const struct entry *entry = shard->at; to.count < count; entry++) {
+        const uint32_t last = to.slots - (count - to.count); /* leaves room for the rest */
+        const uint32_t wanted = MIN(home_of(&to, entry->position), last);
+        const bool taken = entry->size != 0;
+
+        next = MAX(next, wanted);
+        to.at[next] = *entry;
+        next += taken;
+        to.count += taken;
+    }
+    array_free(index, shard);
+    index->slots += to.slots;
+    *shard = to;
+}
+
+/* Into an array of its own, with `overflow` slots behind the last home. */
+static void set_apart(struct store_index *index, struct index_shard *shard, uint32_t capacity,
+                      uint32_t overflow)
+{
+    struct index_shard to = {.capacity = capacity, .slots = capacity + overflow, .apart = true};
+
+    assert(capacity > 0);
+    if (!shard->apart)
+        index->table.abandoned += shard->slots;
+    to.at = mem_alloc(to.slots * sizeof(struct entry));
+    move_shard(index, shard, to);
+}
+
+static uint64_t slots_for(uint64_t entries)
+{
+    return entries * 100 / FULL_PERCENT;
+}
+
+/* Gives the shard the next slots of the table, for `count` entries and its share of new ones. It is
+ * set apart if the table has too few, or has a later shard already. */
+static void put_into_table(struct store_index *index, struct index_shard *shard, uint32_t count)
+{
+    struct index_table *table = &index->table;
+    const uint32_t number = (uint32_t)(shard - index->shards);
+    const uint32_t slots = (uint32_t)slots_for(count) + table->room;
+
+    assert(table->used <= table->slots);
+    if (slots > table->slots - table->used || (table->used > 0 && number <= table->last)) {
+        set_apart(index, shard, slots, 0);
+        return;
+    }
+    move_shard(
+        index, shard,
+        (struct index_shard){.capacity = slots, .slots = slots, .at = table->at + table->used});
+    table->used += slots;
+    table->last = number;
+}
+
+static void move_next(struct store_index *index)
+{
+    struct index_shard *shard = &index->shards[index->moved++];
+    const struct entry *end =
+        shard->slots > 0 && !shard->apart ? shard->at + shard->slots : NULL; /* in `former` */
+
+    assert(index->moved <= INDEX_SHARDS);
+    if (shard->slots > 0)
+        put_into_table(index, shard, shard->count);
+    if (index->moved == INDEX_SHARDS)
+        table_free(&index->former, NULL);
+    else if (end)
+        table_free(&index->former, end);
+}
+
+/* The new table is up to an eighth larger than the entries need. */
+static void begin_table(struct store_index *index)
+{
+    uint64_t shards = 0, room;
+
+    assert(!index->former.at);
+    assert(index->count > 0);
+    for (unsigned i = 0; i < INDEX_SHARDS; i++)
+        shards += index->shards[i].slots > 0; /* loops have a part of the ring each */
+    room = MAX(slots_for(index->count / 8) / shards, UINT64_C(1));
+    index->former = index->table;
+    /* One entry may be added with each shard that moves. */
+    index->table =
+        table_new(slots_for(index->count + INDEX_SHARDS) + shards * room, (uint32_t)room);
+    index->full = index->count + index->count / 8;
+    index->moved = 0;
+}
+
+void store_index_reserve(struct store_index *index, unsigned number, uint32_t count, uint64_t total)
+{
+    const uint32_t planned = count + count / 32;
+
+    assert(index->shards[number].count == 0);
+    if (count == 0)
+        return;
+    if (!index->table.at) {
+        index->table = table_new(slots_for(total + total / 32) + INDEX_SHARDS, 1);
+        index->moved = INDEX_SHARDS;
+    }
+    index->full += planned;
+    put_into_table(index, &index->shards[number], planned);
+}
+
+/* While new keys replace purged ones, each shard outgrows its slots sooner or later, and then takes
+ * twice its memory. The removals pay for the move to a new table. */
+static bool is_worn(const struct store_index *index)
+{
+    const struct index_table *table = &index->table;
+
+    return table->abandoned > table->slots / 64 && table->removals > index->count / 64 &&
+           index->count >= TABLE_FROM;
+}
+
+/* A small index has few entries in each shard, so each spare slot counts. */
+static uint32_t grown(uint32_t capacity)
+{
+    return capacity + capacity / 8 + 1;
+}
+
+struct entry *store_index_add(struct store_index *index, const struct entry *entry)
+{
+    struct index_shard *shard = shard_of(index, entry->position);
+    struct entry *added;
+
+    assert(entry->size != 0);
+    if (index->table.at && index->moved < INDEX_SHARDS)
+        move_next(index);
+    else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM) || is_worn(index))
+        begin_table(index);
+    if (shard->count >= shard->capacity - shard->capacity / 32)
+        set_apart(index, shard, grown(shard->capacity), 0);
+    else if (!index->table.at && shard->capacity > grown(grown(shard->count)))
+        set_apart(index, shard, grown(shard->count), 0);
+    added = insert_entry(shard, entry);
+    while (!added) {
+        set_apart(index, shard, shard->capacity, shard->slots - shard->capacity + shard->slots / 4);
+        added = insert_entry(shard, entry);
+    }
+    index->count++;
+    return added;
+}
+
+void store_index_remove(struct store_index *index, struct entry *entry)
+{
+    struct index_shard *shard = shard_of(index, entry->position);
+    uint32_t gap = (uint32_t)(entry - shard->at);
+
+    assert(is_taken(shard, gap));
+    /* No gap may come between an entry and its home. */
+    for (; is_taken(shard, gap + 1) && home_of(shard, shard->at[gap + 1].position) <= gap; gap++)
+        shard->at[gap] = shard->at[gap + 1];
+    for (; is_taken(shard, gap - 1) && home_of(shard, shard->at[gap - 1].position) >= gap; gap--)
+        shard->at[gap] = shard->at[gap - 1];
+    shard->at[gap] = (struct entry){0};
+    shard->count--;
+    index->peak = MAX(index->peak, index->count);
+    index->count--;
+    index->table.removals++;
+}
+
+static void fit_apart(struct store_index *index, struct index_shard *shard)
+{
+    if (shard->count > 0) {
+        set_apart(index, shard, grown(shard->count), 0);
+        return;
+    }
+    array_free(index, shard);
+    *shard = (struct index_shard){0};
+}
+
+static void begin_shrinking(struct store_index *index)
+{
+    const bool small = index->count < TABLE_FROM;
+
+    assert(!index->former.at);
+    index->peak = 0;
+    for (unsigned i = 0; i < INDEX_SHARDS; i++)
+        if (index->shards[i].slots > 0 && (small || index->shards[i].count == 0))
+            fit_apart(index, &index->shards[i]);
+    if (small) {
+        table_free(&index->table, NULL);
+        index->full = 0;
+    } else {
+        begin_table(index);
+    }
+}
+
+void store_index_shrink(struct store_index *index, uint64_t now_ms)
+{
+    assert(index->count <= index->slots);
+    if (index->table.at && index->moved < INDEX_SHARDS) {
+        for (uint64_t slots = 0; slots < SHRINK_SLOTS && index->moved < INDEX_SHARDS;
+             move_next(index))
+            slots += index->shards[index->moved].slots;
+    } else if (index->count >= index->peak - index->peak / 32) {
+        index->dense_ms = now_ms;
+    } else if (now_ms >= index->dense_ms + SPARSE_MS) {
+        begin_shrinking(index);
+    }
+}
+
+struct index_cursor store_index_from(const struct store_index *index, uint64_t position)
+{
+    const struct index_shard *shard = shard_of(index, position);
+
+    return (struct index_cursor){(uint32_t)(shard - index->shards), seek(shard, position)};
+}
+
+struct entry *store_index_next(const struct store_index *index, struct index_cursor *cursor)
+{
+    for (; cursor->shard < INDEX_SHARDS; cursor->shard++, cursor->slot = 0) {
+        const struct index_shard *shard = &index->shards[cursor->shard];
+
+        while (cursor->slot < shard->slots) {
+            struct entry *entry = &shard->at[cursor->slot++];
+
+            if (entry->size != 0)
+                return entry;
+        }
+    }
+    return NULL;
+}
+
+void store_index_step_back(struct index_cursor *cursor)
+{
+    assert(cursor->slot > 0);
+    cursor->slot--;
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/log/crc32c.h"
+
+enum { TABLES = 8 };
+
+static uint32_t tables[TABLES][256];
+
+/* It runs before main, so threads only ever read the tables. */
+__attribute__((constructor)) static void make_tables(void)
+{
+    for (uint32_t i = 0; i < 256; i++) {
+        uint32_t crc = i;
+
+        for (unsigned bit = 0; bit < 8; bit++)
+            crc = (crc >> 1) ^ (crc & 1 ? UINT32_C(0x82f63b78) : 0);
+        tables[0][i] = crc;
+    }
+    for (unsigned t = 1; t < TABLES; t++) {
+        for (unsigned i = 0; i < 256; i++)
+            tables[t][i] = (tables[t - 1][i] >> 8) ^ tables[0][tables[t - 1][i] & 0xff];
+    }
+}
+
+/* Slicing by eight (Kounavis and Berry, 2008). */
+uint32_t crc32c_table(uint32_t crc, struct bytes bytes)
+{
+    const uint8_t *data = bytes.data;
+    size_t size = bytes.size;
+
+    crc = ~crc;
+    for (; size >= 8; size -= 8, data += 8) {
+        uint64_t word = bytes_load64(data) ^ crc;
+
+        crc = 0;
+        for (unsigned i = 0; i < TABLES; i++)
+            crc ^= tables[TABLES - 1 - i][(word >> (8 * i)) & 0xff];
+    }
+    for (; size > 0; size--, data++)
+        crc = (crc >> 8) ^ tables[0][(crc ^ *data) & 0xff];
+    return ~crc;
+}
+
+#ifdef __x86_64__
+__attribute__((target("sse4.2"))) static uint32_t crc32c_instruction(uint32_t crc,
+                                                                     struct bytes bytes)
+{
+    const uint8_t *data = bytes.data;
+    size_t size = bytes.size;
+    uint64_t wide = ~crc;
+
+    for (; size >= 8; size -= 8, data += 8)
+        wide = __builtin_ia32_crc32di(wide, bytes_load64(data));
+    crc = (uint32_t)wide;
+    if (size >= 4) {
+        crc = __builtin_ia32_crc32si(crc, bytes_load32(data));
+        size -= 4;
+        data += 4;
+    }
+    for (; size > 0; size--, data++)
+        crc = __builtin_ia32_crc32qi(crc, *data);
+    return ~crc;
+}
+
+uint32_t crc32c(uint32_t crc, struct bytes bytes)
+{
+    if (__builtin_cpu_supports("sse4.2"))
+        return crc32c_instruction(crc, bytes);
+    return crc32c_table(crc, bytes);
+}
+#else
+uint32_t crc32c(uint32_t crc, struct bytes bytes)
+{
+    return crc32c_table(crc, bytes);
+}
+#endif

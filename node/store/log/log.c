@@ -1,0 +1,344 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/log/log.h"
+
+#include "node/store/log/crc32c.h"
+
+/* Offsets in a batch's header; STORE.md has the table. */
+enum {
+    BATCH_MAGIC = 0,
+    BATCH_CRC = 4,
+    BATCH_NUMBER = 8,
+    BATCH_SYNCED_SEGMENT = 16,
+    BATCH_SYNCED_OFFSET = 24,
+    BATCH_PAYLOAD_SIZE = 32,
+    BATCH_RECORD_COUNT = 36,
+    BATCH_GENERATION = 40,
+    BATCH_VERSION = 44,
+    BATCH_RESERVED = 46,
+};
+
+/* Offsets in a record's header. */
+enum {
+    RECORD_CRC = 0,
+    RECORD_OBJECT_CRC = 4,
+    RECORD_SEQUENCE = 8,
+    RECORD_POSITION = 16,
+    RECORD_MINT_RUN = 24,
+    RECORD_MINT_E = 32,
+    RECORD_OBJECT_SIZE = 36,
+    RECORD_KEY_SIZE = 40,
+    RECORD_PARTITION = 42,
+    RECORD_KIND = 44,
+    RECORD_SPACE = 45,
+    RECORD_BUCKET_SIZE = 46,
+    RECORD_TARGET_COUNT = 47,
+};
+
+#define CRC_POLYNOMIAL UINT32_C(0x82f63b78) /* of CRC32C, with the lowest bit first */
+
+static const uint8_t magic[4] = {'S', 'h', 'L', '1'};
+
+static void store_integer(uint8_t *bytes, uint64_t value, unsigned size)
+{
+    value = htole64(value);
+    memcpy(bytes, &value, size);
+}
+
+static uint64_t load_integer(const uint8_t *bytes, unsigned size)
+{
+    uint64_t value = 0;
+
+    memcpy(&value, bytes, size);
+    return le64toh(value);
+}
+
+static uint32_t seed(struct log_place place)
+{
+    uint8_t bytes[24];
+
+    store_integer(bytes, place.store_id, 8);
+    store_integer(bytes + 8, place.segment, 8);
+    store_integer(bytes + 16, place.offset, 8);
+    return crc32c(0, bytes_of(bytes, sizeof(bytes)));
+}
+
+static size_t align(size_t size)
+{
+    return (size + LOG_ALIGN - 1) / LOG_ALIGN * LOG_ALIGN;
+}
+
+static size_t header_size_of(size_t targets, size_t bucket, size_t key)
+{
+    return LOG_RECORD_SIZE + 8 * targets + bucket + key;
+}
+
+size_t log_record_size(const struct store_record *record)
+{
+    return align(
+        header_size_of(record->target_count, record->key.bucket.size, record->key.key.size) +
+        record->object.size);
+}
+
+void log_encode_batch(uint8_t ret_bytes[static LOG_BATCH_SIZE], struct log_place place,
+                      const struct log_batch *batch)
+{
+    assert(place.offset % LOG_ALIGN == 0);
+    assert(batch->payload_size % LOG_ALIGN == 0);
+    memset(ret_bytes, 0, LOG_BATCH_SIZE);
+    memcpy(ret_bytes + BATCH_MAGIC, magic, sizeof(magic));
+    store_integer(ret_bytes + BATCH_NUMBER, batch->number, 8);
+    store_integer(ret_bytes + BATCH_SYNCED_SEGMENT, batch->synced_segment, 8);
+    store_integer(ret_bytes + BATCH_SYNCED_OFFSET, batch->synced_offset, 8);
+    store_integer(ret_bytes + BATCH_PAYLOAD_SIZE, batch->payload_size, 4);
+    store_integer(ret_bytes + BATCH_RECORD_COUNT, batch->record_count, 4);
+    store_integer(ret_bytes + BATCH_GENERATION, (uint32_t)place.segment, 4);
+    store_integer(ret_bytes + BATCH_VERSION, STORE_FORMAT_VERSION, 2);
+    store_integer(
+        ret_bytes + BATCH_CRC,
+        crc32c(seed(place), bytes_of(ret_bytes + BATCH_NUMBER, LOG_BATCH_SIZE - BATCH_NUMBER)), 4);
+}
+
+int log_decode_batch(struct log_place place, struct bytes bytes, struct log_batch *ret_batch)
+{
+    const uint8_t *data = bytes.data;
+    uint32_t crc;
+
+    if (bytes.size < LOG_BATCH_SIZE || memcmp(data + BATCH_MAGIC, magic, sizeof(magic)) != 0)
+        return LOG_E_DAMAGED;
+    crc = crc32c(seed(place), bytes_of(data + BATCH_NUMBER, LOG_BATCH_SIZE - BATCH_NUMBER));
+    if (crc != bytes_load32(data + BATCH_CRC))
+        return LOG_E_DAMAGED;
+    *ret_batch = (struct log_batch){
+        .number = load_integer(data + BATCH_NUMBER, 8),
+        .synced_segment = load_integer(data + BATCH_SYNCED_SEGMENT, 8),
+        .synced_offset = load_integer(data + BATCH_SYNCED_OFFSET, 8),
+        .payload_size = bytes_load32(data + BATCH_PAYLOAD_SIZE),
+        .record_count = bytes_load32(data + BATCH_RECORD_COUNT),
+    };
+    if (bytes_load32(data + BATCH_GENERATION) != (uint32_t)place.segment ||
+        ret_batch->payload_size % LOG_ALIGN != 0)
+        return LOG_E_DAMAGED;
+    return load_integer(data + BATCH_VERSION, 2) == STORE_FORMAT_VERSION ? 0 : LOG_E_DAMAGED;
+}
+
+bool log_batch_is_stale(struct log_place place, struct bytes bytes)
+{
+    struct log_batch batch;
+    uint32_t generation;
+
+    if (bytes.size < LOG_BATCH_SIZE || memcmp(bytes.data + BATCH_MAGIC, magic, sizeof(magic)) != 0)
+        return false;
+    generation = bytes_load32(bytes.data + BATCH_GENERATION);
+    if (generation == 0 || generation >= place.segment)
+        return false;
+    place.segment = generation;
+    return log_decode_batch(place, bytes, &batch) == 0;
+}
+
+static void seal_header(uint8_t *bytes, struct log_place place, size_t header_size)
+{
+    struct bytes sealed = bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);
+
+    assert(place.offset % LOG_ALIGN == 0);
+    store_integer(bytes + RECORD_CRC, crc32c(seed(place), sealed), 4);
+}
+
+static uint8_t *put_bytes(uint8_t *to, struct bytes from)
+{
+    if (from.size)
+        memcpy(to, from.data, from.size);
+    return to + from.size;
+}
+
+void log_append_record(struct buffer *buffer, struct log_place place,
+                       const struct log_record *record)
+{
+    const struct store_record *stored = &record->record;
+    const struct store_key *key = &stored->key;
+    size_t size = log_record_size(stored);
+    uint8_t *bytes, *at;
+
+    assert(key->bucket.size <= BUCKET_SIZE_MAX);
+    assert(key->key.size <= KEY_SIZE_MAX);
+    assert(key->partition <= UINT16_MAX);
+    assert(stored->target_count <= STORE_TARGETS_MAX);
+    assert(stored->object.size <= LOG_OBJECT_SIZE_MAX);
+    buffer_reserve(buffer, size);
+    bytes = buffer->data + buffer->size;
+    memset(bytes + size - LOG_ALIGN, 0, LOG_ALIGN); /* the padding */
+    store_integer(bytes + RECORD_OBJECT_CRC, crc32c(0, stored->object), 4);
+    store_integer(bytes + RECORD_SEQUENCE, record->sequence, 8);
+    store_integer(bytes + RECORD_POSITION, key->position, 8);
+    store_integer(bytes + RECORD_MINT_RUN, stored->mint.run, 8);
+    store_integer(bytes + RECORD_MINT_E, stored->mint.e, 4);
+    store_integer(bytes + RECORD_OBJECT_SIZE, stored->object.size, 4);
+    store_integer(bytes + RECORD_KEY_SIZE, key->key.size, 2);
+    store_integer(bytes + RECORD_PARTITION, key->partition, 2);
+    bytes[RECORD_KIND] = (uint8_t)record->kind;
+    bytes[RECORD_SPACE] = (uint8_t)key->space;
+    bytes[RECORD_BUCKET_SIZE] = (uint8_t)key->bucket.size;
+    bytes[RECORD_TARGET_COUNT] = (uint8_t)stored->target_count;
+    at = bytes + LOG_RECORD_SIZE;
+    for (unsigned i = 0; i < stored->target_count; i++, at += 8)
+        store_integer(at, stored->targets[i], 8);
+    at = put_bytes(put_bytes(at, key->bucket), key->key);
+    seal_header(bytes, place, (size_t)(at - bytes));
+    (void)put_bytes(at, stored->object);
+    buffer->size += size;
+}
+
+int log_measure_record(struct bytes bytes, struct log_record *ret_record)
+{
+    const uint8_t *data = bytes.data;
+    size_t bucket_size, key_size, target_count, object_size;
+
+    assert(bytes.size >= LOG_RECORD_SIZE);
+    bucket_size = data[RECORD_BUCKET_SIZE];
+    target_count = data[RECORD_TARGET_COUNT];
+    key_size = load_integer(data + RECORD_KEY_SIZE, 2);
+    object_size = bytes_load32(data + RECORD_OBJECT_SIZE);
+    if (key_size > KEY_SIZE_MAX || target_count > STORE_TARGETS_MAX ||
+        object_size > LOG_OBJECT_SIZE_MAX)
+        return LOG_E_DAMAGED;
+    *ret_record = (struct log_record){
+        .header_size = (uint32_t)header_size_of(target_count, bucket_size, key_size),
+        .object_size = (uint32_t)object_size,
+    };
+    ret_record->size = (uint32_t)align(ret_record->header_size + object_size);
+    return 0;
+}
+
+void log_move_record(uint8_t *bytes, struct log_place place)
+{
+    struct log_record record;
+    int r = log_measure_record(bytes_of(bytes, LOG_RECORD_SIZE), &record);
+
+    assert(r == 0);
+    seal_header(bytes, place, record.header_size);
+}
+
+int log_decode_header(struct log_place place, struct bytes bytes, struct log_record *record)
+{
+    const uint8_t *data = bytes.data, *at = data + LOG_RECORD_SIZE;
+    struct store_record *stored = &record->record;
+    unsigned kind, space;
+    size_t bucket_size, key_size;
+    uint32_t crc;
+
+    assert(bytes.size >= record->header_size);
+    crc = crc32c(seed(place),
+                 bytes_of(data + RECORD_OBJECT_CRC, record->header_size - RECORD_OBJECT_CRC));
+    if (crc != bytes_load32(data + RECORD_CRC))
+        return LOG_E_DAMAGED;
+    kind = data[RECORD_KIND];
+    space = data[RECORD_SPACE];
+    if (kind < LOG_PUT || kind > LOG_PURGE || space > STORE_HINT)
+        return LOG_E_DAMAGED;
+    record->kind = (enum log_kind)kind;
+    record->sequence = load_integer(data + RECORD_SEQUENCE, 8);
+    record->object_crc = bytes_load32(data + RECORD_OBJECT_CRC);
+    stored->mint.run = load_integer(data + RECORD_MINT_RUN, 8);
+    stored->mint.e = bytes_load32(data + RECORD_MINT_E);
+    stored->target_count = data[RECORD_TARGET_COUNT];
+    for (unsigned i = 0; i < stored->target_count; i++, at += 8)
+        stored->targets[i] = load_integer(at, 8);
+    bucket_size = data[RECORD_BUCKET_SIZE];
+    key_size = load_integer(data + RECORD_KEY_SIZE, 2);
+    stored->key = (struct store_key){
+        .space = (enum store_space)space,
+        .partition = (unsigned)load_integer(data + RECORD_PARTITION, 2),
+        .position = load_integer(data + RECORD_POSITION, 8),
+        .bucket = bytes_of(at, bucket_size),
+        .key = bytes_of(at + bucket_size, key_size),
+    };
+    stored->object = bytes_of(NULL, 0);
+    return 0;
+}
+
+int log_read_header(struct log_place place, struct bytes bytes, struct log_record *ret_record)
+{
+    if (bytes.size < LOG_RECORD_SIZE || log_measure_record(bytes, ret_record) != 0 ||
+        ret_record->header_size > bytes.size)
+        return LOG_E_DAMAGED;
+    return log_decode_header(place, bytes, ret_record);
+}
+
+/* Keeps the change if it makes a valid header of a key's record. */
+static bool try_flip(struct log_place place, uint8_t *bytes, size_t size, size_t at, uint8_t bits)
+{
+    struct log_record record;
+
+    bytes[at] ^= bits;
+    if (log_read_header(place, bytes_of(bytes, size), &record) == 0 &&
+        (record.kind == LOG_PUT || record.kind == LOG_UNREADABLE))
+        return true;
+    bytes[at] ^= bits;
+    return false;
+}
+
+/* A CRC is linear. So the difference of two checksums, run backwards, fits into one byte where
+ * that byte was changed. */
+static bool correct_by_checksum(struct log_place place, uint8_t *bytes, size_t header_size)
+{
+    const struct bytes sealed =
+        bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);
+    uint32_t difference = crc32c(seed(place), sealed) ^ bytes_load32(bytes + RECORD_CRC);
+
+    for (unsigned i = 0; i < sizeof(difference); i++) {
+        if (try_flip(place, bytes, header_size, RECORD_CRC + i, (uint8_t)(difference >> 8 * i)))
+            return true;
+    }
+    for (size_t at = header_size; at-- > RECORD_OBJECT_CRC;) {
+        for (unsigned bit = 0; bit < 8; bit++)
+            difference = difference << 1 ^ (difference >> 31 ? CRC_POLYNOMIAL << 1 | 1 : 0);
+        if (difference <= UINT8_MAX)
+            return try_flip(place, bytes, header_size, at, (uint8_t)difference);
+    }
+    return false;
+}
+
+bool log_correct_header(struct log_place place, uint8_t *bytes, size_t size)
+{
+    /* With one of these wrong, the header cannot be measured: each value is tried. */
+    static const uint8_t sizes[] = {RECORD_KEY_SIZE, RECORD_KEY_SIZE + 1, RECORD_BUCKET_SIZE,
+                                    RECORD_TARGET_COUNT, RECORD_OBJECT_SIZE + 3};
+    struct log_record record;
+
+    if (size < LOG_RECORD_SIZE)
+        return false;
+    if (log_measure_record(bytes_of(bytes, size), &record) == 0 && record.header_size <= size &&
+        correct_by_checksum(place, bytes, record.header_size))
+        return true;
+    for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
+        for (unsigned bits = 1; bits <= UINT8_MAX; bits++)
+            if (try_flip(place, bytes, size, sizes[i], (uint8_t)bits))
+                return true;
+    }
+    return false;
+}
+
+int log_decode_object(struct bytes bytes, struct log_record *record)
+{
+    struct bytes object = bytes_of(bytes.data + record->header_size, record->object_size);
+
+    assert(bytes.size >= record->header_size + (size_t)record->object_size);
+    record->record.object = object;
+    return crc32c(0, object) == record->object_crc ? 0 : LOG_E_DAMAGED;
+}
+
+int log_decode_record(struct log_place place, struct bytes bytes, struct log_record *ret_record)
+{
+    int r;
+
+    if (bytes.size < LOG_RECORD_SIZE)
+        return LOG_E_DAMAGED;
+    r = log_measure_record(bytes, ret_record);
+    if (r != 0)
+        return r;
+    if (ret_record->size != bytes.size)
+        return LOG_E_DAMAGED;
+    r = log_decode_header(place, bytes, ret_record);
+    if (r != 0)
+        return r;
+    return log_decode_object(bytes, ret_record);
+}

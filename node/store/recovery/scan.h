@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads one segment from its beginning and says what lies in it: batches, records, damage. For
+ * recovery, compaction and `shoald --check`. Holds what it was fed last and at most one record. */
+#pragma once
+
+#include "node/store/log/log.h"
+
+enum {
+    SCAN_READ_SIZE = 1 << 20, /* where nothing else is to be done */
+    SCAN_TURN_SIZE = 1 << 17, /* beside clients: what a turn can afford to check and copy */
+    SCAN_RETRY_SIZE = 4096,   /* where the disk refuses more at a time */
+};
+
+enum scan_kind {
+    SCAN_MORE = 1, /* nothing yet: read what store_scan_want says */
+    SCAN_BATCH,    /* a valid header of a batch */
+    SCAN_RECORD,   /* a record with a valid header */
+    SCAN_DAMAGE,   /* bytes that are nothing: [offset, offset + size) */
+    SCAN_END,      /* `offset`: behind the last batch; after it lies nothing of this segment */
+};
+
+struct scan_item {
+    enum scan_kind kind;
+    uint64_t offset, size;
+    struct log_batch batch;
+    struct log_record record; /* views live until something else than a record is told */
+    bool object_damaged;      /* RECORD: the key is known, but the record is not as written */
+    uint64_t whole_to;        /* store_scan_salvage: where it first skipped bytes, else `offset` */
+};
+
+struct store_scan { /* private */
+    uint64_t store_id, segment;
+    uint64_t size; /* of the file */
+    uint64_t at;   /* what lies before has been told */
+    uint64_t fed;  /* what lies before was read */
+    uint64_t chunk_size, read_size;
+    uint64_t retry_until; /* small reads up to there */
+    bool in_batch, hunting;
+    bool stale; /* the file was another segment's: what lies behind the last batch may be its */
+    uint64_t batch_end;
+    uint64_t corrected;  /* 1 + the offset of the last header that was corrected in `buffer` */
+    uint64_t skipped_to; /* store_scan_salvage: the end of the last bytes that were no record */
+    uint64_t hunt_from;
+    uint64_t nonzero_end; /* behind the last byte of the hunt that is not zero */
+    struct buffer buffer; /* [at, fed) */
+};
+
+/* All zeroes is a scan that was never started; starting again keeps the memory. Reads are of
+ * `chunk_size`. */
+void store_scan_start(struct store_scan *scan, uint64_t store_id, uint64_t segment, uint64_t size,
+                      uint64_t chunk_size);
+/* Right after the start: begins at this offset instead, where a batch begins. */
+void store_scan_skip(struct store_scan *scan, uint64_t offset);
+void store_scan_fini(struct store_scan *scan);
+
+void store_scan_next(struct store_scan *scan, struct scan_item *ret_item);
+
+/* In place of store_scan_next, for a caller whose index tells which records count. Gives only
+ * RECORD, MORE and END. It finds every valid header, also in a damaged batch. */
+void store_scan_salvage(struct store_scan *scan, struct scan_item *ret_item);
+
+/* After SCAN_RECORD: the record's bytes, as far as the file has them; they live as its views. */
+struct bytes store_scan_bytes(const struct store_scan *scan, const struct scan_item *item);
+
+/* After SCAN_MORE: what to read. Then store_scan_feed with what came. Fewer bytes than wanted are
+ * the end of the file; with `error`, the bytes cannot be had: they count as damage once a small
+ * read failed too. */
+void store_scan_want(const struct store_scan *scan, uint64_t *ret_offset, uint64_t *ret_size);
+void store_scan_feed(struct store_scan *scan, struct bytes bytes, int error);

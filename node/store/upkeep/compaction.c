@@ -1,0 +1,567 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/upkeep/compaction.h"
+
+#include "node/store/memory.h"
+#include "node/store/private.h"
+#include "node/store/upkeep/held.h"
+#include "proto/base/memory.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+enum {
+    REST_MS = 60 * 1000, /* of a segment that the disk refuses to read */
+    PACE = 8, /* bytes read or copied for each byte put; 2 would do if no sync took time */
+    BUDGET_MAX = 32 << 20,
+    PACED_SIZE = 32 << 10,        /* of a step under load */
+    PACED_BYTES_PER_MS = 8 << 10, /* under load, even if nothing is put */
+    COUNT_AHEAD = 8,              /* records whose places in the index are fetched meanwhile */
+    BYTES_AHEAD = 320,            /* of each record, likewise */
+};
+
+void store_compaction_fini(struct store_compaction *compaction)
+{
+    store_scan_fini(&compaction->scan);
+    buffer_fini(&compaction->ids);
+    buffer_fini(&compaction->held);
+    mem_free(compaction->items);
+    mem_free(compaction->sorted);
+}
+
+/* --- The pace --- */
+
+static uint64_t debt_of(const struct store *store)
+{
+    assert(store->compaction.paid <= store->writer.appended);
+    return store->writer.appended - store->compaction.paid;
+}
+
+/* Clients' writes come first, unless compaction has fallen behind. */
+static bool may_copy(const struct store *store)
+{
+    const uint64_t unsynced = store_writer_unsynced(&store->writer);
+    const uint64_t limit = store->options.unsynced_bytes_max;
+
+    return (unsynced <= limit / 2 || debt_of(store) > limit / 2) &&
+           store_memory_allows_own_writes(store);
+}
+
+/* At full speed compaction takes a whole core, and each request waits for several of its steps. */
+static bool is_paced(const struct store *store)
+{
+    return store->loaded && store_floor(store) == STORE_FLOOR_NONE;
+}
+
+static uint64_t step_size(const struct store *store)
+{
+    return is_paced(store) ? PACED_SIZE : SCAN_TURN_SIZE;
+}
+
+static void renew_budget(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    const uint64_t by_time = (store->now_ms - compaction->renewed_ms) * PACED_BYTES_PER_MS;
+    const uint64_t earned =
+        MAX(PACE * compaction->put_bytes, MIN(by_time, (uint64_t)SCAN_TURN_SIZE));
+
+    assert(compaction->renewed_ms <= store->now_ms);
+    compaction->budget = 0;
+    if (is_paced(store) && earned < PACED_SIZE)
+        return;
+    compaction->budget = MIN(MAX(earned, step_size(store)), (uint64_t)BUDGET_MAX);
+    compaction->put_bytes = 0;
+    compaction->renewed_ms = store->now_ms;
+}
+
+static void spend(struct store_compaction *compaction, uint64_t bytes)
+{
+    compaction->budget -= MIN(compaction->budget, bytes);
+}
+
+/* --- Copies --- */
+
+static void append_copy(struct store *store, struct log_record *record, uint64_t *ret_segment,
+                        uint64_t *ret_offset)
+{
+    assert(store->checkpoint.state == CHECKPOINT_IDLE); /* a checkpoint's entries must not move */
+    store->compaction.write = store_writer_append(&store->writer, record, ret_segment, ret_offset);
+}
+
+/* Copies a live record. A damaged one becomes a LOG_UNREADABLE record of its key. */
+static void copy_live(struct store *store, const struct log_record *record, bool damaged,
+                      struct entry *entry)
+{
+    struct log_record copy = *record;
+    uint64_t segment, offset;
+
+    assert(!log_is_removal(record->kind));
+    if (damaged) {
+        store_state_unreadable(store, entry);
+        copy.kind = LOG_UNREADABLE;
+        copy.record.object = bytes_of(NULL, 0);
+    } else if (copy.kind == LOG_PUT) {
+        store_state_readable(store, entry, copy.record.object);
+    }
+    append_copy(store, &copy, &segment, &offset);
+    store_state_move(store, entry, segment, offset, (uint32_t)log_record_size(&copy.record));
+}
+
+static bool lies_at(const struct entry *entry, uint64_t segment, uint64_t offset)
+{
+    return entry && entry->segment == segment && entry->offset == offset;
+}
+
+static void copy_item(struct store *store, const struct compaction_item *item)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct bytes held = buffer_bytes(&compaction->held);
+    struct bytes bytes = bytes_of(held.data + item->at, held.size - item->at);
+    struct log_place place = {
+        .store_id = store->options.store_id, .segment = item->segment, .offset = item->offset};
+    struct log_record record;
+    struct entry *entry;
+    bool damaged = item->damaged;
+    int r = log_measure_record(bytes, &record);
+
+    assert(r == 0);
+    r = log_decode_header(place, bytes, &record);
+    assert(r == 0);
+    if (!damaged) {
+        r = log_decode_object(bytes, &record);
+        assert(r == 0);
+    }
+    if (log_is_removal(record.kind)) {
+        if (item->salvaged)
+            store_state_renew_removal(store, &record);
+        else
+            store_state_append_removal(store, &record);
+        return;
+    }
+    entry = store_state_find(store, &record.record.key);
+    if (lies_at(entry, item->segment, item->offset))
+        copy_live(store, &record, damaged, entry);
+}
+
+static int compare_items(const void *a, const void *b)
+{
+    const struct compaction_item *left = *(struct compaction_item *const *)a;
+    const struct compaction_item *right = *(struct compaction_item *const *)b;
+
+    return (left->position > right->position) - (left->position < right->position);
+}
+
+/* The records are held in the order of the log, so the next one on the ring is in no cache. */
+static void expect_item(const struct store *store, const struct compaction_item *item)
+{
+    const struct buffer *held = &store->compaction.held;
+
+    mem_prefetch(held->data + item->at, MIN(held->size - item->at, (size_t)BYTES_AHEAD));
+    store_index_expect(&store->index, item->position);
+}
+
+static void copy_bucket(struct store *store, uint32_t first)
+{
+    struct store_compaction *compaction = &store->compaction;
+    unsigned count = 0;
+
+    assert(first <= compaction->item_count);
+    for (uint32_t at = first; at != 0; at = compaction->items[at - 1].next) {
+        if (count == compaction->sorted_capacity) {
+            compaction->sorted_capacity = MAX(64U, 2 * count);
+            compaction->sorted = mem_resize(compaction->sorted, compaction->sorted_capacity,
+                                            sizeof(struct compaction_item *));
+        }
+        compaction->sorted[count++] = &compaction->items[at - 1];
+    }
+    if (count > 1)
+        qsort(compaction->sorted, count, sizeof(struct compaction_item *), compare_items);
+    for (unsigned i = 0, expected = 0; i < count; i++) {
+        while (expected < count && expected < i + COUNT_AHEAD)
+            expect_item(store, compaction->sorted[expected++]);
+        copy_item(store, compaction->sorted[i]);
+    }
+}
+
+static void end_compaction(struct store_compaction *compaction)
+{
+    assert(compaction->item_count == 0);
+    compaction->state = COMPACTION_IDLE;
+    compaction->look = true;
+}
+
+/* Entries that still point into the victims have no record there. */
+static void mark_lost(struct store *store)
+{
+    const struct store_victims *victims = &store->compaction.victims;
+    bool any = false;
+
+    for (unsigned i = 0; i < victims->count; i++) {
+        struct segment *segment = store_segments_find(&store->segments, victims->at[i]);
+
+        if (segment->live == 0 && !segment_has_damage(segment))
+            continue;
+        store_mend_flaw(store, segment);
+        any = segment->stuck = true;
+    }
+    if (any)
+        store_mend_mark_lost(store);
+}
+
+static bool is_victim(const struct store_victims *victims, uint64_t id)
+{
+    for (unsigned i = 0; i < victims->count; i++)
+        if (victims->at[i] == id)
+            return true;
+    return false;
+}
+
+/* Segments lose live records and never gain any, so the answer only rises during a pass. */
+static uint64_t find_first_staying(const struct store *store)
+{
+    for (unsigned i = 0; i < store->segments.count; i++) {
+        const struct segment *segment = &store->segments.at[i];
+
+        if (segment->live > 0 || !is_victim(&store->compaction.victims, segment->id))
+            return segment->id;
+    }
+    return UINT64_MAX;
+}
+
+/* Everything that the index shows in the segments was seen and copied, or they stay. */
+static void settle_victims(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct store_victims *victims = &compaction->victims;
+    unsigned kept = 0;
+
+    assert(compaction->bucket == ARRAY_SIZE(compaction->buckets));
+    mark_lost(store);
+    compaction->first_staying = find_first_staying(store);
+    for (unsigned i = 0; i < victims->count; i++) {
+        const struct segment *segment = store_segments_find(&store->segments, victims->at[i]);
+
+        if (segment->live == 0 &&
+            (segment->id < compaction->first_staying || !segment_may_lack_removals(segment)))
+            victims->at[kept++] = segment->id;
+    }
+    victims->count = kept;
+}
+
+/* R-erase: an older segment may hold a record that the removal hides. So may a newer one, if a
+ * repetition of both was cut off. */
+static void copy_removal(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    const struct compaction_item *item = &compaction->items[compaction->removals - 1];
+
+    assert(compaction->first_staying != 0);
+    compaction->removals = item->next;
+    if (item->segment > compaction->first_staying ||
+        store_segments_find(&store->segments, item->segment)->doubtful)
+        copy_item(store, item);
+}
+
+static void end_copies(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    assert(compaction->removals == 0);
+    store_held_release(compaction);
+    /* R-sync: what made the other records dead must be synced as well, not the copies alone. */
+    compaction->write = store->writer.last_number;
+    compaction->state = COMPACTION_COPIED;
+    if (compaction->victims.count == 0)
+        end_compaction(compaction);
+    else
+        store_writer_hurry(compaction->write, effects);
+}
+
+static void copy_on(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    assert(compaction->state == COMPACTION_COPY);
+    while (compaction->first_staying == 0 || compaction->removals != 0) {
+        const uint64_t before = store_writer_unsynced(&store->writer);
+
+        if (compaction->budget == 0 || !store_memory_allows_own_writes(store))
+            return;
+        if (compaction->bucket < ARRAY_SIZE(compaction->buckets)) {
+            copy_bucket(store, compaction->buckets[compaction->bucket]);
+            compaction->buckets[compaction->bucket++] = 0;
+        } else if (compaction->first_staying == 0 && compaction->more_to_read) {
+            compaction->first_staying = find_first_staying(store);
+        } else if (compaction->first_staying == 0) {
+            settle_victims(store);
+        } else {
+            copy_removal(store);
+        }
+        spend(compaction, store_writer_unsynced(&store->writer) - before);
+    }
+    if (compaction->more_to_read) {
+        store_held_clear(compaction);
+        compaction->state = COMPACTION_READ;
+    } else {
+        end_copies(store, effects);
+    }
+}
+
+/* --- Reading --- */
+
+static struct segment *current_victim(const struct store *store)
+{
+    return store_segments_find(&store->segments, store->compaction.scan.segment);
+}
+
+static void hold_if_live(struct store *store, const struct scan_item *item)
+{
+    struct store_compaction *compaction = &store->compaction;
+    const uint64_t position = item->record.record.key.position;
+
+    if (item->object_damaged)
+        compaction->damaged_at = MIN(compaction->damaged_at, item->offset);
+    if (log_is_removal(item->record.kind)
+            ? !item->object_damaged
+            : store_index_find_at(&store->index, position, compaction->scan.segment,
+                                  item->offset) != NULL)
+        store_held_add(compaction, item);
+}
+
+/* A segment that the newest list still names is void only as long as the log says so. */
+static void take_void(struct store *store, const struct scan_item *item)
+{
+    struct log_record copy = item->record;
+    struct reader reader = {.rest = copy.record.object};
+    uint64_t segment, offset;
+    bool needed = false;
+
+    assert(copy.kind == LOG_VOID);
+    while (reader.rest.size >= 8)
+        needed |= store_writer_voided(&store->writer, reader_u64(&reader));
+    if (!item->object_damaged && needed)
+        append_copy(store, &copy, &segment, &offset);
+}
+
+static void begin_victim(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+    const struct segment *segment =
+        store_segments_find(&store->segments, compaction->victims.at[compaction->victim]);
+
+    assert(segment && segment->id != store->writer.segment);
+    compaction->damaged_at = UINT64_MAX;
+    store_scan_start(&compaction->scan, store->options.store_id, segment->id, segment->size,
+                     SCAN_TURN_SIZE);
+}
+
+/* The next item that is no record of a key; takes those before it, several at a time: their entries
+ * in the index are in no cache (index.h). */
+static struct scan_item take_records(struct store *store)
+{
+    struct scan_item items[COUNT_AHEAD];
+    unsigned count = 0;
+
+    for (;;) {
+        struct scan_item *item = &items[count];
+        bool is_key;
+
+        store_scan_salvage(&store->compaction.scan, item);
+        is_key = item->kind == SCAN_RECORD &&
+                 (item->record.kind < LOG_SEGMENTS || item->record.kind == LOG_PURGE);
+        if (is_key)
+            store_index_expect(&store->index, item->record.record.key.position);
+        if (is_key && ++count < COUNT_AHEAD)
+            continue;
+        for (unsigned i = 0; i < count; i++)
+            hold_if_live(store, &items[i]);
+        if (!is_key)
+            return *item;
+        count = 0;
+    }
+}
+
+/* Takes what was read; at the end of a segment goes on to the next. */
+static void scan_victims(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    assert(compaction->victim < compaction->victims.count);
+    for (;;) {
+        struct scan_item item = take_records(store);
+
+        if (item.kind == SCAN_RECORD && item.record.kind == LOG_VOID) {
+            take_void(store, &item);
+        } else if (item.kind == SCAN_MORE) {
+            if (store_held_is_full(store))
+                break;
+            compaction->state = COMPACTION_READ;
+            return;
+        } else if (item.kind == SCAN_END) {
+            const uint64_t whole_to = MIN(item.whole_to, compaction->damaged_at);
+
+            if (whole_to < current_victim(store)->end)
+                store_mend_found(store, current_victim(store), whole_to, effects);
+            if (++compaction->victim == compaction->victims.count)
+                break;
+            begin_victim(store);
+        }
+    }
+    compaction->more_to_read = compaction->victim < compaction->victims.count;
+    compaction->bucket = 0;
+    compaction->state = COMPACTION_COPY;
+}
+
+static void begin_compaction(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct store_victims *victims = &compaction->victims;
+
+    assert(compaction->state == COMPACTION_IDLE);
+    if (!compaction->look || store_checkpoint_wanted(store))
+        return;
+    compaction->look = false;
+    store_victims_plan_sweep(store);
+    store_victims_choose(store, debt_of(store), victims);
+    compaction->paid += victims->more ? MIN(victims->room, debt_of(store)) : debt_of(store);
+    if (compaction->first_passes > 0)
+        compaction->first_passes = debt_of(store) > 0 ? compaction->first_passes - 1 : 0;
+    if (victims->count == 0)
+        return;
+    store_held_reserve(store);
+    compaction->budget = step_size(store); /* the choice took the rest of this turn */
+    compaction->victim = 0;
+    compaction->write = 0;
+    begin_victim(store);
+    scan_victims(store, effects);
+}
+
+static void read_victim(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct effect read = {.kind = EFFECT_DISK_READ, .file = compaction->scan.segment};
+
+    assert(compaction->state == COMPACTION_READ);
+    compaction->token = STORE_TOKEN_OWN | ++store->next_token;
+    read.to = compaction->token;
+    compaction->scan.read_size =
+        MIN(MAX(compaction->budget, step_size(store)), (uint64_t)SCAN_READ_SIZE);
+    store_scan_want(&compaction->scan, &read.offset, &read.size);
+    spend(compaction, MAX(read.size, step_size(store)));
+    effects_add(effects, &read, bytes_of(NULL, 0));
+    compaction->state = COMPACTION_WAIT;
+}
+
+static void work_on(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    if (compaction->budget == 0 || !may_copy(store) || store_stalled(store))
+        return;
+    if (compaction->state == COMPACTION_COPY)
+        copy_on(store, effects);
+    else if (compaction->state == COMPACTION_READ)
+        read_victim(store, effects);
+}
+
+/* --- The end --- */
+
+/* The segments stay. Copies that were made already are valid, as they are after a crash. */
+static void abandon(struct store_compaction *compaction)
+{
+    assert(compaction->state == COMPACTION_READ || compaction->state == COMPACTION_WAIT);
+    store_held_release(compaction);
+    memset(compaction->buckets, 0, sizeof(compaction->buckets));
+    end_compaction(compaction);
+}
+
+static void void_victims(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    struct log_record record = {.kind = LOG_VOID};
+    uint64_t segment, offset;
+
+    assert(compaction->write <= store->writer.synced); /* R-sync */
+    assert(compaction->victims.count > 0);
+    buffer_clear(&compaction->ids);
+    for (unsigned i = 0; i < compaction->victims.count; i++)
+        buffer_append_u64(&compaction->ids, compaction->victims.at[i]);
+    record.record.object = buffer_bytes(&compaction->ids);
+    append_copy(store, &record, &segment, &offset);
+    for (unsigned i = 0; i < compaction->victims.count; i++) {
+        effects_add(effects,
+                    &(struct effect){.kind = EFFECT_DISK_UNLINK,
+                                     .file = compaction->victims.at[i],
+                                     .after = {.write = compaction->write, .synced = true}},
+                    bytes_of(NULL, 0));
+    }
+    compaction->state = COMPACTION_VOID;
+}
+
+static void forget_segments(struct store *store)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    assert(compaction->write <= store->writer.synced); /* R-sync */
+    for (unsigned i = 0; i < compaction->victims.count; i++) {
+        assert(store_segments_find(&store->segments, compaction->victims.at[i])->live == 0);
+        store_segments_remove(&store->segments, compaction->victims.at[i]);
+        store_writer_note_void(&store->writer, compaction->victims.at[i]);
+        store->compactions++;
+    }
+    end_compaction(compaction);
+}
+
+bool store_compaction_has_work(const struct store *store)
+{
+    enum compaction_state state = store->compaction.state;
+
+    if (state == COMPACTION_IDLE)
+        return store->compaction.look && !store_checkpoint_wanted(store);
+    if (state == COMPACTION_COPIED)
+        return store->compaction.write <= store->writer.synced;
+    return (state == COMPACTION_READ || state == COMPACTION_COPY) && may_copy(store) &&
+           !is_paced(store);
+}
+
+void store_compaction_turn(struct store *store, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+    bool synced = compaction->write <= store->writer.synced;
+
+    assert(!store->recovery && !store->failed);
+    renew_budget(store);
+    if (compaction->state == COMPACTION_READ && store->stopping)
+        abandon(compaction);
+    if (compaction->state == COMPACTION_COPIED && synced)
+        void_victims(store, effects);
+    else if (compaction->state == COMPACTION_VOID && synced)
+        forget_segments(store);
+    if (compaction->state == COMPACTION_IDLE)
+        begin_compaction(store, effects);
+    work_on(store, effects);
+}
+
+/* A read error does not prove damage: the segment is tried again later. */
+static void let_rest(struct store *store)
+{
+    assert(store->compaction.state == COMPACTION_WAIT);
+    current_victim(store)->rests_until_ms = store->now_ms + REST_MS;
+    abandon(&store->compaction);
+}
+
+void store_compaction_read(struct store *store, const struct event *event, struct effects *effects)
+{
+    struct store_compaction *compaction = &store->compaction;
+
+    assert(event->from & STORE_TOKEN_OWN);
+    if (compaction->state != COMPACTION_WAIT || event->from != compaction->token || store->failed)
+        return;
+    /* A segment that was missing when the store opened reads as an empty one. */
+    if (event->error != 0 && !(event->error == ENOENT && current_victim(store)->damaged)) {
+        let_rest(store);
+        return;
+    }
+    store_scan_feed(&compaction->scan, event->bytes, 0);
+    scan_victims(store, effects);
+    work_on(store, effects);
+}

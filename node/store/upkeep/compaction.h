@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compaction: copies what is live out of the sealed segments that waste most, in ring order, then
+ * gives the segments up. The live records of one pass are held in memory, or as many at a time
+ * as fit. The work of a turn grows with what was put in it, so that compaction keeps up with any
+ * rate of writes.
+ *
+ * R-sync: the copies are synced before the log says that the segments are void, and that is synced
+ * before the files go. R-erase: a removal is left out only when no older segment stays.
+ *
+ * A segment that the disk refuses to read stays as it is, and so do the others of its pass. It is
+ * tried again after a while. Private to node/store. */
+#pragma once
+
+#include "node/store/recovery/scan.h"
+#include "node/store/upkeep/victims.h"
+
+enum {
+    COMPACTION_FIRST_PASSES = 8, /* at most so many delay a checkpoint */
+    COMPACTION_BUCKET_BITS = 10,
+};
+
+enum compaction_state {
+    COMPACTION_IDLE,
+    COMPACTION_READ,   /* wants to read on */
+    COMPACTION_WAIT,   /* a read is under way */
+    COMPACTION_COPY,   /* what was read and is live is being copied */
+    COMPACTION_COPIED, /* until `write` is synced: copies, and what made the rest dead */
+    COMPACTION_VOID,   /* until `write` is synced: the segments are void */
+};
+
+/* A removal, or a record that was live when it was read. */
+struct compaction_item {
+    uint64_t position, segment;
+    uint32_t offset;
+    uint32_t at;   /* its bytes in `held` */
+    uint32_t next; /* item + 1 in its bucket */
+    bool damaged;  /* its object: only the header is held */
+    bool salvaged; /* it lies behind damage */
+};
+
+struct store_compaction {
+    enum compaction_state state;
+    struct store_victims victims;
+    unsigned victim; /* the one being read */
+    uint64_t paid;   /* of all bytes appended to the log, those that compaction has made up for */
+    unsigned first_passes; /* that still go before the next checkpoint; 0: it has caught up */
+    uint64_t renewed_ms;   /* when a turn last had a budget */
+    uint64_t put_bytes;    /* since then */
+    uint64_t budget;       /* bytes that this turn may still read or copy */
+    uint64_t sweep_to;     /* segments up to this one are compacted oldest first */
+    uint64_t write;
+    uint64_t token;
+    uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */
+    bool look;           /* something changed since no segment was found worth it */
+    bool more_to_read;   /* COMPACTION_COPY began because no more records can be held */
+    struct store_scan scan;
+    struct buffer ids; /* the object of a LOG_VOID record */
+    struct buffer held, read;
+    struct compaction_item *items;
+    unsigned item_count, item_capacity;
+    unsigned bucket;                               /* the next to copy */
+    uint32_t buckets[1 << COMPACTION_BUCKET_BITS]; /* item + 1, by the position's first bits */
+    struct compaction_item **sorted;               /* the items of one bucket */
+    unsigned sorted_capacity;
+    uint32_t removals;      /* item + 1: a list like a bucket */
+    uint64_t first_staying; /* the oldest segment that this pass leaves; 0: not known yet */
+};
+
+struct store;
+
+void store_compaction_fini(struct store_compaction *compaction);
+/* At the end of every turn, before the batch is emitted. */
+void store_compaction_turn(struct store *store, struct effects *effects);
+bool store_compaction_has_work(const struct store *store); /* it waits for the next turn only */
+/* An answer to a read of the store's own. */
+void store_compaction_read(struct store *store, const struct event *event, struct effects *effects);

@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the records that still have the bytes of expired values, so that they can be written again
+ * without them. Those copies need room before compaction gives any back. So a pass over the ring
+ * takes only the records of a few segments, oldest first, and leaves these segments dead. */
+#include "node/store/private.h"
+#include "node/store/upkeep/space.h"
+
+enum {
+    ENTRIES_PER_MS = 32, /* the search rests for a millisecond for so many that a pass visited */
+    REST_MS_MIN = 250,
+    REST_MS_MAX = 20000,
+};
+
+/* The segments from `first` on whose copies fit into half of the free space; one at least. */
+static uint64_t last_segment_that_fits(const struct store *store, uint64_t first)
+{
+    const uint64_t room = store_space_share(store) / 2;
+    uint64_t live = 0;
+
+    for (unsigned i = 0; i < store->segments.count; i++) {
+        const struct segment *segment = &store->segments.at[i];
+
+        if (segment->id < first)
+            continue;
+        if (live > 0 && live + segment->live > room)
+            return segment->id - 1;
+        live += segment->live;
+    }
+    return UINT64_MAX;
+}
+
+static bool begin_pass(struct store *store)
+{
+    struct census_expired *search = &store->census.expired;
+
+    assert(!search->running);
+    if (search->count == 0 || store->now_ms < search->rests_until_ms ||
+        !store_has_room_to_reclaim(store, 0))
+        return false;
+    /* In the reserve, the room that the last pass has made must come back first. */
+    if (store_floor(store) == STORE_FLOOR_RESERVE && store->compaction.state != COMPACTION_IDLE)
+        return false;
+    *search = (struct census_expired){
+        .count = search->count,
+        .running = true,
+        .first_segment = search->later_segment,
+        .last_segment = last_segment_that_fits(store, search->later_segment),
+    };
+    return true;
+}
+
+static void move_behind(struct store *store, uint64_t position)
+{
+    struct census_expired *search = &store->census.expired;
+
+    assert(position >= search->next);
+    search->next = position + 1;
+    search->running = position != UINT64_MAX;
+    if (!search->running && search->later_segment == 0) {
+        search->rests_until_ms = store->now_ms + MIN(REST_MS_MIN + search->visited / ENTRIES_PER_MS,
+                                                     (uint64_t)REST_MS_MAX);
+    }
+}
+
+static bool belongs_to_pass(struct census_expired *search, const struct entry *entry,
+                            struct purge_cut cut)
+{
+    if (entry->sequence >= cut.sequence || entry->due_s > cut.wall_ms / 1000)
+        return false;
+    if (entry->segment <= search->last_segment)
+        return entry->segment >= search->first_segment;
+    if (search->later_segment == 0 || entry->segment < search->later_segment)
+        search->later_segment = entry->segment;
+    return false;
+}
+
+/* Searches up to `last`. Sets `*any` if it passes an expired value, of this pass or not. */
+static const struct entry *next_up_to(struct store *store, uint64_t last, struct purge_cut cut,
+                                      bool *any)
+{
+    struct census_expired *search = &store->census.expired;
+    struct index_cursor cursor = store_index_from(&store->index, search->next);
+
+    for (const struct entry *entry;
+         (entry = store_index_next(&store->index, &cursor)) && entry->position <= last;) {
+        search->visited++;
+        *any |= census_has_expired(entry);
+        if (census_has_expired(entry) && belongs_to_pass(search, entry, cut))
+            return entry;
+    }
+    return NULL;
+}
+
+/* Searches the rest of one range of the census, and corrects what that range promises. */
+static const struct entry *next_in_range(struct store *store, struct purge_cut cut)
+{
+    struct census_expired *search = &store->census.expired;
+    const uint64_t number = search->next >> (64 - store->census.bits);
+    const struct tree_range range = tree_part((struct tree_range){0}, store->census.bits, number);
+    bool *promised = &store->census.ranges[number].expired;
+    const struct entry *entry = NULL;
+
+    assert(range.bits < 64);
+    search->visited++;
+    if (*promised) {
+        *promised = search->next > range.first;
+        entry = next_up_to(store, tree_last(range), cut, promised);
+    }
+    move_behind(store, entry ? entry->position : tree_last(range));
+    return entry;
+}
+
+bool store_next_expired(struct store *store, struct purge_cut cut, unsigned *work,
+                        struct store_record *ret_record)
+{
+    struct census_expired *search = &store->census.expired;
+    const struct entry *entry = NULL;
+
+    assert(!store->recovery);
+    if (!search->running && !begin_pass(store))
+        return false;
+    while (!entry && search->running && *work > 0) {
+        const uint64_t visited = search->visited;
+
+        entry = next_in_range(store, cut);
+        *work -= (unsigned)MIN((uint64_t)*work, search->visited - visited);
+    }
+    if (!entry)
+        return false;
+    *ret_record = (struct store_record){
+        .key = {.space = entry->flags & ENTRY_HINT ? STORE_HINT : STORE_OWN,
+                .position = entry->position,
+                .fingerprint = entry->fingerprint,
+                .nameless = true},
+        .object = {.size = entry->size},
+    };
+    return true;
+}
+
+void store_note_unexpired(struct store *store, const struct store_record *record)
+{
+    struct entry *entry = store_state_find(store, &record->key);
+
+    assert(entry);
+    store_census_count(store, entry, false);
+    store_census_describe(entry, record->object);
+    store_census_count(store, entry, true);
+}
+
+bool store_has_room_to_reclaim(const struct store *store, uint64_t size)
+{
+    const uint64_t for_compaction = store->writer.segment_bytes / 64;
+
+    return store_floor(store) != STORE_FLOOR_RESERVE ||
+           store_space_share(store) >=
+               size + store_writer_unsynced(&store->writer) + for_compaction;
+}

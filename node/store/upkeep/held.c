@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/upkeep/held.h"
+
+#include "node/store/memory.h"
+#include "node/store/private.h"
+#include "proto/base/memory.h"
+
+/* Growing the buffer step by step took a third of compaction's time. The last read, and a record
+ * that it completes, may pass the limit. */
+void store_held_reserve(struct store *store)
+{
+    const uint64_t live = store->compaction.victims.live;
+
+    buffer_reserve(&store->compaction.held,
+                   MIN(live, store_memory_buffer(store, live) + 2 * SCAN_READ_SIZE));
+}
+
+void store_held_add(struct store_compaction *compaction, const struct scan_item *item)
+{
+    uint64_t position = item->record.record.key.position;
+    uint32_t *bucket = log_is_removal(item->record.kind)
+                           ? &compaction->removals
+                           : &compaction->buckets[position >> (64 - COMPACTION_BUCKET_BITS)];
+    struct bytes bytes = store_scan_bytes(&compaction->scan, item);
+
+    assert(compaction->victim < compaction->victims.count);
+    if (compaction->item_count == compaction->item_capacity) {
+        compaction->item_capacity = MAX(64U, 2 * compaction->item_capacity);
+        compaction->items =
+            mem_resize(compaction->items, compaction->item_capacity, sizeof(*compaction->items));
+    }
+    compaction->items[compaction->item_count++] = (struct compaction_item){
+        .position = position,
+        .segment = compaction->victims.at[compaction->victim],
+        .offset = (uint32_t)item->offset,
+        .at = (uint32_t)compaction->held.size,
+        .next = *bucket,
+        .damaged = item->object_damaged,
+        .salvaged = item->whole_to < item->offset,
+    };
+    *bucket = compaction->item_count;
+    buffer_append(&compaction->held, bytes.data,
+                  item->object_damaged ? item->record.header_size : bytes.size);
+}
+
+bool store_held_is_full(const struct store *store)
+{
+    const struct store_compaction *compaction = &store->compaction;
+    const uint64_t taken =
+        compaction->held.size + compaction->item_count * sizeof(struct compaction_item);
+
+    return store_memory_buffer(store, taken) < taken;
+}
+
+void store_held_clear(struct store_compaction *compaction)
+{
+    assert(compaction->item_count <= compaction->item_capacity);
+    buffer_clear(&compaction->held);
+    compaction->item_count = compaction->removals = 0;
+    compaction->first_staying = 0;
+}
+
+void store_held_release(struct store_compaction *compaction)
+{
+    store_held_clear(compaction);
+    store_scan_fini(&compaction->scan);
+    mem_release(compaction->held.data);
+    compaction->held = (struct buffer){0};
+    mem_release(TAKE(compaction->items));
+    compaction->item_capacity = 0;
+}

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The records that compaction has read and not copied yet. They are held in memory, so that they
+ * can be copied in ring order. Private to node/store. */
+#pragma once
+
+#include "node/store/upkeep/compaction.h"
+
+void store_held_reserve(struct store *store); /* for the pass that begins */
+void store_held_add(struct store_compaction *compaction, const struct scan_item *item);
+/* True: they take all the memory that they may, and must be copied before more is read. */
+bool store_held_is_full(const struct store *store);
+void store_held_clear(struct store_compaction *compaction);   /* keeps the memory */
+void store_held_release(struct store_compaction *compaction); /* at the end of the pass */

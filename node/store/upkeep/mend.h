@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How damage ends. Compaction copies every readable record out of a segment with damage and gives
+ * the segment up. When the last one is gone, the store is whole again.
+ *
+ * A segment that lost unknown keys waits for store_forgive: until then it tells each start to
+ * compare. No step here needs to be atomic: after a crash the node at worst compares again.
+ * Private to node/store. */
+#pragma once
+
+#include "node/store/log/segments.h"
+
+struct store;
+struct effects;
+
+/* The segment has damage, and the index knows every key in it. */
+void store_mend_flaw(struct store *store, struct segment *segment);
+/* The same, with a line in the node's log for a segment's first damage. */
+void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
+                      struct effects *effects);
+/* Entries in stuck segments have lost their records: they become unreadable. Visits all entries. */
+void store_mend_mark_lost(struct store *store);
+void store_mend_tick(struct store *store, struct effects *effects);
+/* When the store opens: lost records may have hidden older ones, of keys that are purged now. */
+void store_mend_suspect(struct store *store);

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/upkeep/scrub.h"
+
+#include "node/store/private.h"
+
+#include <inttypes.h>
+
+enum {
+    READ_SIZE_MAX = 256 << 10,
+    FIRST_MS = 2000,  /* after a start */
+    REST_FACTOR = 50, /* the rest after a pass is so many times as long as the pass */
+    REST_MS_MIN = 60 * 1000,
+    REST_MS_MAX = 7 * 24 * 3600 * 1000,
+};
+
+/* Later bytes may not be written yet. */
+static uint64_t synced_end(const struct store *store, const struct segment *segment)
+{
+    if (store_writer_sealed(&store->writer, segment->id))
+        return segment->end;
+    return segment->id == store->writer.synced_segment ? store->writer.synced_offset : 0;
+}
+
+/* False: the pass has none left. */
+static bool next_segment(struct store *store)
+{
+    struct store_scrub *scrub = &store->scrub;
+    const uint64_t done = scrub->scan.segment;
+
+    assert(scrub->end == 0);
+    scrub->pending_bytes = 0;
+    for (unsigned i = 0; i < store->segments.count; i++) {
+        const struct segment *segment = &store->segments.at[i];
+
+        if (segment->id <= done || segment->id > scrub->last)
+            continue;
+        scrub->pending_bytes += synced_end(store, segment);
+        if (scrub->end > 0)
+            continue;
+        scrub->end = synced_end(store, segment);
+        store_scan_start(&scrub->scan, store->options.store_id, segment->id, scrub->end,
+                         READ_SIZE_MAX);
+    }
+    return scrub->end > 0;
+}
+
+static void end_pass(struct store_scrub *scrub, uint64_t now_ms)
+{
+    const uint64_t rest_ms = MAX(REST_FACTOR * (now_ms - scrub->begin_ms), (uint64_t)REST_MS_MIN);
+
+    assert(scrub->token == 0);
+    assert(scrub->begin_ms <= now_ms);
+    store_scan_fini(&scrub->scan);
+    scrub->begin_ms = now_ms + MIN(rest_ms, (uint64_t)REST_MS_MAX);
+    scrub->last = 0;
+    scrub->passes++;
+}
+
+uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects)
+{
+    struct store_scrub *scrub = &store->scrub;
+    struct effect read = {.kind = EFFECT_DISK_READ};
+
+    assert(!store->recovery && bytes_max > 0);
+    if (scrub->begin_ms == 0)
+        scrub->begin_ms = store->now_ms + FIRST_MS;
+    if (scrub->token || store->now_ms < scrub->begin_ms)
+        return 0;
+    if (scrub->last == 0) {
+        scrub->last = store->writer.next_segment - 1;
+        scrub->begin_ms = store->now_ms;
+    }
+    if (scrub->end == 0 && !next_segment(store)) {
+        end_pass(scrub, store->now_ms);
+        return 0;
+    }
+    scrub->scan.read_size = MIN(bytes_max, (uint64_t)READ_SIZE_MAX);
+    store_scan_want(&scrub->scan, &read.offset, &read.size);
+    read.file = scrub->scan.segment;
+    read.to = scrub->token = STORE_TOKEN_OWN | ++store->next_token;
+    effects_add(effects, &read, bytes_of(NULL, 0));
+    scrub->pending_bytes -= read.size;
+    return read.size;
+}
+
+static void check_record(struct store *store, struct segment *segment, const struct scan_item *item,
+                         struct effects *effects)
+{
+    const struct store_record *record = &item->record.record;
+    struct entry *entry =
+        store_index_find_at(&store->index, record->key.position, segment->id, item->offset);
+
+    assert(item->kind == SCAN_RECORD);
+    if (item->object_damaged)
+        store_mend_found(store, segment, item->offset, effects);
+    if (!entry || item->record.kind != LOG_PUT)
+        return;
+    if (item->object_damaged)
+        store_state_unreadable(store, entry);
+    else if (entry->hash != tree_hash(entry->position, record->object) ||
+             (entry->flags & ENTRY_UNREADABLE))
+        store_state_rehash(store, entry, record->object);
+}
+
+/* False: the segment is done. */
+static bool check_bytes(struct store *store, const struct event *event, struct effects *effects)
+{
+    struct store_scrub *scrub = &store->scrub;
+    struct segment *segment = store_segments_find(&store->segments, scrub->scan.segment);
+    struct scan_item item;
+
+    if (!segment || (segment->live == 0 && store->compaction.state == COMPACTION_VOID))
+        return false; /* compaction took its file */
+    if (event->error != 0) {
+        effects_log(effects, LOG_WARNING,
+                    "scrub-skipped segment=%" PRIu64 " offset=%" PRIu64
+                    " error=\"%s\" hint=\"the next pass tries this segment again\"",
+                    segment->id, scrub->scan.fed, strerror(event->error));
+        return false;
+    }
+    store_scan_feed(&scrub->scan, event->bytes, 0);
+    for (store_scan_salvage(&scrub->scan, &item); item.kind == SCAN_RECORD;
+         store_scan_salvage(&scrub->scan, &item))
+        check_record(store, segment, &item, effects);
+    if (item.whole_to < (item.kind == SCAN_END ? scrub->end : item.offset))
+        store_mend_found(store, segment, item.whole_to, effects);
+    return item.kind == SCAN_MORE;
+}
+
+void store_scrub_read(struct store *store, const struct event *event, struct effects *effects)
+{
+    assert(event->from == store->scrub.token);
+    store->scrub.token = 0;
+    if (!check_bytes(store, event, effects))
+        store->scrub.end = 0;
+}

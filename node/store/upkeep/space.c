@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/store/upkeep/space.h"
+
+#include "node/store/private.h"
+
+#include <errno.h>
+
+enum {
+    RETRY_MS = 500,
+    LIST_HEAD_MAX = 512,
+    IDLE_MS = 10000,       /* without a put */
+    WASTE_MIN = 512 << 10, /* in a file, for an idle store to replace it */
+};
+
+void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes)
+{
+    store->free_bytes = free_bytes;
+    store->total_bytes = total_bytes;
+    store->measured_live = store->recovery ? UINT64_MAX : store->segments.live;
+    store->compaction.look = true; /* less may be worth it now */
+}
+
+void store_set_allocated(struct store *store, uint64_t bytes)
+{
+    store->allocated_bytes = bytes;
+}
+
+uint64_t store_space_share(const struct store *store)
+{
+    assert(store->options.loops > 0);
+    if (store->total_bytes == 0)
+        return UINT64_MAX;
+    return store->free_bytes / store->options.loops + store->allocated_bytes;
+}
+
+/* Two segments for deletes; for each loop a segment of copies, and a checkpoint like this loop's.
+ */
+static uint64_t reserve_of(const struct store *store)
+{
+    const uint64_t segment = store->writer.segment_bytes, loops = store->options.loops;
+
+    return (2 + loops) * segment + MAX(segment, loops * store_checkpoint_bytes(store));
+}
+
+enum store_floor store_floor(const struct store *store)
+{
+    if (store_stalled(store))
+        return STORE_FLOOR_RESERVE;
+    if (store->total_bytes == 0)
+        return STORE_FLOOR_NONE;
+    if (store->free_bytes < reserve_of(store))
+        return STORE_FLOOR_RESERVE;
+    if (store->free_bytes < store->total_bytes / 20)
+        return STORE_FLOOR_REPLICA;
+    return store->free_bytes < store->total_bytes / 10 ? STORE_FLOOR_CLIENT : STORE_FLOOR_NONE;
+}
+
+/* The margin is for the writes of clients, and for a segment that is allocated whole. */
+static uint64_t copy_floor(const struct store *store)
+{
+    return MAX(store->total_bytes / 10, reserve_of(store)) +
+           MAX(store->total_bytes / 40, store->writer.segment_bytes);
+}
+
+/* Copying can fill the margin before the disk is measured again. So new data counts at once, as if
+ * all loops had stored as much. */
+static bool is_above(const struct store *store, uint64_t floor)
+{
+    const uint64_t live = store->segments.live, added = live - MIN(live, store->measured_live);
+
+    return !store_stalled(store) &&
+           (store->total_bytes == 0 || store->free_bytes >= floor + added * store->options.loops);
+}
+
+bool store_may_copy(const struct store *store)
+{
+    return is_above(store, copy_floor(store));
+}
+
+bool store_may_hint(const struct store *store)
+{
+    return is_above(store, copy_floor(store) + store->hints.bytes * store->options.loops);
+}
+
+bool store_may_repair(const struct store *store)
+{
+    return is_above(store,
+                    MAX(store->total_bytes / 20, reserve_of(store) + store->writer.segment_bytes));
+}
+
+bool store_space_is_short(const struct store *store)
+{
+    return store_stalled(store) ||
+           (store->total_bytes > 0 && store->free_bytes < copy_floor(store));
+}
+
+/* A node that refuses puts must also free the little that it hands to a new node of a large
+ * cluster. The list that opens each segment is always dead. */
+uint64_t store_space_dead_min(const struct store *store, uint64_t room)
+{
+    const uint64_t list = UINT64_C(2) * LOG_LISTED_SIZE * store->segments.count + LIST_HEAD_MAX;
+
+    return store_floor(store) == STORE_FLOOR_NONE ? room / 10 : MIN(room / 10, room / 40 + list);
+}
+
+/* On a disk that is short of space, compaction leaves the open segment, and a tenth of the others
+ * dead. */
+uint64_t store_room_bytes(const struct store *store)
+{
+    const uint64_t live = store->segments.live, floor = copy_floor(store) / store->options.loops;
+    const uint64_t kept = live + live / 9 + store->writer.segment_bytes;
+    uint64_t bytes = store->free_bytes / store->options.loops;
+
+    if (store_stalled(store))
+        return 0;
+    if (store->total_bytes == 0)
+        return UINT64_MAX;
+    if (!store->recovery)
+        bytes += store->segments.size - MIN(store->segments.size, kept);
+    /* Copying stops a little above the floor. */
+    return bytes < floor + store->writer.segment_bytes / 4 ? 0 : bytes - floor;
+}
+
+/* A new checkpoint is written before the old one is removed. */
+uint64_t store_own_bytes(const struct store *store)
+{
+    return store->segments.live - MIN(store->segments.live, store->hints.bytes) +
+           2 * store_checkpoint_bytes(store);
+}
+
+bool store_stalled(const struct store *store)
+{
+    return store->stalled_write != 0 && !store->failed;
+}
+
+/* A checkpoint may also pass a limit of file sizes that segments stay below. */
+static bool is_space_error(const struct store *store, int error)
+{
+    return error == ENOSPC || error == EDQUOT ||
+           (error == EFBIG && store->checkpoint.state != CHECKPOINT_IDLE);
+}
+
+bool store_space_stall(struct store *store, const struct event *event, struct effects *effects)
+{
+    assert(!store->failed);
+    /* R-sync: a repetition holds writes that were acknowledged, and cannot wait. */
+    if (event->kind != EVENT_WRITE_FAILED || store->failed_once ||
+        !is_space_error(store, event->error))
+        return false;
+    store->retry_ms = store->now_ms + (store_stalled(store) ? RETRY_MS : 0);
+    store->stalled_write = event->write;
+    store_writer_take_back(&store->writer, event->write);
+    store_checkpoint_discard(store, effects);
+    return true;
+}
+
+void store_space_written(struct store *store, uint64_t write, struct effects *effects)
+{
+    if (!store_stalled(store) || write < store->stalled_write)
+        return;
+    store->stalled_write = 0;
+    effects_log(effects, LOG_INFO, "writes-resumed reason=\"the disk has space again\"");
+}
+
+/* Well above the list that opens a segment, or sealing would never end. */
+static uint64_t sealed_size_min(const struct store *store)
+{
+    const uint64_t usual = store->writer.segment_bytes / 8;
+
+    return store->idle
+               ? MIN(usual, WASTE_MIN + UINT64_C(2) * LOG_LISTED_SIZE * store->segments.count)
+               : usual;
+}
+
+/* Compaction takes sealed segments only. The open one may hold all that was deleted. A sweep drops
+ * its removals if they outweigh all that lives. */
+static void seal_if_dead(struct store *store)
+{
+    const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+    const uint64_t room = store->writer.segment_bytes;
+    uint64_t copied;
+
+    assert(!store_stalled(store));
+    if (!open || (!store->idle && !store_space_is_short(store)) ||
+        store->compaction.state != COMPACTION_IDLE)
+        return;
+    copied = open->live + (open->removals > store->segments.live ? 0 : open->removals);
+    if (store->total_bytes > 0 && store->free_bytes / store->options.loops < copied + room / 8)
+        return; /* deletes need the rest of its file */
+    if (copied < open->size / (store->idle ? 2 : 3) && open->size > sealed_size_min(store))
+        store_writer_seal(&store->writer);
+}
+
+static void note_idleness(struct store *store)
+{
+    const bool was_idle = store->idle;
+    struct store_checkpoint *checkpoint = &store->checkpoint;
+
+    if (store->put_ms == 0)
+        store->put_ms = store->now_ms;
+    store->idle = store->now_ms >= store->put_ms + IDLE_MS;
+    store->compaction.look |= store->idle && !was_idle;
+    checkpoint->outdated |=
+        store->idle &&
+        checkpoint->former_size > 2 * store_checkpoint_bytes(store) +
+                                      (uint64_t)store->segments.count * CHECKPOINT_SEGMENT_SIZE +
+                                      WASTE_MIN;
+}
+
+void store_space_tick(struct store *store, struct effects *effects)
+{
+    assert(!store->recovery);
+    note_idleness(store);
+    if (!store_stalled(store))
+        seal_if_dead(store);
+    else if (store->now_ms >= store->retry_ms)
+        store_writer_emit(&store->writer, effects);
+}
