@@ -208,7 +208,7 @@ self_test()
     plant ring/a.c '#include "gossip/gossip.h"' 'ring includes gossip'
     plant gossip/a.h '# include "ring/layout.h"' 'gossip includes ring'
     plant repair/a.c '#include "node/node.h"' 'repair includes node'
-    plant node/a.c '#include "node/io/loop.h"' 'node includes node/io'
+    plant node/a.c '#include "node/io/loop/loop.h"' 'node includes node/io'
     for pair in metrics:base base:store store:env env:cluster cluster:peers peers:replica \
         clients:cluster replica:requests requests:background background:requests control:peers \
         listing:requests status:io; do
@@ -261,7 +261,7 @@ self_test()
     plant node/io/a.c '#include <sys/inotify.h>\n#include <ini.h>\nx = getenv("X"); exit(1);' ''
     plant node/a.c 'snprintf(x, 3, "%d", y); x->exit(1); abort();' ''
     plant proto/client/examples/a.c '#include <poll.h>\n#include <shoal.h>\nx = malloc(1);' ''
-    plant tests/cluster/a.c '#include <ev.h>\n#include "node/io/loop.h"\nsleep(1);' ''
+    plant tests/cluster/a.c '#include <ev.h>\n#include "node/io/loop/loop.h"\nsleep(1);' ''
 
     local tree=$scratch/bare
     mkdir -p "$tree/node"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The control of a node. This module owns gossip, the first formation, the agreement on epochs and
- * the file `cluster`. Only its driver calls it: node/io/control_loop.c or the simulator. It has a
- * thread of its own, so liveness never waits for data. It exchanges notes with the loops
+ * the file `cluster`. Only its driver calls it: node/io/loop/control_loop.c or the simulator. It
+ * has a thread of its own, so liveness never waits for data. It exchanges notes with the loops
  * (node/base/loop_message.h).
  *
  * Life: EVENT_START; each loop says NOTE_HELLO; NOTE_BEGIN gives all of them the incarnation, which

@@ -9,9 +9,9 @@
  * DIRECTORY is made and must not exist; it takes 300 bytes a key and is left for a look. Each phase
  * is a process of its own, so that its memory and CPU time are its own. As root the system's caches
  * are dropped, else those of the files. Nothing is judged. */
-#include "node/io/deferred.h"
 #include "node/io/disk/disk.h"
-#include "node/io/event_queue.h"
+#include "node/io/loop/deferred.h"
+#include "node/io/loop/event_queue.h"
 #include "proto/base/hash.h"
 #include "proto/base/memory.h"
 #include "proto/model/object.h"

@@ -3,8 +3,8 @@
 
 #include "node/io/clock.h"
 #include "node/io/log.h"
+#include "node/io/loop/timer.h"
 #include "node/io/net/net.h"
-#include "node/io/timer.h"
 #include "node/metrics/exposition.h"
 
 #include <errno.h>

@@ -4,8 +4,8 @@
  * node/metrics/exposition.h. */
 #pragma once
 
-#include "node/io/control_loop.h"
-#include "node/io/loop.h"
+#include "node/io/loop/control_loop.h"
+#include "node/io/loop/loop.h"
 
 /* A copy, so that it can be shown elsewhere than on the loop. */
 struct io_metrics {

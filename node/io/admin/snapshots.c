@@ -3,7 +3,7 @@
 
 #include "node/clients/top.h"
 #include "node/io/clock.h"
-#include "node/io/timer.h"
+#include "node/io/loop/timer.h"
 #include "proto/base/commit.h"
 #include "proto/base/memory.h"
 #include "proto/msgpack/json.h"

@@ -8,7 +8,7 @@
 #include "node/io/admin/admin.h"
 #include "node/io/admin/io_metrics.h"
 #include "node/io/admin/timeline.h"
-#include "node/io/threads.h"
+#include "node/io/loop/threads.h"
 #include "node/metrics/metrics.h"
 
 /* Longer than a disk may take now and then; peers route around the node after 1 s, and clients give

@@ -11,8 +11,8 @@
 
 #include "node/io/disk/data_dir.h"
 #include "node/io/disk/segments.h"
-#include "node/io/feed.h"
-#include "node/io/worker.h"
+#include "node/io/loop/feed.h"
+#include "node/io/loop/worker.h"
 #include "node/metrics/histogram.h"
 
 /* Without waiting; the rest of a turn's reads goes to the helper. Each takes 1 to 2 us: turns stay

@@ -4,7 +4,7 @@
  * Calls for a client that is gone do nothing. */
 #pragma once
 
-#include "node/io/feed.h"
+#include "node/io/loop/feed.h"
 #include "node/io/net/connection.h"
 #include "node/io/net/listener.h"
 

@@ -5,7 +5,7 @@
  * at a bounded rate and in fewer bytes than it sent. */
 #pragma once
 
-#include "node/io/feed.h"
+#include "node/io/loop/feed.h"
 #include "node/io/net/sealing.h"
 #include "proto/crypto/datagram_cipher.h"
 

@@ -6,7 +6,7 @@
  * do nothing. */
 #pragma once
 
-#include "node/io/feed.h"
+#include "node/io/loop/feed.h"
 #include "node/io/net/connection.h"
 #include "node/io/net/listener.h"
 #include "node/io/net/sealing.h"

@@ -2,8 +2,8 @@
 #include "node/io/net/listener.h"
 
 #include "node/io/log.h"
+#include "node/io/loop/timer.h"
 #include "node/io/net/net.h"
-#include "node/io/timer.h"
 
 #include <errno.h>
 #include <string.h>

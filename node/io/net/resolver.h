@@ -5,8 +5,8 @@
 #pragma once
 
 #include "node/io/config/config.h"
-#include "node/io/feed.h"
-#include "node/io/worker.h"
+#include "node/io/loop/feed.h"
+#include "node/io/loop/worker.h"
 
 enum { RESOLVER_ADDRESSES_MAX = 256 };
 

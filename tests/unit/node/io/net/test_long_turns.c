@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Timeouts of a loop that stands still. Waiting is the fault here, not a way to synchronise. */
+#include "node/io/loop/timer.h"
 #include "node/io/net/links.h"
 #include "node/io/net/net.h"
-#include "node/io/timer.h"
 
 #include <poll.h>
 #include <setjmp.h>

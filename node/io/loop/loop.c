@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/loop.h"
+#include "node/io/loop/loop.h"
 
-#include "node/io/allocator.h"
 #include "node/io/clock.h"
 #include "node/io/log.h"
-#include "node/io/timer.h"
+#include "node/io/loop/timer.h"
+#include "node/io/start/allocator.h"
 
 #include <errno.h>
 #include <stdio.h>

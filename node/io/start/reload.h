@@ -4,7 +4,7 @@
  * the cluster's keys and the clients' tokens. What cannot be used changes nothing. */
 #pragma once
 
-#include "node/io/control_loop.h"
+#include "node/io/loop/control_loop.h"
 
 /* Tells the core of the keys that are in use. */
 void reload_feed_keys(struct control_loop *loop);

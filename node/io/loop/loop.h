@@ -12,11 +12,11 @@
  * MAIL_ENDED tells the control's thread. */
 #pragma once
 
-#include "node/io/deferred.h"
 #include "node/io/disk/data_dir.h"
 #include "node/io/disk/disk.h"
-#include "node/io/event_queue.h"
-#include "node/io/mailbox.h"
+#include "node/io/loop/deferred.h"
+#include "node/io/loop/event_queue.h"
+#include "node/io/loop/mailbox.h"
 #include "node/io/net/client_port.h"
 #include "node/io/net/links.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The control's driver around a core of the test's own, over loopback. */
-#include "node/io/control_loop.h"
+#include "node/io/loop/control_loop.h"
 #include "node/io/net/net.h"
 #include "proto/base/memory.h"
 

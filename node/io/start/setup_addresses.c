@@ -3,7 +3,7 @@
  * The addresses that a node listens on and advertises, resolved once when it starts. */
 #include "node/io/log.h"
 #include "node/io/net/net.h"
-#include "node/io/setup.h"
+#include "node/io/start/setup.h"
 
 #include <netdb.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/check.h"
+#include "node/io/start/check.h"
 
 #include "node/io/clock.h"
 #include "node/io/config/value.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/reload.h"
+#include "node/io/start/reload.h"
 
 #include "node/io/config/auth_file.h"
 #include "node/io/log.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/threads.h"
+#include "node/io/loop/threads.h"
 
 #include "proto/base/memory.h"
 

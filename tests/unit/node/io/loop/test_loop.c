@@ -2,7 +2,7 @@
  *
  * The driver around a core of the test's own, over loopback and a directory of its own. The core
  * plays the other ends too: what it sends to a socket comes back as an event. */
-#include "node/io/loop.h"
+#include "node/io/loop/loop.h"
 #include "node/io/net/net.h"
 #include "proto/base/memory.h"
 #include "tests/unit/node/io/net/both_paths.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/setup.h"
+#include "node/io/start/setup.h"
 
 #include "node/io/admin/snapshots.h"
 #include "node/io/clock.h"

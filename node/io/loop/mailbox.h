@@ -22,7 +22,7 @@ enum mail_kind {
     MAIL_TOKENS,     /* bytes = content of client_auth_file now; with code: why it is unusable */
     MAIL_RELOAD,     /* from, client, request: a client asks for the files to be read again */
     MAIL_RELOADED,   /* client, request; bytes = why a file cannot be used; empty: all can */
-    MAIL_OBSERVE,    /* let the observer look (node/io/loop.h) */
+    MAIL_OBSERVE,    /* let the observer look (node/io/loop/loop.h) */
     MAIL_CLOSE_PORT, /* accept no more clients */
     MAIL_END,        /* end at once */
     MAIL_ENDED,      /* from, code: the thread has, with this exit code */

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoald: reads the settings, opens the data directory, runs a node (setup.h). */
-#include "node/io/check.h"
 #include "node/io/clock.h"
 #include "node/io/config/config.h"
-#include "node/io/core_dump.h"
 #include "node/io/log.h"
-#include "node/io/setup.h"
+#include "node/io/start/check.h"
+#include "node/io/start/core_dump.h"
+#include "node/io/start/setup.h"
 #include "proto/base/commit.h"
 #include "proto/base/memory.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A mailbox into which two threads post. */
-#include "node/io/mailbox.h"
+#include "node/io/loop/mailbox.h"
 #include "proto/base/memory.h"
 
 #include <setjmp.h>

@@ -9,8 +9,8 @@
 
 #include "node/control/control.h"
 #include "node/io/disk/data_dir.h"
-#include "node/io/event_queue.h"
-#include "node/io/mailbox.h"
+#include "node/io/loop/event_queue.h"
+#include "node/io/loop/mailbox.h"
 #include "node/io/net/datagram.h"
 #include "node/io/net/resolver.h"
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/control_loop.h"
+#include "node/io/loop/control_loop.h"
 
 #include "node/io/clock.h"
 #include "node/io/log.h"
-#include "node/io/loop.h"
-#include "node/io/reload.h"
-#include "node/io/timer.h"
+#include "node/io/loop/loop.h"
+#include "node/io/loop/timer.h"
+#include "node/io/start/reload.h"
 
 #include <errno.h>
 #include <signal.h>

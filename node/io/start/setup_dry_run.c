@@ -2,7 +2,7 @@
  *
  * The checks of a start, for --print-config. */
 #include "node/io/net/net.h"
-#include "node/io/setup.h"
+#include "node/io/start/setup.h"
 
 #include <unistd.h>
 

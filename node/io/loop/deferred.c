@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/deferred.h"
+#include "node/io/loop/deferred.h"
 
 #include "proto/base/memory.h"
 

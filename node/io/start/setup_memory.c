@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The settings that decide how much memory a node takes. */
-#include "node/io/allocator.h"
 #include "node/io/config/memory_limit.h"
 #include "node/io/log.h"
-#include "node/io/setup.h"
+#include "node/io/start/allocator.h"
+#include "node/io/start/setup.h"
 
 #include <inttypes.h>
 

@@ -2,7 +2,7 @@
  *
  * Reads the configuration file, and checks the names in it. */
 #include "node/io/log.h"
-#include "node/io/setup.h"
+#include "node/io/start/setup.h"
 #include "proto/base/text_file.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/worker.h"
+#include "node/io/loop/worker.h"
 
 #include <signal.h>
 #include <time.h>

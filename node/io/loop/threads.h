@@ -4,8 +4,8 @@
  * data. */
 #pragma once
 
-#include "node/io/control_loop.h"
-#include "node/io/loop.h"
+#include "node/io/loop/control_loop.h"
+#include "node/io/loop/loop.h"
 
 struct thread_options {
     struct loop_options loop;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/allocator.h"
+#include "node/io/start/allocator.h"
 
 #include "proto/base/memory.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/event_queue.h"
+#include "node/io/loop/event_queue.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
