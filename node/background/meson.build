@@ -7,6 +7,6 @@ background_lib = static_library('background',
   'hint_redirect.c',
   'purging.c',
   'reclaiming.c',
-  'survey.c',
+  'repair_status.c',
   dependencies: [replica_dep])
 background_dep = declare_dependency(link_with: background_lib, dependencies: [replica_dep])

@@ -7,7 +7,7 @@
 
 #include "node/metrics/counters.h"
 #include "node/metrics/exposition.h"
-#include "node/metrics/survey_report.h"
+#include "node/metrics/repair_report.h"
 #include "ring/layout.h"
 
 /* What must be the same on all nodes. */

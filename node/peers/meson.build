@@ -6,7 +6,7 @@ peers_lib = static_library('peers',
   'links.c',
   'liveness.c',
   'peers.c',
-  'siblings.c',
+  'local_loops.c',
   'table.c',
   dependencies: [cluster_dep])
 peers_dep = declare_dependency(link_with: peers_lib, dependencies: [cluster_dep])

@@ -20,7 +20,7 @@ struct link {
 
 enum { TICK_LATE_MS = 100 }; /* a tick that comes later was held up */
 
-/* peers.c, siblings.c */
+/* peers.c, local_loops.c */
 void peers_queue(struct peers *peers, struct arrival arrival);
 void siblings_init(struct peers *peers);
 

@@ -3,13 +3,13 @@ replica_lib = static_library('replica',
   'damaged_names.c',
   'durability.c',
   'hint_intake.c',
-  'history.c',
+  'store_files.c',
   'horizon.c',
   'large_replies.c',
   'late_retries.c',
   'markers.c',
   'mint.c',
-  'recent.c',
+  'recent_requests.c',
   'records.c',
   'replica.c',
   'serve.c',
@@ -17,4 +17,4 @@ replica_lib = static_library('replica',
   'write.c',
   dependencies: [peers_dep])
 replica_dep = declare_dependency(link_with: replica_lib, dependencies: [peers_dep])
-unit_tests += {'node/replica/recent': replica_dep}
+unit_tests += {'node/replica/recent_requests': replica_dep}

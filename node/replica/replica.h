@@ -6,7 +6,7 @@
 #pragma once
 
 #include "node/peers/peers.h"
-#include "node/replica/recent.h"
+#include "node/replica/recent_requests.h"
 #include "node/store/store.h"
 #include "repair/handoff.h"
 #include "repair/repair.h"
@@ -132,8 +132,9 @@ struct replica {
 
     /* votes.c */
     struct repair *repair; /* NULL until the node serves; anti_entropy.c carries out its effects */
-    uint8_t *good_copies;  /* of each partition, for `repair`; background/survey.c counts them */
-    bool catching_up;      /* some partition does not vote (R-vote) */
+    uint8_t
+        *good_copies; /* of each partition, for `repair`; background/repair_status.c counts them */
+    bool catching_up; /* some partition does not vote (R-vote) */
     char catching_up_why[96];
     bool told_older;     /* by a peer, in this run */
     bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */

@@ -21,7 +21,7 @@ enum message_kind {
     MESSAGE_HELLO = 1,       /* first on each link, both ways: who, which cluster, which store */
     MESSAGE_REFUSED = 2,     /* text: why this link ends */
     MESSAGE_PING = 3,        /* id [flags] */
-    MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms, payload = node/metrics/survey_report.h] */
+    MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms, payload = node/metrics/repair_report.h] */
     MESSAGE_APPLY = 5,       /* id, layout, bucket, key, object [flags, timeout_ms, request_id];
                                 target when for a fallback to keep */
     MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout, digest, credit, pause_ms] */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/metrics/survey_report.h"
+#include "node/metrics/repair_report.h"
 
 static_assert(SURVEY_DAMAGED == 16, "those before it have a bit of the mask each");
 
