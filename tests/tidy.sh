@@ -219,7 +219,7 @@ self_test()
     plant node/replica/a.c '#include "node/peers/private.h"' 'private to its folder'
     plant node/replica/a.c 'r = store_put(s, r, &w);' 'node/replica/write.c only'
     plant node/requests/a.c 'layout_preflist(l, p, &list);' 'cluster_place only'
-    plant node/a.c '#include "tests/sim/heap.h"' 'belongs to the tests'
+    plant node/a.c '#include "tests/sim/world/heap.h"' 'belongs to the tests'
     plant node/a.c '#include "store.h"' 'not spelled from the root'
     plant node/a.c '#include <ev.h>' 'ev.h outside node/io'
     plant proto/a.c '#include <ev.h>' 'ev.h outside node/io'

@@ -5,7 +5,7 @@
  *
  *     bench_agree [NODES] */
 #include "proto/base/memory.h"
-#include "tests/sim/control_rig.h"
+#include "tests/unit/support/control_rig.h"
 
 #include <stdio.h>
 #include <stdlib.h>

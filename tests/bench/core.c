@@ -12,7 +12,7 @@
  *     valgrind --tool=callgrind --toggle-collect=counted_turn bench_core 20000 20000 48 100 put */
 #include "proto/base/memory.h"
 #include "proto/wire/rpc.h"
-#include "tests/sim/whole.h"
+#include "tests/sim/world/whole.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
  *
  * `--mutant` breaks the machines on purpose and runs the scenario that must notice; `--mutants`
  * does so with each and exits with 1 if one passes unnoticed. */
-#include "tests/sim/gossip_world.h"
+#include "tests/sim/world/gossip_world.h"
 
 #include <inttypes.h>
 #include <stdio.h>

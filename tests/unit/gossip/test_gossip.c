@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "tests/sim/gossip_fixture.h"
+#include "tests/unit/support/gossip_fixture.h"
 
 static void test_lonely_node_calls_its_seeds_until_one_answers(void **state)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "tests/sim/gossip_fixture.h"
+#include "tests/unit/support/gossip_fixture.h"
 
 static struct record with_payload(uint64_t id, uint64_t version, const char *payload)
 {

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "node/machine.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 static inline struct node *node_of(struct fixture *f, unsigned machine)
 {

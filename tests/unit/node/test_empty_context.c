@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The context of a get that found nothing, in whole nodes. */
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 static void use_context(struct fixture *f, uint32_t request)
 {

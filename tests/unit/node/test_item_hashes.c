@@ -2,7 +2,7 @@
  *
  * When an owner may use the index in place of its record. An owner whose reads stall answers only
  * if it does not read. */
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 /* Later puts replace its value. Afterwards the records are on disk only. */
 static uint32_t put(struct fixture *f, unsigned machine, const char *value)

@@ -4,7 +4,7 @@
  * nobody else waits for them. */
 #include "node/machine.h"
 #include "repair/handoff.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 enum {
     COPIES = 16,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Whole nodes that have no readable copy of a key. */
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 enum harm { HARM_VALUE, HARM_NAME_BYTE, HARM_NAME, HARMS };
 enum ending { END_PUT, END_LWW, END_DELETE, END_DELETE_AS_LIBRARY, ENDINGS };

@@ -4,7 +4,7 @@
 #include "node/listing/slice.h"
 #include "node/machine.h"
 #include "proto/msgpack/tree.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 enum { KEYS = 40, LIMIT = 3 };
 

@@ -7,7 +7,7 @@
 #include "node/store/state_file.h"
 #include "proto/base/memory.h"
 #include "proto/msgpack/tree.h"
-#include "tests/sim/disk.h"
+#include "tests/sim/world/disk.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

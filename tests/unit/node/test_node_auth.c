@@ -5,7 +5,7 @@
 #include "proto/crypto/identity.h"
 #include "proto/msgpack/tree.h"
 #include "proto/wire/auth.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 #include <stdio.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Whole nodes whose disk gives back something else than was written, or refuses to read. */
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 static void test_a_damaged_record_is_repaired_by_a_read(void **state)
 {

@@ -2,7 +2,7 @@
 #include "node/requests/overload.h"
 #include "node/store/state_file.h"
 #include "proto/base/memory.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 #include <stdio.h>
 

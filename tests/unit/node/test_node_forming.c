@@ -4,7 +4,7 @@
 #include "gossip/datagram.h"
 #include "node/control/machine.h"
 #include "node/machine.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 enum { FORM_MS = 3000 };
 

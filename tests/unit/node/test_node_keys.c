@@ -3,7 +3,7 @@
  * Which keys a node takes while others have other ones. */
 #include "gossip/gossip.h"
 #include "proto/crypto/key_ring.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 #include <stdio.h>
 

@@ -3,7 +3,7 @@
  * Nodes with little memory: what waits, and what is refused, so that they keep to it. */
 #include "node/machine.h"
 #include "proto/base/memory.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 #include <stdio.h>
 

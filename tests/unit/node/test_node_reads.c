@@ -2,7 +2,7 @@
  *
  * Reads and their limits: in size, in number, in time. */
 #include "proto/base/memory.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 #include <stdio.h>
 

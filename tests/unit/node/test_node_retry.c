@@ -2,7 +2,7 @@
  *
  * R-retry among whole nodes: who may say that a put was done before. */
 #include "node/machine.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 static void default_options(struct fixture *f)
 {

@@ -3,7 +3,7 @@
  * Whole nodes that have no room left, on disk or in memory. */
 #include "node/machine.h"
 #include "proto/base/memory.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 static void set_space(struct fixture *f, unsigned machine, uint64_t free_bytes)
 {

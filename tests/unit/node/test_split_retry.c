@@ -4,7 +4,7 @@
  * owner 0 and the fallback 3 on one side, owners 1 and 2 on the other: both acknowledge w = 2. */
 #include "node/machine.h"
 #include "node/store/log/crc32c.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 enum { RETRY = RPC_OPTION_RETRY, LWW = RPC_OPTION_LWW, OVERWRITE = RPC_OPTION_OVERWRITE };
 

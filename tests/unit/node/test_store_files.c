@@ -2,7 +2,7 @@
  *
  * Who may mint, and when a hint may go: the rules that lose data when they are bent. */
 #include "node/store/state_file.h"
-#include "tests/sim/node_fixture.h"
+#include "tests/unit/support/node_fixture.h"
 
 /* The newest dot that machine 0 sent to a peer. */
 struct seen {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * SEED=n begins at that history, HISTORIES=n does so many; one alone is told step by step. */
-#include "tests/sim/history.h"
+#include "tests/unit/support/history.h"
 
 #include <inttypes.h>
 #include <setjmp.h>

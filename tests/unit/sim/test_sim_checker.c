@@ -2,7 +2,7 @@
  *
  * The simulator's checker, against short histories that each break one promise: it must object, and
  * to the right one. Beside each is the same history with the promise kept, which it must accept. */
-#include "tests/sim/checker_fixture.h"
+#include "tests/unit/support/checker_fixture.h"
 
 static void test_1_an_acknowledged_value_that_is_nowhere(void **state)
 {

@@ -3,7 +3,7 @@
  * Gives each test an empty control_rig. */
 #pragma once
 
-#include "tests/sim/control_rig.h"
+#include "tests/unit/support/control_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
 #include "node/store/index/hints.h"
 #include "node/store/index/index.h"
 #include "node/store/recovery/scan.h"
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -4,7 +4,7 @@
  * checkpoint that cannot be believed is none. Ends at every moment of a round: test_store_crash. */
 #include "node/store/private.h"
 #include "node/store/recovery/checkpoint.h"
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  *
  * The store ends at every moment of a small run, fails at every write and sync of it, and lives
  * through long random ones. */
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

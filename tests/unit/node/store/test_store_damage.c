@@ -4,7 +4,7 @@
  * each key shows what was put last or is unreadable, or the store says that it lost keys. */
 #include "node/store/log/log.h"
 #include "node/store/recovery/check.h"
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  *
  * The store finds the records and hints that have expired values, as fast as its room allows. */
 #include "node/store/private.h"
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

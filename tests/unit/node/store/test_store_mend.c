@@ -2,7 +2,7 @@
  *
  * Damage ends, for good and at no cost to whole records. The tests play the node and its peers. */
 #include "node/store/private.h"
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  *
  * The store finds what waits to be purged, and gives back its memory and its space. */
 #include "node/store/private.h"
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  *
  * The store under amounts of data: what it writes, and how large its log grows. */
 #include "node/store/private.h"
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

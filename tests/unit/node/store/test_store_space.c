@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The store on a disk without space. */
-#include "tests/sim/store_rig.h"
+#include "tests/unit/support/store_rig.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Answers to clients, held against what is known when they arrive. */
+#include "tests/sim/checkers/parts.h"
+
+/* Values that are shown: of this key, once each, none that surely was not put, none that another
+ * one's writer had seen. */
+static bool check_shown(struct checker *checker, const struct op *op)
+{
+    const struct ledger *ledger = &checker->ledger;
+
+    for (unsigned i = 0; i < op->shown_count; i++) {
+        unsigned value = op->shown[i];
+        const struct op *put = &ledger->ops[ledger->values[value].op];
+
+        if (put->key != op->key || put->state == OP_REFUSED) {
+            checker_broken(checker, put->key != op->key ? 4 : 7, (int)op->key,
+                           "value %u is shown, whose put %s", value,
+                           put->key != op->key ? "was to another key" : "was said to have failed");
+            return false;
+        }
+        for (unsigned j = 0; j < op->shown_count; j++) {
+            const struct op *other = &ledger->ops[ledger->values[op->shown[j]].op];
+
+            if (i == j || (op->shown[j] != value &&
+                           !(other->has_context && ledger_covers(ledger, &other->context, value))))
+                continue;
+            checker_broken(checker, 3, (int)op->key,
+                           op->shown[j] == value ? "value %u is shown twice"
+                                                 : "value %u is shown beside %u, which replaces it",
+                           value, op->shown[j]);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* R-context: what the answer's context covers was shown, or somebody meant to replace it. */
+static void check_claim(struct checker *checker, const struct op *op, const struct op *shown,
+                        struct dot dot)
+{
+    unsigned value = ledger_dot_find(&checker->ledger, op->key, dot);
+
+    if (dot.actor.run == 0 && checker->any_lost)
+        return; /* it stands for a damaged record, and names no value */
+    if (value != 0 && (ledger_shows(shown, value) || ledger_may_be_gone(&checker->ledger, value)))
+        return;
+    checker_broken(checker, 5, (int)op->key,
+                   "client %u's context covers counter %llu of actor %04x.%u (value %u), "
+                   "which it was not shown",
+                   op->client, (unsigned long long)dot.counter, (unsigned)(dot.actor.run & 0xffff),
+                   dot.actor.e, value);
+}
+
+static void check_claims(struct checker *checker, const struct op *op, const struct op *shown)
+{
+    const struct ledger *ledger = &checker->ledger;
+    const struct clock *claimed = &ledger->key[op->key].claimed;
+
+    for (unsigned i = 0; i < op->covers.clock.count; i++) {
+        struct dot dot = op->covers.clock.at[i];
+
+        for (; dot.counter > 0 && !clock_covers(claimed, dot); dot.counter--)
+            check_claim(checker, op, shown, dot);
+    }
+}
+
+bool checker_covers_write(const struct checker *checker, const struct clock *clock,
+                          const struct op *write)
+{
+    const struct value *value = &checker->ledger.values[write->value];
+
+    if (write->has_context && !clock_descends(clock, &write->context.clock))
+        return false;
+    if (write->kind != OP_PUT || ledger_dots_covered(&checker->ledger, clock, write->value) > 0)
+        return true;
+    /* An attempt that finds its put replaced is acknowledged without a dot of its own. */
+    return (write->lww || value->mint_count > 1) &&
+           ledger_may_be_gone(&checker->ledger, write->value);
+}
+
+/* Which write the read does not know; the slow way. */
+static void find_overlap(struct checker *checker, const struct op *op)
+{
+    const struct ledger *ledger = &checker->ledger;
+
+    for (unsigned i = 0; i < ledger->op_count; i++) {
+        const struct op *write = &ledger->ops[i];
+
+        if (write->key != op->key || write->kind == OP_GET || write->state != OP_DONE ||
+            write->end_us >= op->begin_us || !ledger_still_due(write) ||
+            write->owners + op->owners <= (int)checker->n_max ||
+            checker_covers_write(checker, &op->covers.clock, write))
+            continue;
+        checker_broken(checker, 8, (int)op->key,
+                       "a read of %d owners by client %u does not know the %s of %s %u at %.6f, "
+                       "which %d owners took",
+                       op->owners, op->client, write->kind == OP_PUT ? "put" : "delete",
+                       write->value ? "value" : "client",
+                       write->value ? write->value : write->client, (double)write->begin_us / 1e6,
+                       write->owners);
+        return;
+    }
+}
+
+/* R + W > N among owners: the read shows the write, or what came after it. */
+static void check_overlap(struct checker *checker, const struct op *op)
+{
+    checker->overlaps_checked++;
+    if (!clock_descends(&op->covers.clock, &op->due[op->owners].clock))
+        find_overlap(checker, op);
+}
+
+static unsigned count_bits(unsigned bits)
+{
+    return (unsigned)__builtin_popcount(bits);
+}
+
+/* Reported acks: enough of them, and not more than there are copies on disks. */
+static void check_acks(struct checker *checker, const struct op *op)
+{
+    const struct value *value = &checker->ledger.values[op->value];
+    unsigned all = (unsigned)op->owners + (unsigned)op->fallbacks;
+    unsigned owners = checker_ever_owners(checker, op->key);
+    /* Perhaps: then nothing is written. */
+    bool of_nothing = op->kind == OP_DELETE && (op->blind || op->context.clock.count == 0);
+
+    bool enough = all >= op->needed && (unsigned)op->owners >= op->needed_owners &&
+                  (unsigned)op->durable >= op->needed_durable;
+
+    if (op->owners < 0 || op->fallbacks < 0 || op->durable < 0 || !(enough || of_nothing) ||
+        (unsigned)op->owners > count_bits(owners)) {
+        checker_broken(checker, 7, (int)op->key,
+                       "acks %d owners %d fallbacks %d durable for w=%u pw=%u dw=%u", op->owners,
+                       op->fallbacks, op->durable, op->needed, op->needed_owners,
+                       op->needed_durable);
+        return;
+    }
+    /* A replica that knows already what replaces the value need not write it. */
+    if (op->kind != OP_PUT || ledger_class(op->key) == KEY_LWW || op->attempts > 1 ||
+        ledger_may_be_gone(&checker->ledger, op->value))
+        return;
+    checker->acks_checked++;
+    if (count_bits(value->written & owners) < (unsigned)op->owners ||
+        count_bits(value->written) < all || count_bits(value->synced) < (unsigned)op->durable) {
+        checker_broken(checker, 7, (int)op->key,
+                       "value %u: acks say %d owners, %d fallbacks, %d durable; the disks say %u "
+                       "of the owners, %u in all, %u synced",
+                       op->value, op->owners, op->fallbacks, op->durable,
+                       count_bits(value->written & owners), count_bits(value->written),
+                       count_bits(value->synced));
+    }
+}
+
+/* The same for last-write-wins: the read shows nothing that was written before the last
+ * acknowledged write began. */
+static void check_last_write(struct checker *checker, const struct op *read)
+{
+    const struct ledger *ledger = &checker->ledger;
+    const struct value *shown = &ledger->values[read->shown_count > 0 ? read->shown[0] : 0];
+    const unsigned last = read->due[read->owners].last_write;
+    const struct op *write = last > 0 ? &ledger->ops[last - 1] : NULL;
+
+    if (!write || !ledger_still_due(write) || checker->skewed || read->head)
+        return;
+    checker->overlaps_checked++;
+    if (shown->mint_count > 0 ? shown->mints[shown->mint_count - 1].at_us >= write->begin_us
+                              : ledger_emptied_since(ledger, read->key, write->begin_us))
+        return;
+    checker_broken(
+        checker, 12, (int)read->key,
+        "client %u reads what was written before the acknowledged %s of client %u at %.6f",
+        read->client, write->kind == OP_PUT ? "put" : "delete", write->client,
+        (double)write->begin_us / 1e6);
+}
+
+static void check_read(struct checker *checker, struct op *op)
+{
+    unsigned counted = (unsigned)MAX(op->owners, 0) + (unsigned)MAX(op->fallbacks, 0);
+
+    if (counted < op->needed || op->owners < (int)op->needed_owners ||
+        op->owners > (int)checker->n_max) {
+        checker_broken(checker, 7, (int)op->key, "a read of r=%u pr=%u counts %d owners, %d others",
+                       op->needed, op->needed_owners, op->owners, op->fallbacks);
+        return;
+    }
+    if (!op->head && op->shown_count == 0 && !op->notfound_ok && op->covers.clock.count == 0 &&
+        op->owners < (int)op->needed) {
+        checker_broken(checker, 8, (int)op->key,
+                       "\"not found\" for r=%u, and only %d owners said so", op->needed,
+                       op->owners);
+        return;
+    }
+    if (op->outsiders && op->owners <= (int)count_bits(op->outsiders))
+        return; /* perhaps no member has answered */
+    clock_join(&op->covers.clock, &checker->ledger.key[op->key].purged);
+    for (unsigned i = 0;
+         i < op->shown_count && op->begin_us > checker->ledger.key[op->key].purged_us; i++)
+        checker_not_purged(checker, op->key, op->shown[i], NULL);
+    if (op->has_context && !checker_context_met(checker, op))
+        checker_broken(checker, 8, (int)op->key, "a read does not cover the context it was given");
+    if (ledger_class(op->key) != KEY_LWW)
+        check_overlap(checker, op);
+    else
+        check_last_write(checker, op);
+}
+
+static void check_success(struct checker *checker, struct op *op)
+{
+    struct op own = *op;
+
+    checker->answers_checked++;
+    if (!check_shown(checker, op))
+        return;
+    if (op->kind == OP_GET)
+        check_read(checker, op);
+    else
+        check_acks(checker, op);
+    if (op->kind != OP_GET)
+        ledger_add_due(&checker->ledger, op, checker->n_max);
+    if (!op->told || op->head || op->kind == OP_DELETE || ledger_class(op->key) != KEY_STRICT)
+        return;
+    if (op->kind == OP_PUT && op->shown_count == 0) {
+        own.shown = &own.value;
+        own.shown_count = 1;
+    }
+    check_claims(checker, op, &own);
+}
+
+void checker_answered(struct checker *checker, unsigned index)
+{
+    struct op *op = &checker->ledger.ops[index];
+
+    if (op->state == OP_DONE)
+        check_success(checker, op);
+    ledger_end(&checker->ledger, index);
+}

@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/control/machine.h"
+#include "node/machine.h"
+#include "node/store/private.h"
+#include "tests/sim/world/cluster.h"
+
+#include <stdio.h>
+
+static unsigned machine_of(const struct sim_cluster *cluster, uint64_t id)
+{
+    unsigned index = 0;
+
+    while (cluster->driver.machines[index].id != id)
+        index++;
+    assert(index < cluster->driver.nodes);
+    return index;
+}
+
+static unsigned nth_owner(const struct sim_cluster *cluster, const struct layout *layout,
+                          unsigned key, unsigned nth)
+{
+    const uint64_t position =
+        ring_position(cluster->ring_seed, ledger_bucket(key), ledger_key_bytes(key));
+    struct preflist list;
+
+    layout_preflist(layout, layout_partition(layout, position), &list);
+    return machine_of(cluster, layout->members[list.member[nth]].id);
+}
+
+static unsigned owners_of(const struct sim_cluster *cluster, const struct layout *layout,
+                          unsigned key)
+{
+    unsigned owners = 0;
+
+    for (unsigned i = 0; i < layout->owner_count; i++)
+        owners |= 1U << nth_owner(cluster, layout, key, i);
+    return owners;
+}
+
+static bool is_new_in(const struct epoch *epoch, uint64_t id)
+{
+    return epoch->number > 1 &&
+           epoch->from->members[layout_find(epoch->from, id)].rev == epoch->number;
+}
+
+/* A new member that began in the epoch of members that were then given up. It must change over. */
+static bool is_misled(const struct membership *membership, unsigned node)
+{
+    return membership->seen[node].is_new &&
+           membership->seen[node].number == membership->epoch->number &&
+           membership->seen[node].digest != membership->epoch->digest;
+}
+
+static void publish_informed(struct sim_cluster *cluster)
+{
+    const struct membership *membership = &cluster->membership;
+
+    cluster->faults.informed = cluster->driver.members;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        if (cluster->driver.machines[i].store_harmed &&
+            membership->seen[i].number < membership->epoch->changed)
+            cluster->faults.informed &= ~(1U << i);
+    }
+}
+
+/* Clients go on asking a machine that was given up. They leave a drained one in time. */
+void membership_publish(struct sim_cluster *cluster)
+{
+    const struct membership *membership = &cluster->membership;
+    const struct epoch *epoch = membership->epoch;
+    unsigned present = 0, outdated = 0, owning = 0, staying = 0;
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const struct machine *machine = &cluster->driver.machines[i];
+        const int index = layout_find(epoch->from, machine->id);
+        const uint64_t number = membership->seen[i].number;
+
+        present |= (unsigned)!machine->retired << i;
+        outdated |= (unsigned)(machine->store_harmed && number > 0 && number + 1 < epoch->number)
+                    << i;
+        outdated |= (unsigned)is_misled(membership, i) << i;
+        if (index < 0 || epoch->from->members[index].weight == 0)
+            continue;
+        owning |= 1U << i;
+        staying |= (unsigned)!epoch->goals[index].leaving << i;
+    }
+    cluster->driver.members = membership->listed & ~membership->given_up;
+    publish_informed(cluster);
+    cluster->workload.targets = present & membership->ever_listed;
+    if (cluster->workload.faultless)
+        cluster->workload.targets = staying ? staying : owning;
+    checker_set_outsiders(&cluster->checker, (membership->given_up | outdated) & present,
+                          membership->given_up & membership->listed & present);
+}
+
+static void learn_owners(struct sim_cluster *cluster, const struct epoch *epoch)
+{
+    checker_layout_has(&cluster->checker, MIN(epoch->from->owner_count, epoch->to->owner_count));
+    for (unsigned key = 0; key < LEDGER_KEYS; key++)
+        cluster->checker.other_owners[key] |=
+            (uint8_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
+}
+
+static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
+{
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        const unsigned added =
+            owners_of(cluster, epoch->to, key) & ~owners_of(cluster, epoch->from, key);
+
+        for (unsigned i = 0; i < cluster->driver.nodes; i++)
+            if (added >> i & 1)
+                checker_copied(&cluster->checker, key, i, cluster->membership.entered_us);
+    }
+}
+
+static void check_left_empty(struct sim_cluster *cluster, const struct machine *machine)
+{
+    if (!driver_serving(machine) || machine->started_us >= cluster->membership.entered_us)
+        return; /* a power loss may bring back records that it has handed over */
+    for (unsigned loop = 0; loop < machine->loops; loop++) {
+        const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
+
+        if (handover_keys(&node->background) + node_hint_count(node) > 0)
+            checker_broken(&cluster->checker, 1, -1, "node %u leaves with records", machine->index);
+    }
+}
+
+static void print_owners(const struct sim_cluster *cluster, const struct epoch *epoch)
+{
+    printf("%11.6f epoch %llu, %s, members %02x, owners", (double)cluster->heap.now_us / 1e6,
+           (unsigned long long)epoch->number, epoch_stage_names[epoch->stage],
+           cluster->membership.listed);
+    for (unsigned key = 0; key < LEDGER_KEYS; key++)
+        printf(" %s %02x>%02x", ledger_key_name(key), owners_of(cluster, epoch->from, key),
+               owners_of(cluster, epoch->to, key));
+    printf("\n");
+}
+
+static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
+{
+    struct membership *membership = &cluster->membership;
+
+    if (epoch->stage == EPOCH_SWITCHING)
+        check_copied(cluster, epoch);
+    membership->changes += membership->epoch && membership->epoch->stage == EPOCH_SWITCHING;
+    for (unsigned i = 0; i < epoch->changes.count; i++)
+        membership->changes += epoch->changes.at[i].kind == CHANGE_REPLACE;
+    epoch_free(membership->epoch);
+    membership->epoch = epoch_ref(epoch);
+
+    membership->listed = 0;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        membership->listed |= (unsigned)epoch_has_member(epoch, cluster->driver.machines[i].id)
+                              << i;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        if ((cluster->driver.members & ~membership->listed) >> i & 1)
+            check_left_empty(cluster, &cluster->driver.machines[i]);
+    membership->entered_us = cluster->heap.now_us;
+    membership->ever_listed |= membership->listed;
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        cluster->checker.owners[key] = (uint8_t)owners_of(cluster, epoch_read_layout(epoch), key);
+        cluster->first_owner[key] = nth_owner(cluster, epoch_read_layout(epoch), key, 0);
+    }
+    if (epoch->changed != epoch->number)
+        return;
+    if (cluster->options.log)
+        print_owners(cluster, epoch);
+    operator_notice(cluster);
+}
+
+void membership_begin(struct sim_cluster *cluster)
+{
+    struct epoch *epoch = cluster->driver.machines[0].parts[MACHINE_CONTROL].control->epoch;
+
+    memcpy(cluster->ring_seed, epoch->from->parameters.ring_seed, sizeof(cluster->ring_seed));
+    learn_owners(cluster, epoch);
+    adopt(cluster, epoch);
+}
+
+void membership_forget(struct sim_cluster *cluster, unsigned machine)
+{
+    memset(&cluster->membership.seen[machine], 0, sizeof(cluster->membership.seen[machine]));
+    cluster->faults.informed &= ~(1U << machine);
+}
+
+void membership_give_up(struct sim_cluster *cluster, unsigned machine)
+{
+    if (cluster->membership.given_up >> machine & 1)
+        return;
+    cluster->membership.given_up |= 1U << machine;
+    checker_given_up(&cluster->checker, machine);
+    membership_publish(cluster);
+}
+
+/* Only neighbouring epochs are in use, and one number names one epoch among the elders. */
+static void check_entry(struct sim_cluster *cluster, unsigned node, const struct epoch *epoch)
+{
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const uint64_t number = cluster->membership.seen[i].number;
+
+        if (!driver_is_member(&cluster->driver, i) || number == 0)
+            continue;
+        if (number == epoch->number && cluster->membership.seen[i].digest != epoch->digest &&
+            !cluster->membership.seen[i].is_new && !cluster->membership.seen[node].is_new)
+            checker_broken(&cluster->checker, 16, -1, "nodes %u and %u have different epochs %llu",
+                           node, i, (unsigned long long)number);
+        if (number + 1 < epoch->number && !cluster->driver.machines[i].store_harmed)
+            checker_broken(&cluster->checker, 16, -1, "node %u is two epochs ahead of node %u",
+                           node, i);
+    }
+}
+
+void membership_on_step(void *context, const struct machine *machine)
+{
+    struct sim_cluster *cluster = context;
+    struct membership *membership = &cluster->membership;
+    const struct control *control = machine->parts[MACHINE_CONTROL].control;
+    const unsigned node = machine->index;
+    struct epoch *epoch = control->epoch;
+
+    if (node >= DRIVER_NODES || !membership->epoch || !epoch ||
+        (membership->seen[node].digest == epoch->digest &&
+         membership->seen[node].wanted == control->wanted.digest))
+        return;
+    membership->seen[node].number = epoch->number;
+    membership->seen[node].digest = epoch->digest;
+    membership->seen[node].is_new = is_new_in(epoch, machine->id);
+    membership->seen[node].wanted = control->wanted.digest;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        if (changes_remove(&control->wanted, cluster->driver.machines[i].id) ||
+            changes_remove(&epoch->changes, cluster->driver.machines[i].id))
+            membership_give_up(cluster, i);
+    }
+    if (epoch->changed == epoch->number)
+        learn_owners(cluster, epoch);
+    if (!(membership->given_up >> node & 1)) { /* such a node may be alone in its epoch */
+        check_entry(cluster, node, epoch);
+        if (epoch->number >= membership->epoch->number &&
+            epoch->digest != membership->epoch->digest && !is_misled(membership, node))
+            adopt(cluster, epoch);
+    }
+    membership_publish(cluster);
+}
+
+/* Such a record is not handed over. The owners confirm or reject it (STORE.md, "Suspects"). */
+static bool is_suspect(const struct driver_part *part, const struct tree_item *item)
+{
+    const struct entry *entry = store_index_find(&part->node->replica.store->index, item->position,
+                                                 false, item->fingerprint);
+
+    return entry && entry->flags & ENTRY_SUSPECT;
+}
+
+void membership_on_erasing(void *context, const struct driver_part *part,
+                           const struct tree_item *items, unsigned count)
+{
+    struct sim_cluster *cluster = context;
+    const struct epoch *epoch = part->node->cluster.epoch;
+    const unsigned node = part->machine->index;
+
+    for (unsigned i = 0; i < count && epoch && node < DRIVER_NODES; i++) {
+        struct log_record record;
+        unsigned key, owners;
+
+        if (is_suspect(part, &items[i]) || !cluster_peek(part, &items[i], &record) ||
+            !object_decode(&cluster->checker.decoded, record.record.object))
+            continue;
+        key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);
+        owners =
+            (uint8_t)(owners_of(cluster, epoch->from, key) | owners_of(cluster, epoch->to, key));
+        if (owners >> node & 1)
+            continue; /* a purge */
+        if (cluster->options.log)
+            printf("%11.6f node %u drops %s\n", (double)cluster->heap.now_us / 1e6, node,
+                   ledger_key_name(key));
+        cluster->stored_us = cluster->heap.now_us;
+        checker_dropped(&cluster->checker, key, &cluster->checker.decoded,
+                        owners & ~cluster->membership.given_up);
+    }
+}
+
+static const char *unfinished_on(const struct machine *machine, const struct epoch *epoch)
+{
+    if (machine->parts[MACHINE_CONTROL].control->wanted.count > 0)
+        return "a change is still wanted";
+    if (epoch->goals[layout_find(epoch->from, machine->id)].leaving)
+        return "a drained member has not left";
+    for (unsigned loop = 0; loop < machine->loops; loop++) {
+        const struct node *node = machine->parts[MACHINE_LOOP + loop].node;
+
+        if (node->cluster.layout->digest != epoch->from->digest || !cluster_settled(&node->cluster))
+            return "the members do not agree on the layout";
+        if (handover_keys(&node->background) > 0)
+            return "a former owner still has keys";
+    }
+    return NULL;
+}
+
+const char *membership_unfinished(const struct sim_cluster *cluster)
+{
+    const struct epoch *epoch = cluster->membership.epoch;
+    const char *left = NULL;
+
+    if (cluster->membership.listed != cluster->driver.members)
+        return "a member that was given up is not removed";
+    if (epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch))
+        return "data still moves";
+    for (unsigned i = 0; i < cluster->driver.nodes && !left; i++) {
+        if (driver_is_member(&cluster->driver, i))
+            left = unfinished_on(&cluster->driver.machines[i], epoch);
+        else if (!cluster->driver.machines[i].retired)
+            left = "a node has not joined, or does not know that it was removed";
+    }
+    return left;
+}

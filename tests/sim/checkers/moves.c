@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What must hold while data moves, and what a change of members takes away from the promises. */
+#include "tests/sim/checkers/parts.h"
+
+/* A copy on a machine that is given up counts as destroyed. Once all members ignore that machine,
+ * this excuses only requests that a client sends to it directly. */
+void checker_sent(struct checker *checker, struct op *op, unsigned receivers)
+{
+    const unsigned outsiders = receivers & checker->outsiders ? checker->outsiders : 0;
+
+    op->outsiders |= (uint8_t)outsiders;
+    op->lost |= (uint8_t)(outsiders | checker->doomed);
+    op->wiped |= (uint8_t)((outsiders | checker->doomed) & checker_ever_owners(checker, op->key));
+}
+
+void checker_set_outsiders(struct checker *checker, unsigned outsiders, unsigned doomed)
+{
+    const unsigned added = outsiders & ~checker->outsiders;
+
+    for (unsigned i = 0; i < LEDGER_NODES; i++)
+        if ((checker->doomed & ~doomed) >> i & 1) /* hints went to it until now */
+            checker_given_up(checker, i);
+    checker->outsiders = (uint8_t)outsiders;
+    checker->doomed = (uint8_t)doomed;
+    for (unsigned i = 0; added && i < checker->ledger.op_count; i++)
+        if (checker->ledger.ops[i].state == OP_OPEN)
+            checker_sent(checker, &checker->ledger.ops[i], added);
+}
+
+/* With one owner fewer, "all" and "majority" may mean one fewer. */
+void checker_layout_has(struct checker *checker, unsigned copies)
+{
+    for (; checker->copies_lacking + copies < checker->n_max; checker->copies_lacking++) {
+        for (unsigned i = 0; i < checker->ledger.op_count; i++) {
+            struct op *op = &checker->ledger.ops[i];
+
+            if (op->state != OP_OPEN)
+                continue;
+            op->needed -= op->needed > 1;
+            op->needed_owners = MIN(op->needed_owners, copies);
+            op->needed_durable = MIN(op->needed_durable, copies);
+        }
+    }
+}
+
+static void known_to(const struct checker *checker, unsigned key, unsigned machine,
+                     struct clock *ret_clock)
+{
+    clock_copy(ret_clock, &checker->held[key][machine]);
+    clock_join(ret_clock, &checker->ledger.key[key].purged);
+}
+
+static bool has_synced(const struct checker *checker, unsigned key, unsigned machine,
+                       const struct object *object)
+{
+    CLEANUP(clock_fini) struct clock known = {0};
+
+    for (unsigned i = 0; i < object->version_count; i++) {
+        const unsigned value = ledger_value_find(&checker->ledger, object->versions[i].value);
+
+        if (value && !(checker->ledger.values[value].synced >> machine & 1) &&
+            !ledger_may_be_gone(&checker->ledger, value))
+            return false;
+    }
+    known_to(checker, key, machine, &known);
+    return clock_descends(&known, &object->clock);
+}
+
+void checker_dropped(struct checker *checker, unsigned key, const struct object *object,
+                     unsigned owners)
+{
+    checker->drops_checked++;
+    for (unsigned i = 0; i < LEDGER_NODES; i++) {
+        if (owners >> i & 1 && !has_synced(checker, key, i, object))
+            checker_broken(checker, 1, (int)key,
+                           "a former owner drops a record that node %u has not synced", i);
+    }
+}
+
+void checker_copied(struct checker *checker, unsigned key, unsigned machine, uint64_t since_us)
+{
+    CLEANUP(clock_fini) struct clock known = {0};
+
+    known_to(checker, key, machine, &known);
+    for (unsigned i = 0; i < checker->ledger.op_count; i++) {
+        const struct op *op = &checker->ledger.ops[i];
+
+        if (op->key == key && op->kind != OP_GET && op->state == OP_DONE && op->end_us < since_us &&
+            ledger_still_due(op) && !checker_covers_write(checker, &known, op)) {
+            checker_broken(checker, 8, (int)key,
+                           "reads switch to node %u, which lacks the write of client %u at %.6f",
+                           machine, op->client, (double)op->begin_us / 1e6);
+        }
+    }
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the checker's own files ask of each other. */
+#pragma once
+
+#include "tests/sim/checkers/checker.h"
+
+static inline unsigned checker_ever_owners(const struct checker *checker, unsigned key)
+{
+    return checker->owners[key] | checker->other_owners[key];
+}
+
+/* Whether the clock covers this write, or what replaced it. */
+bool checker_covers_write(const struct checker *checker, const struct clock *clock,
+                          const struct op *write);
+
+/* Whether a version of the object holds this value. */
+bool checker_live(const struct checker *checker, const struct object *object, unsigned value);
+bool checker_dot_lives(const struct object *object, struct dot dot);
+
+/* The value is stored under this dot, or shown to a client (NULL). */
+void checker_not_purged(struct checker *checker, unsigned key, unsigned number,
+                        const struct dot *dot);
+/* The answer covers the read's context, but for destroyed writes that no owner has. */
+bool checker_context_met(const struct checker *checker, const struct op *read);

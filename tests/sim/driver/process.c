@@ -1,0 +1,312 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How the process on a simulated machine starts and ends. */
+#include "proto/base/memory.h"
+#include "tests/sim/driver/parts.h"
+
+#include <stdio.h>
+
+static const char *const zones[DRIVER_NODES] = {"z1", "z2", "z3", "z4", "z5"};
+
+static void end_part(struct driver *driver, struct driver_part *part)
+{
+    driver_disk_end(driver, part);
+    driver_drop_mail(part);
+    control_free(part->control);
+    part->control = NULL;
+    node_free(part->node);
+    part->node = NULL;
+    effects_fini(&part->effects);
+    part->turn_pending = false;
+    part->wake_at_us = 0;
+}
+
+/* The process has ended, however that came: forgets all that was in its memory. */
+static void end_process(struct driver *driver, struct machine *machine)
+{
+    assert(machine->running);
+    for (unsigned i = 0; i < part_count(machine); i++)
+        end_part(driver, &machine->parts[i]);
+    while (machine->inbox) {
+        struct driver_inbox *item = machine->inbox;
+
+        machine->inbox = item->next;
+        mem_free((void *)item->event.bytes.data);
+        mem_free(item);
+    }
+    machine->inbox_end = &machine->inbox;
+    machine->running = false;
+    machine->life++;
+    machine->frozen_until_us = machine->suspended_us = machine->paused_us = 0;
+    machine->disturbed_us = driver->heap->now_us;
+}
+
+static void feed_seeds(struct driver *driver, struct machine *machine)
+{
+    struct address seeds[DRIVER_NODES] = {0};
+    struct event event = {.kind = EVENT_SEEDS,
+                          .bytes = bytes_of(seeds, driver->nodes * sizeof(*seeds))};
+
+    memset(seeds, 0, sizeof(seeds)); /* the padding too */
+    for (unsigned i = 0; i < driver->nodes; i++)
+        seeds[i] = driver_address(driver->machines[machine->seeds[i]].host);
+    driver_step(driver, &machine->parts[MACHINE_CONTROL], &event);
+}
+
+/* What all machines of the node have in common. */
+static void configure(struct driver *driver, struct machine *machine, struct node_config *config)
+{
+    *config = (struct node_config){
+        .node_id = machine->id,
+        .weight = 1,
+        .node_address = driver_address(machine->host),
+        .loops = machine->loops,
+        .cluster_key = driver_primary_key(driver, machine),
+        .partitions = driver->config.partitions,
+        .n_max = driver->config.n_max,
+        .expect_count =
+            machine->index % DRIVER_NODES < driver->config.nodes ? driver->config.nodes : 0,
+        .join = machine->joins,
+        .has_seeds = true,
+        .siblings_max = driver->config.siblings_max,
+        .epoch_ms = driver->config.epoch_ms,
+        .purge_delay_ms = driver->config.purge_delay_ms,
+        .memory_max = machine->memory_max,
+        .repair_bytes_per_s = driver->config.repair_bytes_per_s,
+        .store = {.segment_bytes = driver->config.segment_bytes,
+                  .kept_bytes_max = driver->config.kept_bytes_max},
+        .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
+    };
+    for (unsigned i = 0; i < config->expect_count; i++) /* "any order" */
+        config->expect[i] = driver->machines[(i + machine->index) % config->expect_count].name;
+    (void)snprintf(config->name, sizeof(config->name), "%s", machine->name);
+    (void)snprintf(config->zone, sizeof(config->zone), "%s",
+                   zones[machine->index % DRIVER_NODES % driver->config.zones]);
+    (void)snprintf(config->advertise_client, sizeof(config->advertise_client), "10.0.0.%u:%u",
+                   machine->host, DRIVER_PORT);
+    (void)snprintf(config->cluster_name, sizeof(config->cluster_name), "%s", driver_cluster_name);
+    (void)snprintf(config->boot_id, sizeof(config->boot_id), "%s", machine->boot_id);
+}
+
+/* As node_new, of whichever it is. */
+static int make_part(struct driver *driver, struct driver_part *part, struct node_config *config,
+                     char *ret_error)
+{
+    struct store_segment segments[DISK_FILES_MAX];
+    struct bytes states[DRIVER_LOOPS_MAX];
+    int r;
+
+    config->run = prng_next(&driver->prng);
+    config->seed = prng_next(&driver->prng);
+    config->new_store_id = prng_next(&driver->prng) | 1;
+    part->stopped = part->disk_failed = false;
+    part->written = part->synced = 0;
+    part->idle_ticks = 0;
+    if (part->number == MACHINE_CONTROL) {
+        for (unsigned i = 0; i < config->loops; i++)
+            states[i] = disk_small(&part[MACHINE_LOOP + i].disk, NODE_FILE_STATE);
+        return control_new(config, states, &part->control, ret_error);
+    }
+    config->loop = driver_loop(part);
+    /* Like shoald, sync what the last process wrote. */
+    disk_sync(&part->disk, disk_mark(&part->disk));
+    part->unsynced_since_us = 0;
+    driver->hooks.synced(driver->hooks.context, part->machine->index, driver_loop(part),
+                         part->changes);
+    config->format_file = disk_small(&part->disk, NODE_FILE_FORMAT);
+    config->state_file = disk_small(&part->disk, NODE_FILE_STATE);
+    config->segment_count = disk_segments(&part->disk, segments);
+    config->segments = segments;
+    r = node_new(config, &part->node, ret_error);
+    config->segments = NULL; /* its time is over */
+    return r;
+}
+
+/* The process begins; false: it has ended already. */
+static bool begin(struct driver *driver, struct machine *machine)
+{
+    for (unsigned i = 0; i < part_count(machine) && machine->running; i++) {
+        struct driver_part *part = &machine->parts[i];
+        struct event start = {.kind = EVENT_START};
+
+        driver_step(driver, part, &start);
+        driver_feed_keys(driver, part);
+        if (part->node)
+            driver_space(driver, part);
+    }
+    return machine->running;
+}
+
+static void set_outdated_stores_aside(struct driver *driver, struct machine *machine)
+{
+    struct bytes cluster = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER);
+
+    for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
+        if (!control_store_is_outdated(cluster,
+                                       disk_small(&machine->parts[i].disk, NODE_FILE_STATE)))
+            continue;
+        if (!machine->store_harmed) {
+            driver->hooks.broken(driver->hooks.context,
+                                 "node %u sets a store aside that was never restored",
+                                 machine->index);
+        }
+        driver_wipe(driver, machine->index);
+    }
+}
+
+void driver_start(struct driver *driver, unsigned index)
+{
+    struct machine *machine = &driver->machines[index];
+    struct node_config config;
+    char error[NODE_ERROR_SIZE] = "";
+    int r = 0;
+
+    assert(!machine->running);
+    set_outdated_stores_aside(driver, machine);
+    machine->memory_max = machine->knobs.memory_max;
+    configure(driver, machine, &config);
+    machine->running = true;
+    for (unsigned i = 0; i < part_count(machine) && r == 0; i++)
+        r = make_part(driver, &machine->parts[i], &config, error);
+    if (r != 0) {
+        driver->hooks.broken(driver->hooks.context, "node %u does not start: %d, %s", index, r,
+                             error);
+        end_process(driver, machine);
+        return;
+    }
+    network_bring_up(driver->network, index);
+    machine->started_us = driver->heap->now_us;
+    if (begin(driver, machine))
+        feed_seeds(driver, machine);
+}
+
+void driver_kill(struct driver *driver, unsigned index)
+{
+    network_take_down(driver->network, index, NETWORK_KILLED);
+    end_process(driver, &driver->machines[index]);
+}
+
+static void lose_unsynced(struct driver *driver, struct driver_part *part, bool ordered)
+{
+    if (ordered) {
+        unsigned kept = (unsigned)prng_below(&driver->prng, disk_mark(&part->disk) + 1U);
+
+        disk_power_loss_in_order(&part->disk, kept, prng_below(&driver->prng, 4096));
+    } else {
+        disk_power_loss(&part->disk);
+    }
+    part->unsynced_since_us = 0;
+}
+
+void driver_power_loss(struct driver *driver, unsigned index, bool ordered)
+{
+    struct machine *machine = &driver->machines[index];
+    uint64_t since_us = 0;
+
+    if (machine->running) {
+        network_take_down(driver->network, index, NETWORK_POWERED_OFF);
+        end_process(driver, machine);
+    }
+    for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
+        uint64_t since = machine->parts[i].unsynced_since_us;
+
+        if (since > 0 && (since_us == 0 || since < since_us))
+            since_us = since;
+        lose_unsynced(driver, &machine->parts[i], ordered);
+    }
+    (void)snprintf(machine->boot_id, sizeof(machine->boot_id), "boot-%u-%016llx", index,
+                   (unsigned long long)prng_next(&driver->prng));
+    machine->clock_us = (1 + prng_below(&driver->prng, 1000000)) * 1000;
+    driver->hooks.lost(driver->hooks.context, index, false, since_us);
+}
+
+void driver_wipe(struct driver *driver, unsigned index)
+{
+    struct machine *machine = &driver->machines[index];
+
+    assert(!machine->running);
+    for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
+        disk_wipe(&machine->parts[i].disk);
+        machine->parts[i].unsynced_since_us = 0;
+    }
+    machine->store_harmed = true;
+    driver->hooks.lost(driver->hooks.context, index, true, 0);
+}
+
+void driver_move(struct driver *driver, unsigned index)
+{
+    struct address address;
+    uint8_t host;
+
+    assert(!driver->machines[index].running);
+    do {
+        host = (uint8_t)(1 + prng_below(&driver->prng, driver->nodes + DRIVER_SPARE_HOSTS));
+        address = driver_address(host);
+    } while (driver_machine_at(driver, &address) != DRIVER_NOWHERE);
+    driver->machines[index].host = host;
+}
+
+unsigned driver_add(struct driver *driver)
+{
+    const unsigned index = driver->nodes++;
+
+    assert(index < DRIVER_NODES);
+    driver->machines[index].key_step = driver->machines[__builtin_ctz(driver->members)].key_step;
+    driver_move(driver, index);
+    return index;
+}
+
+void driver_retire(struct driver *driver, unsigned index)
+{
+    if (driver->machines[index].running)
+        driver_kill(driver, index);
+    driver->machines[index].retired = true;
+    driver->machines[index].host = 0;
+}
+
+void driver_clone(struct driver *driver, unsigned index)
+{
+    const struct machine *original = &driver->machines[index];
+    struct machine *clone = &driver->machines[DRIVER_NODES + index];
+
+    assert(!clone->running);
+    clone->store_harmed = true;
+    clone->id = original->id;
+    clone->loops = original->loops;
+    clone->knobs = original->knobs;
+    clone->key_step = original->key_step;
+    for (unsigned i = 0; i < DRIVER_PARTS_MAX; i++)
+        disk_copy(&clone->parts[i].disk, &original->parts[i].disk);
+}
+
+void driver_restore(struct driver *driver, unsigned index, bool whole)
+{
+    const struct machine *backup = &driver->machines[DRIVER_NODES + index];
+    struct machine *machine = &driver->machines[index];
+
+    assert(!machine->running && backup->id == machine->id);
+    machine->loops = backup->loops;
+    for (unsigned i = whole ? 0 : MACHINE_LOOP; i < DRIVER_PARTS_MAX; i++) {
+        disk_copy(&machine->parts[i].disk, &backup->parts[i].disk);
+        machine->parts[i].unsynced_since_us = 0;
+    }
+    machine->store_harmed = true;
+    driver->hooks.lost(driver->hooks.context, index, true, 1);
+}
+
+void driver_damage(struct driver *driver, unsigned index)
+{
+    struct machine *machine = &driver->machines[index];
+
+    assert(!machine->running);
+    disk_damage(&machine->parts[MACHINE_LOOP + prng_below(&driver->prng, machine->loops)].disk);
+    machine->store_harmed = true;
+    driver->hooks.lost(driver->hooks.context, index, true, 1); /* at the log's end it looks torn */
+}
+
+void driver_stop(struct driver *driver, unsigned index)
+{
+    struct event event = {.kind = EVENT_STOP};
+
+    driver_step(driver, &driver->machines[index].parts[MACHINE_CONTROL], &event);
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Scripted runs of a simulated cluster, and the steps they are made of. A scenario starts on a
+ * formed cluster. All checkers run during it and after it. A step returns false,
+ * 0 or NULL when a promise was broken. */
+#pragma once
+
+#include "tests/sim/world/cluster.h"
+
+enum { SECOND_US = 1000000, SCENARIO_NODES = 5, KEY = 0, LWW_KEY = LEDGER_KEYS - 1 };
+
+struct scenario {
+    const char *name; /* NULL ends a list */
+    bool (*run)(struct sim_cluster *cluster);
+    const char *script; /* in place of `run`: see script.c */
+    unsigned nodes;     /* 0: SCENARIO_NODES */
+    unsigned copies;    /* 0: three */
+    unsigned loops;     /* of each node; 0: drawn from the seed */
+};
+
+extern const struct scenario scenarios_basic[], scenarios_expiry[], scenarios_library[],
+    scenarios_members[], scenarios_operations[], scenarios_purge[], scenarios_repair[];
+
+bool script_run(struct sim_cluster *cluster, const char *script);
+
+/* A request of client 0 for KEY, with default options. */
+struct workload_order order_of(unsigned node, enum rpc_method method);
+struct workload_order library_order(enum rpc_method method); /* the same through libshoal */
+struct workload_order on_key(unsigned key, struct workload_order order); /* lww if the key is */
+bool expect(struct sim_cluster *cluster, bool truth, const char *what);
+/* A request that must succeed. */
+const struct op *succeed(struct sim_cluster *cluster, const struct workload_order *order,
+                         const char *what);
+/* A put with client 0's latest context that must succeed; returns the value's number. */
+unsigned put(struct sim_cluster *cluster, unsigned node);
+/* A quorum read that must show this value and no other. */
+bool shows(struct sim_cluster *cluster, struct workload_order order, unsigned value);
+bool get(struct sim_cluster *cluster, unsigned node, unsigned value);
+bool rest(struct sim_cluster *cluster, uint64_t us);
+void cut_off(struct sim_cluster *cluster,
+             unsigned alone); /* from the other nodes, not from clients */
+
+unsigned owner_at(const struct sim_cluster *cluster, unsigned nth); /* of KEY, by machine number */
+unsigned stranger(const struct sim_cluster *cluster); /* a node that does not own KEY */

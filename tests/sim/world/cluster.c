@@ -1,0 +1,403 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/sim/world/cluster.h"
+
+#include "proto/base/memory.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { SECOND_US = 1000000, FORM_S = 30, BURST_PAUSES = 8 };
+
+/* --- the driver's hooks --------------------------------------------------------------------- */
+
+/* Clones are not checked. What leaks from them is found in the nodes, as a value that nobody put.
+ */
+
+static void on_frame(void *context, unsigned from, unsigned to, struct bytes content)
+{
+    struct sim_cluster *cluster = context;
+
+    if (from < DRIVER_NODES)
+        checker_frame(&cluster->checker, content, from != to);
+}
+
+static void on_stored(void *context, unsigned machine, const struct store_record *record)
+{
+    struct sim_cluster *cluster = context;
+
+    if (machine >= DRIVER_NODES) {
+        cluster->clone_records++;
+        return;
+    }
+    cluster->checker.skewed |= cluster->driver.machines[machine].skew_ms != 0;
+    cluster->checker.ahead_ms[machine] =
+        MAX(cluster->checker.ahead_ms[machine], cluster->driver.machines[machine].skew_ms);
+    cluster->stored_us = cluster->heap.now_us;
+    checker_stored(&cluster->checker, machine, record);
+    if (!cluster->options.log)
+        return;
+    printf("%11.6f node %u %s %.*s/%.*s", (double)cluster->heap.now_us / 1e6, machine,
+           record->key.space == STORE_OWN ? "stores" : "keeps", (int)record->key.bucket.size,
+           (const char *)record->key.bucket.data, (int)record->key.key.size,
+           (const char *)record->key.key.data);
+    ledger_print_object(&cluster->checker.ledger, &cluster->checker.decoded);
+}
+
+static void on_written(void *context, unsigned machine, unsigned loop, uint64_t change,
+                       struct bytes bytes)
+{
+    if (machine < DRIVER_NODES)
+        checker_written(&((struct sim_cluster *)context)->checker, machine, loop, change, bytes);
+}
+
+static void on_synced(void *context, unsigned machine, unsigned loop, uint64_t change)
+{
+    if (machine < DRIVER_NODES)
+        checker_synced(&((struct sim_cluster *)context)->checker, machine, loop, change);
+}
+
+static void on_doubted(void *context, unsigned machine, unsigned loop)
+{
+    checker_doubted(&((struct sim_cluster *)context)->checker, machine, loop);
+}
+
+static void on_lost(void *context, unsigned node, bool wiped, uint64_t silent_since_us)
+{
+    struct sim_cluster *cluster = context;
+    const struct machine *machine = &cluster->driver.machines[node];
+
+    if (wiped)
+        membership_forget(cluster, node);
+    for (unsigned loop = 0; loop < machine->loops; loop++)
+        if (cluster->checker.unsynced[node][loop].count > 0)
+            cluster_find_survivors(cluster, node, &machine->parts[MACHINE_LOOP + loop].disk);
+    checker_lost(&cluster->checker, node, wiped, silent_since_us);
+}
+
+static void on_log(void *context, unsigned machine, uint64_t level, struct bytes line)
+{
+    struct sim_cluster *cluster = context;
+
+    if (cluster->options.log)
+        printf("%11.6f node %u %c %.*s\n", (double)cluster->heap.now_us / 1e6, machine,
+               " EWID"[level <= LOG_DEBUG ? level : 0], (int)line.size, (const char *)line.data);
+}
+
+static void on_broken(void *context, const char *format, ...)
+{
+    struct sim_cluster *cluster = context;
+    char text[1024];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    checker_broken(&cluster->checker, 14, -1, "%s", text);
+}
+
+/* --- life ----------------------------------------------------------------------------------- */
+
+static uint64_t pick(struct prng *prng, const uint64_t *choices, unsigned count)
+{
+    return choices[prng_below(prng, count)];
+}
+
+/* In half of the runs all nodes have one loop; else each may have another number, and get another
+ * one when it starts again. */
+static void draw_loops(struct sim_cluster *cluster, struct driver_config *config)
+{
+    bool several = prng_chance(&cluster->prng, 500000);
+
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        config->loops[i] = several ? 1 + (unsigned)prng_below(&cluster->prng, DRIVER_LOOPS_MAX) : 1;
+        if (cluster->options.loops > 0)
+            config->loops[i] = cluster->options.loops;
+    }
+    if (several && prng_chance(&cluster->prng, 500000))
+        config->reshard_per_million = 300000;
+}
+
+static void draw_driver(struct sim_cluster *cluster, struct driver_config *config)
+{
+    static const uint64_t segments[] = {1 << 18, 1 << 20, 1 << 22}, turns[] = {0, 50, 1000};
+    static const uint64_t zones[] = {1, 2, 3, 5}, siblings[] = {4, 12, 30};
+    static const uint64_t mails[] = {0, 50, 2000}, copies[] = {1, 2, 3, 3, 3, 3, 4, 5};
+    static const uint64_t nodes[] = {3, 3, 4, 5, 5, 5};
+
+    *config = (struct driver_config){
+        .partitions = 16,
+        .zones = (unsigned)pick(&cluster->prng, zones, ARRAY_SIZE(zones)),
+        .segment_bytes = pick(&cluster->prng, segments, ARRAY_SIZE(segments)),
+        .siblings_max = (uint32_t)pick(&cluster->prng, siblings, ARRAY_SIZE(siblings)),
+        .turn_us_max = (uint32_t)pick(&cluster->prng, turns, ARRAY_SIZE(turns)),
+        .mail_us_max = (uint32_t)pick(&cluster->prng, mails, ARRAY_SIZE(mails)),
+        .insecure = !cluster->options.scripted && prng_chance(&cluster->prng, 200000),
+    };
+    draw_loops(cluster, config);
+    config->n_max = (unsigned)pick(&cluster->prng, copies, ARRAY_SIZE(copies));
+    if (cluster->options.n_max > 0)
+        config->n_max = cluster->options.n_max;
+    config->nodes = (unsigned)pick(&cluster->prng, nodes, ARRAY_SIZE(nodes));
+    if (cluster->options.nodes > 0)
+        config->nodes = cluster->options.nodes;
+    if (!cluster->options.scripted && prng_chance(&cluster->prng, 800000))
+        config->nodes = MAX(config->nodes, config->n_max);
+    if (!cluster->options.scripted && prng_chance(&cluster->prng, 200000))
+        config->kept_bytes_max = 2000; /* fallbacks refuse most hints */
+    if (!cluster->options.scripted)
+        config->busy_percent = 50 * (unsigned)prng_below(&cluster->prng, 3);
+    if (!cluster->options.scripted && prng_chance(&cluster->prng, 200000))
+        config->repair_bytes_per_s = 200000; /* a batch has room for few of the records */
+}
+
+static void draw_style(struct sim_cluster *cluster, struct workload_style *style)
+{
+    static const uint64_t pauses[] = {2000, 20000, 100000}, sizes[] = {64, 1500, 6000};
+    static const uint64_t timeouts[] = {500, 2000, 5000}, keys[] = {3, 4, 6, 12};
+    static const uint64_t shared[] = {0, 2, 5};
+
+    *style = (struct workload_style){
+        .pause_us_max = (uint32_t)pick(&cluster->prng, pauses, ARRAY_SIZE(pauses)),
+        .get_per_million = (uint32_t)(200000 + prng_below(&cluster->prng, 500000)),
+        .delete_per_million = (uint32_t)prng_below(&cluster->prng, 400000),
+        .blind_per_million = (uint32_t)prng_below(&cluster->prng, 500000),
+        .bare_per_million = (uint32_t)prng_below(&cluster->prng, 100000),
+        .retry_per_million = (uint32_t)prng_below(&cluster->prng, 1000000),
+        .stray_per_million = (uint32_t)prng_below(&cluster->prng, 500000),
+        .odd_per_million = (uint32_t)prng_below(&cluster->prng, 600000),
+        .borrow_per_million = (uint32_t)prng_below(&cluster->prng, 200000),
+        .keys = (unsigned)pick(&cluster->prng, keys, ARRAY_SIZE(keys)),
+        .value_size_max = (size_t)pick(&cluster->prng, sizes, ARRAY_SIZE(sizes)),
+        .timeout_ms_max = (uint32_t)pick(&cluster->prng, timeouts, ARRAY_SIZE(timeouts)),
+        .library_clients = (unsigned)pick(&cluster->prng, shared, ARRAY_SIZE(shared)),
+        .ttl_per_million = prng_chance(&cluster->prng, 300000) ? 300000 : 0,
+        .mixed_per_million = prng_chance(&cluster->prng, 200000) ? 200000 : 0,
+    };
+}
+
+/* In half of the runs keys rest long enough to be purged between the faults. The delay always
+ * outlasts a request, as in a real cluster. */
+static void draw_purging(struct sim_cluster *cluster, struct workload_style *style)
+{
+    struct driver_config *config = &cluster->driver.config;
+
+    style->rests = !cluster->options.scripted && prng_chance(&cluster->prng, 500000);
+    if (style->rests)
+        style->timeout_ms_max = 500;
+    config->purge_delay_ms = cluster->options.scripted ? 5000 : style->timeout_ms_max;
+    config->epoch_ms = style->rests ? 100 : 500;
+}
+
+static uint32_t draw_faults(struct sim_cluster *cluster)
+{
+    uint32_t enabled = (uint32_t)prng_next(&cluster->prng) & FAULT_ALL;
+
+    enabled &= (uint32_t)prng_next(&cluster->prng); /* a quarter of them */
+    enabled |= FAULT_MEMBERS | (prng_chance(&cluster->prng, 400000) ? FAULT_GIVE_UP : 0);
+    if (prng_chance(&cluster->prng, 50000))
+        enabled = FAULT_MEMBERS; /* then no request may fail */
+    if (cluster->options.faults != 0)
+        enabled = cluster->options.faults;
+    if (cluster->n_max == 1) /* a lost store would be the only one */
+        enabled &= ~(uint32_t)(FAULT_WIPE | FAULT_BAD_DISK | FAULT_DAMAGE | FAULT_RESTORE);
+    if (cluster->driver.config.insecure)
+        enabled &= ~(uint32_t)FAULT_ROTATE;
+    if (!cluster->workload.library)
+        enabled &= ~(uint32_t)FAULT_CLIENT_CUT;
+    return enabled != 0 ? enabled : FAULT_KILL;
+}
+
+static void hook_up(struct sim_cluster *cluster)
+{
+    cluster->driver.hooks = (struct driver_hooks){.context = cluster,
+                                                  .frame = on_frame,
+                                                  .stored = on_stored,
+                                                  .purge = cluster_on_purge,
+                                                  .stepped = cluster_on_step,
+                                                  .appended = cluster_on_appended,
+                                                  .erasing = membership_on_erasing,
+                                                  .controlled = membership_on_step,
+                                                  .written = on_written,
+                                                  .synced = on_synced,
+                                                  .doubted = on_doubted,
+                                                  .lost = on_lost,
+                                                  .log = on_log,
+                                                  .broken = on_broken};
+}
+
+void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options *options)
+{
+    struct driver_config config;
+    struct workload_style style;
+    uint32_t enabled;
+
+    *cluster = (struct sim_cluster){.options = *options, .prng = {.state = options->seed}};
+    network_init(&cluster->network, &cluster->heap, OPERATOR_ENDPOINT + 1,
+                 prng_next(&cluster->prng));
+    cluster->network.stream_timeout_us = 5 * SECOND_US;
+    draw_driver(cluster, &config);
+    cluster->partitions = config.partitions;
+    cluster->n_max = config.n_max;
+    driver_init(&cluster->driver, &cluster->heap, &cluster->network, &config,
+                prng_next(&cluster->prng));
+    hook_up(cluster);
+    checker_init(&cluster->checker, bytes_of_string(driver_cluster_name), NULL,
+                 &cluster->heap.now_us);
+    if (!config.insecure) {
+        cluster_keys_replace(
+            &cluster->checker.keys, bytes_of_string(driver_cluster_name),
+            bytes_of(cluster->driver.cluster_keys, sizeof(cluster->driver.cluster_keys)));
+    }
+    cluster->checker.n_max = config.n_max;
+    cluster->checker.epoch_ms = driver_wall_ms(&cluster->driver);
+    draw_style(cluster, &style);
+    if (options->scripted)
+        style.library_clients = 1;
+    draw_purging(cluster, &style);
+    workload_init(&cluster->workload, &cluster->driver, &cluster->checker, &style,
+                  prng_next(&cluster->prng));
+    enabled = draw_faults(cluster);
+    faults_init(&cluster->faults, &cluster->driver, enabled, CLUSTER_FAULT_KIND,
+                prng_next(&cluster->prng));
+}
+
+void sim_cluster_fini(struct sim_cluster *cluster)
+{
+    struct heap_event event;
+
+    driver_fini(&cluster->driver);
+    epoch_free(cluster->membership.epoch);
+    while (heap_pop(&cluster->heap, &event)) {
+        if (!network_owns(&event))
+            mem_free(event.data);
+    }
+    network_fini(&cluster->network);
+    workload_fini(&cluster->workload);
+    checker_fini(&cluster->checker);
+    heap_fini(&cluster->heap);
+}
+
+static void dispatch(struct sim_cluster *cluster, const struct heap_event *event)
+{
+    struct network_event arrived;
+
+    if (network_owns(event)) {
+        network_deliver(&cluster->network, event, &arrived);
+        if (arrived.kind == NETWORK_NOTHING)
+            return;
+        if (arrived.kind == NETWORK_BYTES && arrived.from >= DRIVER_ENDPOINTS &&
+            arrived.from != OPERATOR_ENDPOINT)
+            workload_delivered(&cluster->workload, &arrived);
+        if (arrived.at < DRIVER_MACHINES)
+            driver_network(&cluster->driver, &arrived);
+        else if (arrived.at == OPERATOR_ENDPOINT)
+            operator_network(cluster, &arrived);
+        else
+            workload_network(&cluster->workload, &arrived);
+    } else if (event->kind < DRIVER_KIND_END) {
+        driver_event(&cluster->driver, event);
+    } else if (event->kind < WORKLOAD_KIND_END) {
+        cluster->workload.slow =
+            cluster->options.bursts &&
+            !faults_near(&cluster->faults,
+                         (uint64_t)BURST_PAUSES * cluster->workload.style.pause_us_max);
+        workload_event(&cluster->workload, event);
+    } else if (event->kind == CLUSTER_OPERATOR_KIND) {
+        operator_event(cluster);
+    } else {
+        faults_event(&cluster->faults, event);
+    }
+}
+
+bool cluster_run(struct sim_cluster *cluster, uint64_t until_us)
+{
+    struct heap_event event;
+
+    while (!cluster->checker.failed && heap_next_us(&cluster->heap) <= until_us) {
+        if (heap_pop(&cluster->heap, &event))
+            dispatch(cluster, &event);
+    }
+    return !cluster->checker.failed;
+}
+
+static bool step(struct sim_cluster *cluster)
+{
+    return cluster_run(cluster, MAX(heap_next_us(&cluster->heap), cluster->heap.now_us + 1));
+}
+
+unsigned cluster_serving(const struct sim_cluster *cluster)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        count += driver_is_member(&cluster->driver, i) &&
+                 driver_serving(&cluster->driver.machines[i]) &&
+                 !driver_frozen(&cluster->driver, &cluster->driver.machines[i]);
+    }
+    return count;
+}
+
+/* Nodes start one by one, and crash, stop or are cut off while they form the cluster. */
+static bool interrupt_formation(struct sim_cluster *cluster)
+{
+    unsigned steps = 1 + (unsigned)prng_below(&cluster->prng, 60);
+
+    for (unsigned i = 0; i < steps; i++) {
+        unsigned node = (unsigned)prng_below(&cluster->prng, cluster->driver.nodes);
+        unsigned other = (unsigned)prng_below(&cluster->prng, cluster->driver.nodes);
+        uint64_t what = prng_below(&cluster->prng, 10);
+        uint64_t pause_us_max = prng_chance(&cluster->prng, 500000) ? 3000 : 1500000;
+
+        if (!driver_running(&cluster->driver, node)) {
+            if (what < 8)
+                driver_start(&cluster->driver, node);
+        } else if (what == 0) {
+            driver_kill(&cluster->driver, node);
+        } else if (what == 1) {
+            driver_power_loss(&cluster->driver, node, false);
+        } else if (what == 2) {
+            driver_stop(&cluster->driver, node);
+        } else if (what == 3 && node != other) {
+            network_block(&cluster->network, node, other, prng_chance(&cluster->prng, 500000));
+        }
+        if (!cluster_run(cluster, cluster->heap.now_us + prng_below(&cluster->prng, pause_us_max)))
+            return false;
+    }
+    network_heal(&cluster->network);
+    return true;
+}
+
+bool cluster_form(struct sim_cluster *cluster)
+{
+    uint64_t until_us;
+
+    if (!cluster->options.scripted && prng_chance(&cluster->prng, 200000) &&
+        cluster->faults.enabled != FAULT_MEMBERS && !interrupt_formation(cluster))
+        return false;
+    until_us = cluster->heap.now_us + FORM_S * (uint64_t)SECOND_US;
+    while (cluster_serving(cluster) < cluster->driver.nodes) {
+        for (unsigned i = 0; i < cluster->driver.nodes; i++)
+            if (!driver_running(&cluster->driver, i)) /* not yet, or an orderly stop has ended */
+                driver_start(&cluster->driver, i);
+        if (!step(cluster))
+            return false;
+        if (cluster->heap.now_us < until_us)
+            continue;
+        checker_broken(&cluster->checker, 14, -1, "only %u of %u nodes serve %d s after the start",
+                       cluster_serving(cluster), cluster->driver.nodes, (int)FORM_S);
+        return false;
+    }
+    membership_begin(cluster);
+    return true;
+}
+
+const struct op *cluster_call(struct sim_cluster *cluster, const struct workload_order *order)
+{
+    unsigned op = workload_issue(&cluster->workload, order);
+
+    while (cluster->workload.clients[order->client].busy) {
+        if (!step(cluster))
+            return NULL;
+    }
+    return cluster->checker.failed ? NULL : &cluster->checker.ledger.ops[op];
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A simulated cluster: up to eight whole nodes, clients, faults and checkers over one heap and
+ * one network, everything from one seed. sim_cluster (cluster_main.c) runs scripted scenarios
+ * (scenario.h) and random ones. */
+#pragma once
+
+#include "node/store/log/log.h"
+#include "tests/sim/checkers/membership.h"
+#include "tests/sim/world/faults.h"
+#include "tests/sim/world/operator.h"
+#include "tests/sim/world/workload.h"
+
+enum { CLUSTER_FAULT_KIND = WORKLOAD_KIND_END, CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2 };
+
+struct cluster_options {
+    uint64_t seed;
+    uint64_t seconds; /* of faults */
+    uint32_t faults;  /* enum fault: what may be drawn; 0: whatever the seed says */
+    unsigned loops;   /* of each node; 0: whatever the seed says */
+    unsigned nodes;   /* 0: whatever the seed says */
+    unsigned n_max;   /* copies; 0: whatever the seed says */
+    bool scripted;    /* a scenario: formation is undisturbed, and the last client uses libshoal */
+    bool bursts; /* clients work at full pace only around faults: for many seeds in little time */
+    bool log;    /* print what the nodes log and store */
+};
+
+struct sim_cluster {
+    struct cluster_options options;
+    struct heap heap;
+    struct network network;
+    struct driver driver;
+    struct checker checker;
+    struct workload workload;
+    struct faults faults;
+    struct membership membership;
+    struct operator_state admin;
+    struct prng prng;
+    uint8_t ring_seed[HASH_KEY_SIZE];
+    unsigned partitions, n_max;
+    unsigned first_owner[LEDGER_KEYS]; /* the machine that is preferred for writes */
+    unsigned clone_records;            /* that clones have stored */
+    uint64_t stored_us;                /* when a node last stored a record */
+    unsigned ahead;                    /* machines whose clock was ahead at a purge, by bit */
+    uint64_t purged_ms;                /* the Unix time at which cluster_purged last began */
+    uint64_t healing_us;               /* how long cluster_quiet has waited */
+};
+
+/* Draws everything from the seed; starts nothing. */
+void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options *options);
+void sim_cluster_fini(struct sim_cluster *cluster);
+
+/* Until the virtual time has come, or a promise was broken (false). */
+bool cluster_run(struct sim_cluster *cluster, uint64_t until_us);
+/* Starts all nodes and waits until they serve: a broken promise if they do not within 30 s. */
+bool cluster_form(struct sim_cluster *cluster);
+unsigned
+cluster_serving(const struct sim_cluster *cluster); /* how many members do, and are not paused */
+/* Waits, without reading, until all nodes serve and vote, no hint is left, and the owners of each
+ * partition have equal trees: a broken promise if that takes too long (cluster_judge.c). */
+bool cluster_quiet(struct sim_cluster *cluster);
+/* Waits until no key waits to be purged (cluster_purge.c). */
+bool cluster_purged(struct sim_cluster *cluster);
+/* Fills all disks of a quiet cluster, and adds a node (cluster_room.c). */
+bool cluster_grow_when_full(struct sim_cluster *cluster);
+/* Reads without the store's help, so that the run goes on as if nobody had looked. */
+bool cluster_peek(const struct driver_part *part, const struct tree_item *item,
+                  struct log_record *ret_record);
+void cluster_on_step(void *context, const struct driver_part *part);
+void cluster_on_appended(void *context, const struct driver_part *part,
+                         const struct driver_write *write);
+void cluster_on_purge(void *context, const struct driver_part *part,
+                      const struct purge_answer *answer);
+bool cluster_ask(struct sim_cluster *cluster); /* how the nodes are (cluster_status.c) */
+/* Shows the checker what a power loss or damage has left on one disk of the node. */
+void cluster_find_survivors(struct sim_cluster *cluster, unsigned node, const struct disk *disk);
+/* Holds the disks against the ledger and the trees, then reads every key through every node. */
+bool cluster_judge(struct sim_cluster *cluster);
+
+/* One request, waited for; NULL: a promise was broken meanwhile. */
+const struct op *cluster_call(struct sim_cluster *cluster, const struct workload_order *order);
+
+struct cluster_result {
+    uint64_t trace;   /* a fingerprint of all that happened */
+    unsigned changes; /* of members, completed */
+};
+
+/* 0: every promise was kept. */
+MUST_CHECK int cluster_swarm(const struct cluster_options *options, bool verbose,
+                             struct cluster_result *ret_result);
+/* Runs all scenarios, or those that match a pattern; false if any failed. */
+bool cluster_scenarios(const struct cluster_options *options, const char *only);

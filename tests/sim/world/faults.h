@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What goes wrong: drawn by seed, each kind enabled or not for the whole run (swarm testing), each
+ * ending after a while. */
+#pragma once
+
+#include "tests/sim/driver/driver.h"
+
+enum fault {
+    FAULT_KILL = 1 << 0,
+    FAULT_POWER = 1 << 1, /* of one machine, or of all at once */
+    FAULT_FREEZE = 1 << 2,
+    FAULT_STOP = 1 << 3, /* orderly */
+    FAULT_BREAK = 1 << 4,
+    FAULT_SPLIT = 1 << 5,
+    FAULT_ONE_WAY = 1 << 6,
+    FAULT_LOSS = 1 << 7,
+    FAULT_DELAY = 1 << 8,
+    FAULT_SLOW_DISK = 1 << 9,
+    FAULT_BAD_DISK = 1 << 10, /* writes and syncs fail, of one machine */
+    FAULT_WIPE = 1 << 11,     /* a node starts again without its store */
+    FAULT_SKEW = 1 << 12,
+    FAULT_REPLACE = 1 << 13,    /* replacing a small file fails: the process ends */
+    FAULT_FULL = 1 << 14,       /* disks, of some machines: to a floor, or to the last byte */
+    FAULT_NARROW = 1 << 15,     /* it starts again with memory for no new keys */
+    FAULT_SLEEP = 1 << 16,      /* a pause of minutes, of one machine at a time */
+    FAULT_JUMP = 1 << 17,       /* a wall clock is wrong by hours, then corrected */
+    FAULT_MOVE = 1 << 18,       /* a node, or each one, starts again at another address */
+    FAULT_ROTATE = 1 << 19,     /* the cluster key is replaced */
+    FAULT_CLIENT_CUT = 1 << 20, /* between libshoal and one machine */
+    FAULT_DAMAGE = 1 << 21,     /* a node starts again with a wrong bit or sector in its store */
+    FAULT_RESTORE = 1 << 22,    /* a backup is taken, and put back later */
+    FAULT_MEMBERS = 1 << 23,    /* an operator adds, drains, reweights and cancels (operator.h) */
+    FAULT_GIVE_UP = 1 << 24,    /* and replaces members, or removes them as lost */
+    FAULT_OPERATOR = FAULT_MEMBERS | FAULT_GIVE_UP,
+    FAULT_COUNT = 25,
+    FAULT_ALL = (1 << FAULT_COUNT) - 1,
+};
+
+enum { FAULTS_NO_COPIES = DRIVER_SPACE / 100 * 11 }; /* free bytes: enough for puts only */
+
+struct faults {
+    struct driver *driver;
+    struct prng prng;
+    uint32_t enabled; /* enum fault */
+    uint32_t pause_us_max;
+    unsigned down_max; /* machines without a process at a time */
+    unsigned victim;   /* of FAULT_DAMAGE: a key that is damaged on all owners is lost */
+    bool running;
+    bool moves[DRIVER_NODES];         /* at its next start */
+    uint64_t changed_us;              /* when a fault last began or ended */
+    uint64_t next_us;                 /* when the next one begins */
+    uint64_t wakes_us;                /* the end of FAULT_SLEEP */
+    unsigned key_step;                /* that all nodes are to reach */
+    uint64_t revive_us[DRIVER_NODES]; /* when its process is started again; 0: not planned */
+    uint32_t kind;                    /* of the heap's events; the next one too */
+    bool keys_fixed;                  /* no rotation begins now */
+    unsigned informed; /* members that no restore has set back behind the last change */
+    unsigned happened; /* how many */
+};
+
+/* Takes two kinds of heap events, from `kind` on. */
+void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled, uint32_t kind,
+                 uint64_t seed);
+void faults_start(struct faults *faults);
+void faults_hasten(struct faults *faults); /* the next one comes within milliseconds */
+/* Nothing goes wrong any more, and all that ended, or still ends, is started again. */
+void faults_end(struct faults *faults);
+/* One is about to begin, or has just begun or ended: within this time, and within 100 ms. */
+bool faults_near(const struct faults *faults, uint64_t within_us);
+bool faults_rotating(const struct faults *faults); /* some node has steps left */
+uint64_t faults_draw_floor(struct faults *faults); /* free bytes below one of the floors */
+void faults_event(struct faults *faults, const struct heap_event *event);
+
+/* By name, separated by commas; 0: there is no such fault. */
+uint32_t faults_parse(const char *text);
+void faults_print(uint32_t enabled);

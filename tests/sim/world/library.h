@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * libshoal's machine (proto/client/lib/client.h) over the simulated network, for clients that share
+ * one handle: so it routes, pipelines and repeats. */
+#pragma once
+
+#include "proto/client/shoal.h"
+#include "proto/wire/rpc.h"
+#include "tests/sim/driver/driver.h"
+
+enum { LIBRARY_GRACE_US = 500000 }; /* shoal.h: a reply comes at most so long after the timeout */
+
+struct library;
+
+/* It knows the first loop of the node `seed_node` and nobody else. */
+struct library *library_new(struct driver *driver, unsigned endpoint, unsigned seed_node,
+                            uint32_t wake_kind, uint64_t seed);
+void library_free(struct library *library);
+void library_submit(struct library *library, const struct rpc_request *from, uint64_t tag);
+void library_network(struct library *library, const struct network_event *event);
+void library_wake(struct library *library);
+MUST_CHECK bool library_next(struct library *library, struct shoal_reply *ret_reply);
