@@ -23,7 +23,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 CLIENTS = HERE.parents[1] / 'proto/client'
 sys.path[:0] = [str(HERE.parent / 'cluster'), str(CLIENTS / 'python')]
 import shoal  # noqa: E402
-from cluster import Cluster, free_port, wait_until  # noqa: E402
+from harness.cluster import Cluster, free_port, wait_until  # noqa: E402
 from redis_peer import PROGRAM  # noqa: E402
 
 IOREDIS = 'ioredis@5.4.1'

@@ -18,8 +18,9 @@ from repair import PATIENCE_S, TREE_BYTES, insert, start, total, wait_copies
 from steady_load import Load, median
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from changes import check_members, command, filled, grow_and_shrink, newcomers, plain_load  # noqa: E402
-from cluster import Cluster, free_port, wait_until  # noqa: E402
+from harness.changes import (check_members, command, filled, grow_and_shrink,  # noqa: E402
+                             newcomers, plain_load)
+from harness.cluster import Cluster, free_port, wait_until  # noqa: E402
 
 LINK_BYTES = 'shoal_peer_bytes_total{direction="sent"}'
 RECORD_BYTES = 'shoal_repair_record_bytes_total'

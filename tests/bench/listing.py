@@ -13,7 +13,7 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from cluster import SHOAL, Cluster, environment  # noqa: E402
+from harness.cluster import SHOAL, Cluster, environment  # noqa: E402
 
 
 def mebibytes(pid, field):

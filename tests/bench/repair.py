@@ -19,8 +19,8 @@ import time
 from steady_load import Load, median
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from admin import metrics, started  # noqa: E402
-from cluster import Cluster, shoal, wait_delivered, wait_until  # noqa: E402
+from operations.test_admin import metrics, started  # noqa: E402
+from harness.cluster import Cluster, shoal, wait_delivered, wait_until  # noqa: E402
 
 PATIENCE_S = 300
 TREE_BYTES, RECORDS = 'shoal_repair_tree_bytes_total', 'shoal_repair_records_total'

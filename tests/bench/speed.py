@@ -255,7 +255,7 @@ def main():
     directory = arguments.build.resolve()
     os.environ['SHOALD'] = str(directory / 'node/io/shoald')
     os.environ['SHOAL'] = str(directory / 'proto/client/shoal')
-    import cluster  # pylint: disable=import-outside-toplevel  # It reads the variables.
+    from harness import cluster  # pylint: disable=import-outside-toplevel  # It reads the variables.
     data = pathlib.Path(tempfile.mkdtemp(prefix='shoal-bench-'))
     shoal_cluster = cluster.Cluster(data)
     floor, systems = [], {}

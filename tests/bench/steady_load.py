@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from typing import Any
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from changes import repeating  # noqa: E402
-from cluster import SHOAL, Node, environment  # noqa: E402
+from harness.changes import repeating  # noqa: E402
+from harness.cluster import SHOAL, Node, environment  # noqa: E402
 
 Result = dict[str, Any]
 

@@ -22,11 +22,11 @@ import tarfile
 import time
 import traceback
 
-from cluster import (Client, Node, free_port, is_free, refused, shoal, wait_delivered, wait_until,
-                     wait_whole)
-from engine import ROOT, Engine, Missing, compose_command, run
-from kill import WRITERS, Writer, check_present
-from memory import MEMORY_MAX, bear_crowds, load
+from faults.test_kill import WRITERS, Writer, check_present
+from faults.test_memory import MEMORY_MAX, bear_crowds, load
+from harness.cluster import (Client, Node, free_port, is_free, refused, shoal, wait_delivered, wait_until,
+                             wait_whole)
+from harness.engine import ROOT, Engine, Missing, compose_command, run
 
 PROJECT = 'shoal-test'
 LABEL = f'label=com.docker.compose.project={PROJECT}'

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Preloaded, so it has no sanitizer of its own. Benchmarks use it too.
-faults = shared_library('faults', 'faults.c', name_prefix: '', override_options: ['b_sanitize=none'],
+faults = shared_library('faults', 'harness/faults.c', name_prefix: '', override_options: ['b_sanitize=none'],
   build_by_default: dep_cmocka.found())
 if not dep_cmocka.found()
   subdir_done()
@@ -14,7 +14,7 @@ cluster_tests = {
   'build_scripts': 'a release build is configured right',
   'client_faults': 'the clients outlast names and networks',
   'client_repeats': 'all three libraries repeat requests alike',
-  'clients': 'crowds of clients are bounded',
+  'crowds': 'crowds of clients are bounded',
   'config': 'settings come from where they should',
   'disk': 'disks that fail, fill up or hang are survived',
   'damage': 'damaged files are noticed and made good',
@@ -47,7 +47,7 @@ cluster_tests = {
   'repair_view': 'operators see and demand repair',
   'requests': 'requests keep their promises',
   'room': 'members change within the room on their disks',
-  'sealing': 'what nodes say is sealed and keys are replaced live',
+  'encryption': 'what nodes say is sealed and keys are replaced live',
   'store': 'a store survives odd places and limits',
   'surroundings': 'clocks, seeds and peers may be wrong or late',
   'tool': 'the tool can be scripted',
@@ -58,7 +58,7 @@ cluster_tests = {
   'wipe': 'a wiped node catches up',
 }
 # Compiled by its test, against the library as it is installed; here so that it is linted.
-executable('libshoal_user', 'libshoal_user.c', link_with: libshoal, build_by_default: false,
+executable('libshoal_user', 'clients/libshoal_user.c', link_with: libshoal, build_by_default: false,
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 # Longer ones, which `tests/run --quick` leaves out.
 soak_tests = {
@@ -66,7 +66,7 @@ soak_tests = {
   'soak': 'half a minute of trouble passes',
 }
 foreach file, claim : cluster_tests
-  test(claim, find_program('/usr/bin/python3'), args: files(file + '.py'), suite: 'cluster',
+  test(claim, find_program('run'), args: file, suite: 'cluster',
     depends: [shoald, shoal, faults, libshoal, libshoal_a], timeout: 120,
     workdir: meson.current_source_dir(),
     env: {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS': faults.full_path(),
@@ -74,7 +74,7 @@ foreach file, claim : cluster_tests
       'BUILD': meson.project_build_root()})
 endforeach
 foreach file, claim : soak_tests
-  test(claim, find_program('/usr/bin/python3'), args: files(file + '.py'), suite: 'soak',
+  test(claim, find_program('run'), args: file, suite: 'soak',
     depends: [shoald, shoal, faults], is_parallel: false, timeout: 120, workdir: meson.current_source_dir(),
     env: {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS': faults.full_path()})
 endforeach

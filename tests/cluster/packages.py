@@ -13,9 +13,9 @@ import sys
 import tempfile
 import textwrap
 
-from cluster import SLOW_S, wait_until
-from engine import MIRROR, ROOT, run
-from foreign_clients import snippet
+from clients.test_foreign_clients import snippet
+from harness.cluster import SLOW_S, wait_until
+from harness.engine import MIRROR, ROOT, run
 
 BASE = ROOT / 'build/debian'
 PACKAGES = 'shoal-server', 'shoal-tools', 'libshoal0.1', 'libshoal-dev', 'python3-shoal'

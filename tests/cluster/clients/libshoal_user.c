@@ -1,0 +1,378 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a program of somebody else's may do with libshoal, some of it wrong. test_libshoal.py
+ * compiles it against the installed library, and runs each part. Prints what did not hold. */
+#define _POSIX_C_SOURCE 200809L /* NOLINT: fork and fcntl with -std=c99 */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <shoal.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { DESCRIPTORS_MAX = 256, VALUE_LARGE = 8 << 20, PAUSE_MS = 100, PAUSES = 4 };
+
+static int faults;
+
+#define CHECK(holds) check(holds, __LINE__, #holds)
+
+static void check(bool holds, int line, const char *text)
+{
+    if (holds)
+        return;
+    printf("line %d: does not hold: %s\n", line, text);
+    faults++;
+}
+
+/* Names that the library has inside: linked statically, they must not meet. */
+int bytes_compare(void);
+int mem_alloc(void);
+int message_size(void);
+
+int bytes_compare(void)
+{
+    return 1;
+}
+
+int mem_alloc(void)
+{
+    return 2;
+}
+
+int message_size(void)
+{
+    return 3;
+}
+
+static struct shoal *open_handle(const char *node)
+{
+    struct shoal_config config = {0};
+    struct shoal *shoal = NULL;
+
+    config.nodes = &node;
+    config.node_count = 1;
+    CHECK(shoal_open(&config, &shoal) == 0);
+    if (!shoal)
+        exit(2);
+    return shoal;
+}
+
+static struct shoal_reply get(struct shoal *shoal, const char *key, struct shoal_options *options)
+{
+    struct shoal_reply reply = {0};
+
+    CHECK(shoal_get(shoal, shoal_text("b"), shoal_text(key), options, &reply) == 0);
+    return reply;
+}
+
+static struct shoal_reply put(struct shoal *shoal, const char *key, const char *value,
+                              struct shoal_options *options)
+{
+    struct shoal_reply reply = {0};
+
+    CHECK(shoal_put(shoal, shoal_text("b"), shoal_text(key), shoal_text(value), options, &reply) ==
+          0);
+    if (reply.failed)
+        printf("%s: %s: %s\n", key, reply.code, reply.message);
+    return reply;
+}
+
+static void check_open(const char *node)
+{
+    static const char *const bad[] = {"", "host", "::1:7401", "host:99999", "a b:1"};
+    struct shoal_config config = {0};
+    struct shoal *none = NULL;
+    const char *missing = NULL;
+    unsigned i;
+
+    CHECK(shoal_open(NULL, &none) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_open(&config, NULL) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_open(&config, &none) == SHOAL_E_NODES);
+    config.node_count = 1;
+    CHECK(shoal_open(&config, &none) == SHOAL_E_ARGUMENT);
+    config.nodes = &missing;
+    CHECK(shoal_open(&config, &none) == SHOAL_E_NODES);
+    for (i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+        config.nodes = &bad[i];
+        CHECK(shoal_open(&config, &none) == SHOAL_E_NODES);
+    }
+    config.nodes = &node;
+    config.connections = UINT_MAX;
+    CHECK(shoal_open(&config, &none) == SHOAL_E_OPTIONS);
+    config.connections = 0;
+    config.node_count = UINT_MAX;
+    CHECK(shoal_open(&config, &none) == SHOAL_E_NODES);
+    CHECK(none == NULL);
+}
+
+static void check_nothing(struct shoal *shoal)
+{
+    struct shoal_request request = {0};
+    struct shoal_reply reply = {0};
+
+    shoal_close(NULL);
+    shoal_reply_fini(NULL);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_submit(NULL, &request, NULL) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_submit(shoal, NULL, NULL) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_submit(shoal, &request, NULL) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_call(shoal, &request, NULL) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_call(NULL, &request, &reply) == SHOAL_E_ARGUMENT);
+    CHECK(shoal_step(NULL, -1) == SHOAL_E_ARGUMENT);
+    CHECK(!shoal_next(NULL, &reply) && !shoal_next(shoal, NULL) && !shoal_next(shoal, &reply));
+    CHECK(!shoal_take(NULL, 1, &reply) && !shoal_take(shoal, 0, &reply));
+    CHECK(shoal_fd(NULL) == -1 && shoal_wait_ms(NULL) == -1 && shoal_under_way(NULL) == 0);
+}
+
+/* Nothing here may do more than return an error. */
+static void part_arguments(const char *node)
+{
+    struct shoal *shoal = open_handle(node);
+    struct shoal_request request = {0};
+
+    check_open(node);
+    check_nothing(shoal);
+    for (unsigned i = 0; i < 3; i++)
+        CHECK(strlen(shoal_outcome_text((int)(i * (unsigned)INT_MAX))) > 0);
+    CHECK(strcmp(shoal_outcome_text(-ENOMEM), strerror(ENOMEM)) == 0);
+
+    request.method = SHOAL_PUT;
+    request.bucket = shoal_text("b");
+    request.key = shoal_view(NULL, 3);
+    CHECK(shoal_submit(shoal, &request, NULL) == SHOAL_E_ARGUMENT);
+    request.key = shoal_view("k", SIZE_MAX);
+    CHECK(shoal_submit(shoal, &request, NULL) == SHOAL_E_SIZE);
+    shoal_close(shoal);
+}
+
+static void check_reads(struct shoal *shoal)
+{
+    struct shoal_options options = {0};
+    struct shoal_reply seen;
+
+    options.set = SHOAL_OPTION_N | SHOAL_OPTION_R | SHOAL_OPTION_PR | SHOAL_OPTION_SLOPPY |
+                  SHOAL_OPTION_TIMEOUT_MS | SHOAL_OPTION_EXPLAIN;
+    options.n = 3;
+    options.r = SHOAL_ALL;
+    options.pr = SHOAL_QUORUM;
+    options.timeout_ms = 4000;
+    options.explain = true;
+    seen = get(shoal, "k", &options);
+    CHECK(!seen.failed && seen.value_count == 2 && seen.context.size > 0);
+    CHECK(seen.counts.owners == 3 && seen.explanation_count >= 3 && seen.attempts == 1);
+    CHECK(strcmp(seen.explanations[0].role, "owner") == 0 && seen.explanations[0].verdict[0]);
+    shoal_reply_fini(&seen);
+
+    options.set = SHOAL_OPTION_HEAD | SHOAL_OPTION_NOTFOUND_OK;
+    options.head = options.notfound_ok = true;
+    seen = get(shoal, "k", &options);
+    CHECK(!seen.failed && seen.value_count == 2 && seen.siblings == 2);
+    CHECK(seen.values[0].data == NULL && seen.values[0].size == 3);
+    shoal_reply_fini(&seen);
+
+    options.set = SHOAL_OPTION_R;
+    options.r = 200; /* more than there are: the node says which option, and how many there are */
+    seen = get(shoal, "k", &options);
+    CHECK(seen.failed && strcmp(seen.code, "bad_request") == 0 && strstr(seen.message, "r"));
+    printf("%s\n", seen.message);
+    shoal_reply_fini(&seen);
+}
+
+static void check_resolving(struct shoal *shoal)
+{
+    struct shoal_reply seen = get(shoal, "k", NULL), done;
+    struct shoal_options options = {0};
+
+    options.set = SHOAL_OPTION_CONTEXT | SHOAL_OPTION_RETURN_BODY | SHOAL_OPTION_W |
+                  SHOAL_OPTION_PW | SHOAL_OPTION_DW;
+    options.context = seen.context;
+    options.return_body = true;
+    options.w = options.pw = SHOAL_ALL;
+    options.dw = SHOAL_ONE;
+    done = put(shoal, "k", "all", &options);
+    CHECK(!done.failed && done.siblings == 1 && done.value_count == 1);
+    CHECK(done.counts.owners == 3 && done.counts.durable >= 1);
+    CHECK(done.value_count == 1 && memcmp(done.values[0].data, "all", 3) == 0);
+    shoal_reply_fini(&seen);
+
+    /* The same write again, as somebody does who got no answer. */
+    options.set = SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
+    memcpy(options.request_id, done.request_id, sizeof(options.request_id));
+    options.retry = true;
+    shoal_reply_fini(&done);
+    options.context = shoal_view(NULL, 0);
+    done = put(shoal, "k", "all", &options);
+    CHECK(!done.failed && done.siblings == 1);
+    shoal_reply_fini(&done);
+}
+
+/* Options and answers, each at least once. */
+static void part_options(const char *node)
+{
+    struct shoal *shoal = open_handle(node);
+    struct shoal_options options = {0};
+    struct shoal_reply reply;
+
+    reply = get(shoal, "k", NULL);
+    CHECK(!reply.failed && reply.value_count == 0 && reply.context.size > 0);
+    shoal_reply_fini(&reply);
+    reply = put(shoal, "k", "one", NULL);
+    CHECK(reply.siblings == 1 && reply.context.size > 0 && reply.counts.owners >= 2);
+    shoal_reply_fini(&reply);
+    reply = put(shoal, "k", "two", NULL);
+    CHECK(reply.siblings == 2 && reply.context.size == 0);
+    shoal_reply_fini(&reply);
+    check_reads(shoal);
+    check_resolving(shoal);
+
+    options.set = SHOAL_OPTION_OVERWRITE | SHOAL_OPTION_TTL_MS;
+    options.overwrite = true;
+    options.ttl_ms = 1;
+    reply = put(shoal, "k", "short", &options);
+    shoal_reply_fini(&reply);
+    memset(&options, 0, sizeof(options));
+    options.set = SHOAL_OPTION_LWW;
+    options.lww = true;
+    reply = put(shoal, "last", "one", &options);
+    shoal_reply_fini(&reply);
+    reply = put(shoal, "last", "two", &options);
+    CHECK(reply.siblings == 1);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_delete(shoal, shoal_text("b"), shoal_text("last"), NULL, &reply) == 0);
+    CHECK(!reply.failed && reply.siblings == 0);
+    shoal_reply_fini(&reply);
+    shoal_close(shoal);
+    shoal_reply_fini(&reply);
+}
+
+static unsigned count_threads(void)
+{
+    FILE *status = fopen("/proc/self/status", "r");
+    unsigned threads = 0;
+    char line[128];
+
+    while (status && fgets(line, sizeof(line), status)) {
+        if (strncmp(line, "Threads:", 8) == 0)
+            threads = (unsigned)strtoul(line + 8, NULL, 10);
+    }
+    if (status)
+        (void)fclose(status);
+    return threads;
+}
+
+static void check_descriptors(const struct shoal *shoal)
+{
+    int watched = 0;
+
+    for (int fd = 3; fd < DESCRIPTORS_MAX; fd++) {
+        const int flags = fcntl(fd, F_GETFD);
+
+        CHECK(flags < 0 || (flags & FD_CLOEXEC));
+        watched += flags >= 0;
+    }
+    CHECK(watched >= 2); /* the handle's, and a connection */
+    CHECK(fcntl(shoal_fd(shoal), F_GETFD) >= 0);
+}
+
+static void part_neighbours(const char *node)
+{
+    struct shoal *shoal = open_handle(node);
+    struct shoal_reply reply = put(shoal, "k", "v", NULL);
+
+    shoal_reply_fini(&reply);
+    check_descriptors(shoal);
+    CHECK(count_threads() == 1);
+    CHECK(bytes_compare() + mem_alloc() + message_size() == 6);
+    shoal_close(shoal);
+}
+
+/* Another process has the connections open: that must neither end them nor keep them. Waits for a
+ * line on standard input, before which the node is killed. */
+static void part_fork(const char *node)
+{
+    struct shoal *shoal = open_handle(node);
+    struct shoal_reply reply = put(shoal, "k", "v", NULL);
+    uint64_t begin_us;
+    pid_t child;
+    int status;
+
+    shoal_reply_fini(&reply);
+    child = fork();
+    if (child == 0) {
+        shoal_close(shoal);
+        _exit(0);
+    }
+    CHECK(waitpid(child, &status, 0) == child && status == 0);
+    reply = get(shoal, "k", NULL);
+    CHECK(!reply.failed && reply.value_count == 1 && reply.attempts == 1);
+    shoal_reply_fini(&reply);
+
+    child = fork();
+    if (child == 0) {
+        (void)pause();
+        _exit(0);
+    }
+    puts("ready");
+    (void)fflush(stdout);
+    CHECK(getchar() != EOF);
+    /* The end of the connections is seen once; then there is nothing to wake up for. */
+    for (int i = 0; i < PAUSES; i++)
+        CHECK(shoal_step(shoal, PAUSE_MS) == 0);
+    begin_us = shoal_now_us();
+    for (int i = 0; i < PAUSES; i++)
+        CHECK(shoal_step(shoal, PAUSE_MS) == 0);
+    CHECK(shoal_now_us() - begin_us >= (uint64_t)(PAUSES - 1) * PAUSE_MS * 1000);
+    CHECK(kill(child, SIGKILL) == 0 && waitpid(child, &status, 0) == child);
+    shoal_close(shoal);
+}
+
+/* Started with little memory. The key `large` has a large value. */
+static void part_memory(const char *node)
+{
+    struct shoal *shoal = open_handle(node);
+    struct shoal_request request = {0};
+    struct shoal_reply reply = put(shoal, "small", "v", NULL);
+    static char value[VALUE_LARGE];
+
+    CHECK(!reply.failed);
+    shoal_reply_fini(&reply);
+    request.method = SHOAL_PUT;
+    request.bucket = shoal_text("b");
+    request.key = shoal_text("larger");
+    request.value = shoal_view(value, sizeof(value));
+    CHECK(shoal_submit(shoal, &request, NULL) == -ENOMEM);
+    reply = get(shoal, "large", NULL);
+    CHECK(reply.failed && reply.message[0]);
+    printf("%s: %s\n", reply.code, reply.message);
+    shoal_reply_fini(&reply);
+    reply = get(shoal, "small", NULL);
+    CHECK(!reply.failed && reply.value_count == 1);
+    shoal_reply_fini(&reply);
+    shoal_close(shoal);
+}
+
+int main(int argc, char **argv)
+{
+    static const struct {
+        const char *name;
+        void (*run)(const char *node);
+    } parts[] = {
+        {"arguments", part_arguments},   {"options", part_options}, {"fork", part_fork},
+        {"neighbours", part_neighbours}, {"memory", part_memory},
+    };
+
+    for (unsigned i = 0; argc == 3 && i < sizeof(parts) / sizeof(parts[0]); i++) {
+        if (strcmp(argv[1], parts[i].name) == 0) {
+            parts[i].run(argv[2]);
+            puts(faults ? "FAILED" : "passed");
+            return faults ? 1 : 0;
+        }
+    }
+    (void)fputs("usage: libshoal_user PART HOST:PORT\n", stderr);
+    return 2;
+}

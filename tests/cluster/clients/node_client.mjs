@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// Lets test_node_client.py call the Node.js client, by lines of JSON. Bytes are written {"hex": ...}.
+import dns from 'node:dns';
+import { readFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
+import { Client } from '../../proto/client/node/lib/client.js';
+
+// Names come from the file that test_client_faults.py writes.
+dns.lookup = (name, _, done) => {
+  const { addresses, seconds } = JSON.parse(readFileSync(process.env.TEST_NAMES))[name];
+  const error = addresses.length > 0 ? null : Object.assign(new Error(), { code: 'ENOTFOUND' });
+  setTimeout(done, seconds * 1000, error, addresses.map((address) => ({ address, family: 4 }))).unref();
+};
+
+let db = new Client(...JSON.parse(process.argv[2]));
+const merges = new Map();
+let listing;
+
+function say(...message) {
+  console.log(JSON.stringify(message, (_, value) =>
+    value?.type === 'Buffer' ? { hex: Buffer.from(value).toString('hex') } : value));
+}
+
+createInterface(process.stdin).on('line', async (line) => {
+  const [id, method, ...args] = JSON.parse(line, (_, value) =>
+    value?.hex === undefined ? value : Buffer.from(value.hex, 'hex'));
+  if (method === 'merged') return merges.get(id)(args[0]);
+  if (method === 'replace') { // by a new client, which is faster than a new process
+    db.close();
+    db = new Client(...args);
+    return say(id, 'done', {});
+  }
+  if (method === 'update') {
+    args[2] = (values) => new Promise((resolve) => {
+      merges.set(id, resolve);
+      say(id, 'merge', values);
+    });
+  }
+  try {
+    if (method === 'list') listing = db.list(...args);
+    const result = ['list', 'next'].includes(method) ? listing.next() : db[method](...args);
+    say(id, 'done', method === 'ping' ? { answered: await result } : await result ?? {});
+  } catch ({ name, message, code, mayApply }) {
+    say(id, 'failed', { name, message, code, may_apply: mayApply });
+  }
+});

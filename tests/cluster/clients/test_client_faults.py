@@ -1,0 +1,214 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Names, networks and clocks that misbehave, for both Python clients and the Node.js client. The
+three run side by side, because most of these tests wait for the clients' timers."""
+import asyncio
+import contextlib
+import json
+import os
+import socket
+import sys
+import threading
+import time
+import types
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+from clients import test_node_client
+from clients.test_python_client import shoal
+from harness.client_rules import CLIENTS, behind_proxies, execute, fails
+from harness.cluster import SLOW_S, free_port, run, shoal as tool, wait_until
+from harness.faults import Faults
+from harness.proxy import Proxy
+
+
+class AsyncClient:
+    """The asyncio client on a thread of its own, with the interface of the blocking one."""
+
+    def __init__(self, nodes, **options):
+        self.client, self.loop = shoal.AsyncClient(nodes, **options), asyncio.new_event_loop()
+        self.thread = threading.Thread(target=self.loop.run_forever)
+
+    def __enter__(self):
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+        self.loop.call_soon_threadsafe(self.loop.stop)
+        self.thread.join()
+        self.loop.close()
+
+    def __getattr__(self, method):
+        return lambda *arguments, **options: asyncio.run_coroutine_threadsafe(
+            getattr(self.client, method)(*arguments, **options), self.loop).result(2 * SLOW_S)
+
+
+@contextlib.contextmanager
+def all_clients(nodes, **options):
+    """Gives a function that runs a step with each client, at the same time."""
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(connect(nodes, **options))
+                   for connect in (shoal.Client, AsyncClient, test_node_client.Client)]
+        pool = stack.enter_context(ThreadPoolExecutor(len(clients)))
+        yield lambda step: list(pool.map(step, clients))
+
+
+@contextlib.contextmanager
+def name_server(cluster):
+    """Replaces the lookups of all clients. Gives a function that sets the addresses of store.test."""
+    path = cluster.directory / 'names.json'
+
+    def publish(*addresses, seconds=0):
+        draft = path.with_suffix('.new')
+        draft.write_text(json.dumps({'store.test': {'addresses': addresses, 'seconds': seconds}}))
+        draft.replace(path)
+
+    def look_up(name, port, *_):
+        entry = json.loads(path.read_text()).get(name, {'addresses': [name], 'seconds': 0})
+        time.sleep(entry['seconds'])
+        if not entry['addresses']:
+            raise socket.gaierror(socket.EAI_NONAME, 'ENOTFOUND')
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, '', (ip, port)) for ip in entry['addresses']]
+
+    publish()
+    with mock.patch('socket.getaddrinfo', look_up), mock.patch.dict(os.environ, TEST_NAMES=str(path)):
+        yield publish
+
+
+@contextlib.contextmanager
+def black_hole(host, port):
+    """Its backlog is full, so it answers no new connection."""
+    with socket.create_server((host, port), backlog=0), socket.create_connection((host, port)):
+        yield
+
+
+def reaches(db):
+    try:
+        return db.get('b', 'k')
+    except Exception as error:
+        assert type(error).__name__ == 'Unavailable', error
+
+
+def test_a_name_leads_past_addresses_that_refuse_are_silent_or_are_no_members(cluster):
+    node, = cluster.start('a', loops=1)
+    port = node.client_port
+    joining = cluster.add('b', listen_client=f'127.0.0.5:{port}', expect=['b', 'c'], loops=1,
+                          seed=f'127.0.0.1:{free_port()}').start()
+    wait_until('it listens', lambda: socket.create_connection(('127.0.0.5', port)).close() or True)
+    with name_server(cluster) as publish, socket.create_server(('127.0.0.3', port)), \
+            black_hole('127.0.0.4', port), all_clients(f'store.test:{port}', timeout_ms=30000) as each:
+        each(lambda db: fails('Unavailable', 'store.test cannot be looked up: ENOTFOUND', db.get, 'b', 'k'))
+        publish('127.0.0.2', '127.0.0.3', '127.0.0.4', '127.0.0.5', '127.0.0.1')
+        each(lambda db: db.put('b', 'k', 'v'))
+    assert len(node.call('get', 'b', 'k')['values']) == 3 and joining.running()
+
+
+def test_a_name_may_move_be_slow_or_fail(cluster):
+    port = free_port()
+    node, = cluster.start('a', loops=1, advertise_client=f'store.test:{port}')
+    old, new = Proxy(node, '127.0.0.2', port), Proxy(node, '127.0.0.3', port)
+    with name_server(cluster) as publish, all_clients(f'store.test:{port}', timeout_ms=30000) as each:
+        publish('127.0.0.2', seconds=2)
+        each(lambda db: fails('Unavailable', 'lookup of store.test has not ended', db.ping, timeout_ms=100))
+        each(lambda db: db.put('b', 'k', 'v'))
+
+        publish('127.0.0.3')
+        old.faults = {'hello': ['not_ready', 'moved', {}], 'get': b'\xc1'}
+        each(lambda db: db.get('b', 'k'))
+        assert len(new.heard('get')) == 3
+
+        for trouble in {}, {'seconds': 2 * SLOW_S}:  # the last addresses stay in use
+            publish(**trouble)
+            node.kill()
+            each(lambda db: fails('Unavailable', '', db.ping, timeout_ms=400))
+            node.start()
+            each(lambda db: wait_until('it is back', lambda: reaches(db)))
+
+
+def test_libshoal_does_not_repeat_a_slow_lookup_for_each_dial(cluster):
+    process = types.SimpleNamespace(directory=cluster.directory)
+    faults = Faults(process)
+    faults.lookup_ms = 1000
+    said = tool('get', 'b', 'k', '--node', f'pod.test:{free_port()}', variables=process.variables)
+    assert 'refused the connection' in said.stderr, said
+    assert faults.lookups_fail == -1  # each lookup counts it down
+
+
+def test_silently_dropped_connections_cost_one_failover(cluster):
+    """Each dropped connection that got the request would cost 1.5 s."""
+    proxies = behind_proxies(cluster)
+
+    def warm_up(db):
+        name = os.urandom(8)
+        wait_until('it uses all nodes', lambda: db.put(name, os.urandom(8), 'v') and all(
+            any(params[0] == name for params in proxy.heard('put')) for proxy in proxies))
+
+    with all_clients(proxies[0].address, timeout_ms=30000) as each:
+        each(warm_up)
+        for proxy in proxies:
+            proxy.drops += 1
+        each(lambda db: db.put('b', 'k', 'v'))
+        assert sum(proxy.swallowed.count('put') for proxy in proxies) == 3
+
+
+NODE_EXITS = """
+import { Client } from '%s/node/lib/client.js';
+const db = new Client(process.argv[1]);
+await db.put('b', 'k', 'v');
+await db.get('b', 'k');
+setTimeout(() => console.log(process.getActiveResourcesInfo()), 2000).unref();
+"""
+
+
+def test_an_unanswered_connection_does_not_keep_node_js_alive(cluster):
+    node, = cluster.start('a', loops=1)
+    with black_hole('127.0.0.2', node.client_port):
+        said = execute(cluster.directory, 'node', '--input-type=module', '-e', NODE_EXITS % CLIENTS,
+                       f'127.0.0.2:{node.client_port},{node.address}')
+    assert 'ConnectWrap' not in said, said
+
+
+# Both scripts suspend the machine for an hour while a request waits for its answer.
+PYTHON_SLEEPS = """
+import sys, threading, time
+real, slept = time.clock_gettime, []
+time.clock_gettime = lambda clock: real(clock) + sum(slept) * (clock == time.CLOCK_BOOTTIME)
+import shoal
+threading.Timer(0.3, slept.append, [3600]).start()
+try:
+    shoal.Client(sys.argv[1], timeout_ms=20000).get('b', 'k')
+except shoal.ShoalError as error:
+    print(error.code)
+"""
+
+NODE_SLEEPS = """
+import os from 'node:os';
+import { syncBuiltinESMExports } from 'node:module';
+const [uptime, date] = [os.uptime, Date.now];
+let slept = 0;
+os.uptime = () => uptime() + slept;
+Date.now = () => date() + slept * 1000;
+syncBuiltinESMExports();
+const { Client } = await import('%s/node/lib/client.js');
+setTimeout(() => { slept = 3600; }, 300);
+await new Client(process.argv[1], { timeoutMs: 20000 }).get('b', 'k').catch(({ code }) => console.log(code));
+"""
+
+
+def test_a_timeout_counts_the_time_in_which_the_machine_was_suspended(cluster):
+    node, = cluster.start('a', loops=1)
+    proxy = Proxy(node)
+    proxy.faults = {'get': b''}  # it never answers a get, but answers pings
+    node.stop()
+    node.settings['advertise_client'] = proxy.address
+    node.start()
+    wait_until('it serves', node.serves)
+    for command in ([sys.executable, '-c', PYTHON_SLEEPS],
+                    ['node', '--input-type=module', '-e', NODE_SLEEPS % CLIENTS]):
+        begun = time.monotonic()
+        said = execute(CLIENTS / 'python', *command, proxy.address, PYTHONDONTWRITEBYTECODE='1')
+        assert said in ('timeout\n', 'unreachable\n') and time.monotonic() - begun < 20, said
+
+
+if __name__ == '__main__':
+    run(globals())

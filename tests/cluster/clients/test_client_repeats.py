@@ -1,0 +1,116 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests the three client libraries against the cases of client_repeats.txt. The tool stands for
+libshoal."""
+import base64
+import contextlib
+import json
+import pathlib
+
+from clients import test_node_client
+from clients.test_python_client import shoal
+from harness.client_rules import behind_proxies
+from harness.cluster import run, shoal as tool
+from harness.proxy import WITHHOLD
+
+TIMEOUT_MS = 30000
+ASKED_AGAIN = 'ok', 'lost', 'garbage', 'not_ready', 'unknown', 'timeout', 'too_large'
+
+
+def words(text):
+    return [word for each in text.split() for word, _, count in [each.partition('*')]
+            for _ in range(int(count or 1))]
+
+
+def cases():
+    lines = pathlib.Path(__file__).with_name('client_repeats.txt').read_text().splitlines()
+    rows = [line.split('|') for line in lines if line and not line.startswith('#')]
+    assert rows
+    return [(request.strip(), words(answers), words(calls), result.strip())
+            for request, answers, calls, result in rows]
+
+
+class Script:
+    """The faults of one proxy. All proxies share the answers that are left, and the list of calls."""
+
+    def __init__(self, proxy, answers, calls):
+        self.proxy, self.answers, self.calls = proxy, answers, calls
+
+    def get(self, method):
+        if method not in ('get', 'put', 'delete'):
+            return None
+        answer = self.answers.pop(0) if self.answers else 'ok'
+        self.calls.append((self.proxy, method, self.proxy.heard(method)[-1][-1], answer))
+        details = {} if method == 'get' else {'may_apply': answer.endswith('?')}
+        error = [answer.rstrip('?'), 'as the case says', details]
+        return {'ok': None, 'lost': WITHHOLD, 'garbage': b'\xc1'}.get(answer, error)
+
+
+def word_for(method, options):
+    if options.get('head'):
+        return 'head1' if options.get('r') == 1 else 'head'
+    return method + '!' * bool(options.get('retry'))
+
+
+def check(cluster, perform, column):
+    proxies = behind_proxies(cluster, 'abcde')
+    node, addresses = proxies[0].node, ','.join(proxy.address for proxy in proxies)
+    for request, answers, expected, result in cases():
+        node.call('put', 'b', 'k', 'before', {'w': 3})
+        calls, left = [], list(answers)
+        for proxy in proxies:
+            proxy.faults = Script(proxy, left, calls)
+        code, may_apply = perform(addresses, request, node.call('get', 'b', 'k')['context'])
+        seen = [word_for(method, options) for _, method, options, _ in calls], code, bool(may_apply)
+        assert seen == (expected, result.rstrip('?').split('/')[column], result.endswith('?')), \
+            (request, answers, seen)
+        writes = [options for _, method, options, _ in calls if method != 'get']
+        assert len({(options['request_id'], options.get('context')) for options in writes}) <= 1
+        assert all(options['deadline_ms'] > 0 for options in writes)
+        for number, (proxy, *_, answer) in enumerate(calls):
+            assert answer in ASKED_AGAIN or proxy not in (call[0] for call in calls[number + 1:]), answers
+
+
+def with_package(connect):
+    def perform(nodes, request, context):
+        method, arguments, options = {
+            'get': ('get', [], {}), 'put': ('put', ['v'], {}),
+            'overwrite': ('put', ['v'], {'overwrite': True}), 'delete': ('delete', [], {}),
+            'delete-read': ('delete', [], {'context': context})}[request]
+        with connect(nodes, timeout_ms=TIMEOUT_MS) as db:
+            try:
+                getattr(db, method)('b', 'k', *arguments, **options)
+                return 'ok', False
+            except Exception as error:
+                return error.code, error.may_apply
+    return perform
+
+
+def with_tool(nodes, request, context):
+    command, *more = {
+        'get': ['get'], 'put': ['put', 'v', '--sibling'], 'overwrite': ['put', 'v'], 'delete': ['del'],
+        'delete-read': ['del', '--context', base64.b64encode(context).decode()]}[request]
+    said = tool(command, 'b', 'k', *more, '--json', '--timeout-ms', TIMEOUT_MS,
+                variables={'SHOAL_NODES': nodes})
+    error = json.loads(said.stdout).get('error', {'code': 'ok'})
+    return error['code'], error.get('may_apply')
+
+
+def test_libshoal(cluster):
+    check(cluster, with_tool, -1)
+
+
+def test_python(cluster):
+    check(cluster, with_package(shoal.Client), 0)
+
+
+def test_node_js(cluster):
+    def connect(nodes, timeout_ms):
+        process.replace(nodes, timeout_ms=timeout_ms)
+        return contextlib.nullcontext(process)
+
+    with test_node_client.Client('127.0.0.1:1') as process:
+        check(cluster, with_package(connect), 0)
+
+
+if __name__ == '__main__':
+    run(globals())

@@ -1,0 +1,251 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Node.js client, against real nodes. It is copied to the directory BUILD, where npm installs
+its dependencies."""
+import json
+import os
+import pathlib
+import queue
+import re
+import shutil
+import subprocess
+import threading
+import types
+
+from clients.test_auth import start as start_with_tokens
+from harness.client_rules import CLIENTS, LICENCE, examples, execute, publish, rules_for
+from harness.cluster import SLOW_S, run, slow
+from harness.proxy import spawn
+
+PACKAGE = pathlib.Path(os.environ['BUILD']) / 'node-client'
+NPM = 'npm', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'
+
+
+def prepare():
+    shutil.rmtree(PACKAGE / 'lib', ignore_errors=True)
+    shutil.copytree(CLIENTS / 'node', PACKAGE, dirs_exist_ok=True,
+                    ignore=shutil.ignore_patterns('node_modules'))
+    lock, installed = PACKAGE / 'package-lock.json', PACKAGE / 'node_modules/installed.json'
+    if not installed.exists() or installed.read_bytes() != lock.read_bytes():
+        execute(PACKAGE, *NPM, 'ci')
+        shutil.copy(lock, installed)
+
+
+def camel_case(options):
+    return {re.sub('_(.)', lambda m: m[1].upper(), name): value for name, value in options.items()}
+
+
+class Client:
+    """The Node.js client in a process of its own, with the interface of the Python client."""
+
+    def __init__(self, nodes, **options):
+        self.process = subprocess.Popen(
+            ['node', pathlib.Path(__file__).with_name('node_client.mjs'),
+             json.dumps([nodes, camel_case(options)])],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.inboxes = {}  # by thread
+        spawn(self._receive)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.stdin.close()
+        try:
+            assert self.process.wait(SLOW_S) == 0  # an idle client lets its process end
+        finally:
+            self.process.kill()
+
+    def __getattr__(self, method):
+        return lambda *arguments, **options: self._call(method, *arguments, camel_case(options))
+
+    def list(self, bucket, **options):
+        step = self._call('list', bucket, camel_case(options))
+        while not step.done:
+            yield types.SimpleNamespace(**step.value)
+            step = self._call('next')
+
+    def _receive(self):
+        for line in self.process.stdout:
+            thread, *message = json.loads(
+                line, object_hook=lambda it: bytes.fromhex(it['hex']) if 'hex' in it else it)
+            self.inboxes[thread].put(message)
+
+    def _send(self, *message):
+        line = json.dumps([threading.get_native_id(), *message],
+                          default=lambda it: None if callable(it) else {'hex': it.hex()})
+        self.process.stdin.write(f'{line}\n'.encode())
+        self.process.stdin.flush()
+
+    def _call(self, method, *arguments):
+        inbox = self.inboxes[threading.get_native_id()] = queue.Queue()
+        self._send(method, *arguments)
+        while True:
+            kind, content = inbox.get(timeout=2 * SLOW_S)
+            if kind == 'done':
+                return types.SimpleNamespace(**content)
+            if kind == 'failed':
+                raise type(content['name'], (Exception,), content)(content['message'])
+            self._send('merged', arguments[2](content))
+
+
+@slow
+def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
+    node, = cluster.start('a')
+    (text, output), = examples(PACKAGE, node)
+    from_file, push, from_git = publish(CLIENTS / 'node', cluster.directory / 'repository')
+    execute(cluster.directory / 'repository', 'sh', '-c', push)
+    for name, command in ('file', from_file), ('git', from_git):
+        project = cluster.directory / name
+        project.mkdir()
+        (project / 'package.json').write_text('{}')
+        execute(project, 'sh', '-c', command, npm_config_prefer_offline='true', npm_config_audit='false')
+        execute(project, *NPM, 'ci')  # the lock file must lead to the package, too
+        said = execute(project, 'node', '--input-type=module', '-e', text)
+        assert said == output, said
+        assert (project / 'node_modules/shoal-client/LICENSE').read_text() == LICENCE
+    (PACKAGE / 'lib/example.ts').write_text(text)
+    execute(PACKAGE, *NPM, 'run', 'check')
+
+
+@slow
+def test_the_dashboard_passes_the_same_linters(_):
+    source = CLIENTS.parents[1] / 'node/io/admin/dashboard'
+    (PACKAGE / 'dashboard.js').write_text(''.join(path.read_text() for path in sorted(source.glob('*.js'))))
+    execute(PACKAGE, 'node_modules/.bin/eslint', 'dashboard.js')
+    execute(PACKAGE, 'node_modules/.bin/tsc', '--project', source)
+
+
+PIPELINE = """
+import { deepEqual } from 'node:assert/strict';
+import { Client } from 'shoal-client';
+
+const db = new Client(process.argv[1], { timeoutMs: 30000 });
+const keys = Array.from({ length: 1500 }, (_, i) => `${i}`);
+await Promise.all(keys.map((key) => db.put('b', key, key)));
+deepEqual(await Promise.all(keys.map(async (key) => `${(await db.get('b', key)).values}`)), keys);
+"""
+
+FRAMES = """
+import { deepEqual, throws } from 'node:assert/strict';
+import { encode } from '@msgpack/msgpack';
+import { Framer } from './lib/framer.js';
+
+const sized = (size) => [Buffer.alloc(size), 'x'.repeat(size), Array(size).fill(size), -size];
+const messages = [null, true, 0.5, 2 ** 40, -(2 ** 40), { a: {} }, { ...Array(20).fill(1) },
+  ...[0, 15, 200, 300, 66000].flatMap(sized)].map((value) => Buffer.from(encode(value)));
+const stream = Buffer.concat(messages);
+for (const size of [1, 7, 1000, stream.length]) {
+  const [framer, found] = [new Framer(), []];
+  for (let at = 0; at < stream.length; at += size) found.push(...framer.feed(stream.subarray(at, at + size)));
+  deepEqual(found, messages);
+}
+for (const hex of ['c1', 'c67fffffff', 'df00ffffff']) {
+  throws(() => [...new Framer().feed(Buffer.from(hex, 'hex'))], RangeError);
+}
+"""
+
+CODEC = """
+import { deepEqual } from 'node:assert/strict';
+import * as library from '@msgpack/msgpack';
+import { Output, decode } from './lib/msgpack.js';
+
+const sized = (size) => [size, Buffer.alloc(size, size), 'x'.repeat(size), 'é'.repeat(size),
+  Array(size).fill(size), { ...Array(size).fill(1) }, { ['k'.repeat(size)]: 1 }];
+const values = [null, true, false, 0.5, -1, -200, -70000, { aba: 1, aca: 2, é: 3 },
+  ...[0, 15, 16, 24, 25, 31, 32, 127, 128, 255, 256, 65535, 65536].flatMap(sized)];
+const output = new Output();
+for (const value of [...values, 2 ** 32, 2 ** 53 - 1]) output.write(value);
+deepEqual([...library.decodeMulti(output.take())], [...values, 2 ** 32, 2 ** 53 - 1]);
+deepEqual(values.map((value) => decode(Buffer.from(library.encode(value)))), values);
+deepEqual(decode(Buffer.from('cfffffffffffffffff', 'hex')), 2n ** 64n - 1n);
+"""
+
+CONVENIENCES = """
+import { deepEqual, rejects, throws } from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { Client } from 'shoal-client';
+
+const [address, token, file] = process.argv.slice(1);
+const [reports, warnings] = [[], []];
+const db = Client.fromUrl(`shoal://${token}@${address}/?timeout_ms=30000`, {
+  onRequest: (report) => { reports.push(report); throw new Error('of the hook'); },
+  logger: { warn: (message) => warnings.push(message), info() {} },
+  token: undefined,
+});
+deepEqual(await db.ping(), true);
+await rejects(db.get('other', 'k'), { code: 'unauthorized' });
+deepEqual(reports.map(({ method, node, outcome, durationMs }) => [method, node, outcome, durationMs > 0]),
+  [['ping', address, 'ok', true], ['get', address, 'unauthorized', true]]);
+deepEqual(warnings[0], 'shoal: onRequest failed: Error: of the hook');
+
+const carts = db.bucket('carts.x', { codec: JSON, r: 1, w: 1, overwrite: true, ttlMs: 600000 });
+await carts.put('k', ['milk']);
+await carts.put('k', ['tea'], { overwrite: undefined });
+deepEqual((await carts.put('k', ['jam'], { overwrite: false, returnBody: true })).values.sort(),
+  [['jam'], ['tea']]);
+await carts.update('k', (values) => values.flat().sort());
+const { values, context } = await carts.get('k');
+deepEqual(values, [['jam', 'tea']]);
+const done = await carts.put('k', {}, { context });
+for await (const entry of carts.list({ values: true })) deepEqual(entry.values, [{}]);
+await rejects(carts.delete('k', { context: undefined }), TypeError);
+deepEqual((await carts.delete('k', { context: done.context })).siblings, 0);
+await rejects(db.bucket('carts.x', { w: 2 }).put('k', 'v'), { code: 'bad_request' });
+throws(() => db.bucket('carts.x', { tll: 1 }), /tll/);
+
+Object.assign(process.env, { SHOAL_NODES: ` ${address} ,`, SHOAL_TOKEN_FILE: file });
+for (const encoding of ['utf8', 'utf16le']) {
+  writeFileSync(file, `\\ufeff# for the shop\\r\\n${token}\\r\\n`, encoding);
+  await new Client().ping();
+}
+writeFileSync(file, 'f'.repeat(64));
+throws(() => new Client(), /SHOAL_TOKEN_FILE.*holds no token/);
+await rejects(new Client(address).ping(), { code: 'unauthorized' });
+for (const url of ['http://secret@a', 'shoal://secret@', 'shoal://secret@a:0', 'shoal://secret@a?w=1']) {
+  throws(() => Client.fromUrl(url), (error) => error instanceof TypeError && !/secret/.test(error));
+}
+"""
+
+OVERLOAD = """
+import { ok } from 'node:assert/strict';
+import { Schedule } from './lib/schedule.js';
+
+const [schedule, started, time] = [new Schedule(), [], performance.now()];
+const add = (name, submitted) => {
+  const request = { submitted, deadline: submitted + 60000, slot: -1, start: () => started.push(name) };
+  schedule.add(request);
+  return request;
+};
+const active = Array.from({ length: 512 }, () => add('', time));
+for (const [name, age] of [['late', 40000], ['older', 1], ['newest', 0]]) add(name, time - age);
+schedule.remove(active[0]);
+ok(started.at(-1) === 'newest', started.at(-1));
+schedule.add({ submitted: time, deadline: time + 100, expire: () => process.exit() });
+"""
+
+
+def test_values_are_encoded_as_a_library_does_it(_):
+    execute(PACKAGE, 'node', '--input-type=module', '-e', CODEC)
+
+
+def test_urls_variables_hooks_and_buckets(cluster):
+    (node,), tokens = start_with_tokens(cluster, 'a')
+    execute(PACKAGE, 'node', '--input-type=module', '-e', CONVENIENCES, node.address, tokens.tokens['app'],
+            cluster.directory / 'token')
+
+
+def test_under_overload_the_newest_request_goes_first_and_queued_ones_expire(_):
+    execute(PACKAGE, 'node', '--input-type=module', '-e', OVERLOAD)
+
+
+def test_requests_are_pipelined(cluster):
+    execute(PACKAGE, 'node', '--input-type=module', '-e', PIPELINE, cluster.start('a')[0].address)
+
+
+def test_messages_are_found_wherever_the_stream_is_cut(_):
+    execute(PACKAGE, 'node', '--input-type=module', '-e', FRAMES)
+
+
+if __name__ == '__main__':
+    prepare()
+    run({**globals(), **rules_for(Client)})

@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: Apache-2.0
+"""PROTOCOL.md and the answers of a node: each names what the other has."""
+import pathlib
+import re
+import struct
+
+from harness.cluster import refused, run, wait_until
+
+DOCUMENT = pathlib.Path(__file__).parents[3] / 'proto' / 'PROTOCOL.md'
+
+
+def section(heading):
+    """The lines of an answer's table: from its name in bold to the next."""
+    text = DOCUMENT.read_text().split('### Answers')[1].split('### Errors')[0]
+    match = re.search(rf'\n\*\*{heading}\*\*[^\n]*\n\n(.*?)(?=\n\n\*\*|\Z)', text, re.S)
+    return match[1].split('\n\n')[0].splitlines()
+
+
+def rows(heading):
+    """{key: (type, text)} of the table."""
+    found = {}
+    for line in section(heading):
+        cells = [cell.strip() for cell in line.strip().strip('|').split(' | ')]
+        for key in re.findall(r'`(\w+)`', cells[0]):
+            found[key] = (cells[1] if len(cells) > 1 else '', ' '.join(cells[2:]))
+    return found
+
+
+def named(text):
+    """The keys that a row says its maps have."""
+    return set(re.findall(r'`(\w+)`', text))
+
+
+def check_keys(heading, answer, optional=()):
+    documented = set(rows(heading))
+    assert set(answer) <= documented, f'{heading}: not documented: {set(answer) - documented}'
+    missing = documented - set(answer) - set(optional)
+    assert not missing, f'{heading}: documented, but missing: {missing}'
+
+
+def test_answers_have_the_keys_that_are_documented(cluster):
+    nodes = cluster.start('abc')
+    call = nodes[0].call
+    hello = call('hello')
+    check_keys('hello', hello)
+    for each in 'limits', 'defaults':
+        assert set(hello[each]) == named(rows('hello')[each][1]), hello[each]
+    check_keys('status', call('status'))
+    check_keys('locate', call('locate', 'b', 'k'))
+    check_keys('layout', call('layout'))
+    check_keys('epoch', wait_until('an epoch', lambda: call('status')['epoch']))
+    check_keys('plan', call('weight', {'a': 50}, {'plan': True}))
+    check_keys('top', call('top'))
+    check_keys('reload', call('reload'))
+    put = call('put', 'b', 'k', b'v', {'return_body': True, 'lww': True, 'explain': True})
+    check_keys('put', put)
+    check_keys('list', call('list', 'b'), optional={'dropped', 'uncounted'})
+    check_keys('list', call('drop', 'other'), optional={'entries'})
+    check_keys('get', call('get', 'b', 'k', {'explain': True}), optional={'siblings', 'sizes'})
+    check_keys('get', call('get', 'b', 'k', {'head': True}), optional={'values', 'explain'})
+    check_keys('put', call('delete', 'b', 'k'), optional={'values', 'explain', 'timestamp_us'})
+
+
+def test_maps_inside_of_answers_have_the_keys_that_are_documented(cluster):
+    nodes = cluster.start('abc')
+    status = nodes[0].call('status')
+    table = rows('status')
+    assert set(status['counters']) == named(table['counters'][1]), set(status['counters'])
+    assert set(status['versions']) == named(table['versions'][1]), status['versions']
+    assert set(status['layout']) == named(table['layout'][1]), set(status['layout'])
+    states = {'alive', 'suspect', 'dead', 'left', 'removed', 'unseen'}
+    assert set(status['members'][0]) == named(table['members'][1]) - states, status['members'][0]
+    check_keys('report', wait_until('a report', lambda: nodes[0].status()['members'][0]['repair']))
+    layout = nodes[0].call('layout')
+    assert set(layout['members'][0]) == named(rows('layout')['members'][1]), layout['members'][0]
+    owner = nodes[0].call('locate', 'b', 'k')['owners'][0]
+    assert set(owner) == named(rows('locate')['owners'][1]), owner
+
+
+def test_the_options_that_are_documented_are_taken(cluster):
+    node = cluster.start('a')[0]
+    text = DOCUMENT.read_text().split('### Options')[1].split('The words are')[0]
+    count = 0
+    for line in text.splitlines():
+        cells = [cell.strip() for cell in line.strip('|').split(' | ')]
+        match = re.fullmatch(r'`(\w+)`', cells[0])
+        if not match:
+            continue
+        count += 1
+        for method, params in (('get', ['b', 'k']), ('put', ['b', 'k', b'v']),
+                               ('delete', ['b', 'k'])):
+            takes = method in cells[3] or cells[3] in ('all', 'as `r`')
+            words = match[1] if takes else f"'{match[1]}'"
+            refused('bad_request', words, node.call, method, *params, {match[1]: ['wrong']})
+    assert count >= 18, count
+
+
+def siphash(seed, data):
+    """SipHash-2-4 (Aumasson, Bernstein 2012), from its paper."""
+    mask = (1 << 64) - 1
+    k0, k1 = struct.unpack('<QQ', seed)
+    v = [k0 ^ 0x736f6d6570736575, k1 ^ 0x646f72616e646f6d,
+         k0 ^ 0x6c7967656e657261, k1 ^ 0x7465646279746573]
+
+    def rotate(x, bits):
+        return (x << bits | x >> 64 - bits) & mask
+
+    def rounds(count):
+        for _ in range(count):
+            v[0] = (v[0] + v[1]) & mask
+            v[2] = (v[2] + v[3]) & mask
+            v[1], v[3] = rotate(v[1], 13) ^ v[0], rotate(v[3], 16) ^ v[2]
+            v[0] = rotate(v[0], 32)
+            v[2] = (v[2] + v[1]) & mask
+            v[0] = (v[0] + v[3]) & mask
+            v[1], v[3] = rotate(v[1], 17) ^ v[2], rotate(v[3], 21) ^ v[0]
+            v[2] = rotate(v[2], 32)
+
+    padded = data + bytes(7 - len(data) % 8) + bytes([len(data) % 256])
+    for (word,) in struct.iter_unpack('<Q', padded):
+        v[3] ^= word
+        rounds(2)
+        v[0] ^= word
+    v[2] ^= 0xff
+    rounds(4)
+    return v[0] ^ v[1] ^ v[2] ^ v[3]
+
+
+def test_who_follows_the_document_finds_the_owners_of_a_key(cluster):
+    node = cluster.start('abc')[0]
+    layout = node.call('layout')
+    count = layout['owner_count']
+    owners = struct.unpack(f'>{layout["partitions"] * count}H', layout['owners'])
+    for i in range(20):
+        key = b'route%d' % i
+        position = siphash(layout['seed'], b'\x06bucket' + key)
+        partition = position >> 64 - (layout['partitions'].bit_length() - 1)
+        told = node.call('locate', 'bucket', key)
+        assert (told['position'], told['partition']) == (position, partition), told
+        mine = [layout['members'][at]['id'] for at in owners[partition * count:][:count]]
+        assert sorted(mine) == sorted(owner['id'] for owner in told['owners']), (mine, told)
+
+
+if __name__ == '__main__':
+    run(globals())

@@ -1,0 +1,200 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Python client, against real nodes."""
+import asyncio
+import collections
+import importlib
+import json
+import logging
+import multiprocessing
+import os
+import shlex
+import sys
+import threading
+import time
+import types
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+from unittest import mock
+
+from clients.test_auth import start as start_with_tokens
+from harness.client_rules import CLIENTS, LICENCE, adding, examples, execute, fails, publish, rules_for
+from harness.cluster import SLOW_S, free_port, run, shoal as tool, slow, wait_until
+
+PACKAGE = CLIENTS / 'python'
+sys.path.insert(0, str(PACKAGE))
+shoal = importlib.import_module('shoal')
+
+
+@slow
+def test_it_installs_from_git_and_its_manual_runs_and_type_checks(cluster):
+    node, = cluster.start('a')
+    here = cluster.directory
+    _, from_git = publish(PACKAGE, here / 'repository')
+    execute(here, sys.executable, '-m', *shlex.split(from_git, comments=True), '--no-index', '--no-deps',
+            '--target=site', '--no-build-isolation')
+    assert (here / 'site/shoal/py.typed').exists()
+    assert next(here.glob('site/*.dist-info/**/LICENSE')).read_text() == LICENCE
+    execute(here, sys.executable, '-m', 'pip', 'wheel', '--no-index', '--no-deps', '--no-build-isolation',
+            here / 'repository/proto/client/python')
+    wheel, = here.glob('*.whl')  # Python can import from it as it is
+    execute(here, sys.executable, '-c', f'import shoal; shoal.Client("{node.address}").ping()',
+            PYTHONPATH=str(wheel))
+    for number, (text, output) in enumerate(examples(PACKAGE, node)):
+        (here / f'site/example{number}.py').write_text(text)
+        said = execute(here, sys.executable, '-W', 'always', f'site/example{number}.py')
+        assert said == output, said
+    execute(here / 'site', 'mypy', '--config-file', PACKAGE / 'pyproject.toml', '--cache-dir',
+            f'{os.environ["BUILD"]}/mypy', '.')
+
+
+def test_tasks_are_pipelined_and_may_be_cancelled(cluster):
+    node, = cluster.start('a')
+
+    async def merge(values):
+        if not values:
+            await db.put('b', 'k', 'meanwhile')
+        return adding(b'own')(values)
+
+    async def main():
+        async with db:
+            await db.update('b', 'k', merge)
+            cancelled = asyncio.create_task(db.get('b', 'k'))
+            await asyncio.sleep(0)
+            cancelled.cancel()
+            await asyncio.gather(*(db.put('b', key, key) for key in keys))
+            assert {entry.key async for entry in db.list('b')} == {*keys, b'k'}
+            return await asyncio.gather(*(db.get('b', key) for key in [*keys, 'k']))
+
+    db = shoal.AsyncClient(node.address, timeout_ms=30000)
+    keys = [b'%d' % i for i in range(1500)]
+    assert [read.values for read in asyncio.run(main())] == [[v] for v in [*keys, b'meanwhile own']]
+    fails('RuntimeError', 'another event loop', asyncio.run, db.get('b', 'k'))
+
+
+def test_a_forked_process_connects_by_itself(cluster):
+    node, = cluster.start('a')
+    with shoal.Client(node.address) as db:
+        db.put('b', 'k', 'parent')
+        child = multiprocessing.get_context('fork').Process(
+            target=lambda: (db.put('b', 'k', 'child'), db.close()), daemon=True)
+        child.start()
+        child.join(SLOW_S)
+        assert child.exitcode == 0 and sorted(db.get('b', 'k').values) == [b'child', b'parent']
+
+
+def test_a_closed_or_dropped_client_leaves_no_thread_waiting(cluster):
+    node, = cluster.start('a')
+    shoal.Client(node.address).get('b', 'k')
+    with ThreadPoolExecutor(1) as pool, shoal.Client(node.address, timeout_ms=30000) as db:
+        db.get('b', 'k')
+        node.pause()
+        waiting = pool.submit(db.get, 'b', 'k')
+        wait_until('the request is sent', node.unread)
+    assert waiting.exception().code == 'closed'
+    wait_until('the threads end', lambda: all(t.name != 'shoal' for t in threading.enumerate()))
+
+
+def test_under_overload_the_newest_request_goes_first(_):
+    def request(submitted, done=False):
+        return types.SimpleNamespace(submitted=submitted, deadline=submitted + 10, done=done)
+
+    queue = collections.deque([request(0, done=True), request(1), request(2), request(3), request(4)])
+    assert [shoal._engine.next_in_line(queue, now).submitted for now in (5, 8, 8, 8)] == [1, 4, 3, 2]
+
+
+def test_the_hash_is_that_of_the_protocol(_):
+    layout = shoal._layout.Layout({
+        'version': 1, 'digest': 1, 'seed': bytes(range(16)), 'partitions': 1024, 'owner_count': 1,
+        'members': [{'address': 'others:1'}, {'address': 'owner:1'}],
+        'owners': b''.join(int(partition == 946).to_bytes(2, 'big') for partition in range(1024))})
+    assert layout.owners(b'b', b'k') == layout.owners(b'b', b'k') == ['owner:1']
+
+
+def test_urls_and_variables_name_nodes_and_token(cluster):
+    (node,), tokens = start_with_tokens(cluster, 'a')
+    token, file = tokens.tokens['app'], cluster.directory / 'token'
+    with shoal.Client.from_url(f'shoal://{token}@127.0.0.1:{free_port()},{node.address}') as db:
+        assert db.ping() is True
+    with shoal.Client.from_url(f'shoal://{token}@{node.address}/?cluster_id={"0" * 16}&timeout_ms=900') as db:
+        fails('Unavailable', 'another cluster', db.ping)
+    assert shoal._settings.parse_url('shoal://a%2Fb@one,[::1],two:1') == (
+        ['one:7401', '[::1]:7401', 'two:1'], {'token': 'a/b'})
+    for url in 'http://secret@a', 'shoal://secret@', 'shoal://secret@a:0', 'shoal://secret@a?w=1':
+        assert 'secret' not in str(fails('ValueError', '', shoal.Client.from_url, url))
+    with mock.patch.dict(os.environ, SHOAL_NODES=f' {node.address} ,\r', SHOAL_TOKEN_FILE=str(file)):
+        fails('ValueError', f'{file}: No such file', shoal.Client)
+        fails('Unauthorized', 'token', shoal.Client(node.address).ping)
+        for encoding in 'utf-8', 'utf-8-sig', 'utf-16':
+            file.write_text(f'# for the shop\r\n{token}\r\n', encoding)
+            assert shoal.Client().ping()
+        file.write_bytes(cluster.key().read_bytes())
+        fails('ValueError', 'holds no token', shoal.Client)
+
+
+def test_requests_are_reported_and_failures_are_logged(cluster):
+    node, = cluster.start('a', loops=1)
+    reports, records = [], []
+
+    def hook(report):
+        reports.append(report)
+        raise OSError('of the hook')
+
+    async def cancel():
+        async with shoal.AsyncClient(node.address, on_request=reports.append) as db:
+            task = asyncio.create_task(db.get('b', 'k'))
+            await asyncio.sleep(0)
+            task.cancel()
+            await asyncio.wait([task])
+
+    with mock.patch.object(logging.getLogger('shoal'), 'handle', records.append), \
+            shoal.Client(node.address, on_request=hook) as db:
+        db.put('b', 'k', 'v', overwrite=True)
+        db.get('b', 'k')
+        fails('BadRequest', '`r`', db.get, 'b', 'k', r=2)
+        node.kill()
+        fails('Unavailable', '', db.ping)
+        asyncio.run(cancel())
+    assert [(each.method, each.outcome) for each in reports] == [
+        ('put', 'ok'), ('get', 'ok'), ('get', 'bad_request'), ('ping', 'unreachable'), ('get', 'cancelled')]
+    assert all(each.node == node.address and each.duration_ms > 0 for each in reports[:3])
+    assert any(each.levelname == 'WARNING' and node.address in each.getMessage() for each in records)
+    assert sum('on_request failed' in each.getMessage() for each in records) == 4
+
+
+def test_a_bucket_has_defaults_and_a_codec(cluster):
+    node, = cluster.start('a')
+
+    async def with_asyncio():
+        async with shoal.AsyncClient(node.address) as db:
+            carts = db.bucket('carts', codec=json, r=1)
+            await carts.put('async', [1])
+            await carts.update('async', lambda values: asyncio.sleep(0, [*values[0], 2]))
+            assert [each.values async for each in carts.list(prefix='as', values=True)] == [[[1, 2]]]
+            assert (await carts.get('async')).values == [[1, 2]]
+            assert (await carts.delete('async')).siblings == 0
+
+    with shoal.Client(node.address) as db:
+        carts = db.bucket('carts', codec=json, r=1, w=1, overwrite=True, ttl=timedelta(days=1))
+        carts.put('k', ['milk'])
+        carts.put('k', ['tea'], overwrite=None, request_id=uuid.uuid4())
+        assert sorted(carts.put('k', ['jam'], overwrite=False, return_body=True).values) == [['jam'], ['tea']]
+        carts.update('k', lambda values: sorted(sum(values, [])))
+        seen = carts.get('k')
+        assert seen.values == [['jam', 'tea']] and db.get('carts', 'k').values == [b'["jam", "tea"]']
+        done = carts.put('k', {}, context=seen.context)
+        assert [each.values for each in carts.list(values=True)] == [[{}]]
+        value, = json.loads(tool('export', 'carts', '--node', node.address).stdout.splitlines()[1])['values']
+        assert abs(value['expires_ms'] / 1000 - time.time() - 86400) < SLOW_S
+        assert carts.delete('k', context=done.context).siblings == 0
+        carts.put('k', None, ttl_ms=timedelta(microseconds=1))
+        wait_until('it expires', lambda: not carts.get('k').values)
+        fails('BadRequest', 'positive', carts.put, 'k', 1, ttl=timedelta(0))
+        fails('TypeError', 'ttl', carts.put, 'k', 1, ttl=60)
+        fails('TypeError', 'tll', db.bucket, 'carts', tll=1)
+        fails('BadRequest', '`w`', db.bucket('carts', w=2).put, 'k', 'v')
+    asyncio.run(with_asyncio())
+
+
+if __name__ == '__main__':
+    run({**globals(), **rules_for(shoal.Client)})

@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The files and variables that the tool reads, as people and their programs save them."""
+import gzip
+import json
+
+from harness.cluster import run, shoal, shoald, wait_whole
+
+
+def saved_variants(text):
+    windows = text.replace('\n', '\r\n')
+    return (text.rstrip('\n').encode(), windows.encode('utf-8-sig'), windows.encode('utf-16'),
+            ('\ufeff' + text).encode('utf-16-be'), text.encode('utf-16-le'),
+            text.replace('\n', '\r').encode())
+
+
+class Loader:
+    """Loads each file into a new bucket."""
+
+    def __init__(self, cluster, names='a'):
+        self.node = cluster.start(names)[0]
+        self.bucket = 0
+
+    def __call__(self, name, content, *flags, code=0):
+        self.bucket += 1
+        path = self.node.directory / name
+        path.write_bytes(content.encode() if isinstance(content, str) else content)
+        done = shoal('load', self.bucket, path, *flags, '--node', self.node.address)
+        assert done.returncode == code, done
+        return done
+
+    def get(self, key):
+        seen = self.node.call('get', str(self.bucket), key, {'r': 'all'})
+        return [value.decode() for value in seen['values']]
+
+
+def test_the_last_row_of_a_key_wins(cluster):
+    load = Loader(cluster, 'abc')
+    rows = ''.join(f'city{i // 3};{i}\n' for i in range(90))
+    for flags in '', '--lww', '--w 1 --r 1 --connections 4':
+        assert load('a', rows, *flags.split()).stdout.startswith('30 stored, 0 failed')
+        for i in range(30):
+            assert load.get(f'city{i}') == [f'city{i};{3 * i + 2}'], flags
+    load('a', rows, '--sibling')
+    assert sorted(load.get('city0')) == ['city0;0', 'city0;1', 'city0;2']
+    two_batches = ''.join(f'k;{i}\n' for i in range(131073))
+    assert load('a', two_batches).stdout.startswith('1 stored')
+    assert load.get('k') == ['k;131072']
+
+
+def test_encodings_and_line_ends_make_no_difference(cluster):
+    load = Loader(cluster)
+    rows = {'Doe; Jane': '"Doe; Jane",1', 'say "hi"': '"say ""hi""","two\n\nlines"',
+            'Müller€': 'Müller€,' + '😀x' * 40000, 'nail': 'nail ,5" long'}
+    for content in saved_variants('\n'.join(rows.values()) + '\n,\n \n'):
+        assert load('a.csv', content).stdout.startswith('4 stored, 0 failed, 0 skipped')
+        for key, row in rows.items():
+            assert load.get(key) == [row], (key, content[:20])
+
+
+def test_the_key_is_found_and_reported_in_every_format(cluster):
+    load = Loader(cluster)
+    for name, head, row, flags, key, report in (
+            ('A.CSV', '', 'ann;1,5', '', 'ann', "--delimiter ',' fits"),
+            ('a.csv', 'id,items\n', 'ann,a;b;c', '--header', 'ann', "column 1, delimited by ','"),
+            ('a.csv', '\ufeffsep=:\r\n', 'a,b:1', '', 'a,b', "by ':'"),
+            ('a.csv', 'age,"Name"\n', '5,ann', '--key name', 'ann', 'column 2'),
+            ('a.csv', 'ID,id,Id\n', '5,ann,id', '--key id', 'ann', 'column 2'),
+            ('a.csv', '', '"Doe, Jane"', '', 'Doe, Jane', 'the whole row'),
+            ('a.tsv', '', '\t"x"\t"ann"', '--key 3', 'ann', r"column 3, delimited by '\t'"),
+            ('a.txt', '', '"ann\t1', r'--delimiter \t', '"ann', 'format lines'),
+            ('a.txt', '', 'ann', '', 'ann', 'without the delimiter'),
+            ('a.txt', '', 'a, b;c', '--format keys', 'a, b;c', 'the whole row'),
+            ('a.jsonl', '', '{"n": 18446744073709551615, "id": 7}', '', '7', "member 'id'"),
+            ('a.ndjson', '', r'{"name": "\u00e4", "age": 5}', '', 'ä', "member 'name'"),
+            ('a', '', '{"id": 1, "to": "ann"}', '--format jsonl --key to', 'ann', "member 'to'")):
+        done = load(name, f'{head}{row}\r\n', *flags.split())
+        assert done.stdout.startswith('1 stored') and report in done.stderr, done
+        assert load.get(key) == [row], row
+    done = load('a.csv', 'Müller;1\n'.encode('cp1252'), '--json')
+    assert 'not printable UTF-8' in done.stderr and json.loads(done.stdout)['key'] == 1, done
+
+
+def test_json_is_read_as_other_programs_write_it(cluster):
+    load = Loader(cluster)
+    oid, uuid = '65a1f0c2e4b0a1b2c3d4e5f6', '00112233-4455-6677-8899-aabbccddeeff'
+    base64 = 'ABEiM0RVZneImaq7zN3u/w=='
+    ids = {oid: {'$oid': oid}, '7': {'$numberLong': '7'}, '8': {'$numberDouble': '8.0'},
+           uuid: {'$binary': {'base64': base64, 'subType': '04'}}, base64: {'$binary': base64, '$type': '00'},
+           '2024-01-02T00:00:00Z': {'$date': '2024-01-02T00:00:00Z'}, '-5': {'$date': {'$numberLong': '-5'}},
+           str(2**64): 2**64}
+    rest = {'text': 'NaN; "}], \\', 'scores': [float('nan'), float('inf'), -float('inf'), 1e300]}
+    documents = [{'_id': each, **rest} for each in ids.values()]
+    rows = [json.dumps(each, separators=(',', ':')) for each in documents]
+    forms = ('\n'.join(rows), f'[{",".join(rows)}]\n', json.dumps(documents, indent=2) + '\n',
+             '\n'.join(json.dumps(each, indent='\t') for each in documents))
+    for name, content in [*((name, form) for form in forms for name in ('a.json', 'a.txt')),
+                          *(('a.json', each) for each in saved_variants(forms[2]))]:
+        assert load(name, content).stdout.startswith('8 stored, 0 failed, 0 skipped')
+        assert [load.get(key) for key in ids] == [[row] for row in rows], content
+    row = '{"user": {"id": "ann", "tags": ["x", "y"]}, "a.b": "flat", "a": {"b": 1}, "n": 1e999}'
+    for member, key in ('user.id', 'ann'), ('.user.tags.1', 'y'), ('a.b', 'flat'):
+        load('a.jsonl', row, '--key', member)
+        assert load.get(key) == [row]
+
+
+def test_titles_above_the_header_are_left_out(cluster):
+    load = Loader(cluster)
+    table = 'order,who,total\n1001,Ann,12\n1002,Bob,15\n'
+    for head in '', 'Orders 2024,,\n', 'Orders\n\nExported:,2024-01-02\n,,\n', '# orders\n':
+        for flags in '--header', '--key order':
+            done = load('a.csv', head + table + table, *flags.split())
+            assert done.stdout.startswith('2 stored') and ('titles' in done.stderr) == bool(head), done
+            assert load.get('1001') == ['1001,Ann,12']
+    for content, flags, stored, advice in (
+            ('Prices, May 2024\nsku,name\nA,a\n', '--header', 2, 'remove the titles'),
+            ('Prices, May 2024\nsku,name\nA,a\n', '--key sku', 1, 'they are left out'),
+            ('Orders\n1001,Ann\n1002,Bob\n', '--header', 2, 'remove the titles'),
+            ('Orders\nwho,where\nAnn,Rome\n', '--header', 2, 'remove the titles'),
+            ('Orders\n' + table, '', 4, '--header would leave'), (',total\na,b\nc,1\n', '--header', 2, '')):
+        done = load('a.csv', content, *flags.split())
+        assert done.stdout.startswith(f'{stored} stored') and advice in done.stderr, done
+        assert ('titles' in done.stderr) == bool(advice), done
+    done = load('a.csv', f'```csv\n{table}Total,,27\n```\n', '--header')
+    assert done.stdout.startswith('3 stored') and 'look like totals' in done.stderr, done
+
+
+def test_unusable_files_and_rows_are_explained(cluster):
+    load = Loader(cluster)
+    for name, content, flags, stored, message in (
+            ('a.txt', 'a,1\n', '', 0, "no line contains the delimiter ';'; try --delimiter ','"),
+            ('a.txt', 'a\n', '--delimiter ,', 0, "no line contains the delimiter ','"),
+            ('a.csv', 'a,1\nb,"2\nc,3\n', '', 0, 'line 2: a quoted field is not closed'),
+            ('a.csv', 'a,"1\nb,"2"\n', '', 0, 'line 1: a quoted field is not closed'),
+            ('a.csv', 'a,1\rb,2\n', '', 0, 'a lone CR'),
+            ('a.csv', 'id,age\n', '--key name', 0, "no column 'name': id,age"),
+            ('a.csv', 'a,1\n'.encode('utf-16')[:-1], '', 0, 'invalid UTF-16'),
+            ('a.csv.gz', gzip.compress(b'a;1\n'), '', 0, 'compressed'),
+            ('a.json', '[\n{"id": 1},\n', '', 0, 'line 3: the JSON array is not closed'),
+            ('a.json', '{\n"id": 1}\n{\n"id": "2}\n', '', 0, 'line 3: a JSON value is not closed'),
+            ('a.json', '[{"id": 1}, 2]', '', 1, 'not a JSON object'),
+            ('a.json', '{"_id": {"day": 1, "user": 2}}', '', 0, "--key '_id.day'"),
+            ('a.json', '{"id": NaN}', '', 0, 'neither a string nor'),
+            ('a.txt', 'a;' + 'x' * (10 << 20), '', 0, 'longer than 9 MiB'),
+            ('a.txt', 'a;1\n', '--format xml', 0, '--format takes'),
+            ('a.csv', 'a,1\nb\n', '--key 2', 1, 'line 2 is skipped: its key is missing'),
+            ('a.jsonl', '{"id": 1}\n{"id": 1.5}\n{"id\n', '', 1, 'line 3 is skipped: not a JSON')):
+        done = load(name, content, *flags.split(), code=2)
+        assert done.stdout.startswith(f'{stored} stored') and message in done.stderr, done
+
+
+def test_token_files_and_variables_are_read_as_meant(cluster):
+    made = shoald('--make-token', 'app', '--allow', 'read')
+    clients, token = cluster.directory / 'clients', cluster.directory / 'token'
+    for path in clients, token:
+        path.touch(0o600)
+    clients.write_text(made.stdout)
+    node = cluster.add('a', client_auth_file=clients).start()
+    node.token = made.stderr.split()[-1]
+    wait_whole([node])
+    variables = {'SHOAL_NODES': f' {node.address} ,\r', 'SHOAL_TOKEN_FILE': str(token)}
+    assert 'holds no token' in shoal('status', variables=variables).stderr
+    for content in saved_variants(made.stderr.replace('\n', ' \t\xa0\n\n ')):
+        token.write_bytes(content)
+        done = shoal('status', variables=variables)
+        assert done.returncode == 0, (content, done)
+    done = shoal('status', '--node', node.address, variables=dict.fromkeys(variables, ''))
+    assert 'asks for a token' in done.stderr, done
+
+
+if __name__ == '__main__':
+    run(globals())

@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The output of the programs on terminals, full disks and closed pipes."""
+import contextlib
+import os
+import pty
+import subprocess
+import tty
+
+from harness.cluster import SHOAL, SHOALD, SLOW_S, environment, run, shoal, shoald
+
+
+def redirected(redirection, *command, **options):
+    return subprocess.run(['sh', '-c', f'exec "$@" {redirection}', 'sh', *command], input=b'k;v\n',
+                          timeout=SLOW_S, env=environment(), stderr=subprocess.PIPE,
+                          **{'stdout': subprocess.PIPE, **options})
+
+
+def on_terminal(*arguments):
+    screen, terminal = pty.openpty()
+    tty.setraw(terminal)
+    shown = b''
+    with subprocess.Popen([SHOAL, *arguments], stdout=terminal, stderr=terminal, env=environment()):
+        os.close(terminal)
+        with contextlib.suppress(OSError):  # the tool has closed the terminal
+            while data := os.read(screen, 1 << 16):
+                shown += data
+    os.close(screen)
+    return shown.decode()
+
+
+def test_lost_output_is_an_error(cluster):
+    node, = cluster.start('a')
+    tool = SHOAL, '--node', node.address
+    large = bytes(range(256)) * 4096
+    for key, value in ('large', large), ('two', 'a'), ('two', 'b'):
+        node.call('put', 'b', key, value)
+    for command in ('get b large', 'get b two', 'get b none --json', 'put b k v --json', 'status',
+                    'del b k --json', 'health', 'locate b k', 'load b -', 'bench --requests 1',
+                    '--help', '--version'):
+        done = redirected('>/dev/full', *tool, *command.split())
+        assert done.returncode == 2 and b'output: No space left' in done.stderr, done
+    get = *tool, 'get', 'b', 'large'
+    assert redirected('>&-', *get).returncode == 2
+    assert redirected('2>/dev/full', *get, '--verbose').returncode == 2
+    assert redirected('2>&-', *get, '--verbose').returncode == 0
+    assert redirected('', *get, preexec_fn=lambda: os.set_blocking(1, False)).stdout == large
+    reader, writer = os.pipe()
+    os.close(reader)
+    done = redirected('', *get, stdout=writer, restore_signals=False)  # SIGPIPE stays ignored
+    os.close(writer)
+    assert done.returncode == 2 and b'Broken pipe' in done.stderr, done
+
+    node.stop()
+    make_token = '--make-token', 'app', '--allow', 'read'
+    for command in ['--version'], ['--help'], ['--check', node.data], make_token:
+        done = redirected('>/dev/full', SHOALD, *command)
+        assert done.returncode == 1 and b'cannot write' in done.stderr, done
+    done = redirected('2>/dev/full', SHOALD, *make_token)
+    assert done.returncode == 1 and not done.stdout, done
+
+
+def test_control_characters_never_reach_a_terminal(cluster):
+    node, = cluster.start('a')
+    get = '--node', node.address, 'get', 'b'
+    controls, escaped = b'\x1b[2J\r\x7f\x9b\xc2\x9b', r'\x1b[2J\x0d\x7f\x9b\xc2\x9b'
+    text = 'ß€😀\t' * 5000  # stdio splits it inside characters
+    node.call('put', 'b', 'k', text.encode() + controls + b'\xe2')
+    assert on_terminal(*get, 'k') == text + escaped + '\\xe2\n'
+    assert escaped in on_terminal(*get, controls)
+    assert escaped in on_terminal(controls)
+
+    key = controls + b"it's \\n"
+    for value in 'ab':
+        node.call('put', 'b', key, value)
+    command = on_terminal(*get, key).splitlines()[-1]
+    assert command.isprintable(), command
+    pasted = redirected('', 'bash', '-c', 'shoal() { printf %s "$6"; }; ' + command)
+    assert pasted.stdout == key, pasted
+
+
+def test_help_and_version_have_their_usual_spellings(_):
+    for program, short, long in ((shoal, '-h', '--help'), (shoal, 'help', '--help'),
+                                 (shoal, 'help load', 'load --help'), (shoal, '-V', '--version'),
+                                 (shoal, 'get -h', 'get --help'), (shoald, '-h', '--help'),
+                                 (shoald, '-V', '--version')):
+        done = program(*short.split())
+        assert done.returncode == 0 and done.stdout == program(*long.split()).stdout != '', done
+
+
+if __name__ == '__main__':
+    run(globals())

@@ -1,0 +1,246 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A node keeps to memory_max whatever its clients and peers do, and goes on serving.
+
+With a sanitizer, its own memory is allowed for, and the tests of several nodes are left out.
+`tests/run memory` runs them all with the release build."""
+import concurrent.futures
+import contextlib
+import os
+import pathlib
+import re
+import resource
+import threading
+
+import msgpack
+
+from faults.test_crowds import deaf, send_all
+from faults.test_hostile import MIB
+from harness.cluster import Refused, Skipped, patiently, run, shoal, wait_until, wait_whole
+from operations.test_loops import prepared
+
+BUCKET = 'memory'
+MEMORY_MAX = 96 * MIB  # the default in a container of 128 MiB
+SANITIZER_BYTES = 0 if os.environ.get('SANITIZE', 'none') == 'none' else 96 * MIB
+SMALL = {'memory_max': '96 MiB', 'segment_bytes': '64 MiB'}
+PATIENT = {'timeout_ms': 30000}
+LARGE = os.urandom(1000000)
+
+
+def unsanitized(test):
+    test.unsanitized = True
+    return test
+
+
+def anonymous(node):
+    try:
+        status = pathlib.Path(f'/proc/{node.pid}/status').read_text()
+    except OSError:  # it is being restarted
+        return 0
+    found = re.search(r'RssAnon:\s+(\d+) kB', status)
+    return int(found[1]) << 10 if found else 0
+
+
+@contextlib.contextmanager
+def bounded(nodes):
+    """Fails if one of the nodes passes MEMORY_MAX meanwhile."""
+    over = threading.Event()
+
+    def watch():
+        peak = 0
+        while not over.wait(0.01):
+            peak = max(peak, *map(anonymous, nodes))
+        return peak
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        peak = pool.submit(watch)
+        try:
+            yield
+        finally:
+            over.set()
+    print(f'# at most {peak.result() >> 20} MiB')
+    assert 0 < peak.result() <= MEMORY_MAX + SANITIZER_BYTES, f'{peak.result() >> 20} MiB'
+
+
+def at_once(node, count, work):
+    """Runs work(client, number) on so many connections, and returns the results."""
+    def connected(number):
+        with node.connect(60) as client:
+            return work(client, number)
+    with concurrent.futures.ThreadPoolExecutor(count) as pool:
+        return list(pool.map(connected, range(count)))
+
+
+def write_and_read(node, number, rounds):
+    """Like a client library, it connects again and repeats what fails."""
+    def call(*request):
+        with node.connect(60) as client:
+            return patiently(client.call, *request)
+    for turn in range(rounds):
+        key, value = f'large{number}', LARGE + bytes([number, turn])
+        wait_until(f'{key} is put', lambda: call('put', BUCKET, key, value, {'lww': True, **PATIENT}), 60)
+        got = wait_until(f'{key} is read', lambda: call('get', BUCKET, key, PATIENT), 60)
+        assert got['values'] == [value]
+
+
+def load(nodes, count, rounds):
+    with concurrent.futures.ThreadPoolExecutor(count) as pool:
+        list(pool.map(lambda n: write_and_read(nodes[n % len(nodes)], n, rounds), range(count)))
+
+
+def crowd(stack, node, count, data):
+    """Connections that send this, as far as the node takes it, and read nothing."""
+    for _ in range(count):
+        send_all(stack.enter_context(deaf(node.client_port)), data)
+
+
+def bear_crowds(node):
+    write_and_read(node, 0, 1)
+    with contextlib.ExitStack() as stack:
+        crowd(stack, node, 60, msgpack.packb([0, 1, 'get', [BUCKET, 'large0', PATIENT]]) * 50)
+        crowd(stack, node, 100, msgpack.packb([0, 1, 'put', [BUCKET, 'half', LARGE]])[:-1])
+        wait_until('some of both crowds are closed',
+                   lambda: 'output-overflow' in node.log() and 'input-overflow' in node.log())
+        write_and_read(node, 1, 1)
+
+
+def test_large_values_from_many_clients_are_all_served(cluster):
+    node, = cluster.start('a', **SMALL)
+
+    def work(client, number):  # no request is repeated
+        client.call('put', BUCKET, f'k{number}', LARGE, PATIENT)
+        with node.connect(60) as fresh:  # of which the node cannot know that it reads large values
+            return fresh.call('get', BUCKET, f'k{number}', PATIENT)['values'] == [LARGE]
+    with bounded([node]):
+        assert all(at_once(node, 100, work))
+    assert node.status()['counters']['gets'] == 100
+
+
+@unsanitized
+def test_a_paused_peer_hints_a_refill_and_a_listing_fit(cluster):
+    nodes = first, *_, last = cluster.start('abcd', partitions=16, **SMALL)
+    with bounded(nodes):
+        last.pause()
+        load([first], 30, 2)
+        assert sum(node.status()['hints_pending'] for node in nodes[:3]) > 0
+        last.kill()
+        last.wipe()
+        last.start()
+        wait_whole(nodes)
+        wait_until('every key has three copies',
+                   lambda: sum(node.status()['keys'] for node in nodes) == 90, 60)
+        pages = at_once(first, 10, lambda client, _: patiently(
+            client.call, 'list', BUCKET, {'return_body': True, **PATIENT}))
+        assert any(page['entries'] for page in pages)
+
+
+def test_crowds_that_read_nothing_or_send_half_fit(cluster):
+    node, = cluster.start('a', **SMALL)
+    with bounded([node]):
+        bear_crowds(node)
+
+
+def test_idle_connections_keep_no_buffers(cluster):
+    count = 1500
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if hard < 2 * count + 100:
+        raise Skipped('too few descriptors')
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    node, = cluster.start('a', **SMALL)
+    node.call('put', BUCKET, 'k', bytes(60000))
+    before = anonymous(node)
+    with contextlib.ExitStack() as stack:
+        for _ in range(count):
+            client = stack.enter_context(node.connect())
+            assert client.call('get', BUCKET, 'k')['values']
+            client.unpacker = None
+        assert anonymous(node) - before < 20 * MIB + SANITIZER_BYTES / 4
+    assert 'overflow' not in node.log()
+
+
+@unsanitized
+def test_the_largest_key_can_be_written_and_read(cluster):
+    nodes = cluster.start('abc', **SMALL)
+    with bounded(nodes):
+        for number in range(8):
+            nodes[0].call('put', BUCKET, 'k', LARGE + bytes([number]), {'w': 'all', **PATIENT})
+        counts = at_once(nodes[0], 4, lambda client, _: len(
+            patiently(client.call, 'get', BUCKET, 'k', PATIENT)['values']))
+    assert counts == [8] * 4
+
+
+def test_two_loops_share_the_memory_and_compact(cluster):
+    node, = prepared(cluster, [2])
+    node.settings.update(SMALL, segment_bytes='32 MiB')
+    node.start()
+    wait_until('it serves', node.serves)
+    with bounded([node]):
+        load([node], 30, 5)
+        wait_until('the log is compacted', lambda: node.status()['log_bytes'] < 120 * MIB)
+
+
+def test_a_limit_that_the_operator_has_set_holds_with_a_warning(cluster):
+    plain = cluster.start('a', **SMALL)[0]
+    chosen = cluster.start('b', client_bytes_max='8 MiB', inflight_bytes_max='256 MiB', **SMALL)[0]
+    assert plain.call('hello')['limits']['connection_bytes'] < 8 * MIB
+    assert chosen.call('hello')['limits']['connection_bytes'] == 8 * MIB
+    assert 'memory-overcommitted' not in plain.log()
+    assert 'memory-overcommitted setting=inflight_bytes_max' in chosen.log()
+
+
+def test_status_reaches_memory_max_when_new_keys_are_refused(cluster):
+    node, = cluster.start('a', memory_max='4 MiB')
+    assert node.status()['memory_bytes'] < 4 * MIB
+    for batch in range(200):
+        results = node.client.pipeline([('put', BUCKET, f'{batch}.{i}', b'') for i in range(500)])
+        if isinstance(results[-1], Refused):
+            break
+    assert results[-1].code == 'memory_full' and batch > 10, (batch, results[-1])
+    assert node.status()['memory_bytes'] >= 4 * MIB
+    assert shoal('put', BUCKET, '0.0', 'again', '--node', node.address).returncode == 0
+
+
+def own_group():
+    """The directory of this process's memory control group, and the name of its limit."""
+    for line in pathlib.Path('/proc/self/cgroup').read_text().splitlines():
+        _, controllers, group = line.split(':', 2)
+        if controllers == 'memory':
+            return pathlib.Path('/sys/fs/cgroup/memory' + group), 'memory.limit_in_bytes'
+    return pathlib.Path('/sys/fs/cgroup' + group), 'memory.max'
+
+
+@contextlib.contextmanager
+def control_group(limit):
+    """A new group inside that of this process, which keeps its own limit."""
+    parent, name = own_group()
+    group = parent / f'shoal-test-{os.getpid()}'
+    with contextlib.ExitStack() as stack:
+        try:
+            group.mkdir()
+            stack.callback(group.rmdir)
+            (group / name).write_text(str(limit))
+        except OSError as error:
+            raise Skipped(f'no memory control group can be made: {error}') from error
+        yield group
+
+
+@unsanitized
+def test_a_node_serves_in_a_control_group_of_128_mib(cluster):
+    nodes = confined, *_ = cluster.add_group('abc', segment_bytes='64 MiB')
+    with control_group(128 * MIB) as group:
+        confined.group = group
+        try:
+            for node in nodes:
+                node.start()
+            wait_whole(nodes)
+            assert confined.status()['memory_max'] == MEMORY_MAX
+            with bounded([confined]):
+                load(nodes, 45, 3)
+                bear_crowds(confined)
+            confined.stop()  # it fails if the kernel has killed the node
+        finally:
+            if confined.running():
+                confined.kill()
+
+
+if __name__ == '__main__':
+    run({name: test for name, test in globals().items()
+         if not (SANITIZER_BYTES and hasattr(test, 'unsanitized'))})

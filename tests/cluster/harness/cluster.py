@@ -1,0 +1,556 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Real nodes on loopback, for the tests in the folders beside this one.
+
+A test is a program with functions test_*, named as claims, each of which gets a Cluster and leaves
+through run(): it starts with nothing, and whatever nodes it left running are ended, by their
+process ids. The nodes' executables come from SHOALD and SHOAL in the environment. Needs Debian's
+python3-msgpack. Nothing here sleeps for a fixed time: wait_until() polls a condition and gives up.
+
+    SHOALD=... SHOAL=... tests/cluster/run NAME [TEST...]
+
+CLUSTER_KEEP=1 keeps the directories."""
+import contextlib
+import ctypes
+import itertools
+import os
+import pathlib
+import random
+import re
+import resource
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+
+import msgpack
+
+from harness import call_filter
+
+SHOALD = os.environ.get('SHOALD', '')
+SHOAL = os.environ.get('SHOAL', '')
+QUICK = bool(os.environ.get('TESTS_QUICK'))
+SLOW_S = 30.  # no condition is waited for longer, unless a test says so
+# Programs that run at the same time have ports of their own: single ones, and blocks. All are below
+# those that the system gives to connections that it makes.
+LANES = 24
+PORTS = range(20000, 32000)
+BLOCKS = range(10000, 20000)
+PR_SET_PDEATHSIG, PR_CAPBSET_DROP = 1, 24
+CAP_DAC_OVERRIDE, CAP_DAC_READ_SEARCH = 1, 2
+
+_prctl = ctypes.CDLL(None).prctl
+
+
+class Refused(Exception):
+    """An error of Shoal's: code, message, details."""
+
+    def __init__(self, error):
+        self.code, self.message, self.details = error
+        super().__init__(f'{self.code}: {self.message} {self.details}')
+
+
+def patiently(call, *arguments, wanted=None, seconds=SLOW_S):
+    """As a client that does what it is told: while the answer says when to ask again, it does. An
+    error with the code that is wanted is told at once."""
+    end = time.monotonic() + seconds
+    while True:
+        try:
+            return call(*arguments)
+        except Refused as error:
+            later_ms = error.details.get('retry_after_ms')
+            if later_ms is None or error.code == wanted or time.monotonic() > end:
+                raise
+        time.sleep(later_ms / 1000)
+
+
+def wait_until(what, condition, seconds=SLOW_S):
+    """Polls until the condition gives something true, and returns that."""
+    end = time.monotonic() + seconds
+    last = None
+    while True:
+        try:
+            last = condition()
+            if last:
+                return last
+        except (OSError, Refused) as error:
+            last = error
+        if time.monotonic() > end:
+            raise AssertionError(f'after {seconds} s still not: {what} (last: {last!r})')
+        time.sleep(0.02)
+
+
+class Client:
+    """One connection that speaks MessagePack-RPC: send, then receive, or both as call."""
+
+    def __init__(self, port, timeout=SLOW_S):
+        self.socket = socket.create_connection(('127.0.0.1', port), timeout)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.unpacker = msgpack.Unpacker(max_buffer_size=1 << 30)
+        self.msgids = itertools.count(1)
+
+    def send(self, method, *params):
+        msgid = next(self.msgids)
+        self.socket.sendall(msgpack.packb([0, msgid, method, params]))
+        return msgid
+
+    def receive(self):
+        """The next answer: (msgid, result), the result a Refused where the node refused."""
+        while True:
+            for message in self.unpacker:
+                kind, msgid, error, result = message
+                assert kind == 1, message
+                return msgid, Refused(error) if error is not None else result
+            data = self.socket.recv(1 << 20)
+            if not data:
+                raise ConnectionError('the node closed the connection')
+            self.unpacker.feed(data)
+
+    def call(self, method, *params):
+        msgid = self.send(method, *params)
+        got, result = self.receive()
+        assert got == msgid, (got, msgid)
+        if isinstance(result, Refused):
+            raise result
+        return result
+
+    def pipeline(self, requests):
+        """Sends all, then reads all; the results in the order of the requests."""
+        msgids = [next(self.msgids) for _ in requests]
+        packed = b''.join(msgpack.packb([0, msgid, method, params])
+                          for msgid, (method, *params) in zip(msgids, requests))
+        self.socket.sendall(packed)
+        results = dict(self.receive() for _ in requests)
+        return [results[msgid] for msgid in msgids]
+
+    def close(self):
+        self.socket.close()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+
+def is_free(port):
+    try:
+        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+            with socket.socket(socket.AF_INET, kind) as probe:
+                if kind == socket.SOCK_STREAM:  # connections that linger after their end are no owners
+                    probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                probe.bind(('127.0.0.1', port))
+        return True
+    except OSError:
+        return False
+
+
+def take_lane():
+    """Its number, and a socket whose name holds it until this program ends."""
+    for lane in range(LANES):
+        holder = socket.socket(socket.AF_UNIX)
+        try:
+            holder.bind(f'\0shoal-tests-{lane}')
+            return lane, holder
+        except OSError:
+            holder.close()
+    sys.exit(f'{LANES} of these programs run already')
+
+
+def part(ports):
+    size = len(ports) // LANES
+    return ports[size * _lane:][:size]
+
+
+_lane, _holder = take_lane()
+_ports = (port for port in random.sample(part(PORTS), len(part(PORTS))) if is_free(port))
+_taken = set()
+
+
+def free_port():
+    """Never the same twice."""
+    return next(_ports)
+
+
+def free_block(size):
+    """The first of so many free ports in a row."""
+    while True:
+        first = random.choice(part(BLOCKS)[:-size])
+        if all(is_free(first + i) and first + i not in _taken for i in range(size)):
+            _taken.update(range(first, first + size))
+            return first
+
+
+def environment():
+    """Without settings of whoever runs this; sanitizers keep little, so that memory can be told."""
+    clean = {name: value for name, value in os.environ.items() if not name.startswith('SHOAL')}
+    clean['ASAN_OPTIONS'] = 'quarantine_size_mb=1:malloc_context_size=4:' + \
+        clean.get('ASAN_OPTIONS', '')
+    clean['UBSAN_OPTIONS'] = 'halt_on_error=1:print_stacktrace=1'
+    return clean
+
+
+def obey_modes():
+    """For a process that is about to start: file modes hold for it, even if it is root's."""
+    for capability in CAP_DAC_OVERRIDE, CAP_DAC_READ_SEARCH:
+        _prctl(PR_CAPBSET_DROP, capability, 0, 0, 0)
+
+
+def shoald(*arguments, variables=None, timeout=SLOW_S, prepare=None):
+    """Runs shoald to its end."""
+    return subprocess.run([SHOALD, *map(str, arguments)], stdin=subprocess.DEVNULL, text=True,
+                          capture_output=True, timeout=timeout, preexec_fn=prepare,
+                          env={**environment(), **(variables or {})})
+
+
+def shoal(*arguments, variables=None, stdin='', timeout=SLOW_S):
+    """Runs the tool to its end."""
+    return subprocess.run([SHOAL, *map(str, arguments)], input=stdin, text=True,
+                          capture_output=True, timeout=timeout,
+                          env={**environment(), **(variables or {})})
+
+
+class Node:
+    """One shoald. `settings` are lines of its configuration; a list stands for several lines."""
+    token = None  # that connect() shows
+    files_max = None  # descriptors that it may have
+    forbidden = None  # a system call
+    group = None  # the directory of a control group to start in
+
+    def __init__(self, directory, name, settings):
+        self.directory = pathlib.Path(directory)
+        self.name = name
+        self.settings = {'name': name, 'data_dir': f'{directory}/data', **settings}
+        self.client_port = int(self.settings['listen_client'].rpartition(':')[2])
+        self.node_port = int(self.settings['listen_node'].rpartition(':')[2])
+        self.log_path = self.directory / 'log'
+        self.process = None
+        self.client = None
+        self.fate = None  # what it may end with, once it was asked to
+        self.variables = {}
+        self.directory.mkdir(parents=True, exist_ok=True)
+
+    @property
+    def address(self):
+        return f'127.0.0.1:{self.client_port}'
+
+    @property
+    def data(self):
+        return self.directory / 'data'
+
+    def write_config(self):
+        lines = []
+        for key, value in self.settings.items():
+            for each in value if isinstance(value, (list, tuple)) else [value]:
+                lines.append(f'{key} = {each}')
+        path = self.directory / 'shoald.conf'
+        path.write_text('\n'.join(lines) + '\n')
+        return path
+
+    def start(self, *flags):
+        """Only from the main thread: the node dies with the thread that started it."""
+        assert not self.running()
+        config = self.write_config()
+        with open(self.log_path, 'ab') as log:
+            self.process = subprocess.Popen(
+                [SHOALD, '--config', config, *flags], stdin=subprocess.DEVNULL, stdout=log,
+                stderr=log, env={**environment(), **self.variables}, preexec_fn=self._prepare)
+        self.fate = None
+        return self
+
+    def _prepare(self):
+        _prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+        if self.group:
+            (self.group / 'cgroup.procs').write_text(str(os.getpid()))
+        if self.forbidden:
+            call_filter.forbid(self.forbidden)
+        if self.files_max:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (self.files_max, self.files_max))
+
+    @property
+    def pid(self):
+        return self.process.pid
+
+    def running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def _end(self, number):
+        self.drop_client()
+        self.fate = number
+        self.process.send_signal(number)
+        self.process.send_signal(signal.SIGCONT)
+        return self.process.wait(SLOW_S)
+
+    def kill(self):
+        self._end(signal.SIGKILL)
+
+    def stop(self):
+        """An orderly stop; whatever a sanitizer has to say makes it fail."""
+        code = self._end(signal.SIGTERM)
+        assert code == 0, f'{self.name} stopped with {code}:\n{self.log_end()}'
+
+    def pause(self):
+        """Returns when it stands still: until then it may still answer."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.pid, os.WSTOPPED)
+
+    def resume(self):
+        self.process.send_signal(signal.SIGCONT)
+
+    def wipe(self):
+        """Removes the store, not the identity."""
+        assert not self.running()
+        shutil.rmtree(self.data / 'store')
+
+    def wait_ended(self, seconds=SLOW_S):
+        code = self.process.wait(seconds)
+        self.fate = 'ended'
+        return code
+
+    def log(self):
+        return self.log_path.read_text(errors='replace') if self.log_path.exists() else ''
+
+    def log_end(self, lines=12):
+        return '\n'.join(self.log().splitlines()[-lines:])
+
+    def rss(self):
+        """Resident bytes."""
+        status = pathlib.Path(f'/proc/{self.pid}/status').read_text()
+        return int(re.search(r'VmRSS:\s+(\d+) kB', status)[1]) << 10
+
+    def descriptors(self):
+        return len(os.listdir(f'/proc/{self.pid}/fd'))
+
+    def unread(self):
+        """Bytes that were sent to its client port, and connections made, that it has yet to take."""
+        port, bytes_left = f'{self.client_port:04X}', 0
+        for line in pathlib.Path('/proc/net/tcp').read_text().splitlines()[1:]:
+            _, local, remote, _, queues = line.split()[:5]
+            sent, received = (int(queue, 16) for queue in queues.split(':'))
+            bytes_left += received * local.endswith(port) + sent * remote.endswith(port)
+        return bytes_left
+
+    def connect(self, timeout=SLOW_S):
+        client = Client(self.client_port, timeout)
+        if self.token:
+            client.call('hello', {'token': self.token})
+        return client
+
+    def call(self, method, *params):
+        """Over a connection that is kept; dialled again when it broke."""
+        if self.client is None:
+            self.client = self.connect()
+        try:
+            return self.client.call(method, *params)
+        except OSError:
+            self.drop_client()
+            raise
+
+    def drop_client(self):
+        if self.client:
+            self.client.close()
+        self.client = None
+
+    def status(self):
+        return self.call('status')
+
+    def serves(self):
+        return self.running() and self.status()['state'] == 'serving'
+
+
+class Cluster:
+    """Some nodes, and a directory that goes when they do."""
+
+    def __init__(self, directory):
+        self.directory = pathlib.Path(directory)
+        self.key_file = self.directory / 'cluster.key'
+        self.nodes = []
+        self.forbidden = itertools.repeat(None)  # for each new node
+
+    def key(self):
+        if not self.key_file.exists():
+            made = shoald('--make-key', self.key_file)
+            assert made.returncode == 0, made.stderr
+        return self.key_file
+
+    def add(self, name, **settings):
+        """A node that is not started yet. A setting of None is left out."""
+        given = {'zone': f'zone-{name}', 'cluster_key_file': self.key(),
+                 'listen_client': f'127.0.0.1:{free_port()}',
+                 'listen_node': f'127.0.0.1:{free_port()}', 'segment_bytes': '16 MiB',
+                 'listen_admin': '', **settings}
+        given = {key: value for key, value in given.items() if value is not None}
+        node = Node(self.directory / f'{len(self.nodes)}-{name}', name, given)
+        node.forbidden = next(self.forbidden)
+        self.nodes.append(node)
+        return node
+
+    def add_group(self, names, zones=None, **settings):
+        """Nodes that expect each other and are each other's seeds."""
+        ports = [free_port() for _ in names]
+        seeds = [f'127.0.0.1:{port}' for port in ports[:3]]
+        return [self.add(name, zone=zones[i] if zones else f'zone-{name}', expect=list(names),
+                         seed=seeds, listen_node=f'127.0.0.1:{ports[i]}', **settings)
+                for i, name in enumerate(names)]
+
+    def start(self, names='abc', **settings):
+        """A cluster that serves, and all of whose nodes have links to each other."""
+        nodes = self.add_group(names, **settings)
+        for node in nodes:
+            node.start()
+        wait_whole(nodes)
+        return nodes
+
+    def end(self):
+        """Ends what runs. Raises if a node ended that nobody asked to."""
+        faults = []
+        for node in self.nodes:
+            if node.process is None:
+                continue
+            if not node.running():
+                if node.fate is None:
+                    faults.append(f'{node.name} ended by itself ({node.process.returncode})')
+                continue
+            node.process.send_signal(signal.SIGTERM)
+            node.process.send_signal(signal.SIGCONT)
+            node.fate = signal.SIGTERM
+        for node in self.nodes:
+            faults += self._end_one(node)
+        return faults
+
+    def _end_one(self, node):
+        faults = []
+        if node.process is None:
+            return faults
+        node.drop_client()
+        try:
+            code = node.process.wait(SLOW_S)
+            if node.fate == signal.SIGTERM and code != 0:
+                faults.append(f'{node.name} stopped with {code}')
+        except subprocess.TimeoutExpired:
+            node.process.kill()
+            node.process.wait()
+            faults.append(f'{node.name} did not stop and was killed')
+        for line in node.log().splitlines():
+            if re.search(r'Sanitizer|runtime error|Assertion', line):
+                faults.append(f'{node.name}: {line}')
+        return faults
+
+
+def wait_whole(nodes, seconds=SLOW_S):
+    """Until all serve and no one of them routes around another."""
+    names = {node.name for node in nodes}
+
+    def whole():
+        for node in nodes:
+            assert node.running(), f'{node.name} ended by itself'
+            status = node.status()
+            usable = {member['name'] for member in status['members']
+                      if member['state'] == 'alive' and not member['routed_around']}
+            if status['state'] != 'serving' or not names <= usable:
+                return False
+        return True
+    wait_until(f'{sorted(names)} serve and have links to each other', whole, seconds)
+
+
+def wait_delivered(nodes, seconds=SLOW_S):
+    """Until no node keeps copies for another."""
+    wait_until('hints_pending is 0 everywhere',
+               lambda: all(node.status()['hints_pending'] == 0 for node in nodes), seconds)
+
+
+def located(node, bucket, keys, owners=None, not_owners=None):
+    """The first of the keys that all `owners` own, and none of `not_owners` does."""
+    for key in keys:
+        names = {owner['name'] for owner in node.call('locate', bucket, key)['owners']}
+        if names >= set(owners or ()) and not names & set(not_owners or ()):
+            return key
+    raise AssertionError(f'no key with owners {owners} and without {not_owners}')
+
+
+def refused(code, words, call, *arguments):
+    """What must be refused, with words that name the offender. Returns the error."""
+    try:
+        result = patiently(call, *arguments, wanted=code)
+    except Refused as error:
+        assert error.code == code, error
+        assert words in error.message, error
+        return error
+    raise AssertionError(f'{arguments} was not refused: {repr(result)[:1000]}')
+
+
+class Skipped(Exception):
+    """What a test needs and this machine does not have."""
+
+
+@contextlib.contextmanager
+def mounted(where, *arguments):
+    """A file system of its own at this directory."""
+    if os.geteuid() != 0:
+        raise Skipped('only root can mount')
+    where.mkdir(parents=True, exist_ok=True)
+    done = subprocess.run(['mount', *arguments, str(where)], capture_output=True, text=True)
+    if done.returncode != 0:
+        raise Skipped(f'mount {arguments}: {done.stderr.strip()}')
+    try:
+        yield where
+    finally:
+        subprocess.run(['umount', '--lazy', str(where)], check=False)
+
+
+def slow(test):
+    """Left out when tests are asked to be short, unless it is named."""
+    test.slow = True
+    return test
+
+
+def _socket_paths(test):
+    """Every second node of a test may not use io_uring; the test's name decides about the first.
+    TESTS_SOCKETS=plain or io_uring puts all nodes on one path."""
+    paths = {'io_uring': None, 'plain': call_filter.IO_URING_SETUP}
+    if chosen := os.environ.get('TESTS_SOCKETS'):
+        return itertools.repeat(paths[chosen])
+    return itertools.islice(itertools.cycle(paths.values()), len(test.__name__) % 2, None)
+
+
+def _run_one(test):
+    directory = tempfile.mkdtemp(prefix='shoal-test-')
+    cluster = Cluster(directory)
+    cluster.forbidden = _socket_paths(test)
+    begun = time.monotonic()
+    faults, skipped = [], ''
+    try:
+        test(cluster)
+    except Skipped as reason:
+        skipped = f': {" ".join(str(reason).split())}'
+    except (Exception, SystemExit):  # pylint: disable=broad-except
+        faults.append(traceback.format_exc())
+    faults += cluster.end()
+    name = test.__name__.removeprefix('test_').replace('_', ' ')
+    verdict = 'not ok' if faults else 'skipped' if skipped else 'ok'  # tests/run counts the skipped
+    print(f'{verdict} {name} ({time.monotonic() - begun:.1f} s){skipped}', flush=True)
+    for fault in faults:
+        print(fault)
+    for node in cluster.nodes if faults else []:
+        print(f'--- {node.name}, the end of its log:\n{node.log_end(8)}')
+    if os.environ.get('CLUSTER_KEEP'):
+        print(f'kept {directory}')
+    else:
+        shutil.rmtree(directory, ignore_errors=True)
+    return not faults
+
+
+def run(tests):
+    """Runs the test_* of a module's globals(), or those named on the command line."""
+    if not SHOALD or not SHOAL:
+        sys.exit('set SHOALD and SHOAL to the executables')
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
+    wanted = [name if name.startswith('test_') else f'test_{name}' for name in sys.argv[1:]]
+    chosen = [test for name, test in tests.items() if name in wanted or (
+        name.startswith('test_') and not wanted and not (QUICK and hasattr(test, 'slow')))]
+    assert chosen, f'no such test: {wanted}'
+    results = [_run_one(test) for test in chosen]
+    sys.exit(0 if all(results) else 1)

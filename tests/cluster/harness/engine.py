@@ -1,0 +1,168 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A Docker engine for compose.py: the one that answers, or Debian's, started by hand with a directory
+of its own and stopped again. If asked to, it installs what is missing: engine, compose, debootstrap.
+
+What dockerd would leave in the machine is put back: packet filter, forwarding, bridge."""
+import ctypes
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+BASE = 'debian:bookworm-slim'  # what deploy/Dockerfile begins with
+MIRROR = 'http://deb.debian.org/debian/'
+TABLES = ['filter', 'nat']
+FORWARDING = pathlib.Path('/proc/sys/net/ipv4/ip_forward')
+BRIDGE = 'docker0'
+START_S = 30
+STOP_S = 30
+PR_SET_PDEATHSIG = 1
+
+# On tmpfs: dpkg syncs every file. Mount and processes go with their namespaces, whatever happens.
+MAKE_BASE = r'''set -e
+mount -t tmpfs tmpfs "$2"
+debootstrap --variant=minbase bookworm "$2" "$3"
+apt-config dump | grep '^Acquire::' >"$2/etc/apt/apt.conf.d/99host"
+echo force-unsafe-io >"$2/etc/dpkg/dpkg.cfg.d/unsafe-io"
+rm -rf "$2"/var/cache/apt/archives/*.deb
+tar -C "$2" -c . | docker import - "$1"
+'''
+
+_prctl = ctypes.CDLL(None).prctl
+
+
+class Missing(Exception):
+    """There is no engine, or not all that goes with it."""
+
+
+def run(*command, check=True, timeout=600, **options):
+    """Runs it to its end; what it said is in the result, and in the error."""
+    done = subprocess.run(list(map(str, command)), stdin=subprocess.DEVNULL, text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=timeout,
+                          check=False, **options)
+    if check and done.returncode != 0:
+        end = '\n'.join(done.stdout.splitlines()[-30:])
+        raise AssertionError(f'{" ".join(done.args)[:300]} ended with {done.returncode}:\n{end}')
+    return done
+
+
+def last_line(text):
+    return (text.strip().splitlines() or [''])[-1]
+
+
+def answers():
+    """Whether an engine does; else what was said instead."""
+    if not shutil.which('docker'):
+        return False, 'there is no docker command'
+    done = run('docker', 'version', '--format', '{{.Server.Version}}', check=False, timeout=20)
+    return done.returncode == 0, last_line(done.stdout)
+
+
+def compose_command():
+    """`docker compose` where there is one, else docker-compose, the older program."""
+    if run('docker', 'compose', 'version', check=False).returncode == 0:
+        return ['docker', 'compose']
+    if shutil.which('docker-compose'):
+        return ['docker-compose']
+    raise Missing('there is neither docker compose nor docker-compose')
+
+
+class Engine:
+    """Use as a context; inside, `docker` reaches it."""
+
+    def __init__(self, install):
+        self.install = install
+        self.daemon = None
+        self.directory = None
+        self.base_made = False
+        self.saved = {}
+
+    def __enter__(self):
+        there, why = answers()
+        if not there and not self.install:
+            raise Missing(f'no Docker engine answers ({why}); TESTS_ENGINE=install brings one')
+        try:
+            if self.install:
+                run(ROOT / 'deploy/install-packages', 'engine')
+            if not there:
+                self._bring()
+            self._need_base()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        if self.base_made and not self.daemon:
+            run('docker', 'rmi', BASE, check=False)
+        if self.daemon:
+            self.daemon.terminate()
+            try:
+                self.daemon.wait(STOP_S)
+            except subprocess.TimeoutExpired:
+                self.daemon.kill()
+                self.daemon.wait()
+            self._put_back()
+        if self.directory:
+            shutil.rmtree(self.directory, ignore_errors=True)
+
+    def _bring(self):
+        assert os.geteuid() == 0, 'TESTS_ENGINE=install starts dockerd, which only root can'
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix='shoal-engine-'))
+        self._keep()
+        # Debian's client, for other ones may refuse to talk to Debian's engine.
+        os.environ['PATH'] = '/usr/sbin:/usr/bin:/sbin:/bin'
+        os.environ['DOCKER_HOST'] = f'unix://{self.directory}/socket'
+        for variable in ('DOCKER_CONTEXT', 'DOCKER_TLS_VERIFY', 'COMPOSE_FILE', 'DOCKER_BUILDKIT'):
+            os.environ.pop(variable, None)
+        with open(self.directory / 'log', 'wb') as log:
+            self.daemon = subprocess.Popen(
+                ['dockerd', '--data-root', self.directory / 'data', '--exec-root',
+                 self.directory / 'exec', '--pidfile', self.directory / 'pid', '--host',
+                 os.environ['DOCKER_HOST']], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                start_new_session=True,
+                preexec_fn=lambda: _prctl(PR_SET_PDEATHSIG, signal.SIGTERM))
+        end = time.monotonic() + START_S
+        while not answers()[0]:
+            log = (self.directory / 'log').read_text(errors='replace').splitlines()[-10:]
+            assert self.daemon.poll() is None, 'dockerd ended:\n' + '\n'.join(log)
+            assert time.monotonic() < end, 'dockerd does not answer:\n' + '\n'.join(log)
+            time.sleep(0.1)
+
+    def _keep(self):
+        self.saved = {table: run('iptables-save', '-t', table).stdout for table in TABLES}
+        self.forwarding = FORWARDING.read_text()
+        self.bridge = pathlib.Path('/sys/class/net', BRIDGE).exists()
+
+    def _put_back(self):
+        for table, rules in self.saved.items():
+            # Where the table was not there at all, nothing is said of it.
+            rules = rules if '*' in rules else f'*{table}\nCOMMIT\n'
+            subprocess.run(['iptables-restore', '-T', table], input=rules, text=True, check=False)
+        FORWARDING.write_text(self.forwarding)
+        if not self.bridge and shutil.which('ip'):
+            run('ip', 'link', 'delete', BRIDGE, check=False)
+
+    def _need_base(self):
+        """Pulls what the image begins with, or makes it where it cannot be pulled."""
+        if run('docker', 'image', 'inspect', BASE, check=False).returncode == 0:
+            return
+        pulled = run('docker', 'pull', BASE, check=False)
+        if pulled.returncode == 0:
+            return
+        if os.geteuid() != 0 or not shutil.which('debootstrap'):
+            raise Missing(f'{BASE} cannot be pulled ({last_line(pulled.stdout)}), and making '
+                          'it takes root and debootstrap')
+        mirrors = run('apt-get', 'indextargets', '--format', '$(REPO_URI) $(RELEASE)',
+                      'Component: main', 'Identifier: Packages', check=False).stdout.splitlines()
+        mirror = next((line.split()[0] for line in mirrors if line.endswith(' bookworm')), MIRROR)
+        with tempfile.TemporaryDirectory(prefix='shoal-base-') as directory:
+            root = pathlib.Path(directory, 'root')
+            root.mkdir()
+            run('unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c',
+                MAKE_BASE, 'sh', BASE, root, mirror)
+        self.base_made = True

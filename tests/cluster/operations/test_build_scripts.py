@@ -1,0 +1,147 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The scripts that configure, install and measure a release build."""
+import json
+import pathlib
+import re
+import runpy
+import shutil
+import subprocess
+
+from harness.cluster import SHOAL, SHOALD, SLOW_S, environment, run
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+
+
+def execute(*command):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=4 * SLOW_S,
+                          env=environment())
+    assert done.returncode == 0, done
+    return done.stdout
+
+
+def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
+    build = cluster.directory / 'release'
+    execute(ROOT / 'deploy/configure', build)
+    execute('ninja', '-C', build, '-n', 'tests/bench/floor', 'tests/bench/bench_open',
+            'tests/cluster/faults.so')
+    assert ' -o tests/' not in execute('ninja', '-C', build, '-t', 'commands', 'install')
+    assert '-Werror' not in execute('ninja', '-C', build, '-t', 'commands', 'node/io/shoald').split()
+    installed = json.loads((build / 'meson-info/intro-installed.json').read_text()).values()
+    assert {path.partition('.so')[0].removeprefix('/usr/local/') for path in installed} == {
+        'bin/shoal', 'bin/shoald', 'include/shoal.h', 'lib/libshoal', 'lib/libshoal.a',
+        'lib/pkgconfig/shoal.pc'}, installed
+
+
+def test_a_build_does_not_need_liburing(cluster):
+    build, packages = cluster.directory / 'release', cluster.directory / 'pkgconfig'
+    packages.mkdir()
+    for directory in execute('pkg-config', '--variable=pc_path', 'pkg-config').strip().split(':'):
+        for found in pathlib.Path(directory).glob('*.pc'):
+            if not found.name.startswith('liburing'):
+                shutil.copy(found, packages)
+    execute('env', f'PKG_CONFIG_LIBDIR={packages}', ROOT / 'deploy/configure', build)
+    assert not re.search('-luring|liburing[.]', (build / 'build.ninja').read_text())
+    transfer = 'node/io/libio.a.p/net_transfer.c.o'
+    execute('ninja', '-C', build, transfer)
+    assert 'io_uring' not in execute('nm', build / transfer)
+
+
+def test_a_moved_checkout_is_configured_again(cluster):
+    old, new = cluster.directory / 'old', cluster.directory / 'new pläce'
+    (old / 'deploy').mkdir(parents=True)
+    shutil.copy(ROOT / 'deploy/configure', old / 'deploy')
+    (old / 'meson.build').write_text("project('small')\n")
+    execute(old / 'deploy/configure')
+    old.rename(new)
+    execute(new / 'deploy/configure')
+    execute('ninja', '-C', new / 'build/release', 'reconfigure')
+    configured = (new / 'build/release/build.ninja').stat().st_mtime_ns
+    execute(new / 'deploy/configure')
+    assert (new / 'build/release/build.ninja').stat().st_mtime_ns == configured
+
+
+def test_checkouts_and_archives_know_their_commit(cluster):
+    tree = cluster.directory / 'a tree'
+    git = 'git', '-C', tree, '-c', 'user.name=test', '-c', 'user.email=test@localhost'
+    (tree / 'proto').mkdir(parents=True)
+    shutil.copy(ROOT / '.gitattributes', tree)
+    script = pathlib.Path(shutil.copy(ROOT / 'proto/base/commit.sh', tree / 'proto'))
+    script.write_text(re.sub('[0-9a-f]{40}', '$Format:%H$', script.read_text()))  # if ROOT is an archive
+    for given, shown in ('', 'unknown'), ('"; exit', 'unknown'), ('a' * 40, 'a' * 12):
+        assert execute('env', f'SOURCE_COMMIT={given}', script) == f'{shown}\n'
+    for command in 'init', 'add .', 'commit -m first', 'archive --prefix=inner/ -o source.tar HEAD':
+        execute(*git, *command.split())
+    commit = execute(*git, 'rev-parse', 'HEAD')[:12]
+    assert execute(script) == f'{commit}\n'
+    (tree / '.gitattributes').unlink()
+    assert execute(script) == f'{commit}-dirty\n'
+    execute('tar', '-C', tree, '-xf', tree / 'source.tar')
+    assert execute(tree / 'inner/proto/base/commit.sh') == f'{commit}\n'
+
+
+def test_man_pages_and_completion_follow_the_help(cluster):
+    def page(name):
+        return execute('sh', '-c', 'groff -man -ww -Tascii -P-cbou "$0" 2>&1',
+                       cluster.directory / f'man/man{name[-1]}/{name}')
+
+    def complete(line):
+        words = line.split(' ')
+        script = ('. "$0"; COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); "_$1" "$1" "${@: -1}" "${@: -2:1}"; '
+                  'echo "${COMPREPLY[@]}"')
+        return execute('bash', '-c', script, cluster.directory / 'bash-completion/completions' / words[0],
+                       *words).split()
+
+    execute(ROOT / 'deploy/manuals.py', SHOAL, SHOALD, cluster.directory)
+    commands = complete('shoal ')
+    assert {'get', 'key', 'repair'} < set(commands)
+    assert re.findall(r'shoal-(\S+)\(1\)', page('shoal.1')) == commands
+    sources = {f'shoal-{name}.1': execute(SHOAL, name, '--help') for name in commands}
+    sources['shoald.8'] = execute(SHOALD, '--help')
+    sources['shoald.conf.5'] = (ROOT / 'deploy/shoald.conf').read_text().partition('\n')[2]
+    for name, source in sources.items():
+        text = page(name).lower()
+        lost = [word for word in source.lower().split()[1:] if word.strip('#-') not in text]
+        assert not lost and 'troff:' not in text, (name, lost, text)
+    for line, offered in {'shoal --json hea': ['health'], 'shoal get --sib': [],
+                          'shoal --token-file get put --sib': ['--sibling'], 'shoal load b ': [],
+                          'shoal get b k --r ': ['one', 'quorum', 'all'], 'shoal key u': ['use'],
+                          'shoald --data': ['--data-dir'], 'shoald --allow a': ['admin']}.items():
+        assert complete(line) == offered, line
+
+
+def test_the_build_trains_once_and_survives_a_failed_training(cluster):
+    tree = cluster.directory / 'small tree'
+    shutil.copytree(ROOT / 'deploy', tree / 'deploy')
+    (tree / 'meson.build').write_text("project('small', 'c')\n")
+    for program in map(pathlib.Path, ('tests/bench/bench_core', 'node/io/shoald', 'proto/client/shoal')):
+        (tree / program.parent).mkdir(parents=True)
+        (tree / program.parent / 'a.c').write_text('int main(void) { return 0; }')
+        (tree / program.parent / 'meson.build').write_text(f"executable('{program.name}', 'a.c')")
+        with open(tree / 'meson.build', 'a') as top:
+            top.write(f"subdir('{program.parent}')\n")
+
+    def optimises(wanted):
+        execute('env', 'CC=clang', f'BUILD_PGO={wanted}', tree / 'deploy/build')
+        commands = execute('ninja', '-C', tree / 'build/release', '-t', 'commands')
+        assert ('-flto' in commands) == ('-fprofile-use' in commands)
+        return '-flto' in commands
+
+    assert not optimises('no') and optimises('yes')
+    assert 'no work to do' in execute('env', 'BUILD_PGO=', tree / 'deploy/build')
+    (tree / 'tests/bench/a.c').write_text('int main(void) { return 1; }')
+    assert not optimises('yes')
+
+
+def test_benchmarks_exclude_rounds_with_a_dropped_page_cache(_):
+    undisturbed = runpy.run_path(ROOT / 'tests/bench/rounds.py')['undisturbed']
+
+    def measure(costs, refaults):
+        return undisturbed(iter(costs).__next__, 2, 3, iter(refaults).__next__)
+
+    assert measure([10, 11], [5, 5, 900, 930]) == ([10, 11], '')
+    assert measure([10, 30, 11], [5, 5, 5, 900, 900, 900]) == ([10, 11], ' (1 of 3 rounds excluded)')
+    assert 'UNRELIABLE' in measure([30, 31, 32], range(0, 6000, 1000))[1]
+
+
+if __name__ == '__main__':
+    run(globals())

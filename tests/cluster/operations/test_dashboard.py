@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The dashboard in Chromium. SCREENSHOTS=DIRECTORY saves a picture of each state."""
+import json
+import os
+import re
+import shutil
+
+from selenium import webdriver
+from selenium.webdriver import ActionChains, Keys
+from selenium.webdriver.chrome.service import Service
+
+from harness.cluster import run, wait_until
+from operations.test_admin import ROOT, ask, started
+
+MARKUP = '<img/src>'
+VIEWS = (1200, 'light'), (340, 'dark')
+
+
+class Page(webdriver.Chrome):
+    def __init__(self, node):
+        options = webdriver.ChromeOptions()
+        for flag in ('--headless', '--disable-gpu', '--disable-dev-shm-usage', '--disable-component-update',
+                     '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+                     *['--no-sandbox'] * (os.geteuid() == 0)):
+            options.add_argument(flag)
+        options.ignore_local_proxy_environment_variables()
+        super().__init__(service=Service(shutil.which('chromedriver')), options=options)
+        self.get(f'http://127.0.0.1:{node.admin_port}/')
+
+    def value(self, expression):
+        return self.execute_script(f'return {expression}')
+
+    def wait_for(self, selector, words, meanwhile=lambda: None):
+        script = '''const [selector, words, done] = arguments;
+            setTimeout(() => done(document.querySelector(selector)?.innerText.includes(words)), 200);'''
+        wait_until(f'{selector} shows {words}',
+                   lambda: [meanwhile()] and self.execute_async_script(script, selector, words))
+
+    def press(self, *keys):
+        ActionChains(self).send_keys(*keys).perform()
+
+    def resize(self, width, height):
+        self.execute_cdp_cmd('Emulation.setDeviceMetricsOverride',
+                             {'width': width, 'height': height, 'deviceScaleFactor': 1, 'mobile': True})
+
+    def check(self, state):
+        for width, scheme in VIEWS:
+            self.resize(width, 700)
+            self.execute_cdp_cmd('Emulation.setEmulatedMedia',
+                                 {'features': [{'name': 'prefers-color-scheme', 'value': scheme}]})
+            assert self.value('document.documentElement.scrollWidth') == width
+            red = self.value('parseInt(getComputedStyle(document.body).backgroundColor.slice(4))')
+            assert (red < 128) == (scheme == 'dark')
+            if directory := os.environ.get('SCREENSHOTS'):
+                self.resize(width, self.value('document.body.scrollHeight'))
+                self.save_screenshot(f'{directory}/{state}-{scheme}.png')
+        assert not self.value('/undefined|NaN|null|∞/.exec(document.body.innerText)')
+        assert not self.value('document.images.length')
+        errors = self.get_log('browser')  # also each external resource, which the page's policy forbids
+        assert not errors, errors
+
+
+def use_the_keyboard(page):
+    page.press(Keys.TAB, Keys.ENTER)
+    page.wait_for(':focus', 'Resume')
+    page.press(Keys.ENTER, Keys.TAB)
+    page.wait_for('.chart', ' s ago', lambda: page.press(Keys.LEFT))
+    assert 's ago · gets' in page.value('document.activeElement.ariaValueText')
+    page.press(Keys.END)
+
+
+def check_fields(node):
+    """The node sends each field that the page declares, also those of states that pass quickly."""
+    types = (ROOT / 'node/io/admin/dashboard/types.d.ts').read_text().partition('type Tone')[0]
+    declared = set(re.findall(r"'(\w+)'", re.sub('`.*`', '', types)))
+    node.call('get', 'b', 'k')
+    wait_until('all fields are sent',
+               lambda: declared <= set(re.findall(r'"(\w+)":', ask(node, '/dashboard.json')[1])))
+
+
+def test_the_page_follows_a_failure_and_the_recovery(cluster):
+    first, wiped, dead = started(cluster, 'abc', zones=['east', MARKUP, 'w' * 30], admin_shows_names='true')
+    first.call('put', 'b', 'k', 'v', {'w': 'all'})
+    with Page(first) as page:
+        page.wait_for('#verdict', 'Healthy')
+        page.wait_for('#zones', f'Zone {MARKUP}')
+        page.wait_for('#zones', 'owns 100% of keys')
+        keys = f'{MARKUP}\u202e', b'\xff' + b'k' * 200
+        for shown in f'b / {MARKUP}\\u{{202e}}', 'b / \\xffkk':
+            page.wait_for('#keys', shown, lambda: [first.call('get', 'b', key) for key in keys])
+        page.wait_for('#clients', f':{first.client.socket.getsockname()[1]}',
+                      lambda: first.call('get', 'b', 'k'))
+        use_the_keyboard(page)
+        assert sum(each['writes'] for each in json.loads(ask(first, '/dashboard.json')[1])['history']) == 1
+        page.check('healthy')
+
+        dead.kill()
+        page.wait_for('#verdict', 'c is dead')
+        page.wait_for('#verdict', 'Degraded')
+        first.call('delete', 'b', 'k')
+        first.call('weight', {'a': 50})
+        page.wait_for('#movement', 'a has 1 deleted or expired key to purge')
+        page.wait_for('#movement', 'Member change')
+        page.wait_for('#movement', 'waits for c: ')
+        check_fields(first)
+        page.check('dead')
+
+        wiped.kill()
+        wiped.wipe()
+        wiped.start()
+        page.wait_for('#movement', 'b refills its store')
+        page.wait_for('#verdict', 'Alarm')
+        page.check('recovering')
+
+        first.kill()
+        page.wait_for('#verdict', 'No data from this node')
+        first.settings['admin_shows_names'] = 'false'
+        first.start()
+        dead.start()
+        page.wait_for('#verdict', 'Healthy')
+        page.wait_for('#keys', 'hidden', lambda: first.call('get', 'b', 'k'))
+        assert page.value('document.activeElement.role') == 'slider', 'updates took the focus'
+
+
+if __name__ == '__main__':
+    run(globals())
