@@ -9,7 +9,7 @@ COPY deploy/install-packages /src/deploy/
 RUN /src/deploy/install-packages image
 
 COPY . /src
-# For --version, as .git is not copied: --build-arg SOURCE_COMMIT=$(proto/base/commit.sh)
+# For --version, as .git is not copied: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
 ARG SOURCE_COMMIT
 ARG BUILD_PGO=yes
 RUN /src/deploy/build /build --buildtype=release --auto-features=disabled --prefix=/usr && \

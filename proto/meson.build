@@ -15,5 +15,5 @@ vectors_dep = declare_dependency(dependencies: proto_dep,
   compile_args: '-DVECTORS="@0@"'.format(meson.current_source_dir() / 'vectors'))
 unit_tests += {'proto/vectors': vectors_dep,
   'proto/noise_vectors': declare_dependency(dependencies: [vectors_dep, dep_jansson])}
-commit_c = vcs_tag(command: ['sh', meson.current_source_dir() / 'base/commit.sh'], fallback: 'unknown',
-  input: 'base/commit.c.in', output: 'commit.c')
+commit_c = vcs_tag(command: ['sh', meson.current_source_dir() / 'commit.sh'], fallback: 'unknown',
+  input: 'commit.c.in', output: 'commit.c')

@@ -4,8 +4,8 @@
 #include "node/clients/top.h"
 #include "node/io/clock.h"
 #include "node/io/loop/timer.h"
-#include "proto/base/commit.h"
 #include "proto/base/memory.h"
+#include "proto/commit.h"
 #include "proto/msgpack/json.h"
 #include "proto/msgpack/write.h"
 

@@ -7,8 +7,8 @@
 #include "node/io/start/check.h"
 #include "node/io/start/core_dump.h"
 #include "node/io/start/setup.h"
-#include "proto/base/commit.h"
 #include "proto/base/memory.h"
+#include "proto/commit.h"
 
 #include <errno.h>
 #include <fcntl.h>

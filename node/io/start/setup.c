@@ -11,8 +11,8 @@
 #include "node/io/disk/store_reader.h"
 #include "node/io/log.h"
 #include "node/store/state_file.h"
-#include "proto/base/commit.h"
 #include "proto/base/memory.h"
+#include "proto/commit.h"
 #include "proto/crypto/noise.h"
 
 #include <errno.h>

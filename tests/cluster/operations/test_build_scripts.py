@@ -65,7 +65,7 @@ def test_checkouts_and_archives_know_their_commit(cluster):
     git = 'git', '-C', tree, '-c', 'user.name=test', '-c', 'user.email=test@localhost'
     (tree / 'proto').mkdir(parents=True)
     shutil.copy(ROOT / '.gitattributes', tree)
-    script = pathlib.Path(shutil.copy(ROOT / 'proto/base/commit.sh', tree / 'proto'))
+    script = pathlib.Path(shutil.copy(ROOT / 'proto/commit.sh', tree / 'proto'))
     script.write_text(re.sub('[0-9a-f]{40}', '$Format:%H$', script.read_text()))  # if ROOT is an archive
     for given, shown in ('', 'unknown'), ('"; exit', 'unknown'), ('a' * 40, 'a' * 12):
         assert execute('env', f'SOURCE_COMMIT={given}', script) == f'{shown}\n'
@@ -76,7 +76,7 @@ def test_checkouts_and_archives_know_their_commit(cluster):
     (tree / '.gitattributes').unlink()
     assert execute(script) == f'{commit}-dirty\n'
     execute('tar', '-C', tree, '-xf', tree / 'source.tar')
-    assert execute(tree / 'inner/proto/base/commit.sh') == f'{commit}\n'
+    assert execute(tree / 'inner/proto/commit.sh') == f'{commit}\n'
 
 
 def test_man_pages_and_completion_follow_the_help(cluster):

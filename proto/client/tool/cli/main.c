@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal: the command line tool. */
-#include "proto/base/commit.h"
 #include "proto/client/tool/cli/interrupt.h"
 #include "proto/client/tool/cli/secret_file.h"
 #include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/formats/lines.h"
+#include "proto/commit.h"
 
 #include <errno.h>
 #include <stdio.h>
