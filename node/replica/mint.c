@@ -29,11 +29,12 @@ struct actor replica_actor_for(struct replica *replica, const struct store_recor
 /* R-actor: only this record may raise its actor's counter, so a higher counter elsewhere proves
  * that the store lost history. A new run ends the right to mint for all records at once. */
 void replica_check_evidence(struct replica *replica, const struct store_record *record,
-                            const struct object *local, const struct clock *incoming)
+                            const struct object *local, const struct version_vector *incoming)
 {
     if (!replica_may_mint(replica, record))
         return;
-    if (clock_counter(incoming, record->mint) <= clock_counter(&local->clock, record->mint))
+    if (version_vector_counter(incoming, record->mint) <=
+        version_vector_counter(&local->clock, record->mint))
         return;
     replica_new_run(replica);
     replica->env->counters.evidence++;

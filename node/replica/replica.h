@@ -250,7 +250,7 @@ bool object_fits(const struct object *object); /* in a frame, so that it may be 
 
 struct actor replica_actor_for(struct replica *replica, const struct store_record *record);
 void replica_check_evidence(struct replica *replica, const struct store_record *record,
-                            const struct object *local, const struct clock *incoming);
+                            const struct object *local, const struct version_vector *incoming);
 /* Whether the record took the request lately. That counts only together with the record. */
 bool replica_took(const struct replica *replica, const struct store_key *key,
                   const struct request_id *id);

@@ -62,7 +62,7 @@ int replica_strip(struct replica *replica, const struct store_record *found, uin
     object_strip(object);
     (void)object_expire(object, wall_ms);
     (void)object_expire_last_writes(object, wall_ms);
-    if (clock_counter(&object->clock, record.mint) == 0)
+    if (version_vector_counter(&object->clock, record.mint) == 0)
         record.mint = (struct actor){0}; /* R-actor: it would count from 1 again */
     buffer_clear(&replica->env->scratch);
     object_encode(object, &replica->env->scratch);
@@ -149,7 +149,7 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
         const struct request_id *id = &version->request_id;
         const struct recent_put put = recent_put_of(version);
 
-        if (clock_covers(&local->clock, version->dot))
+        if (version_vector_covers(&local->clock, version->dot))
             continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
             !object_has_request(local, id, NULL) && keeps_what_it_took(replica, key) &&

@@ -211,7 +211,7 @@ static void request_pack_context(struct requests *requests, const struct request
     }
     context_of(context, object);
     if (request->method == RPC_GET && request->get.outcome == GET_E_DAMAGED)
-        clock_add(&context->clock, DAMAGE_DOT);
+        version_vector_add(&context->clock, DAMAGE_DOT);
     context->epoch = replica_date(requests->replica, NULL);
     if (request->method == RPC_GET)
         context->epoch = MIN(context->epoch, request->get.date);

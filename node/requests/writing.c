@@ -355,7 +355,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     if (blind_delete || request->options.overwrite) {
         context_of(&request->context, &get->merged);
         if (blind_delete && get->outcome == GET_E_DAMAGED)
-            clock_add(&request->context.clock, DAMAGE_DOT);
+            version_vector_add(&request->context.clock, DAMAGE_DOT);
         request->context.epoch = replica_date(requests->replica, NULL);
         request->has_context = true;
     }

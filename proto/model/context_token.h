@@ -11,7 +11,7 @@ enum {
     TOKEN_VERSION = 1,
     TOKEN_MAC_SIZE = 16,
     /* version u8, key id u32, clock, marked ids, stamp, MAC; 85 bytes for three actors */
-    TOKEN_SIZE_MAX = 1 + 4 + 2 + CLOCK_ENTRIES_MAX * DOT_SIZE + 2 +
+    TOKEN_SIZE_MAX = 1 + 4 + 2 + VERSION_VECTOR_ENTRIES_MAX * DOT_SIZE + 2 +
                      OBJECT_DEAD_IDS_MAX * REQUEST_ID_SIZE + 8 + TOKEN_MAC_SIZE,
 };
 

@@ -31,7 +31,7 @@ static bool version_dead(const struct version *version, struct ids ids)
 
 void object_fini(struct object *object)
 {
-    clock_fini(&object->clock);
+    version_vector_fini(&object->clock);
     mem_free(object->versions);
     mem_free(object->dead);
     *object = (struct object){0};
@@ -52,8 +52,8 @@ bool object_empty(const struct object *object)
     return object->clock.count == 0;
 }
 
-/* clock_covers for a run of rising dots: `*cursor` starts at 0 and only moves on. */
-static bool covers_next(const struct clock *clock, unsigned *cursor, struct dot dot)
+/* version_vector_covers for a run of rising dots: `*cursor` starts at 0 and only moves on. */
+static bool covers_next(const struct version_vector *clock, unsigned *cursor, struct dot dot)
 {
     while (*cursor < clock->count && actor_compare(clock->at[*cursor].actor, dot.actor) < 0)
         (*cursor)++;
@@ -80,7 +80,8 @@ void object_check(const struct object *object)
 
 bool object_within_limits(const struct object *object)
 {
-    return object->clock.count <= CLOCK_ENTRIES_MAX && object->version_count <= OBJECT_VERSIONS_MAX;
+    return object->clock.count <= VERSION_VECTOR_ENTRIES_MAX &&
+           object->version_count <= OBJECT_VERSIONS_MAX;
 }
 
 static void versions_reserve(struct object *object, unsigned count)
@@ -114,7 +115,7 @@ static bool object_covers(const struct object *object, const struct object *othe
     unsigned cursor = 0;
     unsigned j = 0;
 
-    if (!clock_descends(&object->clock, &other->clock))
+    if (!version_vector_descends(&object->clock, &other->clock))
         return false;
     if (!ids_cover(dead_ids(object), dead_ids(other)))
         return false;
@@ -187,7 +188,7 @@ void object_join(struct object *object, const struct object *other)
     if (object_covers(object, other))
         return;
     join_versions(object, other);
-    clock_join(&object->clock, &other->clock);
+    version_vector_join(&object->clock, &other->clock);
     id_set_join(dead_of(object), dead_ids(other));
     apply_dead(object);
     object_check(object);
@@ -196,10 +197,10 @@ void object_join(struct object *object, const struct object *other)
 uint64_t object_next_counter(const struct object *object, const struct context *context,
                              struct actor actor)
 {
-    uint64_t counter = clock_counter(&object->clock, actor);
+    uint64_t counter = version_vector_counter(&object->clock, actor);
 
     if (context)
-        counter = MAX(counter, clock_counter(&context->clock, actor));
+        counter = MAX(counter, version_vector_counter(&context->clock, actor));
     assert(counter < UINT64_MAX);
     return counter + 1;
 }
@@ -213,7 +214,7 @@ static bool covers_request(const struct object *object, const struct context *co
         const struct version *version = &object->versions[i];
 
         if (request_id_equal(&version->request_id, id) &&
-            clock_covers(&context->clock, version->dot))
+            version_vector_covers(&context->clock, version->dot))
             return true;
     }
     return false;
@@ -240,7 +241,7 @@ static void supersede(struct object *object, const struct context *context)
     }
     object->version_count = kept;
     id_set_join(dead_of(object), marked_ids(context));
-    clock_join(&object->clock, &context->clock);
+    version_vector_join(&object->clock, &context->clock);
     apply_dead(object);
 }
 
@@ -273,7 +274,7 @@ bool object_put(struct object *object, const struct context *context, const stru
             (object->version_count - index) * sizeof(*object->versions));
     object->versions[index] = *version;
     object->version_count++;
-    clock_add(&object->clock, version->dot);
+    version_vector_add(&object->clock, version->dot);
     object_check(object);
     return true;
 }
@@ -446,7 +447,7 @@ size_t object_value_bytes(const struct object *object)
 
 void context_fini(struct context *context)
 {
-    clock_fini(&context->clock);
+    version_vector_fini(&context->clock);
     mem_free(context->marked);
     *context = (struct context){0};
 }
@@ -469,7 +470,7 @@ void context_mark(struct context *context, const struct request_id *id, enum att
 
 void context_of(struct context *context, const struct object *object)
 {
-    clock_copy(&context->clock, &object->clock);
+    version_vector_copy(&context->clock, &object->clock);
     context->marked_count = 0;
     context->stamp = object_stamp(object);
     id_set_join_retries(marked_of(context), dead_ids(object));
@@ -485,7 +486,7 @@ void context_of(struct context *context, const struct object *object)
 
 void context_join(struct context *context, const struct context *other)
 {
-    clock_join(&context->clock, &other->clock);
+    version_vector_join(&context->clock, &other->clock);
     id_set_join(marked_of(context), marked_ids(other));
     context->stamp = MAX(context->stamp, other->stamp);
     id_set_cut(marked_of(context), REQUEST_IDS_MAX);
@@ -493,5 +494,5 @@ void context_join(struct context *context, const struct context *other)
 
 bool context_covered(const struct context *context, const struct object *object)
 {
-    return clock_descends(&object->clock, &context->clock);
+    return version_vector_descends(&object->clock, &context->clock);
 }

@@ -46,7 +46,7 @@ struct version {
 
 /* All zeroes is the object of a key nobody ever wrote. */
 struct object {
-    struct clock clock;
+    struct version_vector clock;
     unsigned version_count, version_capacity;
     struct version *versions; /* sorted by dot, every dot covered by the clock */
     unsigned dead_count, dead_capacity;
@@ -58,7 +58,7 @@ struct object {
  * attempts. Where it is applied all of them are dead ids, so it has as many at most, the greatest.
  */
 struct context {
-    struct clock clock;
+    struct version_vector clock;
     uint64_t stamp; /* the highest timestamp that it covers; 0: none */
     uint64_t epoch; /* by its end, some node had stored all that the context covers */
     unsigned marked_count, marked_capacity;

@@ -90,7 +90,7 @@ static void append_object(struct buffer *buffer, const struct object *object,
     object_check(object);
     assert(object_within_limits(object));
     buffer_append_u8(buffer, OBJECT_FORMAT);
-    clock_encode(&object->clock, buffer);
+    version_vector_encode(&object->clock, buffer);
     append_ids(buffer, object->dead, object->dead_count);
     buffer_append_u16(buffer, (uint16_t)object->version_count);
     for (unsigned i = 0; i < object->version_count; i++) {
@@ -126,7 +126,8 @@ void object_encode(const struct object *object, struct buffer *buffer)
     append_object(buffer, object, NULL);
 }
 
-static bool read_version(struct version *version, const struct clock *clock, struct reader *reader)
+static bool read_version(struct version *version, const struct version_vector *clock,
+                         struct reader *reader)
 {
     unsigned actor = reader_u16(reader);
     struct bytes id;
@@ -185,7 +186,7 @@ static bool read_object(struct object *object, struct reader *reader)
 {
     struct id_set dead = {&object->dead, &object->dead_count, &object->dead_capacity};
 
-    if (reader_u8(reader) != OBJECT_FORMAT || !clock_decode(&object->clock, reader) ||
+    if (reader_u8(reader) != OBJECT_FORMAT || !version_vector_decode(&object->clock, reader) ||
         !read_ids(reader, dead))
         return false;
     if (!read_versions(object, reader) || reader->failed || reader->rest.size > 0)
@@ -316,7 +317,7 @@ size_t context_encoded_size(const struct context *context)
 
 void context_encode(const struct context *context, struct buffer *buffer)
 {
-    clock_encode(&context->clock, buffer);
+    version_vector_encode(&context->clock, buffer);
     if (is_dated(context))
         append_dated_ids(buffer, context);
     else
@@ -329,7 +330,7 @@ bool context_decode(struct context *context, struct reader *reader)
 {
     struct id_set marked = {&context->marked, &context->marked_count, &context->marked_capacity};
 
-    if (clock_decode(&context->clock, reader) && read_ids(reader, marked)) {
+    if (version_vector_decode(&context->clock, reader) && read_ids(reader, marked)) {
         bool stamped = reader->rest.size > 0;
 
         context->stamp = stamped ? reader_u64(reader) : 0;

@@ -28,7 +28,8 @@ static inline bool emptied_beside(const struct version *a, const struct version 
     return a->flags & ~b->flags & VERSION_DELETED;
 }
 
-static inline struct request_id trace_of(const struct request_id *id, const struct clock *clock)
+static inline struct request_id trace_of(const struct request_id *id,
+                                         const struct version_vector *clock)
 {
     uint64_t writes = 0; /* orders the traces of a key without a wall clock */
 

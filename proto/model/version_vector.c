@@ -25,13 +25,13 @@ int dot_compare(struct dot a, struct dot b)
     return a.counter < b.counter ? -1 : 1;
 }
 
-void clock_fini(struct clock *clock)
+void version_vector_fini(struct version_vector *clock)
 {
     mem_free(clock->at);
-    *clock = (struct clock){0};
+    *clock = (struct version_vector){0};
 }
 
-static void clock_reserve(struct clock *clock, unsigned count)
+static void version_vector_reserve(struct version_vector *clock, unsigned count)
 {
     if (count <= clock->capacity)
         return;
@@ -40,18 +40,18 @@ static void clock_reserve(struct clock *clock, unsigned count)
     clock->capacity = count;
 }
 
-void clock_copy(struct clock *clock, const struct clock *other)
+void version_vector_copy(struct version_vector *clock, const struct version_vector *other)
 {
     if (clock == other)
         return;
-    clock_reserve(clock, other->count);
+    version_vector_reserve(clock, other->count);
     if (other->count)
         memcpy(clock->at, other->at, other->count * sizeof(*other->at));
     clock->count = other->count;
 }
 
 /* Where the actor's entry is, or would be inserted. */
-static unsigned clock_find(const struct clock *clock, struct actor actor)
+static unsigned version_vector_find(const struct version_vector *clock, struct actor actor)
 {
     unsigned low = 0;
     unsigned high = clock->count;
@@ -67,32 +67,33 @@ static unsigned clock_find(const struct clock *clock, struct actor actor)
     return low;
 }
 
-static bool clock_has(const struct clock *clock, unsigned index, struct actor actor)
+static bool version_vector_has(const struct version_vector *clock, unsigned index,
+                               struct actor actor)
 {
     return index < clock->count && actor_compare(clock->at[index].actor, actor) == 0;
 }
 
-uint64_t clock_counter(const struct clock *clock, struct actor actor)
+uint64_t version_vector_counter(const struct version_vector *clock, struct actor actor)
 {
-    unsigned index = clock_find(clock, actor);
+    unsigned index = version_vector_find(clock, actor);
 
-    return clock_has(clock, index, actor) ? clock->at[index].counter : 0;
+    return version_vector_has(clock, index, actor) ? clock->at[index].counter : 0;
 }
 
-bool clock_covers(const struct clock *clock, struct dot dot)
+bool version_vector_covers(const struct version_vector *clock, struct dot dot)
 {
     assert(dot.counter > 0);
-    return dot.counter <= clock_counter(clock, dot.actor);
+    return dot.counter <= version_vector_counter(clock, dot.actor);
 }
 
-bool clock_descends(const struct clock *clock, const struct clock *other)
+bool version_vector_descends(const struct version_vector *clock, const struct version_vector *other)
 {
     unsigned at = 0;
 
     for (unsigned i = 0; i < other->count; i++) {
         while (at < clock->count && actor_compare(clock->at[at].actor, other->at[i].actor) < 0)
             at++;
-        if (!clock_has(clock, at, other->at[i].actor))
+        if (!version_vector_has(clock, at, other->at[i].actor))
             return false;
         if (clock->at[at].counter < other->at[i].counter)
             return false;
@@ -100,7 +101,7 @@ bool clock_descends(const struct clock *clock, const struct clock *other)
     return true;
 }
 
-bool clock_equal(const struct clock *a, const struct clock *b)
+bool version_vector_equal(const struct version_vector *a, const struct version_vector *b)
 {
     if (a->count != b->count)
         return false;
@@ -111,24 +112,25 @@ bool clock_equal(const struct clock *a, const struct clock *b)
     return true;
 }
 
-void clock_add(struct clock *clock, struct dot dot)
+void version_vector_add(struct version_vector *clock, struct dot dot)
 {
-    unsigned index = clock_find(clock, dot.actor);
+    unsigned index = version_vector_find(clock, dot.actor);
 
     assert(dot.actor.e > 0);
     assert(dot.counter > 0);
-    if (clock_has(clock, index, dot.actor)) {
+    if (version_vector_has(clock, index, dot.actor)) {
         clock->at[index].counter = MAX(clock->at[index].counter, dot.counter);
         return;
     }
-    clock_reserve(clock, clock->count + 1);
+    version_vector_reserve(clock, clock->count + 1);
     memmove(clock->at + index + 1, clock->at + index, (clock->count - index) * sizeof(*clock->at));
     clock->at[index] = dot;
     clock->count++;
 }
 
 /* Raises the counters of shared actors; returns how many of the other's actors are missing. */
-static unsigned clock_raise(struct clock *clock, const struct clock *other)
+static unsigned version_vector_raise(struct version_vector *clock,
+                                     const struct version_vector *other)
 {
     unsigned at = 0;
     unsigned missing = 0;
@@ -136,7 +138,7 @@ static unsigned clock_raise(struct clock *clock, const struct clock *other)
     for (unsigned i = 0; i < other->count; i++) {
         while (at < clock->count && actor_compare(clock->at[at].actor, other->at[i].actor) < 0)
             at++;
-        if (clock_has(clock, at, other->at[i].actor))
+        if (version_vector_has(clock, at, other->at[i].actor))
             clock->at[at].counter = MAX(clock->at[at].counter, other->at[i].counter);
         else
             missing++;
@@ -144,16 +146,16 @@ static unsigned clock_raise(struct clock *clock, const struct clock *other)
     return missing;
 }
 
-void clock_join(struct clock *clock, const struct clock *other)
+void version_vector_join(struct version_vector *clock, const struct version_vector *other)
 {
-    unsigned missing = clock_raise(clock, other);
+    unsigned missing = version_vector_raise(clock, other);
     unsigned mine = clock->count;
     unsigned theirs = other->count;
     unsigned to = mine + missing;
 
     if (missing == 0)
         return;
-    clock_reserve(clock, to);
+    version_vector_reserve(clock, to);
     clock->count = to;
 
     /* From the back, so that the entries move within the array: what is left of ours when the
@@ -175,19 +177,19 @@ void clock_join(struct clock *clock, const struct clock *other)
     assert(to == mine);
 }
 
-void clock_remove(struct clock *clock, struct actor actor)
+void version_vector_remove(struct version_vector *clock, struct actor actor)
 {
-    unsigned index = clock_find(clock, actor);
+    unsigned index = version_vector_find(clock, actor);
 
-    if (!clock_has(clock, index, actor))
+    if (!version_vector_has(clock, index, actor))
         return;
     clock->count--;
     memmove(clock->at + index, clock->at + index + 1, (clock->count - index) * sizeof(*clock->at));
 }
 
-void clock_encode(const struct clock *clock, struct buffer *buffer)
+void version_vector_encode(const struct version_vector *clock, struct buffer *buffer)
 {
-    assert(clock->count <= CLOCK_ENTRIES_MAX);
+    assert(clock->count <= VERSION_VECTOR_ENTRIES_MAX);
     buffer_reserve(buffer, 2 + clock->count * (size_t)DOT_SIZE);
     buffer_append_u16(buffer, (uint16_t)clock->count);
     for (unsigned i = 0; i < clock->count; i++) {
@@ -197,20 +199,21 @@ void clock_encode(const struct clock *clock, struct buffer *buffer)
     }
 }
 
-static bool clock_read(struct clock *clock, struct reader *reader)
+static bool version_vector_read(struct version_vector *clock, struct reader *reader)
 {
     unsigned count = reader_u16(reader);
 
-    if (reader->failed || count > CLOCK_ENTRIES_MAX || count > reader->rest.size / DOT_SIZE)
+    if (reader->failed || count > VERSION_VECTOR_ENTRIES_MAX ||
+        count > reader->rest.size / DOT_SIZE)
         return false;
-    clock_reserve(clock, count);
+    version_vector_reserve(clock, count);
     for (unsigned i = 0; i < count; i++) {
         struct dot *dot = &clock->at[i];
 
         dot->actor.run = reader_u64(reader);
         dot->actor.e = reader_u32(reader);
         dot->counter = reader_u64(reader);
-        if (dot->actor.e == 0 || dot->counter == 0 || dot->counter > CLOCK_COUNTER_MAX)
+        if (dot->actor.e == 0 || dot->counter == 0 || dot->counter > VERSION_VECTOR_COUNTER_MAX)
             return false;
         if (i > 0 && actor_compare(clock->at[i - 1].actor, dot->actor) >= 0)
             return false;
@@ -219,11 +222,11 @@ static bool clock_read(struct clock *clock, struct reader *reader)
     return true;
 }
 
-bool clock_decode(struct clock *clock, struct reader *reader)
+bool version_vector_decode(struct version_vector *clock, struct reader *reader)
 {
     clock->count = 0;
-    if (clock_read(clock, reader))
+    if (version_vector_read(clock, reader))
         return true;
-    clock_fini(clock);
+    version_vector_fini(clock);
     return false;
 }

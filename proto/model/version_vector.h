@@ -10,10 +10,10 @@
 
 #include "proto/base/bytes.h"
 
-enum { CLOCK_ENTRIES_MAX = 4096, ACTOR_SIZE = 12, DOT_SIZE = 20 };
+enum { VERSION_VECTOR_ENTRIES_MAX = 4096, ACTOR_SIZE = 12, DOT_SIZE = 20 };
 
 /* Decoding refuses more, so that counting on from what a peer sent never wraps. */
-#define CLOCK_COUNTER_MAX UINT64_C(0x7fffffffffffffff)
+#define VERSION_VECTOR_COUNTER_MAX UINT64_C(0x7fffffffffffffff)
 
 struct actor {
     uint64_t run;
@@ -26,7 +26,7 @@ struct dot {
 };
 
 /* All zeroes is the empty clock. Sorted by actor, each once, counters > 0. */
-struct clock {
+struct version_vector {
     unsigned count, capacity;
     struct dot *at;
 };
@@ -34,18 +34,22 @@ struct clock {
 int actor_compare(struct actor a, struct actor b);
 int dot_compare(struct dot a, struct dot b);
 
-void clock_fini(struct clock *clock);
-void clock_copy(struct clock *clock, const struct clock *other);       /* `clock` is replaced */
-uint64_t clock_counter(const struct clock *clock, struct actor actor); /* 0: not in it */
-bool clock_covers(const struct clock *clock, struct dot dot);
-bool clock_descends(const struct clock *clock, const struct clock *other); /* >= everywhere */
-bool clock_equal(const struct clock *a, const struct clock *b);
-void clock_add(struct clock *clock, struct dot dot);             /* counter = max of both */
-void clock_join(struct clock *clock, const struct clock *other); /* least upper bound */
-void clock_remove(struct clock *clock, struct actor actor);      /* R-settle's strip */
+void version_vector_fini(struct version_vector *clock);
+void version_vector_copy(struct version_vector *clock,
+                         const struct version_vector *other); /* `clock` is replaced */
+uint64_t version_vector_counter(const struct version_vector *clock,
+                                struct actor actor); /* 0: not in it */
+bool version_vector_covers(const struct version_vector *clock, struct dot dot);
+bool version_vector_descends(const struct version_vector *clock,
+                             const struct version_vector *other); /* >= everywhere */
+bool version_vector_equal(const struct version_vector *a, const struct version_vector *b);
+void version_vector_add(struct version_vector *clock, struct dot dot); /* counter = max of both */
+void version_vector_join(struct version_vector *clock,
+                         const struct version_vector *other); /* least upper bound */
+void version_vector_remove(struct version_vector *clock, struct actor actor); /* R-settle's strip */
 
 /* count u16, then per entry run u64, e u32, counter u64, little-endian. Encoding asserts
- * CLOCK_ENTRIES_MAX. Decoding replaces `clock`, in its memory; it refuses what is not canonical
- * (false), and then leaves `clock` empty. */
-void clock_encode(const struct clock *clock, struct buffer *buffer);
-MUST_CHECK bool clock_decode(struct clock *clock, struct reader *reader);
+ * VERSION_VECTOR_ENTRIES_MAX. Decoding replaces `clock`, in its memory; it refuses what is not
+ * canonical (false), and then leaves `clock` empty. */
+void version_vector_encode(const struct version_vector *clock, struct buffer *buffer);
+MUST_CHECK bool version_vector_decode(struct version_vector *clock, struct reader *reader);

@@ -55,22 +55,22 @@ static void check_claim(struct checker *checker, const struct op *op, const stru
 static void check_claims(struct checker *checker, const struct op *op, const struct op *shown)
 {
     const struct ledger *ledger = &checker->ledger;
-    const struct clock *claimed = &ledger->key[op->key].claimed;
+    const struct version_vector *claimed = &ledger->key[op->key].claimed;
 
     for (unsigned i = 0; i < op->covers.clock.count; i++) {
         struct dot dot = op->covers.clock.at[i];
 
-        for (; dot.counter > 0 && !clock_covers(claimed, dot); dot.counter--)
+        for (; dot.counter > 0 && !version_vector_covers(claimed, dot); dot.counter--)
             check_claim(checker, op, shown, dot);
     }
 }
 
-bool checker_covers_write(const struct checker *checker, const struct clock *clock,
+bool checker_covers_write(const struct checker *checker, const struct version_vector *clock,
                           const struct op *write)
 {
     const struct value *value = &checker->ledger.values[write->value];
 
-    if (write->has_context && !clock_descends(clock, &write->context.clock))
+    if (write->has_context && !version_vector_descends(clock, &write->context.clock))
         return false;
     if (write->kind != OP_PUT || ledger_dots_covered(&checker->ledger, clock, write->value) > 0)
         return true;
@@ -107,7 +107,7 @@ static void find_overlap(struct checker *checker, const struct op *op)
 static void check_overlap(struct checker *checker, const struct op *op)
 {
     checker->overlaps_checked++;
-    if (!clock_descends(&op->covers.clock, &op->due[op->owners].clock))
+    if (!version_vector_descends(&op->covers.clock, &op->due[op->owners].clock))
         find_overlap(checker, op);
 }
 
@@ -193,7 +193,7 @@ static void check_read(struct checker *checker, struct op *op)
     }
     if (op->outsiders && op->owners <= (int)count_bits(op->outsiders))
         return; /* perhaps no member has answered */
-    clock_join(&op->covers.clock, &checker->ledger.key[op->key].purged);
+    version_vector_join(&op->covers.clock, &checker->ledger.key[op->key].purged);
     for (unsigned i = 0;
          i < op->shown_count && op->begin_us > checker->ledger.key[op->key].purged_us; i++)
         checker_not_purged(checker, op->key, op->shown[i], NULL);

@@ -20,7 +20,7 @@ void checker_init(struct checker *checker, struct bytes cluster_name, const uint
 static void forget_disk(struct checker *checker, unsigned machine)
 {
     for (unsigned key = 0; key < LEDGER_KEYS; key++)
-        clock_fini(&checker->on_disk[key][machine]);
+        version_vector_fini(&checker->on_disk[key][machine]);
 }
 
 void checker_fini(struct checker *checker)
@@ -28,7 +28,7 @@ void checker_fini(struct checker *checker)
     ledger_fini(&checker->ledger);
     object_fini(&checker->decoded);
     for (unsigned i = 0; i < LEDGER_KEYS * LEDGER_NODES; i++)
-        clock_fini(&checker->held[i / LEDGER_NODES][i % LEDGER_NODES]);
+        version_vector_fini(&checker->held[i / LEDGER_NODES][i % LEDGER_NODES]);
     for (unsigned i = 0; i < LEDGER_NODES; i++) {
         forget_disk(checker, i);
         for (unsigned loop = 0; loop < LEDGER_LOOPS; loop++)
@@ -207,11 +207,11 @@ bool checker_dot_lives(const struct object *object, struct dot dot)
 static void check_gone(struct checker *checker, unsigned key, const struct object *object,
                        const char *where)
 {
-    const struct clock *claimed = &checker->ledger.key[key].claimed;
+    const struct version_vector *claimed = &checker->ledger.key[key].claimed;
 
     for (unsigned i = 0; i < object->clock.count; i++) {
         struct dot dot = object->clock.at[i];
-        uint64_t replaced = clock_counter(claimed, dot.actor); /* and all before it */
+        uint64_t replaced = version_vector_counter(claimed, dot.actor); /* and all before it */
 
         for (uint64_t counter = dot.counter; counter > replaced; counter--) {
             unsigned value;
@@ -286,7 +286,7 @@ static void note_owned(struct checker *checker, unsigned key, unsigned machine,
 {
     struct ledger *ledger = &checker->ledger;
 
-    clock_join(&checker->held[key][machine], &object->clock);
+    version_vector_join(&checker->held[key][machine], &object->clock);
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct dot dot = object->versions[i].dot;
         const struct value *value = &ledger->values[ledger_dot_find(ledger, key, dot)];

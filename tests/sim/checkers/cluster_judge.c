@@ -311,7 +311,7 @@ static void judge_key(struct sim_cluster *cluster, unsigned key, const struct bu
     /* Expiry is rounded up to a second, and noticed a tick later. */
     if (copies[0].size > 0 && checker_all_over(&object, cluster->purged_ms - 2000))
         checker_broken(&cluster->checker, 6, (int)key, "a dead key was not purged");
-    clock_join(&object.clock, &cluster->checker.ledger.key[key].purged);
+    version_vector_join(&object.clock, &cluster->checker.ledger.key[key].purged);
     checker_settled(&cluster->checker, key, &object);
     if (is_lost(cluster, key))
         judge_lost_key(cluster, key);

@@ -61,7 +61,7 @@ static bool covers_twin(const struct checker *checker, const struct context *con
         bool same = !put->blind || put->pinned || request_id_compare(&value->mints[i].id, id) == 0;
 
         if (same && value->mints[i].owned & took &&
-            clock_covers(&context->clock, value->mints[i].dot))
+            version_vector_covers(&context->clock, value->mints[i].dot))
             return true;
     }
     return false;
@@ -73,7 +73,7 @@ static void check_replaced(struct checker *checker, const struct op *op,
 {
     if (op->state != OP_DONE || !op->has_context || !promised(checker, op))
         return;
-    if (!clock_descends(&joined->clock, &op->context.clock)) {
+    if (!version_vector_descends(&joined->clock, &op->context.clock)) {
         checker_broken(checker, 1, (int)op->key,
                        "what the %s of client %u at %.6f replaced is not covered any more",
                        op->kind == OP_PUT ? "put" : "delete", op->client,

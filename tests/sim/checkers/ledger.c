@@ -65,7 +65,7 @@ void ledger_init(struct ledger *ledger)
 static void forget_due(struct due *due)
 {
     for (unsigned r = 0; due && r <= LEDGER_OWNERS_MAX; r++) {
-        clock_fini(&due[r].clock);
+        version_vector_fini(&due[r].clock);
         due[r].last_write = 0;
     }
 }
@@ -82,8 +82,8 @@ void ledger_fini(struct ledger *ledger)
     for (unsigned i = 1; i < ledger->value_count; i++)
         mem_free(ledger->values[i].mints);
     for (unsigned i = 0; i < LEDGER_KEYS; i++) {
-        clock_fini(&ledger->key[i].claimed);
-        clock_fini(&ledger->key[i].purged);
+        version_vector_fini(&ledger->key[i].claimed);
+        version_vector_fini(&ledger->key[i].purged);
         forget_due(ledger->key[i].due);
     }
     mem_free(ledger->ops);
@@ -117,7 +117,7 @@ static struct due *copy_due(const struct due *due)
     struct due *copy = mem_alloc((LEDGER_OWNERS_MAX + 1) * sizeof(*copy));
 
     for (unsigned r = 0; r <= LEDGER_OWNERS_MAX; r++) {
-        clock_copy(&copy[r].clock, &due[r].clock);
+        version_vector_copy(&copy[r].clock, &due[r].clock);
         copy[r].last_write = due[r].last_write;
     }
     return copy;
@@ -137,7 +137,7 @@ unsigned ledger_begin(struct ledger *ledger, const struct op *op, size_t size)
     if (op->kind == OP_GET)
         ledger->ops[index].due = copy_due(key->due);
     else
-        clock_join(&key->claimed, &op->context.clock);
+        version_vector_join(&key->claimed, &op->context.clock);
     if (op->kind == OP_PUT)
         ledger->ops[index].value = add_value(ledger, index, size);
     key->blind.open += op->blind;
@@ -212,9 +212,9 @@ void ledger_add_due(struct ledger *ledger, const struct op *write, unsigned n_ma
 
         if (write->owners + (int)r <= (int)n_max)
             continue;
-        clock_join(&due->clock, &write->context.clock);
+        version_vector_join(&due->clock, &write->context.clock);
         if (value->mint_count == 1 && !write->lww)
-            clock_add(&due->clock, value->mints[0].dot);
+            version_vector_add(&due->clock, value->mints[0].dot);
         due->last_write = MAX(due->last_write, 1 + (unsigned)(write - ledger->ops));
     }
 }
@@ -342,12 +342,13 @@ static bool marks(const struct context *context, const struct request_id *id)
     return false;
 }
 
-unsigned ledger_dots_covered(const struct ledger *ledger, const struct clock *clock, unsigned value)
+unsigned ledger_dots_covered(const struct ledger *ledger, const struct version_vector *clock,
+                             unsigned value)
 {
     unsigned count = 0;
 
     for (unsigned i = 0; i < ledger->values[value].mint_count; i++)
-        count += clock_covers(clock, ledger->values[value].mints[i].dot);
+        count += version_vector_covers(clock, ledger->values[value].mints[i].dot);
     return count;
 }
 
@@ -356,7 +357,7 @@ bool ledger_covers(const struct ledger *ledger, const struct context *context, u
     const struct value *found = &ledger->values[value];
 
     for (unsigned i = 0; i < found->mint_count; i++) {
-        if (!clock_covers(&context->clock, found->mints[i].dot) &&
+        if (!version_vector_covers(&context->clock, found->mints[i].dot) &&
             !marks(context, &found->mints[i].id))
             return false;
     }
@@ -392,7 +393,7 @@ bool ledger_may_be_gone(const struct ledger *ledger, unsigned value)
     return ledger->ops[ledger->values[value].op].expires || ledger_may_be_replaced(ledger, value);
 }
 
-static void print_clock(const char *word, const struct clock *clock)
+static void print_clock(const char *word, const struct version_vector *clock)
 {
     printf(" %s {", word);
     for (unsigned i = 0; i < clock->count; i++)

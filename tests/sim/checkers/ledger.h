@@ -39,7 +39,7 @@ enum op_state {
 
 /* What a read must know, by R + W > N. */
 struct due {
-    struct clock clock;
+    struct version_vector clock;
     unsigned last_write; /* 1 + the operation that began last; 0: none */
 };
 
@@ -108,8 +108,8 @@ struct removals {
 
 struct ledger_key {
     struct due due[LEDGER_OWNERS_MAX + 1]; /* for a read that begins now and counts [i] owners */
-    struct clock claimed;                  /* all contexts of writes begun so far, joined */
-    struct clock purged;                   /* the entries that owners have erased or stripped */
+    struct version_vector claimed;         /* all contexts of writes begun so far, joined */
+    struct version_vector purged;          /* the entries that owners have erased or stripped */
     uint64_t purged_us;                    /* when one last did */
     struct removals blind;
     struct removals emptying; /* deletes, and puts that expire */
@@ -161,7 +161,7 @@ unsigned ledger_value_next(const struct ledger *ledger, struct bytes bytes, size
 unsigned ledger_dot_find(const struct ledger *ledger, unsigned key, struct dot dot);
 /* The dot must be new. */
 void ledger_add_mint(struct ledger *ledger, unsigned key, unsigned value, const struct mint *mint);
-unsigned ledger_dots_covered(const struct ledger *ledger, const struct clock *clock,
+unsigned ledger_dots_covered(const struct ledger *ledger, const struct version_vector *clock,
                              unsigned value);
 /* Whether a context covers each version of a value, by its dot or by its id. */
 bool ledger_covers(const struct ledger *ledger, const struct context *context, unsigned value);

@@ -45,16 +45,16 @@ void checker_layout_has(struct checker *checker, unsigned copies)
 }
 
 static void known_to(const struct checker *checker, unsigned key, unsigned machine,
-                     struct clock *ret_clock)
+                     struct version_vector *ret_clock)
 {
-    clock_copy(ret_clock, &checker->held[key][machine]);
-    clock_join(ret_clock, &checker->ledger.key[key].purged);
+    version_vector_copy(ret_clock, &checker->held[key][machine]);
+    version_vector_join(ret_clock, &checker->ledger.key[key].purged);
 }
 
 static bool has_synced(const struct checker *checker, unsigned key, unsigned machine,
                        const struct object *object)
 {
-    CLEANUP(clock_fini) struct clock known = {0};
+    CLEANUP(version_vector_fini) struct version_vector known = {0};
 
     for (unsigned i = 0; i < object->version_count; i++) {
         const unsigned value = ledger_value_find(&checker->ledger, object->versions[i].value);
@@ -64,7 +64,7 @@ static bool has_synced(const struct checker *checker, unsigned key, unsigned mac
             return false;
     }
     known_to(checker, key, machine, &known);
-    return clock_descends(&known, &object->clock);
+    return version_vector_descends(&known, &object->clock);
 }
 
 void checker_dropped(struct checker *checker, unsigned key, const struct object *object,
@@ -80,7 +80,7 @@ void checker_dropped(struct checker *checker, unsigned key, const struct object 
 
 void checker_copied(struct checker *checker, unsigned key, unsigned machine, uint64_t since_us)
 {
-    CLEANUP(clock_fini) struct clock known = {0};
+    CLEANUP(version_vector_fini) struct version_vector known = {0};
 
     known_to(checker, key, machine, &known);
     for (unsigned i = 0; i < checker->ledger.op_count; i++) {

@@ -11,7 +11,7 @@ static inline unsigned checker_ever_owners(const struct checker *checker, unsign
 }
 
 /* Whether the clock covers this write, or what replaced it. */
-bool checker_covers_write(const struct checker *checker, const struct clock *clock,
+bool checker_covers_write(const struct checker *checker, const struct version_vector *clock,
                           const struct op *write);
 
 /* Whether a version of the object holds this value. */

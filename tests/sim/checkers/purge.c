@@ -65,7 +65,7 @@ void checker_purged(struct checker *checker, unsigned key, const struct object *
                        "a key is purged that has a value or a future timestamp");
     for (unsigned i = 0; i < object->clock.count; i++)
         if (!bury_dots(&checker->ledger, key, object, object->clock.at[i]) || erased)
-            clock_add(&checker->ledger.key[key].purged, object->clock.at[i]);
+            version_vector_add(&checker->ledger.key[key].purged, object->clock.at[i]);
 }
 
 void checker_not_purged(struct checker *checker, unsigned key, unsigned number,
@@ -85,7 +85,7 @@ void checker_on_disk(struct checker *checker, unsigned key, unsigned machine,
                      const struct object *object)
 {
     for (unsigned i = 0; i < object->version_count; i++)
-        clock_add(&checker->on_disk[key][machine], object->versions[i].dot);
+        version_vector_add(&checker->on_disk[key][machine], object->versions[i].dot);
 }
 
 /* For a value that was put once, the ledger also knows the copies in hints. */
@@ -98,7 +98,7 @@ static bool has_copy(const struct checker *checker, unsigned key, struct dot dot
         checker->owners[key] & ~(unsigned)(checker->outsiders | checker->doomed);
 
     for (unsigned i = 0; i < LEDGER_NODES; i++)
-        if (owners >> i & 1 && clock_covers(&checker->on_disk[key][i], dot))
+        if (owners >> i & 1 && version_vector_covers(&checker->on_disk[key][i], dot))
             return true;
     return number != 0 && value->mint_count == 1 &&
            (value->written & ~(value->lost | ledger->ops[value->op].lost));
@@ -129,7 +129,7 @@ bool checker_context_met(const struct checker *checker, const struct op *read)
             read->owners >= (int)(checker->n_max - checker->copies_lacking) ||
             (is_before_a_horizon(checker, read) && !has_copy(checker, read->key, dot));
 
-        if (!clock_covers(&read->covers.clock, dot) && !(destroyed && known))
+        if (!version_vector_covers(&read->covers.clock, dot) && !(destroyed && known))
             return false;
     }
     return true;

@@ -460,7 +460,7 @@ static void test_a_last_write_is_above_what_its_context_covers(void **state)
     wall_ms = UINT64_C(1700000000000) + f->rig.now_ms;
     f->options.set = RPC_OPTION_LWW | RPC_OPTION_CONTEXT;
     f->options.lww = true;
-    clock_add(&context.clock, (struct dot){.actor = elsewhere, .counter = 1});
+    version_vector_add(&context.clock, (struct dot){.actor = elsewhere, .counter = 1});
     context.stamp = stamp = (wall_ms + 400) << 16;
     token_seal(&keys, text("b"), text("k"), &context, &token);
     f->options.context = buffer_bytes(&token);

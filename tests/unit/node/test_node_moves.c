@@ -90,7 +90,7 @@ static int apply(struct fixture *f, unsigned from, unsigned to, uint64_t stamp, 
                               .bucket = text("b"),
                               .key = text(key)};
 
-    clock_add(&object.clock, (struct dot){{.run = 1, .e = 1}, 1});
+    version_vector_add(&object.clock, (struct dot){{.run = 1, .e = 1}, 1});
     object_encode(&object, &encoded);
     object_fini(&object);
     message.object = buffer_bytes(&encoded);

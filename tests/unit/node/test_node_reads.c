@@ -8,7 +8,8 @@
 
 static const unsigned owners[] = {0, 1};
 
-/* Has machine `to` hold a tombstone that CLOCK_ENTRIES_MAX others wrote, from `first` on. */
+/* Has machine `to` hold a tombstone that VERSION_VECTOR_ENTRIES_MAX others wrote, from `first` on.
+ */
 static void crowd(struct fixture *f, unsigned to, const char *key, uint64_t first)
 {
     CLEANUP(buffer_fini) struct buffer encoded = {0};
@@ -18,8 +19,8 @@ static void crowd(struct fixture *f, unsigned to, const char *key, uint64_t firs
                               .bucket = text("b"),
                               .key = text(key)};
 
-    for (unsigned i = 0; i < CLOCK_ENTRIES_MAX; i++)
-        clock_add(&object.clock, (struct dot){{.run = first + i, .e = 1}, 1});
+    for (unsigned i = 0; i < VERSION_VECTOR_ENTRIES_MAX; i++)
+        version_vector_add(&object.clock, (struct dot){{.run = first + i, .e = 1}, 1});
     object_encode(&object, &encoded);
     object_fini(&object);
     message.object = buffer_bytes(&encoded);

@@ -101,7 +101,8 @@ static void show_higher_counter(struct fixture *f, unsigned to, const char *key,
 
     version.dot.counter = known.counter + 5;
     version.request_id.bytes[0] = 1;
-    clock_add(&object.clock, (struct dot){.actor = known.actor, .counter = known.counter + 4});
+    version_vector_add(&object.clock,
+                       (struct dot){.actor = known.actor, .counter = known.counter + 4});
     assert_true(object_put(&object, NULL, &version));
     object_encode(&object, &encoded);
     object_fini(&object);

@@ -56,7 +56,7 @@ static int opened(const struct fixture *fixture, struct bytes token)
     int r = token_open(&fixture->keys, fixture->bucket, fixture->key, token, &context);
 
     if (r == 0) {
-        assert_true(clock_equal(&context.clock, &fixture->context.clock));
+        assert_true(version_vector_equal(&context.clock, &fixture->context.clock));
         assert_int_equal(context.marked_count, fixture->context.marked_count);
     } else {
         assert_null(context.clock.at);
@@ -198,8 +198,8 @@ static void test_a_token_fits_whatever_an_object_within_limits_holds(void **stat
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct reader reader;
 
-    buffer_append_u16(&encoded, CLOCK_ENTRIES_MAX);
-    for (uint64_t i = 1; i <= CLOCK_ENTRIES_MAX; i++) {
+    buffer_append_u16(&encoded, VERSION_VECTOR_ENTRIES_MAX);
+    for (uint64_t i = 1; i <= VERSION_VECTOR_ENTRIES_MAX; i++) {
         buffer_append_u64(&encoded, i);
         buffer_append_u32(&encoded, 1);
         buffer_append_u64(&encoded, 1);

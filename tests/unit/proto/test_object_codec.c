@@ -170,7 +170,8 @@ static void test_more_dead_ids_than_are_kept_are_refused(void **state)
         CLEANUP(buffer_fini) struct buffer buffer = {0};
 
         buffer_append_u8(&buffer, 1);
-        clock_encode(&(struct clock){.count = 1, .at = &(struct dot){actor_a, 1}}, &buffer);
+        version_vector_encode(&(struct version_vector){.count = 1, .at = &(struct dot){actor_a, 1}},
+                              &buffer);
         buffer_append_u16(&buffer, (uint16_t)count);
         for (unsigned i = 0; i < count; i++)
             buffer_append(&buffer, id_of(i).bytes, REQUEST_ID_SIZE);

@@ -48,7 +48,7 @@ static void test_a_retried_version_leaves_its_id_though_the_context_lacks_it(voi
 
     (void)state;
     put_twice(&first, &second, id_of(1000));
-    clock_copy(&context.clock, &second.clock);
+    version_vector_copy(&context.clock, &second.clock);
     object_delete(&second, &context);
     assert_int_equal(second.dead_count, 1);
     object_join(&second, &first);

@@ -487,7 +487,7 @@ static void test_13_a_clock_without_bound(void **state)
     CLEANUP(object_fini) struct object object = {0};
 
     for (uint32_t e = 1; e <= CHECKER_CLOCK_MAX + 1; e++)
-        clock_add(&object.clock, (struct dot){{0x77, e}, 1});
+        version_vector_add(&object.clock, (struct dot){{0x77, e}, 1});
     checker_object(&world->checker, KEY, &object, "in a test");
     expect_broken(world, 13);
 }

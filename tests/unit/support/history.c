@@ -92,12 +92,13 @@ struct history_event *history_add(struct history *history, uint64_t replaced, ui
 
 /* The checkers that look at one state. */
 
-static void check_covered(struct history *history, const struct clock *clock, uint64_t events)
+static void check_covered(struct history *history, const struct version_vector *clock,
+                          uint64_t events)
 {
     for (unsigned i = 0; i < history->event_count; i++) {
         const struct history_event *event = &history->events[i];
 
-        if (event->is_put && !(events & history_bit(i)) && clock_covers(clock, event->dot))
+        if (event->is_put && !(events & history_bit(i)) && version_vector_covers(clock, event->dot))
             history_violate(history, CONTEXT_CLAIMS_UNSEEN);
     }
 }
@@ -188,12 +189,12 @@ bool history_may_mint(const struct history_node *node)
 
 /* R-actor: a higher counter for an actor whose right I hold says that my store is too old. */
 static void notice_evidence(const struct history *history, struct history_node *node,
-                            const struct clock *clock)
+                            const struct version_vector *clock)
 {
     struct history_record *record = &node->record;
 
-    if (!history_may_mint(node) ||
-        clock_counter(clock, record->mint) <= clock_counter(&record->object.clock, record->mint))
+    if (!history_may_mint(node) || version_vector_counter(clock, record->mint) <=
+                                       version_vector_counter(&record->object.clock, record->mint))
         return;
     node->doubtful = false;
     if (history->mutant != MUTANT_EVIDENCE_IGNORED)
@@ -280,8 +281,8 @@ static void cut_context(struct context *context, const struct object *object)
     for (unsigned i = context->clock.count; i-- > 0;) {
         struct dot dot = context->clock.at[i];
 
-        if (!clock_covers(&object->clock, dot))
-            clock_remove(&context->clock, dot.actor);
+        if (!version_vector_covers(&object->clock, dot))
+            version_vector_remove(&context->clock, dot.actor);
     }
 }
 

@@ -279,7 +279,7 @@ static void op_strip(struct history *history, unsigned at, unsigned to)
         return;
     history->strips_left &= ~(1U << at);
     object_strip(&record->object);
-    if (record->mint.e > 0 && clock_counter(&record->object.clock, record->mint) == 0 &&
+    if (record->mint.e > 0 && version_vector_counter(&record->object.clock, record->mint) == 0 &&
         history->mutant != MUTANT_RIGHT_SURVIVES_STRIP)
         record->mint.e = 0;
 }

@@ -26,7 +26,7 @@ static void append(struct buffer *slice, struct copy copy)
                                     .value = {zeroes, (size_t)copy.size}};
 
     if (copy.size == TOMBSTONE)
-        clock_add(&object.clock, version.dot);
+        version_vector_add(&object.clock, version.dot);
     else
         assert_true(object_put(&object, NULL, &version));
     object_encode(&object, &encoded);

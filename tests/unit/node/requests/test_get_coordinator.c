@@ -219,7 +219,7 @@ static void encode_crowd(struct buffer *buffer, uint64_t first, unsigned count)
     struct object object = {0};
 
     for (unsigned i = 0; i < count; i++)
-        clock_add(&object.clock, (struct dot){{.run = first + i, .e = 1}, 1});
+        version_vector_add(&object.clock, (struct dot){{.run = first + i, .e = 1}, 1});
     buffer_clear(buffer);
     object_encode(&object, buffer);
     object_fini(&object);
@@ -230,8 +230,8 @@ static void test_what_is_together_more_than_an_object_is_no_answer(void **state)
     struct fixture *f = *state;
     unsigned behind[PREFLIST_MAX];
 
-    encode_crowd(&f->a, 1, CLOCK_ENTRIES_MAX);
-    encode_crowd(&f->b, 2, CLOCK_ENTRIES_MAX);
+    encode_crowd(&f->a, 1, VERSION_VECTOR_ENTRIES_MAX);
+    encode_crowd(&f->b, 2, VERSION_VECTOR_ENTRIES_MAX);
     for (unsigned early = 0; early < 2; early++) { /* it turns out before the answer, or after */
         f->options.r = 2 - early;
         f->options.ask_all = f->options.notfound_ok = true;
