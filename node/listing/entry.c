@@ -94,7 +94,7 @@ void entry_encode_delete(const struct page_entry *entry, const struct env *env,
 
     assert(!drop->lww);
     context_of(&context, &entry->object);
-    token_seal(&env->keys, request.bucket, request.key, &context, &token);
+    context_token_encode(&env->keys, request.bucket, request.key, &context, &token);
     request.options.context = buffer_bytes(&token);
     request.options.set &= RPC_OPTION_W | RPC_OPTION_PW | RPC_OPTION_DW;
     request.options.set |= RPC_OPTION_CONTEXT;

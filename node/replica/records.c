@@ -97,7 +97,7 @@ static void start_first(struct replica *replica)
     int r;
 
     store_expect(replica->store, &op->key);
-    op->token = ++replica->next_token;
+    op->tag = ++replica->next_tag;
     if (op->deadline_ms > 0 && replica->env->now_ms >= op->deadline_ms) {
         finish_op(replica, op, REPLICA_E_OVERLOADED, NULL);
         return;
@@ -115,11 +115,11 @@ static void start_first(struct replica *replica)
     }
     if (replica->unsent > 0 && replica_waits_for_link(replica, op))
         return;
-    r = store_read(replica->store, &op->key, op->token, replica->env->effects, &record);
+    r = store_read(replica->store, &op->key, op->tag, replica->env->effects, &record);
     if (op->link && (r == 0 || r == STORE_E_PENDING))
         replica_count_unsent(replica, op, record.object.size);
     if (r == STORE_E_PENDING)
-        map_set(&replica->reads, op->token, op);
+        map_set(&replica->reads, op->tag, op);
     else if (r == STORE_E_LATER)
         replica_list_add(&replica->large, op);
     else
@@ -154,7 +154,7 @@ void replica_turn_begin(struct replica *replica)
 
 void replica_read_done(struct replica *replica, const struct store_result *result)
 {
-    struct replica_op *op = map_remove(&replica->reads, result->token);
+    struct replica_op *op = map_remove(&replica->reads, result->tag);
 
     assert(op != NULL);
     finish_op(replica, op, result->outcome, &result->record);

@@ -24,7 +24,7 @@ struct replica_op {
     bool (*skips_read)(void *owner, struct replica_op *op);
     uint64_t item_hash; /* set for skips_read */
     void *owner;        /* the module that began it */
-    uint64_t token;
+    uint64_t tag;
     uint64_t link;             /* a peer's read: where the record goes */
     uint64_t deadline_ms;      /* the same: when the peer stops waiting; 0: none */
     uint64_t large;            /* counted in the link's `unsent` */
@@ -101,7 +101,7 @@ struct replica {
     struct replica_list large;    /* for the next turn: others come first */
     struct replica_list crowded;  /* writes that wait until a sync has freed memory */
     struct map reads;             /* token: an operation that waits for the disk */
-    uint64_t next_token;
+    uint64_t next_tag;
     struct latency disk_latency;
     struct damaged_key damaged;
     /* During a `run` with STORE_E_UNREADABLE: the record's name, empty if that is destroyed. */

@@ -215,8 +215,8 @@ static void request_pack_context(struct requests *requests, const struct request
     context->epoch = replica_date(requests->replica, NULL);
     if (request->method == RPC_GET)
         context->epoch = MIN(context->epoch, request->get.date);
-    pack_bin_head(buffer, token_size(context));
-    token_seal(&requests->env->keys, request->bucket, request->key, context, buffer);
+    pack_bin_head(buffer, context_token_size(context));
+    context_token_encode(&requests->env->keys, request->bucket, request->key, context, buffer);
     context_clear(context);
 }
 

@@ -72,7 +72,8 @@ static void fix_overwrite(const struct requests *requests, const struct request 
     onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
     onward->set |= RPC_OPTION_CONTEXT;
     assert(request->get_started);
-    token_seal(&requests->env->keys, request->bucket, request->key, &request->context, token);
+    context_token_encode(&requests->env->keys, request->bucket, request->key, &request->context,
+                         token);
     onward->context = buffer_bytes(token);
 }
 

@@ -92,10 +92,10 @@ bool options_open_context(struct requests *requests, struct request *request)
 
     if (!request->options.context.data)
         return true;
-    r = token_open(&requests->env->keys, request->bucket, request->key, request->options.context,
-                   &request->context);
+    r = context_token_decode(&requests->env->keys, request->bucket, request->key,
+                             request->options.context, &request->context);
     request->has_context = r == 0;
-    if (r == TOKEN_E_EXPIRED) {
+    if (r == CONTEXT_TOKEN_E_EXPIRED) {
         request_fail(requests, request, RPC_CONTEXT_EXPIRED, &details,
                      "the context was made under a key that is gone; read again");
     } else if (r != 0) {

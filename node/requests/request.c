@@ -275,7 +275,7 @@ void request_draw_id(struct requests *requests, struct request *request)
 bool request_mints(const struct request *request)
 {
     return request->method == RPC_PUT ||
-           (request->options.lww && !token_is_empty(request->options.context));
+           (request->options.lww && !context_token_is_empty(request->options.context));
 }
 
 bool request_repeatable(const struct request *request)

@@ -163,7 +163,7 @@ static bool must_read_timestamps(const struct requests *requests, const struct r
 static bool must_read_for_acks(const struct request *request, const struct object *object)
 {
     return request->method == RPC_DELETE && !request->get_started && object_empty(object) &&
-           token_is_empty(request->options.context);
+           context_token_is_empty(request->options.context);
 }
 
 /* A small write to a large key holds the whole object until the other owners have it. */

@@ -50,7 +50,7 @@ static void pack_limits(const struct node *node, struct buffer *buffer)
         {"object_bytes", node->env.config.object_bytes_max},
         {"siblings", node->env.config.siblings_max},
         {"request_bytes", scan_request.size_max},
-        {"context_bytes", TOKEN_SIZE_MAX},
+        {"context_bytes", CONTEXT_TOKEN_SIZE_MAX},
         {"timeout_ms", TIMEOUT_MS_MAX},
         {"ttl_ms", TTL_MS_MAX},
         {"connection_requests", node->env.config.client_requests_max},

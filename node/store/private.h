@@ -17,14 +17,14 @@
 #include "node/store/upkeep/mend.h"
 #include "node/store/upkeep/scrub.h"
 
-#define STORE_TOKEN_OWN (UINT64_C(1) << 63) /* reads that the store asked for itself */
+#define STORE_TAG_OWN (UINT64_C(1) << 63) /* reads that the store asked for itself */
 
 struct store_recovery;
 
 /* A read that waits for the disk. */
 struct pending {
     struct pending *next; /* in the list of free ones */
-    uint64_t token;
+    uint64_t tag;
     struct store_key key; /* bucket and key lie in `name` */
     struct buffer name;
     uint64_t segment, offset, size;
@@ -47,7 +47,7 @@ struct store {
     struct map pending; /* by token */
     struct pending *free_pending;
     struct buffer read_buffer; /* what store_read showed last */
-    uint64_t next_token;
+    uint64_t next_tag;
     uint64_t now_ms;          /* of the last event or tick */
     uint64_t put_ms;          /* of the last put */
     uint64_t removal_write;   /* has the last removal */

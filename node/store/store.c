@@ -145,7 +145,7 @@ static void emit_read(struct pending *pending, struct effects *effects)
     pending->waits = false;
     effects_add(effects,
                 &(struct effect){.kind = EFFECT_DISK_READ,
-                                 .to = pending->token,
+                                 .to = pending->tag,
                                  .file = pending->segment,
                                  .offset = pending->offset,
                                  .size = pending->size},
@@ -161,7 +161,7 @@ static void read_entry(struct pending *pending, const struct entry *entry, struc
     emit_read(pending, effects);
 }
 
-static struct pending *pending_new(struct store *store, const struct store_key *key, uint64_t token)
+static struct pending *pending_new(struct store *store, const struct store_key *key, uint64_t tag)
 {
     struct pending *pending = store->free_pending;
 
@@ -176,8 +176,8 @@ static struct pending *pending_new(struct store *store, const struct store_key *
     pending->key = *key;
     pending->key.bucket.data = pending->name.data;
     pending->key.key.data = pending->name.data + key->bucket.size;
-    pending->token = token;
-    map_set(&store->pending, token, pending);
+    pending->tag = tag;
+    map_set(&store->pending, tag, pending);
     return pending;
 }
 
@@ -201,14 +201,14 @@ void store_expect(const struct store *store, struct store_key *key)
     key->fingerprint = store_state_fingerprint(store, key);
 }
 
-int store_read(struct store *store, const struct store_key *key, uint64_t token,
+int store_read(struct store *store, const struct store_key *key, uint64_t tag,
                struct effects *effects, struct store_record *ret_record)
 {
     struct entry *entry;
     int r;
 
     assert(!store->recovery);
-    assert(token != 0 && !(token & STORE_TOKEN_OWN));
+    assert(tag != 0 && !(tag & STORE_TAG_OWN));
     r = lookup(store, key, &entry);
     if (r != 0)
         return r;
@@ -221,7 +221,7 @@ int store_read(struct store *store, const struct store_key *key, uint64_t token,
     }
     r = read_memory(store, key, entry, ret_record);
     if (r == STORE_E_PENDING) {
-        read_entry(pending_new(store, key, token), entry, effects);
+        read_entry(pending_new(store, key, tag), entry, effects);
         ret_record->object.size = entry->size;
     }
     return r;
@@ -296,7 +296,7 @@ static bool read_done(struct store *store, const struct event *event, struct eff
 {
     struct pending *pending = map_get(&store->pending, event->from);
     struct log_place place;
-    struct store_result result = {.token = event->from};
+    struct store_result result = {.tag = event->from};
     bool refused;
 
     if (!pending)
@@ -365,9 +365,9 @@ bool store_step(struct store *store, const struct event *event, struct effects *
     store->now_ms = MAX(store->now_ms, event->now_ms);
     if (event->kind == EVENT_DISK_READ && store->recovery)
         store_recovery_step(store, event, effects);
-    else if (event->kind == EVENT_DISK_READ && event->from == store->scrub.token)
+    else if (event->kind == EVENT_DISK_READ && event->from == store->scrub.tag)
         store_scrub_read(store, event, effects);
-    else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TOKEN_OWN))
+    else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TAG_OWN))
         store_compaction_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ)
         return read_done(store, event, effects, ret_result);

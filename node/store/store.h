@@ -61,7 +61,7 @@ struct store_record {
 
 /* The end of a read that was STORE_E_PENDING. */
 struct store_result {
-    uint64_t token;
+    uint64_t tag;
     int outcome;                /* as of store_read, or STORE_E_REFUSED */
     struct store_record record; /* borrowed until the next call */
 };
@@ -178,7 +178,7 @@ void store_expect(const struct store *store, struct store_key *key);
  * unique among pending reads; only the object's size is filled, about), STORE_E_UNREADABLE,
  * STORE_E_MARKED, STORE_E_LATER. Of an unreadable record or a marker only bucket and key are
  * filled; they are empty if the damage has destroyed them. */
-MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint64_t token,
+MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint64_t tag,
                           struct effects *effects, struct store_record *ret_record);
 
 /* The own records as a hash tree, which follows every change; for as long as the store lives. */

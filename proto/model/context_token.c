@@ -7,13 +7,14 @@
 
 enum {
     TOKEN_HEAD_SIZE = 1 + 4,
-    TOKEN_SIZE_MIN = TOKEN_HEAD_SIZE + 2 + 2 + TOKEN_MAC_SIZE,
+    TOKEN_SIZE_MIN = TOKEN_HEAD_SIZE + 2 + 2 + CONTEXT_TOKEN_MAC_SIZE,
 };
 
 /* SipHash-2-4 with 128 bits: made for authenticating what is short. Lengths go before bucket and
  * key, so that no two pairs give the same input. */
-static void token_mac(uint8_t ret_mac[static TOKEN_MAC_SIZE], const struct context_key *context_key,
-                      struct bytes bucket, struct bytes key, struct bytes content)
+static void token_mac(uint8_t ret_mac[static CONTEXT_TOKEN_MAC_SIZE],
+                      const struct context_key *context_key, struct bytes bucket, struct bytes key,
+                      struct bytes content)
 {
     uint8_t sizes[3] = {(uint8_t)bucket.size, (uint8_t)key.size, (uint8_t)(key.size >> 8)};
     struct siphash state;
@@ -26,37 +27,37 @@ static void token_mac(uint8_t ret_mac[static TOKEN_MAC_SIZE], const struct conte
     siphash_add(&state, key);
     siphash_add(&state, content);
     mac = siphash128_end(&state);
-    static_assert(TOKEN_MAC_SIZE == sizeof(mac), "128 bits");
+    static_assert(CONTEXT_TOKEN_MAC_SIZE == sizeof(mac), "128 bits");
     bytes_store64(ret_mac, mac.low);
     bytes_store64(ret_mac + 8, mac.high);
 }
 
-size_t token_size(const struct context *context)
+size_t context_token_size(const struct context *context)
 {
-    return TOKEN_HEAD_SIZE + context_encoded_size(context) + TOKEN_MAC_SIZE;
+    return TOKEN_HEAD_SIZE + context_encoded_size(context) + CONTEXT_TOKEN_MAC_SIZE;
 }
 
-bool token_is_empty(struct bytes token)
+bool context_token_is_empty(struct bytes token)
 {
     return token.size == TOKEN_SIZE_MIN;
 }
 
-void token_seal(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
-                const struct context *context, struct buffer *token)
+void context_token_encode(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
+                          const struct context *context, struct buffer *token)
 {
     size_t start = token->size;
-    uint8_t mac[TOKEN_MAC_SIZE];
+    uint8_t mac[CONTEXT_TOKEN_MAC_SIZE];
 
     assert(keys->context_count > 0);
-    buffer_reserve(token, token_size(context));
-    buffer_append_u8(token, TOKEN_VERSION);
+    buffer_reserve(token, context_token_size(context));
+    buffer_append_u8(token, CONTEXT_TOKEN_VERSION);
     buffer_append_u32(token, keys->contexts[0].id);
     context_encode(context, token);
     token_mac(mac, &keys->contexts[0], bucket, key,
               bytes_of(token->data + start, token->size - start));
     buffer_append(token, mac, sizeof(mac));
-    assert(token->size - start == token_size(context));
-    assert(token_size(context) <= TOKEN_SIZE_MAX);
+    assert(token->size - start == context_token_size(context));
+    assert(context_token_size(context) <= CONTEXT_TOKEN_SIZE_MAX);
 }
 
 static const struct context_key *find_key(const struct cluster_keys *keys, uint32_t id)
@@ -68,27 +69,27 @@ static const struct context_key *find_key(const struct cluster_keys *keys, uint3
     return NULL;
 }
 
-int token_open(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
-               struct bytes token, struct context *ret_context)
+int context_token_decode(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
+                         struct bytes token, struct context *ret_context)
 {
     struct reader reader = {0};
     const struct context_key *context_key;
-    uint8_t mac[TOKEN_MAC_SIZE];
+    uint8_t mac[CONTEXT_TOKEN_MAC_SIZE];
     struct bytes content;
 
-    if (token.size < TOKEN_SIZE_MIN || token.size > TOKEN_SIZE_MAX)
-        return TOKEN_E_INVALID;
+    if (token.size < TOKEN_SIZE_MIN || token.size > CONTEXT_TOKEN_SIZE_MAX)
+        return CONTEXT_TOKEN_E_INVALID;
     if (bucket.size > BUCKET_SIZE_MAX || key.size > KEY_SIZE_MAX)
-        return TOKEN_E_INVALID;
-    content = bytes_of(token.data, token.size - TOKEN_MAC_SIZE);
+        return CONTEXT_TOKEN_E_INVALID;
+    content = bytes_of(token.data, token.size - CONTEXT_TOKEN_MAC_SIZE);
     reader.rest = content;
-    if (reader_u8(&reader) != TOKEN_VERSION)
-        return TOKEN_E_INVALID;
+    if (reader_u8(&reader) != CONTEXT_TOKEN_VERSION)
+        return CONTEXT_TOKEN_E_INVALID;
     context_key = find_key(keys, reader_u32(&reader));
     if (!context_key)
-        return TOKEN_E_EXPIRED;
+        return CONTEXT_TOKEN_E_EXPIRED;
     token_mac(mac, context_key, bucket, key, content);
     if (sodium_memcmp(mac, token.data + content.size, sizeof(mac)) != 0)
-        return TOKEN_E_INVALID;
-    return context_decode(ret_context, &reader) ? 0 : TOKEN_E_INVALID;
+        return CONTEXT_TOKEN_E_INVALID;
+    return context_decode(ret_context, &reader) ? 0 : CONTEXT_TOKEN_E_INVALID;
 }

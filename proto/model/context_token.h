@@ -8,25 +8,26 @@
 #include "proto/model/object.h"
 
 enum {
-    TOKEN_VERSION = 1,
-    TOKEN_MAC_SIZE = 16,
+    CONTEXT_TOKEN_VERSION = 1,
+    CONTEXT_TOKEN_MAC_SIZE = 16,
     /* version u8, key id u32, clock, marked ids, stamp, MAC; 85 bytes for three actors */
-    TOKEN_SIZE_MAX = 1 + 4 + 2 + VERSION_VECTOR_ENTRIES_MAX * DOT_SIZE + 2 +
-                     OBJECT_DEAD_IDS_MAX * REQUEST_ID_SIZE + 8 + TOKEN_MAC_SIZE,
+    CONTEXT_TOKEN_SIZE_MAX = 1 + 4 + 2 + VERSION_VECTOR_ENTRIES_MAX * DOT_SIZE + 2 +
+                             OBJECT_DEAD_IDS_MAX * REQUEST_ID_SIZE + 8 + CONTEXT_TOKEN_MAC_SIZE,
 };
 
-enum token_outcome {
-    TOKEN_E_INVALID = 1, /* not a token of ours for this bucket and key */
-    TOKEN_E_EXPIRED,     /* made under a key that is not known here: read again */
+enum context_token_outcome {
+    CONTEXT_TOKEN_E_INVALID = 1, /* not a token of ours for this bucket and key */
+    CONTEXT_TOKEN_E_EXPIRED,     /* made under a key that is not known here: read again */
 };
 
 /* Appends the token. `context` is that of an object within its limits (object_within_limits). */
-void token_seal(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
-                const struct context *context, struct buffer *token);
-size_t token_size(const struct context *context); /* of what token_seal appends */
+void context_token_encode(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
+                          const struct context *context, struct buffer *token);
+size_t context_token_size(const struct context *context); /* of what context_token_encode appends */
 /* Whether the token has the size of a context that covers nothing. It is not authenticated. */
-bool token_is_empty(struct bytes token);
-/* 0 or enum token_outcome. Replaces `ret_context`, in its memory; without success it is empty, or
- * untouched. */
-MUST_CHECK int token_open(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
-                          struct bytes token, struct context *ret_context);
+bool context_token_is_empty(struct bytes token);
+/* 0 or enum context_token_outcome. Replaces `ret_context`, in its memory; without success it is
+ * empty, or untouched. */
+MUST_CHECK int context_token_decode(const struct cluster_keys *keys, struct bytes bucket,
+                                    struct bytes key, struct bytes token,
+                                    struct context *ret_context);

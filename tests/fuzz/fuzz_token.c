@@ -10,7 +10,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static int open_token(const struct cluster_keys *keys, struct bytes token, struct context *context)
 {
-    return token_open(keys, bytes_of_string("b"), bytes_of_string("k"), token, context);
+    return context_token_decode(keys, bytes_of_string("b"), bytes_of_string("k"), token, context);
 }
 
 static void seal_and_open(const struct cluster_keys *keys, const struct context *context,
@@ -21,7 +21,7 @@ static void seal_and_open(const struct cluster_keys *keys, const struct context 
     CLEANUP(buffer_fini) struct buffer again = {0};
     size_t bit;
 
-    token_seal(keys, bytes_of_string("b"), bytes_of_string("k"), context, &token);
+    context_token_encode(keys, bytes_of_string("b"), bytes_of_string("k"), context, &token);
     assert(open_token(keys, buffer_bytes(&token), &opened) == 0);
     context_encode(&opened, &again);
     assert(bytes_equal(buffer_bytes(&again), expected));

@@ -26,7 +26,7 @@ enum { DISK_READS_TOGETHER = 8 };
 struct coming_reads {
     struct coming_read {
         struct segment *segment; /* NULL: it could not be opened, `error` */
-        uint64_t token, offset, size;
+        uint64_t tag, offset, size;
         int error;
     } * at;
     unsigned next, fetched; /* before these they are carried out; fetched from memory */

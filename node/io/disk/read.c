@@ -26,7 +26,7 @@ struct read_job {
     struct job job;
     struct disk *disk;
     struct segment *segment;
-    uint64_t token, offset, size, begun_us;
+    uint64_t tag, offset, size, begun_us;
     int error;
     uint8_t *data;
     size_t got;
@@ -79,7 +79,7 @@ static void done_read(struct job *job)
     segments_release(&disk->segments, read->segment);
     feed_event(disk->feed,
                (struct event){.kind = EVENT_DISK_READ,
-                              .from = read->token,
+                              .from = read->tag,
                               .bytes = bytes_of(read->data, read->error ? 0 : read->got),
                               .error = read->error,
                               .took_us = MAX(clock_us() - read->begun_us, UINT64_C(1))});
@@ -95,7 +95,7 @@ static void read_elsewhere(struct disk *disk, const struct coming_read *coming)
     *read = (struct read_job){.job = {.run = run_read, .done = done_read},
                               .disk = disk,
                               .segment = coming->segment,
-                              .token = coming->token,
+                              .tag = coming->tag,
                               .offset = coming->offset,
                               .size = coming->size,
                               .begun_us = clock_us()};
@@ -159,7 +159,7 @@ static void read_ahead(const struct coming_read *read)
 void disk_read(struct disk *disk, const struct effect *effect)
 {
     struct coming_reads *coming = &disk->coming;
-    struct coming_read read = {.token = effect->to, .offset = effect->offset, .size = effect->size};
+    struct coming_read read = {.tag = effect->to, .offset = effect->offset, .size = effect->size};
     bool created;
 
     read.error = -segments_open(&disk->segments, effect->file, false, &read.segment, &created);
@@ -209,7 +209,7 @@ bool disk_next_read(struct disk *disk, bool all, struct event *ret_event)
         buffer_fini(&disk->scratch);
     while ((read = next_coming(&disk->coming, all))) {
         *ret_event =
-            (struct event){.kind = EVENT_DISK_READ, .from = read->token, .error = read->error};
+            (struct event){.kind = EVENT_DISK_READ, .from = read->tag, .error = read->error};
         if (read->error)
             return true;
         if (read_now(disk, read)) {

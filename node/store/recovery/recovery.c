@@ -248,9 +248,9 @@ static void begin_file(struct store *store)
 static void emit_recovery_read(struct store *store, struct effect *read, struct effects *effects)
 {
     assert(read->size > 0);
-    store->recovery->token = STORE_TOKEN_OWN | ++store->next_token;
+    store->recovery->tag = STORE_TAG_OWN | ++store->next_tag;
     read->kind = EFFECT_DISK_READ;
-    read->to = store->recovery->token;
+    read->to = store->recovery->tag;
     effects_add(effects, read, bytes_of(NULL, 0));
 }
 
@@ -482,7 +482,7 @@ void store_recovery_step(struct store *store, const struct event *event, struct 
     struct store_recovery *recovery = store->recovery;
 
     assert(event->kind == EVENT_DISK_READ);
-    if (event->from != recovery->token)
+    if (event->from != recovery->tag)
         return;
     if (!recovery->loaded) {
         store_load_feed(&recovery->load, event->bytes, event->error);

@@ -39,7 +39,7 @@ struct store_recovery {
     struct file *files;    /* by id; with a checkpoint also those that it knows and that are gone */
     unsigned file_count, file; /* the one being read */
     struct store_scan scan;
-    uint64_t token;
+    uint64_t tag;
     uint64_t again_ms;            /* the disk refused: when to ask again; 0: it did not */
     uint64_t told_ms;             /* when the log last said so */
     struct map suspect_positions; /* of damaged records, with the lowest bit set */

@@ -441,8 +441,8 @@ static void read_victim(struct store *store, struct effects *effects)
     struct effect read = {.kind = EFFECT_DISK_READ, .file = compaction->scan.segment};
 
     assert(compaction->state == COMPACTION_READ);
-    compaction->token = STORE_TOKEN_OWN | ++store->next_token;
-    read.to = compaction->token;
+    compaction->tag = STORE_TAG_OWN | ++store->next_tag;
+    read.to = compaction->tag;
     compaction->scan.read_size =
         MIN(MAX(compaction->budget, step_size(store)), (uint64_t)SCAN_READ_SIZE);
     store_scan_want(&compaction->scan, &read.offset, &read.size);
@@ -553,8 +553,8 @@ void store_compaction_read(struct store *store, const struct event *event, struc
 {
     struct store_compaction *compaction = &store->compaction;
 
-    assert(event->from & STORE_TOKEN_OWN);
-    if (compaction->state != COMPACTION_WAIT || event->from != compaction->token || store->failed)
+    assert(event->from & STORE_TAG_OWN);
+    if (compaction->state != COMPACTION_WAIT || event->from != compaction->tag || store->failed)
         return;
     /* A segment that was missing when the store opened reads as an empty one. */
     if (event->error != 0 && !(event->error == ENOENT && current_victim(store)->damaged)) {

@@ -50,7 +50,7 @@ struct store_compaction {
     uint64_t budget;       /* bytes that this turn may still read or copy */
     uint64_t sweep_to;     /* segments up to this one are compacted oldest first */
     uint64_t write;
-    uint64_t token;
+    uint64_t tag;
     uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */
     bool look;           /* something changed since no segment was found worth it */
     bool more_to_read;   /* COMPACTION_COPY began because no more records can be held */

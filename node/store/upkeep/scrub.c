@@ -48,7 +48,7 @@ static void end_pass(struct store_scrub *scrub, uint64_t now_ms)
 {
     const uint64_t rest_ms = MAX(REST_FACTOR * (now_ms - scrub->begin_ms), (uint64_t)REST_MS_MIN);
 
-    assert(scrub->token == 0);
+    assert(scrub->tag == 0);
     assert(scrub->begin_ms <= now_ms);
     store_scan_fini(&scrub->scan);
     scrub->begin_ms = now_ms + MIN(rest_ms, (uint64_t)REST_MS_MAX);
@@ -64,7 +64,7 @@ uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *ef
     assert(!store->recovery && bytes_max > 0);
     if (scrub->begin_ms == 0)
         scrub->begin_ms = store->now_ms + FIRST_MS;
-    if (scrub->token || store->now_ms < scrub->begin_ms)
+    if (scrub->tag || store->now_ms < scrub->begin_ms)
         return 0;
     if (scrub->last == 0) {
         scrub->last = store->writer.next_segment - 1;
@@ -77,7 +77,7 @@ uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *ef
     scrub->scan.read_size = MIN(bytes_max, (uint64_t)READ_SIZE_MAX);
     store_scan_want(&scrub->scan, &read.offset, &read.size);
     read.file = scrub->scan.segment;
-    read.to = scrub->token = STORE_TOKEN_OWN | ++store->next_token;
+    read.to = scrub->tag = STORE_TAG_OWN | ++store->next_tag;
     effects_add(effects, &read, bytes_of(NULL, 0));
     scrub->pending_bytes -= read.size;
     return read.size;
@@ -129,8 +129,8 @@ static bool check_bytes(struct store *store, const struct event *event, struct e
 
 void store_scrub_read(struct store *store, const struct event *event, struct effects *effects)
 {
-    assert(event->from == store->scrub.token);
-    store->scrub.token = 0;
+    assert(event->from == store->scrub.tag);
+    store->scrub.tag = 0;
     if (!check_bytes(store, event, effects))
         store->scrub.end = 0;
 }

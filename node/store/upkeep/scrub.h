@@ -9,7 +9,7 @@
 
 struct store_scrub {
     struct store_scan scan;
-    uint64_t token;    /* of the read under way; 0: none */
+    uint64_t tag;      /* of the read under way; 0: none */
     uint64_t last;     /* the newest segment of this pass; 0: no pass is under way */
     uint64_t end;      /* of the bytes to check in the scan's segment; 0: it is done */
     uint64_t begin_ms; /* of this pass, or of the next; 0: not chosen yet */

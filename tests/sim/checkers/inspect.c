@@ -63,7 +63,7 @@ int inspection_read(struct inspection *inspection, const struct store_key *key,
     if (r == STORE_E_PENDING) {
         for (unsigned i = 0; i < ROUNDS_MAX && !answer_reads(inspection, &result); i++) {
         }
-        assert(result.token == TOKEN);
+        assert(result.tag == TOKEN);
         r = result.outcome;
         record = result.record;
     }

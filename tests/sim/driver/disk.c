@@ -7,7 +7,7 @@
 enum { SYNC_EVERY_US = 100000 };
 
 struct read_job {
-    uint64_t token, file, offset, size, begun_us;
+    uint64_t tag, file, offset, size, begun_us;
 };
 
 static uint64_t soon(struct driver *driver, uint32_t us_max)
@@ -322,9 +322,8 @@ static void on_sync(struct driver *driver, struct driver_part *part)
 
 static void on_read(struct driver *driver, struct driver_part *part, const struct read_job *job)
 {
-    struct event event = {.kind = EVENT_DISK_READ,
-                          .from = job->token,
-                          .took_us = driver->heap->now_us - job->begun_us};
+    struct event event = {
+        .kind = EVENT_DISK_READ, .from = job->tag, .took_us = driver->heap->now_us - job->begun_us};
     CLEANUP(mem_freep) uint8_t *copy = NULL;
 
     if (disk_read(&part->disk, job->file, job->offset, job->size, &event.bytes)) {

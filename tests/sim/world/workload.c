@@ -246,8 +246,9 @@ unsigned workload_issue(struct workload *workload, const struct workload_order *
         buffer_append(&client->token, order->token->data, order->token->size);
         request->options.context = buffer_bytes(&client->token);
         request->options.set |= RPC_OPTION_CONTEXT;
-        op.has_context = token_open(&workload->checker->keys, request->bucket, request->key,
-                                    request->options.context, &op.context) == 0;
+        op.has_context =
+            context_token_decode(&workload->checker->keys, request->bucket, request->key,
+                                 request->options.context, &op.context) == 0;
         assert(op.has_context);
     }
     client->busy = true;
@@ -312,8 +313,8 @@ static void keep_context(struct workload *workload, struct workload_client *clie
         return; /* not all is known: the older one stays usable */
     buffer_clear(token);
     buffer_append(token, reply->context.data, reply->context.size);
-    op->told = token_open(&workload->checker->keys, client->request.bucket, client->request.key,
-                          buffer_bytes(token), &op->covers) == 0;
+    op->told = context_token_decode(&workload->checker->keys, client->request.bucket,
+                                    client->request.key, buffer_bytes(token), &op->covers) == 0;
     if (!op->told)
         checker_broken(workload->checker, 5, (int)op->key, "a context that cannot be opened");
 }

@@ -462,17 +462,18 @@ static void test_a_last_write_is_above_what_its_context_covers(void **state)
     f->options.lww = true;
     version_vector_add(&context.clock, (struct dot){.actor = elsewhere, .counter = 1});
     context.stamp = stamp = (wall_ms + 400) << 16;
-    token_seal(&keys, text("b"), text("k"), &context, &token);
+    context_token_encode(&keys, text("b"), text("k"), &context, &token);
     f->options.context = buffer_bytes(&token);
     request = node_rig_put(&f->rig, 0, "k", text("v"), &f->options);
     assert_string_equal(code(f, request), "");
-    assert_int_equal(
-        token_open(&keys, text("b"), text("k"), node_rig_context(&f->rig, request), &context), 0);
+    assert_int_equal(context_token_decode(&keys, text("b"), text("k"),
+                                          node_rig_context(&f->rig, request), &context),
+                     0);
     assert_true(context.stamp > stamp);
 
     context.stamp = stamp = (wall_ms + 3600000) << 16;
     buffer_clear(&token);
-    token_seal(&keys, text("b"), text("k"), &context, &token);
+    context_token_encode(&keys, text("b"), text("k"), &context, &token);
     f->options.context = buffer_bytes(&token);
     request = node_rig_put(&f->rig, 0, "k", text("w"), &f->options);
     assert_string_equal(code(f, request), "");

@@ -289,9 +289,9 @@ static void test_a_former_owner_pauses_while_a_record_is_suspect(void **state)
     entry = store_index_next(&replica->store->index, &(struct index_cursor){0});
     assert_non_null(entry);
     entry->flags |= ENTRY_SUSPECT;
-    reads = replica->next_token;
+    reads = replica->next_tag;
     node_rig_run(&f->rig, 2000);
-    assert_in_range(replica->next_token - reads, 1, 5);
+    assert_in_range(replica->next_tag - reads, 1, 5);
     entry->flags ^= ENTRY_SUSPECT;
     assert_moved(f, 1);
 }

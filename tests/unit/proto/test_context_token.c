@@ -34,7 +34,8 @@ static int setup(void **state)
     fixture.context = (struct context){0};
     context_of(&fixture.context, &object);
     fixture.token = (struct buffer){0};
-    token_seal(&fixture.keys, fixture.bucket, fixture.key, &fixture.context, &fixture.token);
+    context_token_encode(&fixture.keys, fixture.bucket, fixture.key, &fixture.context,
+                         &fixture.token);
     object_fini(&object);
     *state = &fixture;
     return 0;
@@ -53,7 +54,7 @@ static int teardown(void **state)
 static int opened(const struct fixture *fixture, struct bytes token)
 {
     struct context context = {0};
-    int r = token_open(&fixture->keys, fixture->bucket, fixture->key, token, &context);
+    int r = context_token_decode(&fixture->keys, fixture->bucket, fixture->key, token, &context);
 
     if (r == 0) {
         assert_true(version_vector_equal(&context.clock, &fixture->context.clock));
@@ -93,9 +94,10 @@ static void test_marked_ids_travel_in_the_token(void **state)
 
     assert_true(object_put(&object, NULL, &version));
     context_of(&context, &object);
-    token_seal(&fixture->keys, fixture->bucket, fixture->key, &context, &token);
-    assert_int_equal(
-        token_open(&fixture->keys, fixture->bucket, fixture->key, buffer_bytes(&token), &back), 0);
+    context_token_encode(&fixture->keys, fixture->bucket, fixture->key, &context, &token);
+    assert_int_equal(context_token_decode(&fixture->keys, fixture->bucket, fixture->key,
+                                          buffer_bytes(&token), &back),
+                     0);
     assert_int_equal(back.marked_count, 1);
     assert_int_equal(back.marked[0].bytes[0], 9);
 }
@@ -110,10 +112,10 @@ static void test_the_epoch_travels_beside_any_number_of_ids(void **state)
 
         fixture->context.epoch = count;
         buffer_clear(&fixture->token);
-        token_seal(&fixture->keys, fixture->bucket, fixture->key, &fixture->context,
-                   &fixture->token);
-        assert_int_equal(token_open(&fixture->keys, fixture->bucket, fixture->key,
-                                    buffer_bytes(&fixture->token), &back),
+        context_token_encode(&fixture->keys, fixture->bucket, fixture->key, &fixture->context,
+                             &fixture->token);
+        assert_int_equal(context_token_decode(&fixture->keys, fixture->bucket, fixture->key,
+                                              buffer_bytes(&fixture->token), &back),
                          0);
         assert_int_equal(back.epoch, MAX(count, (unsigned)CONTEXT_EPOCH_MIN));
         assert_int_equal(back.marked_count, MIN(count, OBJECT_DEAD_IDS_MAX - 1U));
@@ -126,14 +128,14 @@ static void test_the_token_of_another_key_or_bucket_is_refused(void **state)
     struct fixture *fixture = *state;
 
     fixture->key = bytes_of_string("other");
-    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), TOKEN_E_INVALID);
+    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), CONTEXT_TOKEN_E_INVALID);
     fixture->key = bytes_of_string("key");
     fixture->bucket = bytes_of_string("bucker");
-    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), TOKEN_E_INVALID);
+    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), CONTEXT_TOKEN_E_INVALID);
     /* The same bytes, cut elsewhere. */
     fixture->bucket = bytes_of_string("bucketk");
     fixture->key = bytes_of_string("ey");
-    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), TOKEN_E_INVALID);
+    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), CONTEXT_TOKEN_E_INVALID);
 }
 
 static void test_a_token_under_an_unknown_key_is_expired(void **state)
@@ -141,7 +143,7 @@ static void test_a_token_under_an_unknown_key_is_expired(void **state)
     struct fixture *fixture = *state;
 
     cluster_keys_derive(&fixture->keys, bytes_of_string("cluster"), NULL);
-    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), TOKEN_E_EXPIRED);
+    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), CONTEXT_TOKEN_E_EXPIRED);
 }
 
 /* A ring of keys, the primary first: what is sealed by one is opened by all that have it. */
@@ -157,13 +159,14 @@ static void test_any_key_of_the_ring_opens_and_the_first_seals(void **state)
     assert_memory_equal(fixture->keys.tree_key, before.tree_key, HASH_KEY_SIZE);
     assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), 0);
     buffer_clear(&fixture->token);
-    token_seal(&fixture->keys, fixture->bucket, fixture->key, &fixture->context, &fixture->token);
+    context_token_encode(&fixture->keys, fixture->bucket, fixture->key, &fixture->context,
+                         &fixture->token);
     assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), 0);
     cluster_keys_replace(&fixture->keys, name, bytes_of(both, CLUSTER_KEY_SIZE));
     assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), 0);
-    assert_int_equal(token_open(&before, fixture->bucket, fixture->key,
-                                buffer_bytes(&fixture->token), &(struct context){0}),
-                     TOKEN_E_EXPIRED);
+    assert_int_equal(context_token_decode(&before, fixture->bucket, fixture->key,
+                                          buffer_bytes(&fixture->token), &(struct context){0}),
+                     CONTEXT_TOKEN_E_EXPIRED);
 }
 
 static void test_every_changed_bit_is_noticed(void **state)
@@ -175,7 +178,7 @@ static void test_every_changed_bit_is_noticed(void **state)
 
         fixture->token.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
         assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)),
-                         names_key ? TOKEN_E_EXPIRED : TOKEN_E_INVALID);
+                         names_key ? CONTEXT_TOKEN_E_EXPIRED : CONTEXT_TOKEN_E_INVALID);
         fixture->token.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
     }
 }
@@ -185,9 +188,10 @@ static void test_a_cut_or_lengthened_token_is_refused(void **state)
     struct fixture *fixture = *state;
 
     for (size_t size = 0; size < fixture->token.size; size++)
-        assert_int_equal(opened(fixture, bytes_of(fixture->token.data, size)), TOKEN_E_INVALID);
+        assert_int_equal(opened(fixture, bytes_of(fixture->token.data, size)),
+                         CONTEXT_TOKEN_E_INVALID);
     buffer_append_u8(&fixture->token, 0);
-    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), TOKEN_E_INVALID);
+    assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), CONTEXT_TOKEN_E_INVALID);
 }
 
 static void test_a_token_fits_whatever_an_object_within_limits_holds(void **state)
@@ -213,8 +217,8 @@ static void test_a_token_fits_whatever_an_object_within_limits_holds(void **stat
     buffer_append_u64(&encoded, 1);
     reader = (struct reader){.rest = buffer_bytes(&encoded)};
     assert_true(context_decode(&context, &reader));
-    token_seal(&fixture->keys, fixture->bucket, fixture->key, &context, &token);
-    assert_int_equal(token.size, TOKEN_SIZE_MAX);
+    context_token_encode(&fixture->keys, fixture->bucket, fixture->key, &context, &token);
+    assert_int_equal(token.size, CONTEXT_TOKEN_SIZE_MAX);
 }
 
 int main(void)

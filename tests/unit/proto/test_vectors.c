@@ -101,9 +101,10 @@ static void check_context(struct bytes bytes, struct seen *seen, struct buffer *
     struct cluster_keys keys;
 
     cluster_keys_derive(&keys, bytes_of_string("vectors"), NULL);
-    assert_int_equal(token_open(&keys, bytes_of_string("b"), bytes_of_string("k"), bytes, &context),
-                     0);
-    token_seal(&keys, bytes_of_string("b"), bytes_of_string("k"), &context, again);
+    assert_int_equal(
+        context_token_decode(&keys, bytes_of_string("b"), bytes_of_string("k"), bytes, &context),
+        0);
+    context_token_encode(&keys, bytes_of_string("b"), bytes_of_string("k"), &context, again);
     seen->contexts++;
 }
 

@@ -259,7 +259,8 @@ int history_give_token(struct history *history, const struct object *object, uin
             context.marked[count++] = context.marked[i];
     }
     context.marked_count = count;
-    token_seal(&history->keys, bytes_of_string("b"), bytes_of_string("k"), &context, &token->bytes);
+    context_token_encode(&history->keys, bytes_of_string("b"), bytes_of_string("k"), &context,
+                         &token->bytes);
     token->events = events;
     return (int)history->token_count++;
 }
@@ -270,8 +271,8 @@ static uint64_t open_token(struct history *history, int token, struct context *c
 
     if (token == NO_TOKEN)
         return 0;
-    r = token_open(&history->keys, bytes_of_string("b"), bytes_of_string("k"),
-                   buffer_bytes(&history->tokens[token].bytes), context);
+    r = context_token_decode(&history->keys, bytes_of_string("b"), bytes_of_string("k"),
+                             buffer_bytes(&history->tokens[token].bytes), context);
     assert(r == 0);
     return history->tokens[token].events;
 }

@@ -61,7 +61,7 @@ static void feed(struct rig *rig, struct event *event)
     event->now_ms = rig->now_ms;
     if (!store_step(rig->store, event, &rig->effects, &result))
         return;
-    assert(result.token == 1);
+    assert(result.tag == 1);
     rig->record = result.record;
     rig->outcome = result.outcome;
     buffer_clear(&rig->read);
