@@ -84,7 +84,7 @@ void receive_control(struct node *node, const struct event *event)
         node_close_store(node);
         break;
     case NOTE_FRAME:
-        peers_link_bytes(&node->peers, SIBLING_LINK | (event->from - MACHINE_LOOP), bytes);
+        peers_link_bytes(&node->peers, LOCAL_LINK | (event->from - MACHINE_LOOP), bytes);
         break;
     case NOTE_LOOP_STATUS:
         loops_take_status(node, (unsigned)event->from - MACHINE_LOOP, bytes);

@@ -41,7 +41,7 @@ static bool hold_for_epoch(struct node *node, uint64_t link, const struct messag
     struct env *env = &node->env;
 
     assert(request->epoch != 0);
-    if ((epoch && number <= epoch->number) || link & SIBLING_LINK)
+    if ((epoch && number <= epoch->number) || link & LOCAL_LINK)
         return false;
     if (env->now_ms >= node->epochs.later_told_ms + LATER_TELL_MS) {
         const struct note note = {

@@ -292,7 +292,7 @@ static bool begin_merge(struct background *background, struct epoch *epoch, stru
             cluster_place(background->cluster, background->cluster->epoch, record.bucket,
                           record.key, &place);
         }
-        if (!place_is_own(&place) || sibling_for(background->peers, place.partition)) {
+        if (!place_is_own(&place) || other_loop_for(background->peers, place.partition)) {
             not_merged(background, place.partition);
             continue;
         }

@@ -39,7 +39,7 @@ static struct hash128 digest_of(const struct background *background, struct byte
 static struct peer *peer_for(const struct background *background, const struct handoff *handoff)
 {
     if (handoff->target.id == background->env->config.node_id)
-        return &background->peers->siblings[handoff->target.loop];
+        return &background->peers->local_loops[handoff->target.loop];
     if (cluster_is_stray(background->cluster, handoff->target.id))
         return NULL;
     return peer_find(background->peers, handoff->target.id, handoff->target.loop);
@@ -244,7 +244,7 @@ void hint_delivery_wake(struct background *background)
     if (!background_works(background) || store_hints_count(background->replica->store, 0) == 0)
         return;
     if (store_hints_count(background->replica->store, background->env->config.node_id) > 0)
-        send_batch(background, &background->peers->siblings[background->env->config.loop]);
+        send_batch(background, &background->peers->local_loops[background->env->config.loop]);
     while (map_next(&background->peers->table, &cursor, &entry)) {
         struct peer *peer = entry.value;
 

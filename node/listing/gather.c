@@ -44,7 +44,7 @@ static uint64_t cost_of(const struct listing *listing, const struct peer *peer)
 {
     if (!peer_usable(peer))
         return UINT64_MAX;
-    if (peer->sibling)
+    if (peer->local)
         return 2 * (uint64_t)(listing->scans != NULL);
     return 1 + 2 * (uint64_t)peer->bulk.outstanding + ((uint64_t)peer->behind << 32);
 }
@@ -102,7 +102,7 @@ static void ask_owner(struct listing *listing, struct gather *gather, unsigned i
     cluster_stamp(gather->epoch, &message);
     if (!peer_usable(peer)) {
         owner->trouble = "is down";
-    } else if (!peer->sibling && !(peer->features & MESSAGE_FEATURE_LIST)) {
+    } else if (!peer->local && !(peer->features & MESSAGE_FEATURE_LIST)) {
         owner->trouble = "runs a version that cannot list (upgrade it)";
     } else {
         owner->call = peers_call(listing->peers, peer, (struct call_for){CALL_SCAN, gather, index},
@@ -133,7 +133,7 @@ static void finish_gather(struct listing *listing, struct gather *gather,
     const struct message reply = {
         .kind = MESSAGE_LISTED, .id = gather->call, .outcome = outcome, .payload = payload};
 
-    assert(gather->link & SIBLING_LINK);
+    assert(gather->link & LOCAL_LINK);
     peers_send(listing->peers, gather->link, &reply, (struct after){0});
     gather_free(listing, gather);
 }

@@ -21,7 +21,7 @@ void listing_fini(struct listing *listing)
 void listing_question(struct listing *listing, uint64_t link, const struct message *message)
 {
     assert(message->kind == MESSAGE_LIST);
-    if (message->flags & MESSAGE_HOP && link & SIBLING_LINK)
+    if (message->flags & MESSAGE_HOP && link & LOCAL_LINK)
         gather_begin(listing, link, message);
     else
         scan_begin(listing, link, message);

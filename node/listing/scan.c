@@ -31,7 +31,7 @@ static enum message_outcome check_scan(const struct listing *listing, uint64_t p
     if (listing->replica->disk_failed)
         return MESSAGE_DISK_FAILED;
     key.partition = layout_partition(cluster->layout, position);
-    if (sibling_for(listing->peers, key.partition) ||
+    if (other_loop_for(listing->peers, key.partition) ||
         !(layout_owns(cluster->epoch->from, key.partition, (unsigned)cluster->self_member) ||
           layout_owns(cluster->epoch->to, key.partition, (unsigned)cluster->self_member)))
         return MESSAGE_STALE;

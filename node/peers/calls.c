@@ -111,8 +111,8 @@ struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for 
     if (!peer || peer->ignored)
         return NULL;
     bulk |= what.kind == CALL_SCAN && peer->bulk.greeted;
-    return lane_call(peers, bulk && !peer->sibling ? &peer->bulk : &peer->interactive, what,
-                     message, after);
+    return lane_call(peers, bulk && !peer->local ? &peer->bulk : &peer->interactive, what, message,
+                     after);
 }
 
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer)

@@ -73,7 +73,7 @@ static void lose_link(struct peers *peers, struct lane *lane)
 
 void lane_close(struct peers *peers, struct lane *lane)
 {
-    assert(!lane->peer->sibling);
+    assert(!lane->peer->local);
     if (lane->link) {
         effects_add(peers->env->effects,
                     &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = lane->link},
@@ -111,7 +111,7 @@ void peers_link_up(struct peers *peers, const struct event *event)
     struct lane *lane = find_dialled(peers, event);
     struct link *link;
 
-    assert(!(event->from & SIBLING_LINK));
+    assert(!(event->from & LOCAL_LINK));
     assert(!map_get(&peers->links, event->from));
     /* A hello needs this run's incarnation. With an older one the peer would take this process for
      * a twin. */
@@ -366,7 +366,7 @@ void peers_close_all(struct peers *peers)
     for (unsigned i = 0; i < count; i++) {
         struct link *link = map_get(&peers->links, ids[i]);
 
-        if (link && link->lane && !link->lane->peer->sibling) {
+        if (link && link->lane && !link->lane->peer->local) {
             lane_close(peers, link->lane);
         } else if (link && !link->lane) {
             effects_add(peers->env->effects,

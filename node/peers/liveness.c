@@ -24,7 +24,7 @@ static void check_silence(struct peers *peers, struct peer *peer)
     /* The peer may itself be waiting for a silent node. Then it still answers a ping. */
     bool quiet = since_ms + SILENCE_MS / 2 <= peers->awake_ms;
 
-    assert(!peer->sibling);
+    assert(!peer->local);
     assert(since_ms <= peers->awake_ms);
     if (silent && !peer->interactive.down) {
         peer->interactive.down = true;

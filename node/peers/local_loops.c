@@ -5,24 +5,24 @@
 #include "node/peers/private.h"
 #include "proto/base/memory.h"
 
-void siblings_init(struct peers *peers)
+void local_loops_init(struct peers *peers)
 {
     assert(peers->links.count == 0);
     for (unsigned i = 0; i < peers->env->config.loops; i++) {
-        struct peer *sibling = &peers->siblings[i];
+        struct peer *local = &peers->local_loops[i];
         struct link *link;
 
-        *sibling = (struct peer){
-            .id = peers->env->config.node_id,
-            .loop = i,
-            .loops = peers->env->config.loops,
-            .sibling = true,
-            .interactive = {.peer = sibling, .link = SIBLING_LINK | i, .greeted = true}};
+        *local =
+            (struct peer){.id = peers->env->config.node_id,
+                          .loop = i,
+                          .loops = peers->env->config.loops,
+                          .local = true,
+                          .interactive = {.peer = local, .link = LOCAL_LINK | i, .greeted = true}};
         link = mem_alloc(sizeof(*link));
-        *link = (struct link){.id = sibling->interactive.link,
-                              .lane = &sibling->interactive,
+        *link = (struct link){.id = local->interactive.link,
+                              .lane = &local->interactive,
                               .of_member = true,
-                              .node_id = sibling->id,
+                              .node_id = local->id,
                               .greeted = true};
         map_set(&peers->links, link->id, link);
     }
@@ -30,12 +30,12 @@ void siblings_init(struct peers *peers)
 
 struct peer *loop_for(struct peers *peers, unsigned partition)
 {
-    return &peers->siblings[partition % peers->env->config.loops];
+    return &peers->local_loops[partition % peers->env->config.loops];
 }
 
-struct peer *sibling_for(struct peers *peers, unsigned partition)
+struct peer *other_loop_for(struct peers *peers, unsigned partition)
 {
     unsigned loop = partition % peers->env->config.loops;
 
-    return loop == peers->env->config.loop ? NULL : &peers->siblings[loop];
+    return loop == peers->env->config.loop ? NULL : &peers->local_loops[loop];
 }

@@ -6,7 +6,7 @@ void peers_init(struct peers *peers, struct env *env, const struct cluster *clus
 {
     assert(cluster->env == env);
     *peers = (struct peers){.env = env, .cluster = cluster};
-    siblings_init(peers);
+    local_loops_init(peers);
 }
 
 struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
@@ -14,12 +14,12 @@ struct effect *peers_send(struct peers *peers, uint64_t link, const struct messa
 {
     struct effect *effect = effects_begin(peers->env->effects, EFFECT_LINK_SEND, link, after);
 
-    if (link & SIBLING_LINK) {
+    if (link & LOCAL_LINK) {
         const struct note note = {.kind = NOTE_FRAME};
 
-        assert((link & ~SIBLING_LINK) < peers->env->config.loops);
+        assert((link & ~LOCAL_LINK) < peers->env->config.loops);
         effect->kind = EFFECT_TELL;
-        effect->to = MACHINE_LOOP + (link & ~SIBLING_LINK);
+        effect->to = MACHINE_LOOP + (link & ~LOCAL_LINK);
         buffer_append(&peers->env->effects->bytes, &note, sizeof(note));
     }
     message_encode(message, &peers->env->effects->bytes);

@@ -11,7 +11,7 @@
 #include "proto/wire/remote_clock.h"
 
 /* Plus a loop's number: the link to that sibling. No driver uses such a number. */
-#define SIBLING_LINK (UINT64_C(1) << 63)
+#define LOCAL_LINK (UINT64_C(1) << 63)
 
 /* A call on a bulk link times out so long after the slowest network would have sent it. */
 enum { CALL_TIMEOUT_MS = 5000, SLOWEST_BYTES_PER_MS = 128 };
@@ -54,7 +54,7 @@ struct peer {
     uint64_t id;
     unsigned loop, loops; /* which of the node's loops this is, and how many it has */
     bool needed;          /* it has partitions that this loop has, too */
-    bool sibling;         /* needs no connection, and is never down */
+    bool local;           /* needs no connection, and is never down */
     bool gone;            /* gossip says dead, left or removed */
     bool ignored;         /* it is being removed: no request goes to it */
     bool behind;          /* it may have missed writes, and has not compared since */
@@ -156,8 +156,8 @@ struct peers {
     bool reached;            /* some other node, since this one started */
     bool alone;              /* for a while no peer was usable, of two or more */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
-    struct member_clocks clocks;     /* at the last tick */
-    struct peer siblings[LOOPS_MAX]; /* this loop too: it may have hints for itself */
+    struct member_clocks clocks;        /* at the last tick */
+    struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */
 };
 
 /* --- finding peers --- */
@@ -169,7 +169,7 @@ struct peer *peer_of(const struct peers *peers, uint64_t id);
 /* The node at the other end; 0: the link is gone. */
 uint64_t peers_link_node(const struct peers *peers, uint64_t link);
 /* The sibling that has this partition; NULL: this loop has it. */
-struct peer *sibling_for(struct peers *peers, unsigned partition);
+struct peer *other_loop_for(struct peers *peers, unsigned partition);
 /* The same, but never NULL: a loop can send messages to itself. */
 struct peer *loop_for(struct peers *peers, unsigned partition);
 
@@ -197,7 +197,7 @@ static inline bool peer_untried(const struct peer *peer)
 /* Anti-entropy reports whether the peer may have missed writes. Reads then ask it last. */
 static inline void peer_set_behind(struct peer *peer, bool behind)
 {
-    assert(!peer->sibling);
+    assert(!peer->local);
     peer->behind = behind;
 }
 

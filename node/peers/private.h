@@ -22,7 +22,7 @@ enum { TICK_LATE_MS = 100 }; /* a tick that comes later was held up */
 
 /* peers.c, local_loops.c */
 void peers_queue(struct peers *peers, struct arrival arrival);
-void siblings_init(struct peers *peers);
+void local_loops_init(struct peers *peers);
 
 /* calls.c */
 struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for what,

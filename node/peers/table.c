@@ -140,7 +140,7 @@ static void follow_removals(struct peers *peers)
     while (map_next(&peers->links, &cursor, &entry)) {
         struct link *link = entry.value;
         const bool listens =
-            link->id & SIBLING_LINK || cluster_listens_to(peers->cluster, link->node_id);
+            link->id & LOCAL_LINK || cluster_listens_to(peers->cluster, link->node_id);
 
         if (link->of_member && !listens && link->lane)
             calls_report(peers, link->lane, ARRIVAL_LOST);

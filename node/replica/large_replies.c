@@ -16,7 +16,7 @@ struct reply_link *reply_link_of(struct replica *replica, uint64_t id)
 {
     struct reply_link *link = map_get(&replica->reply_links, id);
 
-    if (link || id & SIBLING_LINK || !map_get(&replica->peers->links, id))
+    if (link || id & LOCAL_LINK || !map_get(&replica->peers->links, id))
         return link;
     link = mem_alloc(sizeof(*link));
     map_set(&replica->reply_links, id, link);

@@ -315,7 +315,7 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     key = replica_key(&place, message->bucket, message->key);
     if (message->target != 0) /* an owner has hints from before it became one */
         key.space = STORE_HINT;
-    if (!sibling_for(replica->peers, key.partition)) /* else it is for another loop */
+    if (!other_loop_for(replica->peers, key.partition)) /* else it is for another loop */
         reply.outcome = check_request(replica, message, &place, &key);
     if (reply.outcome != MESSAGE_DONE) {
         if (message->target != 0)

@@ -118,7 +118,7 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
         return NULL;
     cluster_place(requests->cluster, requests->cluster->epoch, request->bucket, request->key,
                   &place);
-    return sibling_for(requests->peers, place.partition);
+    return other_loop_for(requests->peers, place.partition);
 }
 
 static bool waits_for_answers(const struct requests *requests, const struct request *request)
@@ -332,7 +332,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
     enum rpc_error error;
     int r = rpc_request_decode(message->payload, &decoded, &refusal);
 
-    assert(link & SIBLING_LINK);
+    assert(link & LOCAL_LINK);
     if (r != 0) {
         assert(false); /* the sibling has decoded the same bytes */
         return;
@@ -378,7 +378,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
                 (decoded.method == RPC_PUT || decoded.method == RPC_DELETE);
 
     assert(message->kind == MESSAGE_FORWARD);
-    if (message->flags & MESSAGE_HOP && link & SIBLING_LINK) {
+    if (message->flags & MESSAGE_HOP && link & LOCAL_LINK) {
         take_hop(requests, link, message);
         return;
     }

@@ -234,7 +234,7 @@ enum request_next forwarding_hop(struct requests *requests, struct request *requ
                               .payload = buffer_bytes(&request->block),
                               .timeout_ms = request_remaining_ms(requests, request)};
 
-    assert(request->hop->sibling);
+    assert(request->hop->local);
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)HOP_MARGIN_MS);
     cluster_stamp(requests->cluster->epoch, &message);
     request->stage = REQUEST_FORWARDED;
