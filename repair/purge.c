@@ -251,7 +251,7 @@ static bool is_confirmed(unsigned verdicts)
         return true;
     if (verdicts & (1U << PURGE_OBSOLETE | 1U << PURGE_SILENT))
         return false;
-    return (verdicts & 1U << PURGE_ALSO_SUSPECT) || !(verdicts & 1U << PURGE_NO);
+    return (verdicts & 1U << PURGE_ALSO_UNCONFIRMED) || !(verdicts & 1U << PURGE_NO);
 }
 
 static bool all_answered(unsigned verdicts)
@@ -337,7 +337,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
         const unsigned partition = layout_partition(layout, search.next);
 
         search.last = tree_last(purge_partition(layout, partition));
-        search.done = purge->kind != PURGE_SUSPECT && tree_place(layout, self, partition) != 0;
+        search.done = purge->kind != PURGE_UNCONFIRMED && tree_place(layout, self, partition) != 0;
         purge->count +=
             source->find(source->context, &search, purge->items + purge->count, max - purge->count);
         if (search.done)
@@ -395,14 +395,14 @@ static void begin_purge_batch(struct purge *purge, enum purge_kind kind)
 }
 
 /* Needs no epochs: until it is done, the suspect keys cannot be read here. */
-static void confirm_suspects(struct purge *purge)
+static void confirm_records(struct purge *purge)
 {
-    struct purge_round *round = &purge->rounds[PURGE_SUSPECT];
+    struct purge_round *round = &purge->rounds[PURGE_UNCONFIRMED];
 
     assert(purge->step == PURGE_IDLE);
     if (!round->running)
         *round = (struct purge_round){.running = true};
-    purge->kind = PURGE_SUSPECT;
+    purge->kind = PURGE_UNCONFIRMED;
     book(purge, search(purge, round, PURGE_BATCH_MAX));
     if (!round->running)
         purge->next_ms += CONFIRM_AGAIN_MS;
@@ -442,9 +442,9 @@ static bool has_round(struct purge *purge, enum purge_kind kind)
     return true;
 }
 
-static bool has_suspects(const struct purge *purge)
+static bool has_unconfirmed(const struct purge *purge)
 {
-    return purge->step == PURGE_IDLE && waiting(purge, PURGE_SUSPECT) > 0;
+    return purge->step == PURGE_IDLE && waiting(purge, PURGE_UNCONFIRMED) > 0;
 }
 
 static bool may_purge(const struct purge *purge)
@@ -499,8 +499,8 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
         purge->since_ms = now_ms;
     else if (now_ms >= purge->oldest_next_ms)
         advance_since(purge);
-    if (has_suspects(purge) && now_ms >= purge->next_ms)
-        confirm_suspects(purge);
+    if (has_unconfirmed(purge) && now_ms >= purge->next_ms)
+        confirm_records(purge);
     if (!may_purge(purge) || now_ms < purge->next_ms)
         return;
     purge->held_known &= purge->k == newest_k(purge);
@@ -518,7 +518,7 @@ void purge_check_hints(struct purge *purge)
 
     if (purge->step != PURGE_IDLE || purge->now_ms < purge->hints_next_ms ||
         epoch < PURGE_FIRST_EPOCH || epoch <= purge->config.horizon(purge->config.context) ||
-        !purge_stable_since(purge, epoch) || has_suspects(purge))
+        !purge_stable_since(purge, epoch) || has_unconfirmed(purge))
         return;
     purge->hints_epoch = epoch;
     purge->kind = PURGE_ERASE;
@@ -530,14 +530,14 @@ uint64_t purge_wake_ms(const struct purge *purge)
 {
     const bool running = purge->rounds[PURGE_ERASE].running || purge->rounds[PURGE_STRIP].running;
 
-    return has_suspects(purge) || (running && may_purge(purge)) ? purge->next_ms : UINT64_MAX;
+    return has_unconfirmed(purge) || (running && may_purge(purge)) ? purge->next_ms : UINT64_MAX;
 }
 
 struct purge_status purge_status(const struct purge *purge)
 {
     return (struct purge_status){
         .waiting = {waiting(purge, PURGE_ERASE), waiting(purge, PURGE_STRIP),
-                    waiting(purge, PURGE_SUSPECT)},
+                    waiting(purge, PURGE_UNCONFIRMED)},
         .since_ms = purge->since_ms,
         .blocker = purge->blocker,
         .hurry = waiting(purge, PURGE_ERASE) >= PURGE_MANY / purge->config.loops &&

@@ -75,7 +75,7 @@ static bool hides_records(const struct purge *purge)
     CLEANUP(buffer_fini) struct buffer shards = {0};
 
     append_held(purge, UINT64_MAX, &shards);
-    return shards.size > 0 || source->waiting(source->context, PURGE_SUSPECT) > 0;
+    return shards.size > 0 || source->waiting(source->context, PURGE_UNCONFIRMED) > 0;
 }
 
 static bool votes(const struct purge *purge, struct tree_owner self, uint64_t position)
@@ -122,16 +122,16 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
 }
 
 /* The asker has had the record since before epoch k. */
-static enum purge_verdict judge_suspect(const struct purge *purge, struct tree_item item,
-                                        uint64_t k, bool all_verdicts)
+static enum purge_verdict judge_unconfirmed(const struct purge *purge, struct tree_item item,
+                                            uint64_t k, bool all_verdicts)
 {
     const struct purge_config *config = &purge->config;
     const enum purge_match match = config->source.match(config->source.context, &item, UINT64_MAX);
 
     if (match == PURGE_SAME)
         return PURGE_YES;
-    if (match == PURGE_SAME_SUSPECT)
-        return all_verdicts ? PURGE_ALSO_SUSPECT : PURGE_YES;
+    if (match == PURGE_SAME_UNCONFIRMED)
+        return all_verdicts ? PURGE_ALSO_UNCONFIRMED : PURGE_YES;
     if (!votes(purge, purge_self(purge), item.position))
         return PURGE_NO_VOTE;
     return all_verdicts && config->horizon(config->context) >= k ? PURGE_OBSOLETE : PURGE_NO;
@@ -161,8 +161,8 @@ void purge_answer(const struct purge *purge, struct bytes question, struct purge
             struct tree_item item = {.position = reader_u64(&reader)};
 
             item.hash = reader_u64(&reader);
-            buffer_append_u8(&answer->bytes,
-                             (uint8_t)judge_suspect(purge, item, k, kind == PURGE_ALL_VERDICTS));
+            buffer_append_u8(&answer->bytes, (uint8_t)judge_unconfirmed(
+                                                 purge, item, k, kind == PURGE_ALL_VERDICTS));
         }
         return;
     }

@@ -19,9 +19,9 @@ enum purge_verdict {
     PURGE_NO,
     PURGE_YES,
     PURGE_NO_VOTE,
-    PURGE_ALSO_SUSPECT, /* confirm: it has the same record, and doubts it, too */
-    PURGE_OBSOLETE,     /* confirm: it has received all records of that age, and lacks this one */
-    PURGE_SILENT,       /* never sent */
+    PURGE_ALSO_UNCONFIRMED, /* confirm: it has the same record, and doubts it, too */
+    PURGE_OBSOLETE, /* confirm: it has received all records of that age, and lacks this one */
+    PURGE_SILENT,   /* never sent */
 };
 enum { PURGE_ALL_VERDICTS = PURGE_KINDS }; /* the kind of a confirm; older versions know three */
 

@@ -13,9 +13,9 @@ static inline unsigned purge_shard(uint64_t position)
 }
 
 enum purge_kind {
-    PURGE_ERASE,   /* a deleted or expired key */
-    PURGE_STRIP,   /* a live key's old clock entries, retry ids and expired siblings */
-    PURGE_SUSPECT, /* after damage or a restore: the others may have purged a newer record */
+    PURGE_ERASE,       /* a deleted or expired key */
+    PURGE_STRIP,       /* a live key's old clock entries, retry ids and expired siblings */
+    PURGE_UNCONFIRMED, /* after damage or a restore: the others may have purged a newer record */
     PURGE_KINDS,
 };
 
@@ -25,7 +25,7 @@ struct purge_cut {
     uint64_t wall_ms;  /* ... as they are at this Unix time */
 };
 
-enum purge_match { PURGE_DIFFERENT, PURGE_SAME, PURGE_ABSENT, PURGE_SAME_SUSPECT };
+enum purge_match { PURGE_DIFFERENT, PURGE_SAME, PURGE_ABSENT, PURGE_SAME_UNCONFIRMED };
 
 struct purge_search {
     enum purge_kind kind;

@@ -200,7 +200,7 @@ static int replace_damaged(struct background *background, struct replica_merge *
         return 0;
     if (is_asked && !all_owners_answer(background, merge->key))
         return 0;
-    if (store_floor(background->replica->store) == STORE_FLOOR_RESERVE)
+    if (store_space_limit(background->replica->store) == SPACE_LIMIT_RESERVE)
         return STORE_E_FULL;
     votes_lose(background->replica, merge->key->partition);
     recent_forget(background->replica->recent, merge->key->position, background->env->now_ms);

@@ -75,7 +75,7 @@ static void take_purge_answer(struct background *background, unsigned number, st
     if (findings.hintless)
         horizon_advance(background->replica, findings.hintless);
     for (unsigned i = 0; i < findings.kept; i++)
-        store_acquit(background->replica->store, &findings.items[i]);
+        store_confirm_record(background->replica->store, &findings.items[i]);
     if (findings.dropped == 0 ||
         replica_erase(background->replica, findings.items + findings.kept, findings.dropped) != 0)
         return;

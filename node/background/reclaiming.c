@@ -20,7 +20,7 @@ struct reclaim_batch {
 
 static bool disk_is_short(const struct background *background)
 {
-    return store_floor(background->replica->store) != STORE_FLOOR_NONE;
+    return store_space_limit(background->replica->store) != SPACE_LIMIT_NONE;
 }
 
 /* A value must have expired by this node's clock and by the clocks of other members. A purge erases

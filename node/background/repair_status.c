@@ -69,7 +69,7 @@ enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
 static bool refuses_copies(const struct background *background)
 {
     return background->replica->disk_failed ||
-           store_floor(background->replica->store) == STORE_FLOOR_RESERVE;
+           store_space_limit(background->replica->store) == SPACE_LIMIT_RESERVE;
 }
 
 static enum copy copy_at(const struct background *background, unsigned member, unsigned partition)

@@ -24,12 +24,12 @@ static void add_words(void *sum, const void *part, size_t size)
 
 void loop_status_add(struct loop_status *sum, const struct loop_status *part)
 {
-    add_words(sum, part, offsetof(struct loop_status, floor));
+    add_words(sum, part, offsetof(struct loop_status, space_limit));
     if (sum->purge_since_ms == 0 ||
         (part->purge_since_ms && part->purge_since_ms < sum->purge_since_ms))
         sum->purge_since_ms = part->purge_since_ms;
     sum->purge_blocker = MAX(sum->purge_blocker, part->purge_blocker);
-    sum->floor = MAX(sum->floor, part->floor);
+    sum->space_limit = MAX(sum->space_limit, part->space_limit);
     for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)
         sum->routed_around[i] |= part->routed_around[i];
     if (!sum->catching_up[0])
@@ -407,7 +407,7 @@ static void whole_text(const struct metrics *m, struct buffer *text)
         {"shoal_disk_floor", EXPOSITION_GAUGE,
          "Free space of the disk: 0 enough, 1 no puts of clients, 2 nor hints, 3 only what makes "
          "room.",
-         m->load.floor},
+         m->load.space_limit},
         {"shoal_layout_version", EXPOSITION_GAUGE, "Version of the layout; 0: none yet.",
          m->layout_version},
         {"shoal_epoch", EXPOSITION_GAUGE, "Number of the present epoch; 0: none.", m->epoch.number},

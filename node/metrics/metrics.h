@@ -32,11 +32,11 @@ struct loop_status {
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
     uint64_t scrubs, scrub_pending_bytes;
     uint64_t hints, hint_bytes;
-    uint64_t purge_waiting, strip_waiting, suspects, purged;
+    uint64_t purge_waiting, strip_waiting, unconfirmed, purged;
     uint64_t disk_failed, machine_crashed; /* loops */
     struct survey_copies copies;
     /* These do not. */
-    uint64_t floor;                                  /* enum store_floor */
+    uint64_t space_limit;                            /* enum store_space_limit */
     uint64_t purge_since_ms, purge_blocker;          /* as in struct purge_status */
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */

@@ -152,23 +152,23 @@ bool replica_idle(const struct replica *replica)
 /* All loops share the disk, so the first one logs for them. */
 static void log_space(struct replica *replica)
 {
-    static const char *const refused[] = {[STORE_FLOOR_CLIENT] = "puts from clients",
-                                          [STORE_FLOOR_REPLICA] =
+    static const char *const refused[] = {[SPACE_LIMIT_CLIENT] = "puts from clients",
+                                          [SPACE_LIMIT_REPLICA] =
                                               "puts, hints, repair of missing keys",
-                                          [STORE_FLOOR_RESERVE] = "all writes except deletes"};
-    const enum store_floor floor = store_floor(replica->store);
+                                          [SPACE_LIMIT_RESERVE] = "all writes except deletes"};
+    const enum store_space_limit space_limit = store_space_limit(replica->store);
 
-    assert(floor < ARRAY_SIZE(refused));
-    if (replica->env->config.loop > 0 || floor == replica->logged_floor)
+    assert(space_limit < ARRAY_SIZE(refused));
+    if (replica->env->config.loop > 0 || space_limit == replica->logged_space_limit)
         return;
-    replica->logged_floor = floor;
-    if (floor == STORE_FLOOR_NONE) {
+    replica->logged_space_limit = space_limit;
+    if (space_limit == SPACE_LIMIT_NONE) {
         effects_log(replica->env->effects, LOG_INFO, "disk-space-ok free_bytes=%" PRIu64,
                     replica->free_bytes);
     } else {
         effects_log(replica->env->effects, LOG_WARNING,
                     "disk-space-low free_bytes=%" PRIu64 " refuses=\"%s\" hint=\"make room\"",
-                    replica->free_bytes, refused[floor]);
+                    replica->free_bytes, refused[space_limit]);
     }
 }
 

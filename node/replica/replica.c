@@ -47,8 +47,8 @@ uint32_t replica_outcome(const struct replica *replica, int outcome)
     case STORE_E_ABSENT:
         return MESSAGE_ABSENT;
     case STORE_E_FULL:
-        return store_floor(replica->store) == STORE_FLOOR_RESERVE ? MESSAGE_DISK_FULL
-                                                                  : MESSAGE_OVERLOADED;
+        return store_space_limit(replica->store) == SPACE_LIMIT_RESERVE ? MESSAGE_DISK_FULL
+                                                                        : MESSAGE_OVERLOADED;
     case STORE_E_FAILED:
         return MESSAGE_DISK_FAILED;
     case REPLICA_E_OVERLOADED:

@@ -92,7 +92,7 @@ struct replica {
     bool disk_stalled;                /* store_stalled: no answer may wait for the disk */
     bool sync_in_doubt;               /* a sync failed, and none has succeeded since */
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
-    enum store_floor logged_floor;
+    enum store_space_limit logged_space_limit;
     bool no_copies, no_repair; /* there was no room for them when the disk was last measured */
 
     /* records.c */

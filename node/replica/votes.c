@@ -215,7 +215,7 @@ void votes_tick(struct replica *replica)
     mark_lost_keys(replica);
     horizon_tick(replica);
     if (!replica->catching_up || !repair_all_vote(replica->repair) ||
-        store_purge_source(replica->store).waiting(replica->store, PURGE_SUSPECT) > 0)
+        store_purge_source(replica->store).waiting(replica->store, PURGE_UNCONFIRMED) > 0)
         return;
     if (!replica->recovery_syncs)
         replica->recovery_write = replica->appended;

@@ -315,7 +315,8 @@ enum request_next writing_start(struct requests *requests, struct request *reque
         return decline(request, MESSAGE_DISK_FAILED);
     if (request->forwarded_here && is_new_and_unlinked(requests, request))
         return decline(request, MESSAGE_NOT_READY);
-    if (request->method == RPC_PUT && store_floor(requests->replica->store) >= STORE_FLOOR_CLIENT)
+    if (request->method == RPC_PUT &&
+        store_space_limit(requests->replica->store) >= SPACE_LIMIT_CLIENT)
         return decline(request, MESSAGE_DISK_FULL);
     if (!options_open_context(requests, request))
         return REQUEST_ENDS;

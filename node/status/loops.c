@@ -41,7 +41,7 @@ static void observe_purging(const struct node *node, struct loop_status *status)
 
     status->purge_waiting = purge.waiting[PURGE_ERASE];
     status->strip_waiting = purge.waiting[PURGE_STRIP];
-    status->suspects = purge.waiting[PURGE_SUSPECT];
+    status->unconfirmed = purge.waiting[PURGE_UNCONFIRMED];
     status->purged = node->env.counters.purged;
     status->purge_since_ms = purge.since_ms;
     status->purge_blocker = purge_blocker(node, &purge);
@@ -74,7 +74,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->scrub_pending_bytes = store.scrub_pending_bytes;
     status->hints = store.hints;
     status->hint_bytes = store.hint_bytes;
-    status->floor = store_floor(node->replica.store);
+    status->space_limit = store_space_limit(node->replica.store);
     status->memory_bytes = replica_memory(&node->replica);
 }
 

@@ -490,7 +490,7 @@ static void pack_purge(const struct node *node, const struct loop_status *sum,
     pack_entry_text(buffer, "waits_for", blocker < 0 ? "" : layout->members[blocker].name);
     pack_entry_uint(buffer, "purged", sum->purged);
     pack_entry_uint(buffer, "waiting_strip", sum->strip_waiting);
-    pack_entry_uint(buffer, "suspect", sum->suspects);
+    pack_entry_uint(buffer, "suspect", sum->unconfirmed);
 }
 
 static void pack_layout_summary(const struct node *node, struct buffer *buffer)
@@ -552,7 +552,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_entry_uint(buffer, "partitions_degraded", sum.copies.partitions_degraded);
     pack_entry_uint(buffer, "partitions_below_quorum", sum.copies.partitions_below_quorum);
     pack_entry_bool(buffer, "disk_failed", sum.disk_failed);
-    pack_entry_bool(buffer, "disk_full", sum.floor >= STORE_FLOOR_CLIENT);
+    pack_entry_bool(buffer, "disk_full", sum.space_limit >= SPACE_LIMIT_CLIENT);
     pack_entry_uint(buffer, "requests", sum.requests);
     pack_entry_uint(buffer, "inflight_bytes", sum.request_bytes);
     pack_entry_uint(buffer, "memory_bytes", sum.memory_bytes);

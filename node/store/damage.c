@@ -90,7 +90,7 @@ int store_put_marker(struct store *store, const struct store_key *key, uint64_t 
 /* Nobody may read a suspect record, and it may be the leftover of a purged key. */
 static bool is_damaged(const struct entry *entry)
 {
-    return (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT | ENTRY_SUSPECT)) == ENTRY_UNREADABLE;
+    return (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT | ENTRY_UNCONFIRMED)) == ENTRY_UNREADABLE;
 }
 
 bool store_next_damaged(const struct store *store, uint64_t *position, unsigned work, bool named,

@@ -25,7 +25,7 @@ static void count(struct store *store, const struct entry *entry, bool added)
     store_tree_count(&store->tree, entry, added);
     if (entry->flags & ENTRY_UNREADABLE)
         store->unreadable += one;
-    store_census_count(store, entry, added);
+    store_candidates_count(store, entry, added);
     if (added)
         store_segments_live(&store->segments, entry->segment, entry->size);
     else
@@ -79,7 +79,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     assert(segment <= UINT32_MAX);
     assert(offset <= UINT32_MAX);
     assert(!log_is_removal(record->kind));
-    store_census_describe(&set, record->record.object);
+    store_candidates_describe(&set, record->record.object);
     if (entry) {
         assert(entry->sequence <= record->sequence);
         count(store, entry, false);
@@ -118,7 +118,7 @@ void store_state_readable(struct store *store, struct entry *entry, struct bytes
     count(store, entry, false);
     entry->flags &= (uint8_t)~ENTRY_UNREADABLE;
     entry->hash = tree_hash(entry->position, object);
-    store_census_describe(entry, object);
+    store_candidates_describe(entry, object);
     count(store, entry, true);
     store_segments_find(&store->segments, entry->segment)->stuck = false;
 }

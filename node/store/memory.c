@@ -6,7 +6,8 @@
 uint64_t store_key_memory(const struct store *store)
 {
     return sizeof(*store) + store->index.slots * sizeof(struct entry) +
-           store_hints_memory(&store->hints) + (sizeof(struct census_range) << store->census.bits);
+           store_hints_memory(&store->hints) +
+           (sizeof(struct candidates_range) << store->candidates.bits);
 }
 
 uint64_t store_memory(const struct store *store)

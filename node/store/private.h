@@ -36,7 +36,7 @@ struct store {
     struct store_options options;
     struct store_index index;
     struct store_tree tree;
-    struct store_census census;
+    struct store_candidates candidates;
     struct store_segments segments;
     struct store_writer writer;
     struct store_hints hints;
@@ -66,12 +66,12 @@ struct store {
     struct store_damage *damage;      /* what recovery found; kept for a check only */
     unsigned damage_count, damage_capacity;
     bool lost_keys;
-    uint64_t suspect_hints_below; /* hints below this sequence are yet to be erased */
-    bool mending;                 /* damage was found, and has not ended yet */
-    bool forgiven;                /* peers have made up for the lost keys */
-    bool refused;                 /* read_only: some could not be read */
-    bool idle;                    /* nothing was put for a while */
-    bool from_checkpoint;         /* opened so */
+    uint64_t unconfirmed_hints_below; /* hints below this sequence are yet to be erased */
+    bool mending;                     /* damage was found, and has not ended yet */
+    bool forgiven;                    /* peers have made up for the lost keys */
+    bool refused;                     /* read_only: some could not be read */
+    bool idle;                        /* nothing was put for a while */
+    bool from_checkpoint;             /* opened so */
     bool stopping;
     bool failed_once, failed;
 };

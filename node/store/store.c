@@ -46,7 +46,7 @@ struct store *store_new(const struct store_options *options, const struct store_
         .announced = true,
     };
     store_tree_reset(&store->tree, options->partitions);
-    store_census_reset(&store->census);
+    store_candidates_reset(&store->candidates);
     store_recovery_start(store, segments, segment_count, effects);
     return store;
 }
@@ -81,7 +81,7 @@ void store_free(struct store *store)
     store_hints_fini(&store->hints);
     store_index_fini(&store->index);
     mem_free(store->tree.leaves);
-    store_census_fini(&store->census);
+    store_candidates_fini(&store->candidates);
     store_segments_fini(&store->segments);
     buffer_fini(&store->read_buffer);
     mem_free(store->damage);
@@ -212,7 +212,7 @@ int store_read(struct store *store, const struct store_key *key, uint64_t tag,
     r = lookup(store, key, &entry);
     if (r != 0)
         return r;
-    if (entry->flags & ENTRY_SUSPECT)
+    if (entry->flags & ENTRY_UNCONFIRMED)
         return STORE_E_REFUSED;
     if (entry->size > STORE_LARGE_SIZE) {
         if (store->turn_bytes >= TURN_LARGE_BYTES)
@@ -288,7 +288,7 @@ static bool is_lost(const struct store *store, const struct pending *pending, in
 {
     const struct segment *segment = store_segments_find(&store->segments, pending->segment);
 
-    return error == ENOENT && segment && segment->damaged;
+    return error == ENOENT && segment && segment->lost_keys;
 }
 
 static bool read_done(struct store *store, const struct event *event, struct effects *effects,
@@ -385,7 +385,7 @@ uint64_t store_item_hash(const struct store *store, const struct store_key *key)
     const struct entry *entry = store_state_find(store, key);
 
     assert(!store->recovery);
-    if (!entry || (entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE | ENTRY_SUSPECT)) ||
+    if (!entry || (entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE | ENTRY_UNCONFIRMED)) ||
         store_stalled(store))
         return 0;
     return entry->hash;
@@ -478,7 +478,7 @@ int store_room_for(struct store *store, const struct store_record *record)
     /* A single record may pass the limit, because waiting would not make more room. */
     if (unsynced > 0 && unsynced + size > options->unsynced_bytes_max)
         return STORE_E_FULL;
-    if (!record->essential && store_floor(store) == STORE_FLOOR_RESERVE)
+    if (!record->essential && store_space_limit(store) == SPACE_LIMIT_RESERVE)
         return STORE_E_FULL;
     if (record->key.space == STORE_OWN || record->retargeted)
         return 0;
@@ -542,8 +542,8 @@ void store_status(const struct store *store, struct store_status *ret_status)
     assert(store->own <= store->index.count);
     *ret_status = (struct store_status){
         .keys = store->own,
-        .dead_keys = store->census.waiting[PURGE_ERASE],
-        .suspects = store->census.waiting[PURGE_SUSPECT],
+        .dead_keys = store->candidates.waiting[PURGE_ERASE],
+        .unconfirmed = store->candidates.waiting[PURGE_UNCONFIRMED],
         .next_sequence = store->writer.next_sequence,
         .hints = store->hints.count,
         .hint_bytes = store->hints.bytes,

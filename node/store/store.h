@@ -121,7 +121,7 @@ struct store_damage {
 struct store_status {
     uint64_t keys, hints; /* records */
     uint64_t dead_keys;   /* of `keys`: deleted or expired */
-    uint64_t suspects;    /* PURGE_SUSPECT: they read as STORE_E_REFUSED */
+    uint64_t unconfirmed; /* PURGE_UNCONFIRMED: they read as STORE_E_REFUSED */
     uint64_t next_sequence;
     uint64_t hint_bytes;
     uint64_t live_bytes, log_bytes, segments;
@@ -187,7 +187,7 @@ struct tree_source store_tree_source(const struct store *store);
 /* What waits to be purged; for as long as the store lives. */
 struct purge_source store_purge_source(struct store *store);
 /* A suspect record is no leftover of a purged key. */
-void store_acquit(struct store *store, const struct tree_item *item);
+void store_confirm_record(struct store *store, const struct tree_item *item);
 /* The Unix time, now and then: the store notes which values have expired, some in each call. */
 void store_expire(struct store *store, uint64_t wall_ms);
 /* Continues the search for records and hints with a value that had expired by the cut. It visits
@@ -269,17 +269,17 @@ bool store_hints_targets(const struct store *store, struct store_record *record)
 
 /* Free space of the disk: each floor includes those before it. The store itself refuses
  * (STORE_E_FULL) only in RESERVE, and there neither erasures nor what is essential. */
-enum store_floor {
-    STORE_FLOOR_NONE,
-    STORE_FLOOR_CLIENT,  /* below 10 %: no puts of clients */
-    STORE_FLOOR_REPLICA, /* below 5 %: no repair of missing keys */
-    STORE_FLOOR_RESERVE, /* below the reserve (STORE.md): only what makes room */
+enum store_space_limit {
+    SPACE_LIMIT_NONE,
+    SPACE_LIMIT_CLIENT,  /* below 10 %: no puts of clients */
+    SPACE_LIMIT_REPLICA, /* below 5 %: no repair of missing keys */
+    SPACE_LIMIT_RESERVE, /* below the reserve (STORE.md): only what makes room */
 };
 void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes);
 /* Unused bytes in files that the driver has allocated for this log: nobody else can take them. */
 void store_set_allocated(struct store *store, uint64_t bytes);
-enum store_floor store_floor(const struct store *store);
-/* Whether new partitions may be stored. They stop some way above STORE_FLOOR_CLIENT. */
+enum store_space_limit store_space_limit(const struct store *store);
+/* Whether new partitions may be stored. They stop some way above SPACE_LIMIT_CLIENT. */
 bool store_may_copy(const struct store *store);
 /* Whether new hints may be stored. They take at most half of the room that copies have. */
 bool store_may_hint(const struct store *store);

@@ -184,7 +184,7 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
     if (r < 0)
         return r;
     store_status(reader.store, &status);
-    if (status.suspects > 0 && !reader.error)
+    if (status.unconfirmed > 0 && !reader.error)
         return -EUCLEAN;
     resharding->state.lost_history |= status.lost_keys;
     for (unsigned i = 0; i < reader.count && r == 0; i++)

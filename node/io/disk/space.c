@@ -18,7 +18,7 @@ struct spare_job {
     int slot, error;
 };
 
-/* Below so many free segments a store takes no puts (store_floor). */
+/* Below so many free segments a store takes no puts (store_space_limit). */
 static unsigned reserve_count(const struct disk *disk)
 {
     return disk->loops + 3;

@@ -25,14 +25,14 @@ enum {
 #define INDEX_SEQUENCE_MAX ((UINT64_C(1) << 56) - 1) /* a million a second for 2,000 years */
 
 enum entry_flag {
-    ENTRY_HINT = 1 << 0,       /* STORE_HINT */
-    ENTRY_ERASED = 1 << 1,     /* only while the store opens: a removal was read */
-    ENTRY_UNREADABLE = 1 << 2, /* the newest record is known to be damaged */
-    ENTRY_DELETED = 1 << 3,    /* a tombstone */
-    ENTRY_SURPLUS = 1 << 4,    /* it has clock entries or retry ids that are worth stripping */
-    ENTRY_ENDS = 1 << 5,       /* at `due_s` the whole key can go; of a hint: `due_s` is known */
-    ENTRY_DUE = 1 << 6,        /* `due_s` has passed */
-    ENTRY_SUSPECT = 1 << 7,    /* PURGE_SUSPECT: nobody may read it */
+    ENTRY_HINT = 1 << 0,        /* STORE_HINT */
+    ENTRY_ERASED = 1 << 1,      /* only while the store opens: a removal was read */
+    ENTRY_UNREADABLE = 1 << 2,  /* the newest record is known to be damaged */
+    ENTRY_DELETED = 1 << 3,     /* a tombstone */
+    ENTRY_SURPLUS = 1 << 4,     /* it has clock entries or retry ids that are worth stripping */
+    ENTRY_ENDS = 1 << 5,        /* at `due_s` the whole key can go; of a hint: `due_s` is known */
+    ENTRY_DUE = 1 << 6,         /* `due_s` has passed */
+    ENTRY_UNCONFIRMED = 1 << 7, /* PURGE_UNCONFIRMED: nobody may read it */
 };
 
 struct entry {

@@ -15,30 +15,30 @@ enum {
 
 #define NEVER UINT32_MAX
 
-void store_census_fini(struct store_census *census)
+void store_candidates_fini(struct store_candidates *candidates)
 {
-    mem_free(census->ranges);
-    mem_free(census->shards);
+    mem_free(candidates->ranges);
+    mem_free(candidates->shards);
 }
 
-void store_census_reset(struct store_census *census)
+void store_candidates_reset(struct store_candidates *candidates)
 {
-    store_census_fini(census);
-    *census = (struct store_census){.bits = BITS_MIN, .due_s = NEVER};
-    census->ranges = mem_alloc(sizeof(*census->ranges) << BITS_MIN);
+    store_candidates_fini(candidates);
+    *candidates = (struct store_candidates){.bits = BITS_MIN, .due_s = NEVER};
+    candidates->ranges = mem_alloc(sizeof(*candidates->ranges) << BITS_MIN);
     for (unsigned i = 0; i < 1U << BITS_MIN; i++)
-        census->ranges[i].due_s = NEVER;
+        candidates->ranges[i].due_s = NEVER;
 }
 
 /* --- Entries --- */
 
-void store_census_describe(struct entry *entry, struct bytes object)
+void store_candidates_describe(struct entry *entry, struct bytes object)
 {
     const bool hint = entry->flags & ENTRY_HINT;
     struct object_outlook outlook;
     uint64_t due_ms;
 
-    entry->flags &= ENTRY_HINT | ENTRY_SUSPECT | ENTRY_UNREADABLE;
+    entry->flags &= ENTRY_HINT | ENTRY_UNCONFIRMED | ENTRY_UNREADABLE;
     entry->due_s = NEVER;
     if (hint) /* it is not purged, but its values expire */
         entry->flags |= ENTRY_ENDS;
@@ -61,8 +61,8 @@ void store_census_describe(struct entry *entry, struct bytes object)
 /* PURGE_KINDS: it waits for nothing. */
 static enum purge_kind kind_of(const struct entry *entry)
 {
-    if (entry->flags & ENTRY_SUSPECT)
-        return PURGE_SUSPECT;
+    if (entry->flags & ENTRY_UNCONFIRMED)
+        return PURGE_UNCONFIRMED;
     if (!(entry->flags & (ENTRY_DELETED | ENTRY_SURPLUS | ENTRY_DUE)) ||
         (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT)))
         return PURGE_KINDS;
@@ -73,133 +73,135 @@ static enum purge_kind kind_of(const struct entry *entry)
 
 void store_note_held(struct store *store, uint64_t position)
 {
-    if (!store->census.shards)
-        store->census.shards = mem_alloc(PURGE_SHARDS * sizeof(struct census_shard));
-    store->census.shards[purge_shard(position)].held_sequence = store->writer.next_sequence;
+    if (!store->candidates.shards)
+        store->candidates.shards = mem_alloc(PURGE_SHARDS * sizeof(struct candidates_shard));
+    store->candidates.shards[purge_shard(position)].held_sequence = store->writer.next_sequence;
 }
 
-static void resize_ranges(struct store_census *census, unsigned bits)
+static void resize_ranges(struct store_candidates *candidates, unsigned bits)
 {
-    const unsigned finer = MAX(bits, census->bits);
-    struct census_range *ranges = mem_alloc(sizeof(*ranges) << bits);
+    const unsigned finer = MAX(bits, candidates->bits);
+    struct candidates_range *ranges = mem_alloc(sizeof(*ranges) << bits);
 
     assert(bits >= BITS_MIN);
     for (uint64_t i = 0; i >> bits == 0; i++)
         ranges[i].due_s = NEVER;
     for (uint64_t i = 0; i >> finer == 0; i++) {
-        const struct census_range *from = &census->ranges[i >> (finer - census->bits)];
-        struct census_range *to = &ranges[i >> (finer - bits)];
+        const struct candidates_range *from = &candidates->ranges[i >> (finer - candidates->bits)];
+        struct candidates_range *to = &ranges[i >> (finer - bits)];
 
         to->due_s = MIN(to->due_s, from->due_s);
         to->expired |= from->expired;
         for (unsigned kind = 0; kind < PURGE_KINDS; kind++)
             to->waiting[kind] |= from->waiting[kind];
     }
-    mem_free(census->ranges);
-    census->ranges = ranges;
-    census->bits = bits;
-    census->left = census->left ? UINT64_C(1) << bits : 0;
+    mem_free(candidates->ranges);
+    candidates->ranges = ranges;
+    candidates->bits = bits;
+    candidates->left = candidates->left ? UINT64_C(1) << bits : 0;
 }
 
-static void fit(struct store_census *census, uint64_t entries)
+static void fit(struct store_candidates *candidates, uint64_t entries)
 {
-    while (entries >> census->bits >= RANGE_ENTRIES_MAX)
-        resize_ranges(census, census->bits + 1);
-    while (entries >> census->bits < RANGE_ENTRIES_MIN && census->bits > BITS_MIN)
-        resize_ranges(census, census->bits - 1);
+    while (entries >> candidates->bits >= RANGE_ENTRIES_MAX)
+        resize_ranges(candidates, candidates->bits + 1);
+    while (entries >> candidates->bits < RANGE_ENTRIES_MIN && candidates->bits > BITS_MIN)
+        resize_ranges(candidates, candidates->bits - 1);
 }
 
-void store_census_count(struct store *store, const struct entry *entry, bool added)
+void store_candidates_count(struct store *store, const struct entry *entry, bool added)
 {
-    struct store_census *census = &store->census;
-    struct census_range *range = &census->ranges[entry->position >> (64 - census->bits)];
+    struct store_candidates *candidates = &store->candidates;
+    struct candidates_range *range =
+        &candidates->ranges[entry->position >> (64 - candidates->bits)];
     const uint64_t one = added ? 1 : -UINT64_C(1);
     const enum purge_kind kind = kind_of(entry);
 
     if (entry->flags & ENTRY_HINT) {
         store_note_held(store, entry->position);
-        assert(added || census->shards[purge_shard(entry->position)].hints > 0);
-        census->shards[purge_shard(entry->position)].hints += one;
+        assert(added || candidates->shards[purge_shard(entry->position)].hints > 0);
+        candidates->shards[purge_shard(entry->position)].hints += one;
     }
     if (kind != PURGE_KINDS) {
-        assert(added || census->waiting[kind] > 0);
-        census->waiting[kind] += one;
+        assert(added || candidates->waiting[kind] > 0);
+        candidates->waiting[kind] += one;
         range->waiting[kind] |= added;
     }
-    if (census_has_expired(entry)) {
-        assert(added || census->expired.count > 0);
-        census->expired.count += one;
+    if (candidates_has_expired(entry)) {
+        assert(added || candidates->expired.count > 0);
+        candidates->expired.count += one;
         range->expired |= added;
     }
     if (added && entry->due_s != NEVER && !(entry->flags & (ENTRY_DELETED | ENTRY_DUE))) {
         range->due_s = MIN(range->due_s, entry->due_s);
-        census->due_s = MIN(census->due_s, entry->due_s);
+        candidates->due_s = MIN(candidates->due_s, entry->due_s);
     }
 }
 
 /* --- Time --- */
 
-static struct tree_range census_range_of(const struct store_census *census, uint64_t number)
+static struct tree_range candidates_range_of(const struct store_candidates *candidates,
+                                             uint64_t number)
 {
-    return tree_part((struct tree_range){0}, census->bits, number);
+    return tree_part((struct tree_range){0}, candidates->bits, number);
 }
 
 static void judge_range(struct store *store, uint64_t number)
 {
-    struct store_census *census = &store->census;
-    const struct tree_range range = census_range_of(census, number);
+    struct store_candidates *candidates = &store->candidates;
+    const struct tree_range range = candidates_range_of(candidates, number);
     struct index_cursor cursor = store_index_from(&store->index, range.first);
     uint32_t due_s = NEVER;
 
-    assert(census->ranges[number].due_s <= census->wall_s);
+    assert(candidates->ranges[number].due_s <= candidates->wall_s);
     for (struct entry *entry; (entry = store_index_next(&store->index, &cursor)) &&
                               entry->position <= tree_last(range);) {
-        const bool due = entry->due_s <= census->wall_s;
+        const bool due = entry->due_s <= candidates->wall_s;
 
-        census->visited++;
+        candidates->visited++;
         due_s = MIN(due_s, due ? NEVER : entry->due_s);
         if (due == ((entry->flags & ENTRY_DUE) != 0))
             continue;
-        store_census_count(store, entry, false);
+        store_candidates_count(store, entry, false);
         entry->flags ^= ENTRY_DUE;
-        store_census_count(store, entry, true);
+        store_candidates_count(store, entry, true);
     }
-    census->ranges[number].due_s = due_s;
+    candidates->ranges[number].due_s = due_s;
 }
 
 /* The clock was set back: values that had expired are live again. */
-static void doubt_all(struct store_census *census)
+static void doubt_all(struct store_candidates *candidates)
 {
-    for (uint64_t i = 0; i >> census->bits == 0; i++)
-        census->ranges[i].due_s = 0;
-    census->due_s = 0;
+    for (uint64_t i = 0; i >> candidates->bits == 0; i++)
+        candidates->ranges[i].due_s = 0;
+    candidates->due_s = 0;
 }
 
 void store_expire(struct store *store, uint64_t wall_ms)
 {
-    struct store_census *census = &store->census;
+    struct store_candidates *candidates = &store->candidates;
     const uint32_t wall_s = (uint32_t)MIN(wall_ms / 1000, (uint64_t)NEVER - 1);
 
     assert(!store->recovery);
-    fit(census, store->index.count);
-    if (wall_s < census->wall_s)
-        doubt_all(census);
-    census->wall_s = wall_s;
-    if (census->left == 0) {
-        if (wall_s < census->due_s || store->now_ms < census->rests_until_ms)
+    fit(candidates, store->index.count);
+    if (wall_s < candidates->wall_s)
+        doubt_all(candidates);
+    candidates->wall_s = wall_s;
+    if (candidates->left == 0) {
+        if (wall_s < candidates->due_s || store->now_ms < candidates->rests_until_ms)
             return;
-        census->left = UINT64_C(1) << census->bits;
-        census->due_s = NEVER;
-        census->visited = 0;
+        candidates->left = UINT64_C(1) << candidates->bits;
+        candidates->due_s = NEVER;
+        candidates->visited = 0;
     }
-    for (uint64_t stop = census->visited + TICK_ENTRIES;
-         census->left > 0 && census->visited < stop;) {
-        if (census->ranges[--census->left].due_s <= wall_s)
-            judge_range(store, census->left);
-        census->due_s = MIN(census->due_s, census->ranges[census->left].due_s);
+    for (uint64_t stop = candidates->visited + TICK_ENTRIES;
+         candidates->left > 0 && candidates->visited < stop;) {
+        if (candidates->ranges[--candidates->left].due_s <= wall_s)
+            judge_range(store, candidates->left);
+        candidates->due_s = MIN(candidates->due_s, candidates->ranges[candidates->left].due_s);
     }
-    census->rests_until_ms =
-        store->now_ms + MIN(census->visited / ENTRIES_PER_MS, (uint64_t)REST_MS_MAX);
+    candidates->rests_until_ms =
+        store->now_ms + MIN(candidates->visited / ENTRIES_PER_MS, (uint64_t)REST_MS_MAX);
 }
 
 /* --- The source --- */
@@ -213,13 +215,13 @@ static uint64_t mark(void *context)
 static uint64_t count_waiting(void *context, enum purge_kind kind)
 {
     assert(kind < PURGE_KINDS);
-    return ((struct store *)context)->census.waiting[kind];
+    return ((struct store *)context)->candidates.waiting[kind];
 }
 
 static bool is_ripe(const struct entry *entry, const struct purge_search *search)
 {
     assert(entry->position <= search->last);
-    if (search->kind == PURGE_SUSPECT)
+    if (search->kind == PURGE_UNCONFIRMED)
         return true;
     return entry->sequence < search->cut.sequence &&
            ((entry->due_s != NEVER && entry->due_s <= search->cut.wall_ms / 1000) ||
@@ -230,10 +232,10 @@ static bool is_ripe(const struct entry *entry, const struct purge_search *search
 static unsigned find_in_range(struct store *store, struct purge_search *search,
                               struct tree_item *ret_items, unsigned max)
 {
-    const uint64_t number = search->next >> (64 - store->census.bits);
-    const struct tree_range range = census_range_of(&store->census, number);
+    const uint64_t number = search->next >> (64 - store->candidates.bits);
+    const struct tree_range range = candidates_range_of(&store->candidates, number);
     const uint64_t last = MIN(tree_last(range), search->last);
-    bool *promised = &store->census.ranges[number].waiting[search->kind];
+    bool *promised = &store->candidates.ranges[number].waiting[search->kind];
     unsigned count = 0;
 
     assert(max > 0);
@@ -278,7 +280,7 @@ static enum purge_match match(void *context, struct tree_item *item, uint64_t se
     for (const struct entry *entry; (entry = store_tree_next(store, &cursor, item->position));) {
         if (store_tree_item(entry).hash == item->hash && entry->sequence < sequence) {
             *item = store_tree_item(entry);
-            return entry->flags & ENTRY_SUSPECT ? PURGE_SAME_SUSPECT : PURGE_SAME;
+            return entry->flags & ENTRY_UNCONFIRMED ? PURGE_SAME_UNCONFIRMED : PURGE_SAME;
         }
         found = PURGE_DIFFERENT;
     }
@@ -287,7 +289,7 @@ static enum purge_match match(void *context, struct tree_item *item, uint64_t se
 
 static void held(void *context, uint64_t sequence, struct buffer *list)
 {
-    const struct census_shard *shards = ((struct store *)context)->census.shards;
+    const struct candidates_shard *shards = ((struct store *)context)->candidates.shards;
 
     for (unsigned i = 0; shards && i < PURGE_SHARDS; i++)
         if (shards[i].hints > 0 || shards[i].held_sequence >= sequence)

@@ -10,14 +10,14 @@
 struct store;
 
 /* Of a range of the ring. It may promise too much, until a search corrects it. */
-struct census_range {
+struct candidates_range {
     uint32_t due_s; /* no entry becomes ENTRY_DUE earlier */
     bool waiting[PURGE_KINDS];
-    bool expired; /* census_has_expired holds for some entry */
+    bool expired; /* candidates_has_expired holds for some entry */
 };
 
 /* The search for expired values (expired.c). A pass over the ring takes those of some segments. */
-struct census_expired {
+struct candidates_expired {
     uint64_t count; /* entries */
     bool running;
     uint64_t next;                        /* position */
@@ -27,15 +27,15 @@ struct census_expired {
     uint64_t rests_until_ms;
 };
 
-struct census_shard {
+struct candidates_shard {
     uint64_t hints;
     uint64_t held_sequence; /* when a hint or a dropped key last left */
 };
 
-struct store_census {
+struct store_candidates {
     unsigned bits;
-    struct census_range *ranges; /* 2^bits */
-    struct census_shard *shards; /* PURGE_SHARDS; NULL: nothing was ever held */
+    struct candidates_range *ranges; /* 2^bits */
+    struct candidates_shard *shards; /* PURGE_SHARDS; NULL: nothing was ever held */
     uint64_t waiting[PURGE_KINDS];
     uint32_t wall_s; /* the latest time by which entries were judged */
     /* A pass marks the entries whose time has come. */
@@ -43,19 +43,19 @@ struct store_census {
     uint64_t left;    /* ranges; 0: no pass is under way */
     uint64_t visited; /* entries */
     uint64_t rests_until_ms;
-    struct census_expired expired;
+    struct candidates_expired expired;
 };
 
 /* The record can be read, and has the bytes of an expired value. */
-static inline bool census_has_expired(const struct entry *entry)
+static inline bool candidates_has_expired(const struct entry *entry)
 {
-    return (entry->flags & (ENTRY_DUE | ENTRY_DELETED | ENTRY_UNREADABLE | ENTRY_SUSPECT)) ==
+    return (entry->flags & (ENTRY_DUE | ENTRY_DELETED | ENTRY_UNREADABLE | ENTRY_UNCONFIRMED)) ==
            ENTRY_DUE;
 }
 
-void store_census_reset(struct store_census *census);
-void store_census_fini(struct store_census *census);
+void store_candidates_reset(struct store_candidates *candidates);
+void store_candidates_fini(struct store_candidates *candidates);
 /* Sets the flags and the time of an entry that is not counted at the moment. */
-void store_census_describe(struct entry *entry, struct bytes object);
+void store_candidates_describe(struct entry *entry, struct bytes object);
 /* The entry came into the index, or leaves it. */
-void store_census_count(struct store *store, const struct entry *entry, bool added);
+void store_candidates_count(struct store *store, const struct entry *entry, bool added);

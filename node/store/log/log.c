@@ -135,12 +135,12 @@ bool log_batch_is_stale(struct log_place place, struct bytes bytes)
     return log_decode_batch(place, bytes, &batch) == 0;
 }
 
-static void seal_header(uint8_t *bytes, struct log_place place, size_t header_size)
+static void checksum_header(uint8_t *bytes, struct log_place place, size_t header_size)
 {
-    struct bytes sealed = bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);
+    struct bytes covered = bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);
 
     assert(place.offset % LOG_ALIGN == 0);
-    store_integer(bytes + RECORD_CRC, crc32c(seed(place), sealed), 4);
+    store_integer(bytes + RECORD_CRC, crc32c(seed(place), covered), 4);
 }
 
 static uint8_t *put_bytes(uint8_t *to, struct bytes from)
@@ -182,7 +182,7 @@ void log_append_record(struct buffer *buffer, struct log_place place,
     for (unsigned i = 0; i < stored->target_count; i++, at += 8)
         store_integer(at, stored->targets[i], 8);
     at = put_bytes(put_bytes(at, key->bucket), key->key);
-    seal_header(bytes, place, (size_t)(at - bytes));
+    checksum_header(bytes, place, (size_t)(at - bytes));
     (void)put_bytes(at, stored->object);
     buffer->size += size;
 }
@@ -214,7 +214,7 @@ void log_move_record(uint8_t *bytes, struct log_place place)
     int r = log_measure_record(bytes_of(bytes, LOG_RECORD_SIZE), &record);
 
     assert(r == 0);
-    seal_header(bytes, place, record.header_size);
+    checksum_header(bytes, place, record.header_size);
 }
 
 int log_decode_header(struct log_place place, struct bytes bytes, struct log_record *record)
@@ -280,9 +280,9 @@ static bool try_flip(struct log_place place, uint8_t *bytes, size_t size, size_t
  * that byte was changed. */
 static bool correct_by_checksum(struct log_place place, uint8_t *bytes, size_t header_size)
 {
-    const struct bytes sealed =
+    const struct bytes covered =
         bytes_of(bytes + RECORD_OBJECT_CRC, header_size - RECORD_OBJECT_CRC);
-    uint32_t difference = crc32c(seed(place), sealed) ^ bytes_load32(bytes + RECORD_CRC);
+    uint32_t difference = crc32c(seed(place), covered) ^ bytes_load32(bytes + RECORD_CRC);
 
     for (unsigned i = 0; i < sizeof(difference); i++) {
         if (try_flip(place, bytes, header_size, RECORD_CRC + i, (uint8_t)(difference >> 8 * i)))

@@ -10,11 +10,11 @@ struct segment {
     uint64_t size; /* bytes that were written or may have been */
     uint64_t
         end; /* valid bytes: what lies behind was given up (torn, or written again elsewhere) */
-    uint64_t loose;    /* the last of the valid bytes: a machine crash left holes among them */
-    uint64_t live;     /* bytes of records that the index points to */
-    uint64_t removals; /* bytes of them, or more: needed while an older segment exists */
-    bool damaged;      /* holds damage whose keys are unknown: kept until it is forgiven */
-    bool flawed;       /* holds damage whose keys are known: to be copied at once */
+    uint64_t loose;       /* the last of the valid bytes: a machine crash left holes among them */
+    uint64_t live;        /* bytes of records that the index points to */
+    uint64_t removals;    /* bytes of them, or more: needed while an older segment exists */
+    bool lost_keys;       /* holds damage whose keys are unknown: kept until it is forgiven */
+    bool has_bad_records; /* holds damage whose keys are known: to be copied at once */
     bool doubtful; /* there are batches behind `end`, which may not last: to be copied at once */
     bool stuck;    /* flawed, and compaction could not find the records that are still live */
     uint64_t rests_until_ms; /* the disk refused to read it: compaction leaves it alone */
@@ -22,7 +22,7 @@ struct segment {
 
 static inline bool segment_has_damage(const struct segment *segment)
 {
-    return segment->damaged || segment->flawed;
+    return segment->lost_keys || segment->has_bad_records;
 }
 
 /* R-erase: a removal that cannot be read cannot be copied. The older segments must go first. */

@@ -80,7 +80,7 @@ static size_t log_size(const struct write *write)
     return write->aside ? 0 : write->bytes.size;
 }
 
-static void seal_batch(struct store_writer *writer, struct write *write)
+static void finish_batch(struct store_writer *writer, struct write *write)
 {
     struct log_batch batch = {
         .number = writer->next_batch++,
@@ -126,7 +126,7 @@ static void open_segment(struct store_writer *writer, struct write *write)
     record.record.object = buffer_bytes(&writer->scratch);
     log_append_record(&write->bytes, place_in(writer, write, write->bytes.size), &record);
     write->record_count = 1;
-    seal_batch(writer, write);
+    finish_batch(writer, write);
     (void)store_segments_add(writer->segments, writer->segment, 0);
 }
 
@@ -147,7 +147,7 @@ static void end_write(struct store_writer *writer, struct write *write)
     struct segment *segment = store_segments_find(writer->segments, write->segment);
 
     assert(segment != NULL);
-    seal_batch(writer, write);
+    finish_batch(writer, write);
     writer->offset = write->offset + write->bytes.size;
     writer->unsynced_bytes += write->bytes.size;
     writer->appended += write->bytes.size;
@@ -245,7 +245,7 @@ uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t
     begin_batch(write);
     log_append_record(&write->bytes, place_in(writer, write, write->bytes.size), record);
     write->record_count = 1;
-    seal_batch(writer, write);
+    finish_batch(writer, write);
     writer->unsynced_bytes += write->bytes.size;
     *ret_size = write->bytes.size;
     return write->number;
@@ -379,7 +379,7 @@ void store_writer_take_back(struct store_writer *writer, uint64_t number)
     }
 }
 
-void store_writer_seal(struct store_writer *writer)
+void store_writer_close_segment(struct store_writer *writer)
 {
     if (writer->open)
         close_write(writer);
@@ -454,7 +454,7 @@ uint64_t store_writer_unsynced(const struct store_writer *writer)
     return writer->unsynced_bytes + open;
 }
 
-bool store_writer_sealed(const struct store_writer *writer, uint64_t segment)
+bool store_writer_has_closed(const struct store_writer *writer, uint64_t segment)
 {
     if (segment == writer->segment)
         return false;

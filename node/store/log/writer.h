@@ -82,7 +82,7 @@ void store_writer_repeat(struct store_writer *writer, uint64_t number, struct ef
 void store_writer_take_back(struct store_writer *writer, uint64_t number);
 
 /* Goes on in a fresh segment. */
-void store_writer_seal(struct store_writer *writer);
+void store_writer_close_segment(struct store_writer *writer);
 
 /* The bytes of a record that is not synced yet, or an empty view. */
 struct bytes store_writer_find(const struct store_writer *writer, uint64_t segment, uint64_t offset,
@@ -97,4 +97,4 @@ void store_writer_note_void(struct store_writer *writer, uint64_t segment);
 bool store_writer_voided(const struct store_writer *writer, uint64_t segment);
 
 /* Whether every byte of the segment is synced and none will be added. */
-bool store_writer_sealed(const struct store_writer *writer, uint64_t segment);
+bool store_writer_has_closed(const struct store_writer *writer, uint64_t segment);

@@ -230,17 +230,17 @@ static void encode_segments(const struct store *store, struct buffer *object)
 {
     for (unsigned i = 0; i < store->segments.count; i++) {
         const struct segment *segment = &store->segments.at[i];
-        unsigned damaged = segment->damaged ? CHECKPOINT_DAMAGED : 0;
+        unsigned damaged = segment->lost_keys ? CHECKPOINT_SEGMENT_LOST_KEYS : 0;
         unsigned doubtful = segment->doubtful ? CHECKPOINT_DOUBTFUL : 0;
         unsigned stuck = segment->stuck ? CHECKPOINT_STUCK : 0;
-        unsigned flawed = segment->flawed ? CHECKPOINT_FLAWED : 0;
+        unsigned has_bad_records = segment->has_bad_records ? CHECKPOINT_SEGMENT_BAD_RECORDS : 0;
 
         buffer_append_u64(object, segment->id);
         buffer_append_u64(object, segment->size);
         buffer_append_u32(object, (uint32_t)segment->end);
         buffer_append_u32(object, (uint32_t)segment->loose);
         buffer_append_u32(object, (uint32_t)MIN(segment->removals, segment->size));
-        buffer_append_u8(object, (uint8_t)(damaged | doubtful | stuck | flawed));
+        buffer_append_u8(object, (uint8_t)(damaged | doubtful | stuck | has_bad_records));
     }
 }
 

@@ -29,10 +29,10 @@ enum checkpoint_flag {
     CHECKPOINT_LOST_KEYS = 1 << 0,
 };
 enum checkpoint_segment_flag {
-    CHECKPOINT_DAMAGED = 1 << 0,
+    CHECKPOINT_SEGMENT_LOST_KEYS = 1 << 0,
     CHECKPOINT_DOUBTFUL = 1 << 1,
     CHECKPOINT_STUCK = 1 << 2,
-    CHECKPOINT_FLAWED = 1 << 3,
+    CHECKPOINT_SEGMENT_BAD_RECORDS = 1 << 3,
 };
 
 enum checkpoint_state {

@@ -31,7 +31,7 @@ void store_load_reject(struct store *store, struct store_load *load)
     assert(store->recovery);
     store_index_fini(&store->index);
     store_tree_reset(&store->tree, store->options.partitions);
-    store_census_reset(&store->census);
+    store_candidates_reset(&store->candidates);
     store_hints_fini(&store->hints);
     mem_free(load->segments);
     load->segments = NULL;

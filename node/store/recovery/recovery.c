@@ -14,10 +14,10 @@ void store_recovery_free(struct store_recovery *recovery)
 {
     if (!recovery)
         return;
-    for (unsigned i = 0; i < recovery->suspect_count; i++)
-        mem_free(recovery->suspects[i].name);
-    mem_free(recovery->suspects);
-    map_fini(&recovery->suspect_positions);
+    for (unsigned i = 0; i < recovery->unconfirmed_count; i++)
+        mem_free(recovery->unconfirmed[i].name);
+    mem_free(recovery->unconfirmed);
+    map_fini(&recovery->unconfirmed_positions);
     mem_free(recovery->files);
     mem_free(recovery->checkpoints);
     store_load_fini(&recovery->load);
@@ -27,26 +27,27 @@ void store_recovery_free(struct store_recovery *recovery)
     mem_free(recovery);
 }
 
-static struct suspect *suspect(struct store_recovery *recovery, uint64_t offset, uint64_t size)
+static struct unconfirmed *unconfirmed(struct store_recovery *recovery, uint64_t offset,
+                                       uint64_t size)
 {
     struct file *file = &recovery->files[recovery->file];
-    struct suspect *added;
+    struct unconfirmed *added;
 
     assert(recovery->file < recovery->file_count);
-    if (recovery->suspect_count == recovery->suspect_capacity) {
-        recovery->suspect_capacity = MAX(16U, recovery->suspect_capacity * 2);
-        recovery->suspects =
-            mem_resize(recovery->suspects, recovery->suspect_capacity, sizeof(*recovery->suspects));
+    if (recovery->unconfirmed_count == recovery->unconfirmed_capacity) {
+        recovery->unconfirmed_capacity = MAX(16U, recovery->unconfirmed_capacity * 2);
+        recovery->unconfirmed = mem_resize(recovery->unconfirmed, recovery->unconfirmed_capacity,
+                                           sizeof(*recovery->unconfirmed));
     }
     file->damaged_to = MAX(file->damaged_to, offset + size);
-    added = &recovery->suspects[recovery->suspect_count++];
-    *added = (struct suspect){.file = recovery->file, .offset = offset, .size = size};
+    added = &recovery->unconfirmed[recovery->unconfirmed_count++];
+    *added = (struct unconfirmed){.file = recovery->file, .offset = offset, .size = size};
     return added;
 }
 
-static void suspect_record(struct store_recovery *recovery, const struct scan_item *item)
+static void unconfirmed_record(struct store_recovery *recovery, const struct scan_item *item)
 {
-    struct suspect *added = suspect(recovery, item->offset, item->size);
+    struct unconfirmed *added = unconfirmed(recovery, item->offset, item->size);
     struct store_key *key = &added->header.record.key;
 
     assert(item->object_damaged);
@@ -58,8 +59,8 @@ static void suspect_record(struct store_recovery *recovery, const struct scan_it
         memcpy(added->name, key->bucket.data, key->bucket.size);
     if (key->key.size)
         memcpy(added->name + key->bucket.size, key->key.data, key->key.size);
-    if (!map_get(&recovery->suspect_positions, key->position | 1))
-        map_set(&recovery->suspect_positions, key->position | 1, recovery);
+    if (!map_get(&recovery->unconfirmed_positions, key->position | 1))
+        map_set(&recovery->unconfirmed_positions, key->position | 1, recovery);
     key->bucket.data = added->name;
     key->key.data = added->name + key->bucket.size;
 }
@@ -144,7 +145,7 @@ static void remove_key(struct store *store, const struct store_key *key,
         return;
     /* Copies that hide nothing any more may be many. */
     if (!entry && removal.sequence < store->recovery->sequence_max &&
-        !map_get(&store->recovery->suspect_positions, key->position | 1))
+        !map_get(&store->recovery->unconfirmed_positions, key->position | 1))
         return;
     if (entry)
         store_state_drop(store, entry);
@@ -192,7 +193,7 @@ static void replay_record(struct store *store, const struct scan_item *item)
         recovery->last_offset = item->offset;
     }
     if (keyed ? !sane : item->object_damaged || record->kind > LOG_VOID) {
-        (void)suspect(recovery, item->offset, item->size);
+        (void)unconfirmed(recovery, item->offset, item->size);
         return;
     }
     if (!keyed) {
@@ -201,7 +202,7 @@ static void replay_record(struct store *store, const struct scan_item *item)
     }
     recovery->sequence_max = MAX(recovery->sequence_max, record->sequence);
     if (item->object_damaged)
-        suspect_record(recovery, item);
+        unconfirmed_record(recovery, item);
     else if (log_is_removal(record->kind))
         take_removal(store, item);
     else
@@ -223,7 +224,7 @@ static bool scan_file(struct store *store)
         else if (item.kind == SCAN_RECORD)
             replay_record(store, &item);
         else if (item.kind == SCAN_DAMAGE)
-            (void)suspect(recovery, item.offset, item.size);
+            (void)unconfirmed(recovery, item.offset, item.size);
         else if (item.kind == SCAN_END)
             file->end = item.offset;
     } while (item.kind != SCAN_MORE && item.kind != SCAN_END);
@@ -318,10 +319,10 @@ static void add_segment(struct store *store, const struct file *file,
 
     segment->end = known && file->absent ? known->end : segment->end;
     segment->removals = known ? known->removals : 0;
-    segment->damaged = known && (known->flags & CHECKPOINT_DAMAGED);
+    segment->lost_keys = known && (known->flags & CHECKPOINT_SEGMENT_LOST_KEYS);
     segment->doubtful = known && (known->flags & CHECKPOINT_DOUBTFUL);
     segment->stuck = known && (known->flags & CHECKPOINT_STUCK);
-    if (known && (known->flags & (CHECKPOINT_FLAWED | CHECKPOINT_STUCK)))
+    if (known && (known->flags & (CHECKPOINT_SEGMENT_BAD_RECORDS | CHECKPOINT_STUCK)))
         store_mend_flaw(store, segment);
 }
 

@@ -138,7 +138,7 @@ static void judge_files(struct store *store)
                            (file->absent && file->listed && file->listed_end == 0);
         if (file->absent && !file->superseded) {
             report_missing(store, file->id, file->size);
-            store_segments_find(&store->segments, file->id)->damaged = true;
+            store_segments_find(&store->segments, file->id)->lost_keys = true;
         }
     }
 }
@@ -215,38 +215,38 @@ static bool is_torn_tail(const struct store_recovery *recovery, unsigned index, 
     return !is_synced(recovery, file->id, offset);
 }
 
-static void judge_suspect(struct store *store, const struct suspect *suspect)
+static void judge_unconfirmed(struct store *store, const struct unconfirmed *unconfirmed)
 {
     struct store_recovery *recovery = store->recovery;
-    struct file *file = &recovery->files[suspect->file];
+    struct file *file = &recovery->files[unconfirmed->file];
     struct entry *entry;
-    enum store_fault fault = suspect->record ? STORE_FAULT_RECORD : STORE_FAULT_RANGE;
+    enum store_fault fault = unconfirmed->record ? STORE_FAULT_RECORD : STORE_FAULT_RANGE;
 
-    assert(suspect->file < recovery->file_count);
-    if (file->superseded || (file->listed && suspect->offset >= file->listed_end)) {
+    assert(unconfirmed->file < recovery->file_count);
+    if (file->superseded || (file->listed && unconfirmed->offset >= file->listed_end)) {
         fault = STORE_FAULT_SUPERSEDED;
-    } else if (is_hole(store, file, suspect->offset)) {
+    } else if (is_hole(store, file, unconfirmed->offset)) {
         fault = STORE_FAULT_HOLE;
-        file->end = MAX(file->end, suspect->offset + suspect->size);
-    } else if (!file->listed && is_torn_tail(recovery, suspect->file, suspect->offset)) {
+        file->end = MAX(file->end, unconfirmed->offset + unconfirmed->size);
+    } else if (!file->listed && is_torn_tail(recovery, unconfirmed->file, unconfirmed->offset)) {
         fault = STORE_FAULT_TORN;
-        file->end = MIN(file->end, suspect->offset);
+        file->end = MIN(file->end, unconfirmed->offset);
     } else {
-        file->end = MAX(file->end, suspect->offset + suspect->size);
+        file->end = MAX(file->end, unconfirmed->offset + unconfirmed->size);
     }
-    report_damage(store, fault, file->id, suspect->offset, suspect->size);
+    report_damage(store, fault, file->id, unconfirmed->offset, unconfirmed->size);
     if (fault == STORE_FAULT_RANGE)
-        store_segments_find(&store->segments, file->id)->damaged = true;
+        store_segments_find(&store->segments, file->id)->lost_keys = true;
     if (fault != STORE_FAULT_RECORD)
         return;
     store_mend_flaw(store, store_segments_find(&store->segments, file->id));
-    entry = store_state_find(store, &suspect->header.record.key);
-    if (!entry || entry->sequence < suspect->header.sequence) {
-        struct log_record unreadable = suspect->header;
+    entry = store_state_find(store, &unconfirmed->header.record.key);
+    if (!entry || entry->sequence < unconfirmed->header.sequence) {
+        struct log_record unreadable = unconfirmed->header;
 
         unreadable.kind = LOG_UNREADABLE;
-        store_state_set(store, &unreadable, file->id, suspect->offset);
-    } else if (entry->segment == file->id && entry->offset == suspect->offset) {
+        store_state_set(store, &unreadable, file->id, unconfirmed->offset);
+    } else if (entry->segment == file->id && entry->offset == unconfirmed->offset) {
         store_state_unreadable(store, entry); /* a checkpoint knew it when it was whole */
     }
 }
@@ -266,7 +266,7 @@ static void judge_end(struct store *store, struct file *file)
         report_damage(store, STORE_FAULT_HOLE, file->id, seen, expected - seen);
     } else if (seen < expected) {
         report_damage(store, STORE_FAULT_RANGE, file->id, seen, expected - seen);
-        segment->damaged = true;
+        segment->lost_keys = true;
     }
     store->segments.size -= segment->size - seen;
     segment->size = seen;
@@ -365,8 +365,8 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     judge_newest(store);
     tell_missing(store, effects);
     drop_superseded(store, effects);
-    for (unsigned i = 0; i < recovery->suspect_count; i++)
-        judge_suspect(store, &recovery->suspects[i]);
+    for (unsigned i = 0; i < recovery->unconfirmed_count; i++)
+        judge_unconfirmed(store, &recovery->unconfirmed[i]);
     for (unsigned i = 0; i < recovery->file_count; i++) {
         if (!recovery->files[i].superseded && !recovery->files[i].absent)
             judge_end(store, &recovery->files[i]);
@@ -379,7 +379,7 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     store->mending |= store->lost_keys || store->corrupt_bytes > 0;
     note_voids(store);
     writer->next_sequence = MAX(recovery->sequence_max + 1, store->options.purged_below);
-    store_mend_suspect(store);
+    store_mend_unconfirmed(store);
     writer->next_batch = recovery->batch_max + 1;
     writer->next_segment = recovery->segment_max + 1;
     assert(writer->next_segment < STORE_CHECKPOINT);

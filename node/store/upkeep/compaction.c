@@ -49,7 +49,7 @@ static bool may_copy(const struct store *store)
 /* At full speed compaction takes a whole core, and each request waits for several of its steps. */
 static bool is_paced(const struct store *store)
 {
-    return store->loaded && store_floor(store) == STORE_FLOOR_NONE;
+    return store->loaded && store_space_limit(store) == SPACE_LIMIT_NONE;
 }
 
 static uint64_t step_size(const struct store *store)
@@ -557,7 +557,7 @@ void store_compaction_read(struct store *store, const struct event *event, struc
     if (compaction->state != COMPACTION_WAIT || event->from != compaction->tag || store->failed)
         return;
     /* A segment that was missing when the store opened reads as an empty one. */
-    if (event->error != 0 && !(event->error == ENOENT && current_victim(store)->damaged)) {
+    if (event->error != 0 && !(event->error == ENOENT && current_victim(store)->lost_keys)) {
         let_rest(store);
         return;
     }

@@ -32,16 +32,17 @@ static uint64_t last_segment_that_fits(const struct store *store, uint64_t first
 
 static bool begin_pass(struct store *store)
 {
-    struct census_expired *search = &store->census.expired;
+    struct candidates_expired *search = &store->candidates.expired;
 
     assert(!search->running);
     if (search->count == 0 || store->now_ms < search->rests_until_ms ||
         !store_has_room_to_reclaim(store, 0))
         return false;
     /* In the reserve, the room that the last pass has made must come back first. */
-    if (store_floor(store) == STORE_FLOOR_RESERVE && store->compaction.state != COMPACTION_IDLE)
+    if (store_space_limit(store) == SPACE_LIMIT_RESERVE &&
+        store->compaction.state != COMPACTION_IDLE)
         return false;
-    *search = (struct census_expired){
+    *search = (struct candidates_expired){
         .count = search->count,
         .running = true,
         .first_segment = search->later_segment,
@@ -52,7 +53,7 @@ static bool begin_pass(struct store *store)
 
 static void move_behind(struct store *store, uint64_t position)
 {
-    struct census_expired *search = &store->census.expired;
+    struct candidates_expired *search = &store->candidates.expired;
 
     assert(position >= search->next);
     search->next = position + 1;
@@ -63,7 +64,7 @@ static void move_behind(struct store *store, uint64_t position)
     }
 }
 
-static bool belongs_to_pass(struct census_expired *search, const struct entry *entry,
+static bool belongs_to_pass(struct candidates_expired *search, const struct entry *entry,
                             struct purge_cut cut)
 {
     if (entry->sequence >= cut.sequence || entry->due_s > cut.wall_ms / 1000)
@@ -79,14 +80,14 @@ static bool belongs_to_pass(struct census_expired *search, const struct entry *e
 static const struct entry *next_up_to(struct store *store, uint64_t last, struct purge_cut cut,
                                       bool *any)
 {
-    struct census_expired *search = &store->census.expired;
+    struct candidates_expired *search = &store->candidates.expired;
     struct index_cursor cursor = store_index_from(&store->index, search->next);
 
     for (const struct entry *entry;
          (entry = store_index_next(&store->index, &cursor)) && entry->position <= last;) {
         search->visited++;
-        *any |= census_has_expired(entry);
-        if (census_has_expired(entry) && belongs_to_pass(search, entry, cut))
+        *any |= candidates_has_expired(entry);
+        if (candidates_has_expired(entry) && belongs_to_pass(search, entry, cut))
             return entry;
     }
     return NULL;
@@ -95,10 +96,11 @@ static const struct entry *next_up_to(struct store *store, uint64_t last, struct
 /* Searches the rest of one range of the census, and corrects what that range promises. */
 static const struct entry *next_in_range(struct store *store, struct purge_cut cut)
 {
-    struct census_expired *search = &store->census.expired;
-    const uint64_t number = search->next >> (64 - store->census.bits);
-    const struct tree_range range = tree_part((struct tree_range){0}, store->census.bits, number);
-    bool *promised = &store->census.ranges[number].expired;
+    struct candidates_expired *search = &store->candidates.expired;
+    const uint64_t number = search->next >> (64 - store->candidates.bits);
+    const struct tree_range range =
+        tree_part((struct tree_range){0}, store->candidates.bits, number);
+    bool *promised = &store->candidates.ranges[number].expired;
     const struct entry *entry = NULL;
 
     assert(range.bits < 64);
@@ -114,7 +116,7 @@ static const struct entry *next_in_range(struct store *store, struct purge_cut c
 bool store_next_expired(struct store *store, struct purge_cut cut, unsigned *work,
                         struct store_record *ret_record)
 {
-    struct census_expired *search = &store->census.expired;
+    struct candidates_expired *search = &store->candidates.expired;
     const struct entry *entry = NULL;
 
     assert(!store->recovery);
@@ -143,16 +145,16 @@ void store_note_unexpired(struct store *store, const struct store_record *record
     struct entry *entry = store_state_find(store, &record->key);
 
     assert(entry);
-    store_census_count(store, entry, false);
-    store_census_describe(entry, record->object);
-    store_census_count(store, entry, true);
+    store_candidates_count(store, entry, false);
+    store_candidates_describe(entry, record->object);
+    store_candidates_count(store, entry, true);
 }
 
 bool store_has_room_to_reclaim(const struct store *store, uint64_t size)
 {
     const uint64_t for_compaction = store->writer.segment_bytes / 64;
 
-    return store_floor(store) != STORE_FLOOR_RESERVE ||
+    return store_space_limit(store) != SPACE_LIMIT_RESERVE ||
            store_space_share(store) >=
                size + store_writer_unsynced(&store->writer) + for_compaction;
 }

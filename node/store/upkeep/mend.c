@@ -7,7 +7,7 @@
 
 void store_mend_flaw(struct store *store, struct segment *segment)
 {
-    segment->flawed = store->mending = store->compaction.look = true;
+    segment->has_bad_records = store->mending = store->compaction.look = true;
 }
 
 /* Holes of a machine crash are no news, but they could hide damage: their segment is copied too. */
@@ -23,15 +23,15 @@ void store_mend_found(struct store *store, struct segment *segment, uint64_t off
     store_mend_flaw(store, segment);
 }
 
-static void set_suspect(struct store *store, struct entry *entry, bool suspect)
+static void set_unconfirmed(struct store *store, struct entry *entry, bool unconfirmed)
 {
-    store_census_count(store, entry, false);
-    entry->flags =
-        (uint8_t)(suspect ? entry->flags | ENTRY_SUSPECT : entry->flags & ~ENTRY_SUSPECT);
-    store_census_count(store, entry, true);
+    store_candidates_count(store, entry, false);
+    entry->flags = (uint8_t)(unconfirmed ? entry->flags | ENTRY_UNCONFIRMED
+                                         : entry->flags & ~ENTRY_UNCONFIRMED);
+    store_candidates_count(store, entry, true);
 }
 
-void store_mend_suspect(struct store *store)
+void store_mend_unconfirmed(struct store *store)
 {
     const struct store_options *options = &store->options;
     const uint64_t below = MAX(store->lost_keys ? options->purged_below : 0,
@@ -40,17 +40,17 @@ void store_mend_suspect(struct store *store)
 
     assert(store->recovery);
     for (struct entry *entry; below > 0 && (entry = store_index_next(&store->index, &cursor));)
-        set_suspect(store, entry, entry->sequence < below);
-    store->suspect_hints_below = below;
+        set_unconfirmed(store, entry, entry->sequence < below);
+    store->unconfirmed_hints_below = below;
 }
 
-void store_acquit(struct store *store, const struct tree_item *item)
+void store_confirm_record(struct store *store, const struct tree_item *item)
 {
     struct entry *entry = store_index_find(&store->index, item->position, false, item->fingerprint);
 
     assert(!store->recovery);
     if (entry)
-        set_suspect(store, entry, false);
+        set_unconfirmed(store, entry, false);
 }
 
 static int erase_hint(struct store *store, const struct hint *hint)
@@ -66,22 +66,22 @@ static int erase_hint(struct store *store, const struct hint *hint)
 }
 
 /* So old a hint was delivered: all members have been up since. */
-static void erase_suspect_hints(struct store *store)
+static void erase_unconfirmed_hints(struct store *store)
 {
     assert(!store->options.read_only);
     for (uint32_t i = store->hints.count; i-- > 0;) {
         const struct hint *hint = &store->hints.slots[i];
 
-        if (hint->sequence < store->suspect_hints_below && erase_hint(store, hint) != 0)
+        if (hint->sequence < store->unconfirmed_hints_below && erase_hint(store, hint) != 0)
             return;
     }
-    store->suspect_hints_below = 0;
+    store->unconfirmed_hints_below = 0;
 }
 
 void store_forgive(struct store *store)
 {
     assert(!store->recovery && !store->options.read_only);
-    assert(store->census.waiting[PURGE_SUSPECT] == 0);
+    assert(store->candidates.waiting[PURGE_UNCONFIRMED] == 0);
     store->forgiven = store->compaction.look = true;
     for (unsigned i = 0; i < store->segments.count; i++)
         store->segments.at[i].stuck = false; /* read once more before any entry is dropped */
@@ -145,7 +145,7 @@ void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t p
         struct segment *segment = &store->segments.at[i];
 
         if (segment->stuck && segment->live > 0)
-            any = segment->damaged = true;
+            any = segment->lost_keys = true;
     }
     if (!any)
         return;
@@ -172,17 +172,17 @@ void store_mend_tick(struct store *store, struct effects *effects)
     const struct segment *open;
 
     assert(!store->recovery && !store->failed);
-    if (store->suspect_hints_below > 0)
-        erase_suspect_hints(store);
+    if (store->unconfirmed_hints_below > 0)
+        erase_unconfirmed_hints(store);
     if (!store->mending) {
         store->forgiven = false;
         return;
     }
     /* Compaction takes sealed segments only. A run's first list leaves out the missing ones. */
     open = store_segments_find(&store->segments, store->writer.segment);
-    if (open ? open->flawed : store->forgiven) {
-        if (store_floor(store) != STORE_FLOOR_RESERVE)
-            store_writer_seal(&store->writer);
+    if (open ? open->has_bad_records : store->forgiven) {
+        if (store_space_limit(store) != SPACE_LIMIT_RESERVE)
+            store_writer_close_segment(&store->writer);
         return;
     }
     if ((store->lost_keys && !store->forgiven) || has_damage(store) ||

@@ -22,4 +22,4 @@ void store_mend_found(struct store *store, struct segment *segment, uint64_t off
 void store_mend_mark_lost(struct store *store);
 void store_mend_tick(struct store *store, struct effects *effects);
 /* When the store opens: lost records may have hidden older ones, of keys that are purged now. */
-void store_mend_suspect(struct store *store);
+void store_mend_unconfirmed(struct store *store);

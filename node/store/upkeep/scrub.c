@@ -16,7 +16,7 @@ enum {
 /* Later bytes may not be written yet. */
 static uint64_t synced_end(const struct store *store, const struct segment *segment)
 {
-    if (store_writer_sealed(&store->writer, segment->id))
+    if (store_writer_has_closed(&store->writer, segment->id))
         return segment->end;
     return segment->id == store->writer.synced_segment ? store->writer.synced_offset : 0;
 }

@@ -42,21 +42,21 @@ static uint64_t reserve_of(const struct store *store)
     return (2 + loops) * segment + MAX(segment, loops * store_checkpoint_bytes(store));
 }
 
-enum store_floor store_floor(const struct store *store)
+enum store_space_limit store_space_limit(const struct store *store)
 {
     if (store_stalled(store))
-        return STORE_FLOOR_RESERVE;
+        return SPACE_LIMIT_RESERVE;
     if (store->total_bytes == 0)
-        return STORE_FLOOR_NONE;
+        return SPACE_LIMIT_NONE;
     if (store->free_bytes < reserve_of(store))
-        return STORE_FLOOR_RESERVE;
+        return SPACE_LIMIT_RESERVE;
     if (store->free_bytes < store->total_bytes / 20)
-        return STORE_FLOOR_REPLICA;
-    return store->free_bytes < store->total_bytes / 10 ? STORE_FLOOR_CLIENT : STORE_FLOOR_NONE;
+        return SPACE_LIMIT_REPLICA;
+    return store->free_bytes < store->total_bytes / 10 ? SPACE_LIMIT_CLIENT : SPACE_LIMIT_NONE;
 }
 
 /* The margin is for the writes of clients, and for a segment that is allocated whole. */
-static uint64_t copy_floor(const struct store *store)
+static uint64_t copy_space_limit(const struct store *store)
 {
     return MAX(store->total_bytes / 10, reserve_of(store)) +
            MAX(store->total_bytes / 40, store->writer.segment_bytes);
@@ -64,22 +64,23 @@ static uint64_t copy_floor(const struct store *store)
 
 /* Copying can fill the margin before the disk is measured again. So new data counts at once, as if
  * all loops had stored as much. */
-static bool is_above(const struct store *store, uint64_t floor)
+static bool is_above(const struct store *store, uint64_t space_limit)
 {
     const uint64_t live = store->segments.live, added = live - MIN(live, store->measured_live);
 
     return !store_stalled(store) &&
-           (store->total_bytes == 0 || store->free_bytes >= floor + added * store->options.loops);
+           (store->total_bytes == 0 ||
+            store->free_bytes >= space_limit + added * store->options.loops);
 }
 
 bool store_may_copy(const struct store *store)
 {
-    return is_above(store, copy_floor(store));
+    return is_above(store, copy_space_limit(store));
 }
 
 bool store_may_hint(const struct store *store)
 {
-    return is_above(store, copy_floor(store) + store->hints.bytes * store->options.loops);
+    return is_above(store, copy_space_limit(store) + store->hints.bytes * store->options.loops);
 }
 
 bool store_may_repair(const struct store *store)
@@ -91,7 +92,7 @@ bool store_may_repair(const struct store *store)
 bool store_space_is_short(const struct store *store)
 {
     return store_stalled(store) ||
-           (store->total_bytes > 0 && store->free_bytes < copy_floor(store));
+           (store->total_bytes > 0 && store->free_bytes < copy_space_limit(store));
 }
 
 /* A node that refuses puts must also free the little that it hands to a new node of a large
@@ -100,14 +101,16 @@ uint64_t store_space_dead_min(const struct store *store, uint64_t room)
 {
     const uint64_t list = UINT64_C(2) * LOG_LISTED_SIZE * store->segments.count + LIST_HEAD_MAX;
 
-    return store_floor(store) == STORE_FLOOR_NONE ? room / 10 : MIN(room / 10, room / 40 + list);
+    return store_space_limit(store) == SPACE_LIMIT_NONE ? room / 10
+                                                        : MIN(room / 10, room / 40 + list);
 }
 
 /* On a disk that is short of space, compaction leaves the open segment, and a tenth of the others
  * dead. */
 uint64_t store_room_bytes(const struct store *store)
 {
-    const uint64_t live = store->segments.live, floor = copy_floor(store) / store->options.loops;
+    const uint64_t live = store->segments.live,
+                   space_limit = copy_space_limit(store) / store->options.loops;
     const uint64_t kept = live + live / 9 + store->writer.segment_bytes;
     uint64_t bytes = store->free_bytes / store->options.loops;
 
@@ -118,7 +121,7 @@ uint64_t store_room_bytes(const struct store *store)
     if (!store->recovery)
         bytes += store->segments.size - MIN(store->segments.size, kept);
     /* Copying stops a little above the floor. */
-    return bytes < floor + store->writer.segment_bytes / 4 ? 0 : bytes - floor;
+    return bytes < space_limit + store->writer.segment_bytes / 4 ? 0 : bytes - space_limit;
 }
 
 /* A new checkpoint is written before the old one is removed. */
@@ -174,7 +177,7 @@ static uint64_t sealed_size_min(const struct store *store)
 
 /* Compaction takes sealed segments only. The open one may hold all that was deleted. A sweep drops
  * its removals if they outweigh all that lives. */
-static void seal_if_dead(struct store *store)
+static void close_if_dead(struct store *store)
 {
     const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
     const uint64_t room = store->writer.segment_bytes;
@@ -188,7 +191,7 @@ static void seal_if_dead(struct store *store)
     if (store->total_bytes > 0 && store->free_bytes / store->options.loops < copied + room / 8)
         return; /* deletes need the rest of its file */
     if (copied < open->size / (store->idle ? 2 : 3) && open->size > sealed_size_min(store))
-        store_writer_seal(&store->writer);
+        store_writer_close_segment(&store->writer);
 }
 
 static void note_idleness(struct store *store)
@@ -212,7 +215,7 @@ void store_space_tick(struct store *store, struct effects *effects)
     assert(!store->recovery);
     note_idleness(store);
     if (!store_stalled(store))
-        seal_if_dead(store);
+        close_if_dead(store);
     else if (store->now_ms >= store->retry_ms)
         store_writer_emit(&store->writer, effects);
 }

@@ -29,7 +29,7 @@ void store_victims_plan_sweep(struct store *store)
     for (unsigned i = 0; i < store->segments.count; i++) {
         const struct segment *segment = &store->segments.at[i];
 
-        if (!store_writer_sealed(&store->writer, segment->id))
+        if (!store_writer_has_closed(&store->writer, segment->id))
             break;
         live += segment->live;
         removals += segment->removals;
@@ -50,7 +50,7 @@ static bool is_urgent(const struct store *store, const struct segment *segment)
 
 static bool must_stay(const struct store *store, const struct segment *segment)
 {
-    return (segment->damaged && !store->forgiven) || (segment->stuck && segment->live > 0) ||
+    return (segment->lost_keys && !store->forgiven) || (segment->stuck && segment->live > 0) ||
            segment->rests_until_ms > store->now_ms;
 }
 
@@ -107,7 +107,7 @@ static unsigned find_candidates(const struct store *store, bool sweep,
                                       .live = segment->live + segment->removals,
                                       .urgent = is_urgent(store, segment)};
 
-        if (!store_writer_sealed(&store->writer, segment->id))
+        if (!store_writer_has_closed(&store->writer, segment->id))
             break;
         sweep &= segment->id <= store->compaction.sweep_to && !must_stay(store, segment) &&
                  segment->live <= store_space_share(store);

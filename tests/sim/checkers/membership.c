@@ -243,12 +243,12 @@ void membership_on_step(void *context, const struct machine *machine)
 }
 
 /* Such a record is not handed over. The owners confirm or reject it (STORE.md, "Suspects"). */
-static bool is_suspect(const struct driver_part *part, const struct tree_item *item)
+static bool is_unconfirmed(const struct driver_part *part, const struct tree_item *item)
 {
     const struct entry *entry = store_index_find(&part->node->replica.store->index, item->position,
                                                  false, item->fingerprint);
 
-    return entry && entry->flags & ENTRY_SUSPECT;
+    return entry && entry->flags & ENTRY_UNCONFIRMED;
 }
 
 void membership_on_erasing(void *context, const struct driver_part *part,
@@ -262,7 +262,7 @@ void membership_on_erasing(void *context, const struct driver_part *part,
         struct log_record record;
         unsigned key, owners;
 
-        if (is_suspect(part, &items[i]) || !cluster_peek(part, &items[i], &record) ||
+        if (is_unconfirmed(part, &items[i]) || !cluster_peek(part, &items[i], &record) ||
             !object_decode(&cluster->checker.decoded, record.record.object))
             continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);

@@ -22,8 +22,8 @@ struct target { /* a store that is being written */
 struct resharding {
     struct driver *driver;
     struct machine *machine;
-    bool suspects; /* the copy would hide them */
-    unsigned to;   /* loops */
+    bool unconfirmed; /* the copy would hide them */
+    unsigned to;      /* loops */
     struct store_file state;
     struct target targets[DRIVER_LOOPS_MAX];
     uint64_t records, unreadable; /* copied */
@@ -130,7 +130,7 @@ static void copy_store(struct resharding *resharding, const struct store_options
         return;
     }
     store_status(inspection.store, &status);
-    resharding->suspects |= status.suspects > 0;
+    resharding->unconfirmed |= status.unconfirmed > 0;
     resharding->state.lost_history |= status.lost_keys;
     for (unsigned i = 0; i < count; i++)
         if (segments[i].id < STORE_CHECKPOINT)
@@ -260,9 +260,9 @@ bool driver_reshard(struct driver *driver, unsigned index, unsigned loops)
     copy_all(&resharding);
     for (unsigned i = 0; i < loops; i++)
         finish(&resharding, &resharding.targets[i]);
-    for (unsigned i = 0; resharding.suspects && i < loops; i++)
+    for (unsigned i = 0; resharding.unconfirmed && i < loops; i++)
         disk_fini(&resharding.targets[i].disk);
-    if (!resharding.suspects)
+    if (!resharding.unconfirmed)
         switch_over(&resharding);
-    return !resharding.suspects;
+    return !resharding.unconfirmed;
 }

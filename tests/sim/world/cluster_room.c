@@ -62,7 +62,7 @@ static void check_copies_nothing(struct sim_cluster *cluster, unsigned node)
 bool cluster_grow_when_full(struct sim_cluster *cluster)
 {
     const unsigned members = cluster->driver.members;
-    const uint64_t left = faults_draw_floor(&cluster->faults);
+    const uint64_t left = faults_draw_space_limit(&cluster->faults);
     CLEANUP(layout_freep) struct layout *before = layout_ref(cluster->membership.epoch->to);
     unsigned node;
 

@@ -274,7 +274,7 @@ static void hurt_disk(struct faults *faults, uint32_t fault, unsigned index)
     }
 }
 
-uint64_t faults_draw_floor(struct faults *faults)
+uint64_t faults_draw_space_limit(struct faults *faults)
 {
     static const uint64_t left[] = {FAULTS_NO_COPIES, DRIVER_SPACE / 100 * 8,
                                     DRIVER_SPACE / 100 * 4, 1 << 16};
@@ -287,8 +287,8 @@ static void fill_disks(struct faults *faults)
 {
     for (unsigned i = 0; i < faults->driver->nodes; i++) {
         const uint64_t few = between(faults, 0, 1 << 14);
-        const uint64_t floor = faults_draw_floor(faults);
-        const uint64_t left[] = {floor, floor, DRIVER_SPACE / 8 + few,
+        const uint64_t space_limit = faults_draw_space_limit(faults);
+        const uint64_t left[] = {space_limit, space_limit, DRIVER_SPACE / 8 + few,
                                  few >> between(faults, 0, 14)};
 
         if (prng_chance(&faults->prng, 500000))

@@ -68,8 +68,8 @@ void faults_hasten(struct faults *faults); /* the next one comes within millisec
 void faults_end(struct faults *faults);
 /* One is about to begin, or has just begun or ended: within this time, and within 100 ms. */
 bool faults_near(const struct faults *faults, uint64_t within_us);
-bool faults_rotating(const struct faults *faults); /* some node has steps left */
-uint64_t faults_draw_floor(struct faults *faults); /* free bytes below one of the floors */
+bool faults_rotating(const struct faults *faults);       /* some node has steps left */
+uint64_t faults_draw_space_limit(struct faults *faults); /* free bytes below one of the floors */
 void faults_event(struct faults *faults, const struct heap_event *event);
 
 /* By name, separated by commas; 0: there is no such fault. */

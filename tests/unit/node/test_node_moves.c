@@ -276,7 +276,7 @@ static void test_a_former_owner_keeps_a_record_until_all_owners_have_it(void **s
     assert_moved(f, 1);
 }
 
-static void test_a_former_owner_pauses_while_a_record_is_suspect(void **state)
+static void test_a_former_owner_pauses_while_a_record_is_unconfirmed(void **state)
 {
     struct fixture *f = formed(state);
     struct replica *replica = &node_of(f, OLD)->replica;
@@ -288,11 +288,11 @@ static void test_a_former_owner_pauses_while_a_record_is_suspect(void **state)
     assert_int_equal(apply(f, A, OLD, (epoch_of(f, OLD)->number - 1) << 1 | 1, 0), MESSAGE_DONE);
     entry = store_index_next(&replica->store->index, &(struct index_cursor){0});
     assert_non_null(entry);
-    entry->flags |= ENTRY_SUSPECT;
+    entry->flags |= ENTRY_UNCONFIRMED;
     reads = replica->next_tag;
     node_rig_run(&f->rig, 2000);
     assert_in_range(replica->next_tag - reads, 1, 5);
-    entry->flags ^= ENTRY_SUSPECT;
+    entry->flags ^= ENTRY_UNCONFIRMED;
     assert_moved(f, 1);
 }
 
@@ -466,7 +466,7 @@ int main(void)
         TEST(test_an_old_owner_stands_in_for_a_new_one_that_is_down),
         TEST(test_copying_counts_only_after_older_requests_have_ended),
         TEST(test_a_former_owner_keeps_a_record_until_all_owners_have_it),
-        TEST(test_a_former_owner_pauses_while_a_record_is_suspect),
+        TEST(test_a_former_owner_pauses_while_a_record_is_unconfirmed),
         TEST(test_a_hint_for_a_former_owner_goes_to_all_owners),
         TEST(test_a_hint_without_room_for_its_owner_is_refused),
         TEST(test_a_request_of_an_old_epoch_is_refused),

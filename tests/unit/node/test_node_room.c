@@ -150,7 +150,7 @@ static void test_nobody_stands_in_for_owners_without_room(void **state)
 
 static void test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_deleted(void **state)
 {
-    enum { VALUE = 100 << 10, COPY_FLOOR = (1 << 30) / 8 };
+    enum { VALUE = 100 << 10, COPY_SPACE_LIMIT = (1 << 30) / 8 };
     static const unsigned owners[] = {0, 1, 2};
     struct fixture *f = *state;
     CLEANUP(mem_freep) uint8_t *value = mem_alloc(VALUE);
@@ -160,7 +160,7 @@ static void test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_delete
     form(f, 4, 3);
     node_rig_kill(&f->rig, 2);
     node_rig_run(&f->rig, 100);
-    set_space(f, 3, COPY_FLOOR + 9 * VALUE);
+    set_space(f, 3, COPY_SPACE_LIMIT + 9 * VALUE);
     for (unsigned i = 0; i < 8; i++) {
         node_rig_key(&f->rig, owners, 3, i, key);
         request = node_rig_put(&f->rig, 0, key, bytes_of(value, VALUE), NULL);
@@ -174,7 +174,7 @@ static void test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_delete
 }
 
 /* It needs no more room than the other owners, who took these puts. */
-static void test_own_keys_are_repaired_below_the_floor_for_puts_but_not_to_the_reserve(void **state)
+static void test_own_keys_are_repaired_below_the_limit_for_puts_but_not_to_the_reserve(void **state)
 {
     static const unsigned owners[] = {0, 1, 2};
     struct fixture *f = *state;
@@ -252,7 +252,7 @@ int main(void)
         TEST(test_a_full_disk_is_logged_once),
         TEST(test_repair_resumes_as_soon_as_there_is_room),
         TEST(test_hints_leave_room_for_puts_and_shrink_when_their_keys_are_deleted),
-        TEST(test_own_keys_are_repaired_below_the_floor_for_puts_but_not_to_the_reserve),
+        TEST(test_own_keys_are_repaired_below_the_limit_for_puts_but_not_to_the_reserve),
         TEST(test_past_memory_max_only_new_keys_are_refused),
         TEST(test_large_values_are_repaired_where_little_may_be_under_way),
     };

@@ -49,7 +49,7 @@ static unsigned find(void *context, struct purge_search *search, struct tree_ite
     assert_true(max > 0);
     search->done = true;
     *ret_items = (struct tree_item){.hash = member->hash};
-    return here && (search->kind == PURGE_SUSPECT ||
+    return here && (search->kind == PURGE_UNCONFIRMED ||
                     (member->written < search->cut.sequence && due_ms <= search->cut.wall_ms));
 }
 
@@ -59,8 +59,8 @@ static enum purge_match match(void *context, struct tree_item *item, uint64_t se
 
     if (member->hash == 0)
         return PURGE_ABSENT;
-    if (member->kind == PURGE_SUSPECT && member->hash == item->hash)
-        return PURGE_SAME_SUSPECT;
+    if (member->kind == PURGE_UNCONFIRMED && member->hash == item->hash)
+        return PURGE_SAME_UNCONFIRMED;
     return member->hash == item->hash && member->written < sequence ? PURGE_SAME : PURGE_DIFFERENT;
 }
 
@@ -353,10 +353,10 @@ static void test_all_clocks_must_agree_for_a_while(void **state)
     assert_int_equal(epochs(1), ALL);
 }
 
-static void test_a_suspect_is_dropped_only_if_the_others_know_better(void **state)
+static void test_an_unconfirmed_record_is_dropped_only_if_the_others_know_better(void **state)
 {
     (void)state;
-    members[SECOND].kind = PURGE_SUSPECT;
+    members[SECOND].kind = PURGE_UNCONFIRMED;
     members[LEADER].hash = 0;
     for (unsigned i = 0; i < 8; i++) {
         const bool same = i & 1, silent = i & 2, no_vote = i & 4;
@@ -371,10 +371,10 @@ static void test_a_suspect_is_dropped_only_if_the_others_know_better(void **stat
     }
 }
 
-static void test_two_suspects_yield_only_to_an_owner_that_had_their_record(void **state)
+static void test_two_unconfirmed_records_yield_only_to_an_owner_that_had_their_record(void **state)
 {
     (void)state;
-    members[SECOND].kind = members[THIRD].kind = PURGE_SUSPECT;
+    members[SECOND].kind = members[THIRD].kind = PURGE_UNCONFIRMED;
     members[LEADER].hash = 0;
     for (unsigned i = 0; i < 4; i++) {
         members[LEADER].horizon = i & 1 ? 4 : 0;
@@ -446,11 +446,11 @@ int main(void)
         TEST(test_all_owners_must_have_what_is_stripped),
         TEST(test_a_write_under_way_holds_its_key),
         TEST(test_the_horizon_waits_for_records_outside_the_owners),
-        TEST(test_two_suspects_yield_only_to_an_owner_that_had_their_record),
+        TEST(test_two_unconfirmed_records_yield_only_to_an_owner_that_had_their_record),
         TEST(test_stripping_follows_a_round_that_erased_nothing),
         TEST(test_a_write_before_the_commit_stays),
         TEST(test_all_clocks_must_agree_for_a_while),
-        TEST(test_a_suspect_is_dropped_only_if_the_others_know_better),
+        TEST(test_an_unconfirmed_record_is_dropped_only_if_the_others_know_better),
     };
 
     return hash_start() < 0 || cmocka_run_group_tests(tests, NULL, NULL);

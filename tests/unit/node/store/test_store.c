@@ -274,7 +274,7 @@ static void test_alone_a_record_may_pass_the_limit(void **state)
     rig_fini(&rig);
 }
 
-static void test_floors_of_the_disk(void **state)
+static void test_free_space_limits(void **state)
 {
     struct rig rig;
     struct store_record tombstone = {.object = bytes_of_string("t"), .essential = true};
@@ -284,16 +284,16 @@ static void test_floors_of_the_disk(void **state)
     (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
-    assert_int_equal(store_floor(rig.store), STORE_FLOOR_NONE);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_NONE);
     store_set_space(rig.store, 100000, 1000000);
-    assert_int_equal(store_floor(rig.store), STORE_FLOOR_NONE);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_NONE);
     store_set_space(rig.store, 99999, 1000000);
-    assert_int_equal(store_floor(rig.store), STORE_FLOOR_CLIENT);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_CLIENT);
     store_set_space(rig.store, 49999, 1000000);
-    assert_int_equal(store_floor(rig.store), STORE_FLOOR_REPLICA);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_REPLICA);
     assert_put(&rig, STORE_OWN, 1, 100);
     store_set_space(rig.store, 4 * SEGMENT - 1, 1000000);
-    assert_int_equal(store_floor(rig.store), STORE_FLOOR_RESERVE);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_RESERVE);
     assert_int_equal(rig_put(&rig, STORE_OWN, 1, 100), STORE_E_FULL);
     assert_int_equal(rig_erase(&rig, STORE_OWN, 1), 0);
     tombstone.key = rig_key(&rig, STORE_OWN, 1, name);
@@ -561,7 +561,7 @@ int main(void)
         cmocka_unit_test(test_copies_for_others_take_little_time_and_no_memory_when_they_are_gone),
         cmocka_unit_test(test_limits_refuse),
         cmocka_unit_test(test_alone_a_record_may_pass_the_limit),
-        cmocka_unit_test(test_floors_of_the_disk),
+        cmocka_unit_test(test_free_space_limits),
         cmocka_unit_test(test_objects_larger_than_a_read_and_a_segment),
         cmocka_unit_test(test_a_read_follows_a_record_that_moves),
         cmocka_unit_test(test_compaction_writes_in_ring_order_what_several_segments_held),

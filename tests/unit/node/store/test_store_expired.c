@@ -72,7 +72,7 @@ static struct found one_pass(struct purge_cut cut)
             MIN(found.first_segment, store_state_find(rig.store, &found.key)->segment);
         found.last_segment =
             MAX(found.last_segment, store_state_find(rig.store, &found.key)->segment);
-    } while (rig.store->census.expired.running);
+    } while (rig.store->candidates.expired.running);
     return found;
 }
 

@@ -256,7 +256,7 @@ static void test_a_damaged_removal_brings_nothing_back(void **state)
             rig_scrub(&rig, SEGMENT);
         for (unsigned key = 6; run >= 2 && key < KEYS; key++) /* compaction finds it */
             assert_int_equal(rig_put(&rig, STORE_OWN, key, 4), 0);
-        store_writer_seal(&rig.store->writer);
+        store_writer_close_segment(&rig.store->writer);
         let_work();
         assert_whole();
     }

@@ -84,9 +84,9 @@ static void test_the_reserve_is_for_all_loops(void **state)
     (void)state;
     start(8);
     store_set_space(rig.store, 11 * SEGMENT, DISK);
-    assert_int_equal(store_floor(rig.store), STORE_FLOOR_NONE);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_NONE);
     store_set_space(rig.store, 11 * SEGMENT - 1, DISK);
-    assert_int_equal(store_floor(rig.store), STORE_FLOOR_RESERVE);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_RESERVE);
     rig_fini(&rig);
 }
 
@@ -155,7 +155,7 @@ static void test_copies_count_before_the_disk_is_measured_again(void **state)
     assert_true(store_may_copy(rig.store));
     assert_int_equal(rig_put(&rig, STORE_OWN, 0, 1000), 0);
     assert_false(store_may_copy(rig.store));
-    assert_int_equal(store_floor(rig.store), STORE_FLOOR_NONE);
+    assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_NONE);
     rig_fini(&rig);
 }
 
