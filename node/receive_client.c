@@ -147,7 +147,7 @@ static void pack_answer(struct node *node, const struct client *client,
             rpc_error_encode(answer, request->id, RPC_NOT_READY, node->cluster.forming,
                              &RPC_NO_DETAILS);
         } else if (request->method == RPC_REPAIR) {
-            survey_demand_all(&node->background, request->options.lost);
+            repair_status_demand_all(&node->background, request->options.lost);
             pack_map(answer, 0);
         } else if (request->method == RPC_LAYOUT) {
             status_pack_layout(node, answer);

@@ -22,7 +22,7 @@ static void dispatch_request(struct node *node, uint64_t link, const struct mess
                                      .id = message->id,
                                      .clock_ms = node->env.now_ms,
                                      .wall_ms = node->env.wall_ms,
-                                     .payload = survey_answer(&node->background, message)};
+                                     .payload = repair_status_answer(&node->background, message)};
 
         peers_send(&node->peers, link, &pong, (struct after){0});
     } else if (message->kind == MESSAGE_LAYOUT_GET) {
@@ -130,7 +130,7 @@ static void on_call_end(struct node *node, const struct arrival *arrival)
         break;
     case CALL_PING:
         if (reply && !arrival->peer->ignored && arrival->link == arrival->peer->interactive.link)
-            survey_pong(&node->background, arrival->peer, reply);
+            repair_status_pong(&node->background, arrival->peer, reply);
         break;
     case CALL_LAYOUT:
         if (reply)
@@ -166,7 +166,7 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
         break;
     case ARRIVAL_LINK_GONE:
         replica_link_gone(&node->replica, arrival->link);
-        survey_link_gone(&node->background, arrival->link);
+        repair_status_link_gone(&node->background, arrival->link);
         break;
     case ARRIVAL_FORGOTTEN:
         assert(false);

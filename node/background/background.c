@@ -68,7 +68,7 @@ void background_tick(struct background *background, uint64_t gap_ms, uint64_t wo
     purging_tick(background);
     reclaiming_wake(background);
     scrub(background);
-    survey_tick(background);
+    repair_status_tick(background);
 }
 
 uint64_t background_wake_ms(const struct background *background)
@@ -100,7 +100,7 @@ void background_enter_epoch(struct background *background)
     if (epoch->changed != epoch->number)
         return;
     memset(background->partners, 0, LAYOUT_MEMBERS_MAX * sizeof(*background->partners));
-    background->survey.outdated = true;
+    background->reporting.outdated = true;
     anti_entropy_restart(background);
     handover_restart(background);
 }
@@ -113,6 +113,6 @@ void background_fini(struct background *background)
     map_free_values(&background->redirects);
     purging_fini(background);
     reclaiming_fini(background);
-    survey_fini(background);
+    repair_status_fini(background);
     mem_free(background->partners);
 }

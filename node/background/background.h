@@ -12,8 +12,8 @@
 
 struct handoff_item;
 
-struct survey {
-    struct loop_survey own;
+struct reporting {
+    struct loop_report own;
     struct buffer behind; /* a bit for each partition without a good copy here */
     struct map told;      /* link: what the peer said in its last pong */
     uint64_t taken_ms;
@@ -28,8 +28,8 @@ struct survey {
 };
 
 /* A `repair` that this loop passes on to another member. */
-struct survey_demand {
-    enum { SURVEY_DONE, SURVEY_WANTED, SURVEY_SENT, SURVEY_RUNNING } stage;
+struct repair_status_demand {
+    enum { REPORT_DONE, REPORT_WANTED, REPORT_SENT, REPORT_RUNNING } stage;
     uint64_t link; /* on which it was sent */
     bool gives_up; /* damaged keys; this is sent once */
 };
@@ -38,7 +38,7 @@ struct survey_demand {
 struct partner {
     uint64_t links[LOOPS_MAX]; /* to those of its loops that repair/ knows to be up */
     uint64_t hints_since_ms;   /* 0: no hints wait for it */
-    struct survey_demand demand;
+    struct repair_status_demand demand;
 };
 
 /* A question of anti-entropy that is under way. */
@@ -82,7 +82,7 @@ struct background {
     struct map redirects;   /* hints that get other targets, by position */
     uint64_t redirect_cursor;
     struct handover handover;
-    struct survey survey;
+    struct reporting reporting;
     struct purge *purge; /* NULL until the node serves */
     struct strip_batch *strips;
     uint64_t purged_ms; /* its last tick */
@@ -110,17 +110,19 @@ void hint_delivery_reply(struct background *background, struct handoff_item *ite
 void handover_reply(struct background *background, const struct call_for *call,
                     const struct message *reply);
 /* The payload for the pong, in env->scratch. */
-struct bytes survey_answer(struct background *background, const struct message *ping);
-void survey_pong(struct background *background, struct peer *peer, const struct message *pong);
-void survey_link_gone(struct background *background, uint64_t link);
+struct bytes repair_status_answer(struct background *background, const struct message *ping);
+void repair_status_pong(struct background *background, struct peer *peer,
+                        const struct message *pong);
+void repair_status_link_gone(struct background *background, uint64_t link);
 
 /* The keys that are left to hand over. Visits all partitions. */
 uint64_t handover_keys(const struct background *background);
 struct purge_status purging_status(const struct background *background);
 /* The method `repair`; needs a layout. `gives_up`: its option `lost`. */
-void survey_demand_all(struct background *background, bool gives_up);
-struct survey_report survey_of_loop(const struct background *background);
+void repair_status_demand_all(struct background *background, bool gives_up);
+struct repair_report repair_status_of_loop(const struct background *background);
 /* Adds up the members' reports of the present stage. False: some are missing. */
-bool survey_of_cluster(const struct background *background, struct survey_report *ret_sum);
+bool repair_status_of_cluster(const struct background *background, struct repair_report *ret_sum);
 /* Appends three entries to a member's map in `status`. */
-void survey_pack_member(const struct background *background, uint64_t id, struct buffer *buffer);
+void repair_status_pack_member(const struct background *background, uint64_t id,
+                               struct buffer *buffer);

@@ -40,5 +40,5 @@ uint64_t reclaiming_wake_ms(const struct background *background);
 void reclaiming_wake(struct background *background);
 void reclaiming_fini(struct background *background);
 
-void survey_tick(struct background *background);
-void survey_fini(struct background *background);
+void repair_status_tick(struct background *background);
+void repair_status_fini(struct background *background);

@@ -15,8 +15,8 @@ enum {
 };
 
 /* What one loop of another node said in its last pong. */
-struct survey_peer {
-    struct survey_report report; /* of its whole node */
+struct report_peer {
+    struct repair_report report; /* of its whole node */
     struct buffer behind;        /* of that loop */
     uint64_t at_ms;
 };
@@ -39,9 +39,9 @@ static bool compares(const struct peer *peer)
 }
 
 /* NULL: the peer is down, or has not reported on its present link. */
-static struct survey_peer *told_by(const struct background *background, const struct peer *peer)
+static struct report_peer *told_by(const struct background *background, const struct peer *peer)
 {
-    return peer_usable(peer) ? map_get(&background->survey.told, peer->interactive.link) : NULL;
+    return peer_usable(peer) ? map_get(&background->reporting.told, peer->interactive.link) : NULL;
 }
 
 static bool is_catching_up(const struct background *background, const struct peer *peer)
@@ -56,9 +56,9 @@ static uint64_t last_change(const struct background *background)
     return epoch && epoch->changed > 1 ? epoch->changed : 0;
 }
 
-static bool moves_data(const struct survey_report *report)
+static bool moves_data(const struct repair_report *report)
 {
-    return report->of[SURVEY_UNCOPIED] || report->of[SURVEY_HANDOVER_KEYS];
+    return report->of[REPORT_UNCOPIED] || report->of[REPORT_HANDOVER_KEYS];
 }
 
 /* --- this loop's partitions --- */
@@ -75,7 +75,7 @@ static bool refuses_copies(const struct background *background)
 static enum copy copy_at(const struct background *background, unsigned member, unsigned partition)
 {
     const struct peer *peer = peer_for_partition(background->peers, member, partition);
-    const struct survey_peer *told = told_by(background, peer);
+    const struct report_peer *told = told_by(background, peer);
     bool behind;
 
     if ((int)member == background->cluster->self_member) {
@@ -98,10 +98,10 @@ static uint64_t keys_of(const struct background *background, unsigned partition)
     return tree.sum(tree.context, tree_partition(background->cluster->layout, partition)).count;
 }
 
-static void survey_partition(struct background *background, unsigned partition)
+static void examine_partition(struct background *background, unsigned partition)
 {
     const unsigned owners = background->cluster->layout->owner_count;
-    struct loop_survey *own = &background->survey.own;
+    struct loop_report *own = &background->reporting.own;
     enum copy best = COPY_AWAY, mine = COPY_AWAY;
     unsigned good = 0, waits_for = 0;
     bool counts = false; /* the first owner with the best copy counts the keys */
@@ -124,10 +124,10 @@ static void survey_partition(struct background *background, unsigned partition)
     }
     background->replica->good_copies[partition] = (uint8_t)good;
     if (mine == COPY_BEHIND)
-        set_bit(&background->survey.behind, partition);
+        set_bit(&background->reporting.behind, partition);
     if (waits_for && epoch_owns(background->cluster->epoch, partition,
                                 (unsigned)background->cluster->self_member))
-        own->report.of[SURVEY_WAITS_FOR] = waits_for;
+        own->report.of[REPORT_WAITS_FOR] = waits_for;
     if (good == owners)
         return;
     keys = counts ? keys_of(background, partition) : 0;
@@ -139,18 +139,18 @@ static void survey_partition(struct background *background, unsigned partition)
     }
 }
 
-static void estimate_time(struct survey *survey, uint64_t now_ms)
+static void estimate_time(struct reporting *reporting, uint64_t now_ms)
 {
-    uint64_t *own = survey->own.report.of;
+    uint64_t *own = reporting->own.report.of;
 
-    own[SURVEY_LEFT_MS] =
-        countdown_ms(&survey->fetching, own[SURVEY_BEHIND] + own[SURVEY_UNCOPIED], now_ms) +
-        countdown_ms(&survey->handing_over, own[SURVEY_HANDOVER_KEYS], now_ms);
+    own[REPORT_LEFT_MS] =
+        countdown_ms(&reporting->fetching, own[REPORT_BEHIND] + own[REPORT_UNCOPIED], now_ms) +
+        countdown_ms(&reporting->handing_over, own[REPORT_HANDOVER_KEYS], now_ms);
 }
 
-static void take_survey(struct background *background)
+static void take_report(struct background *background)
 {
-    struct survey *survey = &background->survey;
+    struct reporting *reporting = &background->reporting;
     const struct cluster *cluster = background->cluster;
     struct repair_status status;
     struct store_status store;
@@ -158,112 +158,115 @@ static void take_survey(struct background *background)
     assert(background->replica->repair);
     store_status(background->replica->store, &store);
     repair_status(background->replica->repair, &status);
-    survey->was_behind = status.behind > 0;
+    reporting->was_behind = status.behind > 0;
     if (cluster->layout->members[cluster->self_member].weight == 0) /* no read asks this member */
         status.behind_since_ms = status.behind = status.recovering = 0;
-    survey->taken_ms = background->env->now_ms;
-    survey->outdated = false;
-    survey->own = (struct loop_survey){
-        .report.of =
-            {[SURVEY_PARTITIONS] = status.partitions,
-             [SURVEY_BEHIND] = status.behind,
-             [SURVEY_RECOVERING] = status.recovering,
-             [SURVEY_UNCOMPARED] = status.demanded,
-             [SURVEY_BEHIND_BYTES] = status.behind_bytes,
-             [SURVEY_FETCHED] = background->env->counters.repair_records - survey->fetched_before,
-             [SURVEY_FAILED] = background->env->counters.repair_failures - survey->failed_before,
-             [SURVEY_CHANGED] = last_change(background),
-             [SURVEY_INCOMING] = status.incoming,
-             [SURVEY_UNCOPIED] = status.uncopied,
-             [SURVEY_HANDOVER_KEYS] = background->handover.done ? 0 : handover_keys(background),
-             [SURVEY_DAMAGED] = store.unreadable,
-             [SURVEY_STALLED_LOOPS] = refuses_copies(background)},
+    reporting->taken_ms = background->env->now_ms;
+    reporting->outdated = false;
+    reporting->own = (struct loop_report){
+        .report.of = {[REPORT_PARTITIONS] = status.partitions,
+                      [REPORT_BEHIND] = status.behind,
+                      [REPORT_RECOVERING] = status.recovering,
+                      [REPORT_UNCOMPARED] = status.demanded,
+                      [REPORT_BEHIND_BYTES] = status.behind_bytes,
+                      [REPORT_FETCHED] =
+                          background->env->counters.repair_records - reporting->fetched_before,
+                      [REPORT_FAILED] =
+                          background->env->counters.repair_failures - reporting->failed_before,
+                      [REPORT_CHANGED] = last_change(background),
+                      [REPORT_INCOMING] = status.incoming,
+                      [REPORT_UNCOPIED] = status.uncopied,
+                      [REPORT_HANDOVER_KEYS] =
+                          background->handover.done ? 0 : handover_keys(background),
+                      [REPORT_DAMAGED] = store.unreadable,
+                      [REPORT_STALLED_LOOPS] = refuses_copies(background)},
         .behind_since_ms = status.behind_since_ms,
         .compared_ms = status.compared_ms,
-        .demanded_ms = survey->own.demanded_ms,
-        .given_up_ms = survey->own.given_up_ms,
+        .demanded_ms = reporting->own.demanded_ms,
+        .given_up_ms = reporting->own.given_up_ms,
         .valid = true};
-    estimate_time(survey, background->env->now_ms);
-    buffer_clear(&survey->behind);
+    estimate_time(reporting, background->env->now_ms);
+    buffer_clear(&reporting->behind);
     if (cluster->is_out) /* it has closed its links, and knows nothing of the copies */
         return;
     for (unsigned p = background->env->config.loop;
          p < background->cluster->layout->parameters.partitions; p += background->env->config.loops)
-        survey_partition(background, p);
+        examine_partition(background, p);
 }
 
 /* --- all loops --- */
 
-static const struct loop_survey *loop_survey_of(const struct background *background, unsigned loop)
+static const struct loop_report *loop_report_of(const struct background *background, unsigned loop)
 {
     assert(loop < background->env->config.loops);
-    return loop == background->env->config.loop ? &background->survey.own
-                                                : &background->loops[loop].survey;
+    return loop == background->env->config.loop ? &background->reporting.own
+                                                : &background->loops[loop].reporting;
 }
 
 /* Loops have one clock, and learn of a demand from each other's status. */
 static uint64_t last_demand_ms(const struct background *background)
 {
-    uint64_t last_ms = background->survey.demanded_ms;
+    uint64_t last_ms = background->reporting.demanded_ms;
 
     for (unsigned loop = 0; loop < background->env->config.loops; loop++)
-        last_ms = MAX(last_ms, loop_survey_of(background, loop)->demanded_ms);
+        last_ms = MAX(last_ms, loop_report_of(background, loop)->demanded_ms);
     return last_ms;
 }
 
 static void demand_here(struct background *background, bool gives_up)
 {
-    background->survey.demanded_ms = MAX(background->env->now_ms, last_demand_ms(background) + 1);
+    background->reporting.demanded_ms =
+        MAX(background->env->now_ms, last_demand_ms(background) + 1);
     if (gives_up)
-        background->survey.give_up_ms = background->survey.demanded_ms;
+        background->reporting.give_up_ms = background->reporting.demanded_ms;
 }
 
 static void follow_giving_up(struct background *background)
 {
-    uint64_t last_ms = background->survey.give_up_ms;
+    uint64_t last_ms = background->reporting.give_up_ms;
 
     for (unsigned loop = 0; loop < background->env->config.loops; loop++)
-        last_ms = MAX(last_ms, loop_survey_of(background, loop)->given_up_ms);
-    if (background->survey.own.given_up_ms == last_ms || !background_works(background))
+        last_ms = MAX(last_ms, loop_report_of(background, loop)->given_up_ms);
+    if (background->reporting.own.given_up_ms == last_ms || !background_works(background))
         return;
-    background->survey.own.given_up_ms = last_ms;
+    background->reporting.own.given_up_ms = last_ms;
     replica_give_up_damaged(background->replica);
 }
 
 /* A report from before the last `repair` must not look like its end. */
-static void show_not_begun(struct survey_report *report)
+static void show_not_begun(struct repair_report *report)
 {
-    report->of[SURVEY_UNCOMPARED] = report->of[SURVEY_PARTITIONS];
-    report->of[SURVEY_FETCHED] = report->of[SURVEY_FAILED] = 0;
+    report->of[REPORT_UNCOMPARED] = report->of[REPORT_PARTITIONS];
+    report->of[REPORT_FETCHED] = report->of[REPORT_FAILED] = 0;
 }
 
-static void survey_own(struct background *background)
+static void examine_own(struct background *background)
 {
-    struct survey *survey = &background->survey;
-    const uint64_t *own = survey->own.report.of;
+    struct reporting *reporting = &background->reporting;
+    const uint64_t *own = reporting->own.report.of;
     const bool busy =
-        own[SURVEY_BEHIND] || own[SURVEY_UNCOMPARED] || moves_data(&survey->own.report);
+        own[REPORT_BEHIND] || own[REPORT_UNCOMPARED] || moves_data(&reporting->own.report);
 
     if (!background->replica->repair)
         return;
     /* A returning node may have caught up before a demand reaches it. The report includes that. */
     if (repair_any_behind(background->replica->repair))
-        survey->settles_ms = background->env->now_ms + SETTLE_MS;
-    if (background->env->now_ms >= survey->settles_ms)
-        survey->fetched_settled = background->env->counters.repair_records;
+        reporting->settles_ms = background->env->now_ms + SETTLE_MS;
+    if (background->env->now_ms >= reporting->settles_ms)
+        reporting->fetched_settled = background->env->counters.repair_records;
     follow_giving_up(background);
-    if (survey->own.demanded_ms < last_demand_ms(background)) {
-        survey->own.demanded_ms = last_demand_ms(background);
-        survey->fetched_before = survey->fetched_settled;
-        survey->fetched_settled = background->env->counters.repair_records;
-        survey->failed_before = background->env->counters.repair_failures;
-        show_not_begun(&survey->own.report);
+    if (reporting->own.demanded_ms < last_demand_ms(background)) {
+        reporting->own.demanded_ms = last_demand_ms(background);
+        reporting->fetched_before = reporting->fetched_settled;
+        reporting->fetched_settled = background->env->counters.repair_records;
+        reporting->failed_before = background->env->counters.repair_failures;
+        show_not_begun(&reporting->own.report);
         votes_note(background->replica, (struct repair_event){.kind = REPAIR_DEMAND});
     }
-    if (!survey->own.valid || survey->outdated ||
-        repair_any_behind(background->replica->repair) != survey->was_behind ||
-        background->env->now_ms >= survey->taken_ms + (busy ? BUSY_MS : QUIET_MS))
-        take_survey(background);
+    if (!reporting->own.valid || reporting->outdated ||
+        repair_any_behind(background->replica->repair) != reporting->was_behind ||
+        background->env->now_ms >= reporting->taken_ms + (busy ? BUSY_MS : QUIET_MS))
+        take_report(background);
 }
 
 static uint64_t age_of(const struct background *background, uint64_t at_ms)
@@ -273,47 +276,47 @@ static uint64_t age_of(const struct background *background, uint64_t at_ms)
     return background->env->now_ms > at_ms ? background->env->now_ms - at_ms : 1;
 }
 
-static struct survey_report report_of(const struct background *background,
-                                      const struct loop_survey *part)
+static struct repair_report report_of(const struct background *background,
+                                      const struct loop_report *part)
 {
-    struct survey_report report = part->report;
+    struct repair_report report = part->report;
 
-    report.of[SURVEY_BEHIND_MS] = age_of(background, part->behind_since_ms);
-    report.of[SURVEY_OLDEST_MS] = age_of(background, part->compared_ms);
+    report.of[REPORT_BEHIND_MS] = age_of(background, part->behind_since_ms);
+    report.of[REPORT_OLDEST_MS] = age_of(background, part->compared_ms);
     if (part->demanded_ms < last_demand_ms(background))
         show_not_begun(&report);
-    if (report.of[SURVEY_CHANGED] != last_change(background))
-        report.of[SURVEY_CHANGED] = UINT64_MAX; /* then the whole node's report fits no epoch */
+    if (report.of[REPORT_CHANGED] != last_change(background))
+        report.of[REPORT_CHANGED] = UINT64_MAX; /* then the whole node's report fits no epoch */
     return report;
 }
 
-struct survey_report survey_of_loop(const struct background *background)
+struct repair_report repair_status_of_loop(const struct background *background)
 {
-    return report_of(background, &background->survey.own);
+    return report_of(background, &background->reporting.own);
 }
 
 /* False: a loop does not serve yet. */
-static bool report_of_node(const struct background *background, struct survey_report *ret_report)
+static bool report_of_node(const struct background *background, struct repair_report *ret_report)
 {
-    *ret_report = (struct survey_report){0};
+    *ret_report = (struct repair_report){0};
     for (unsigned loop = 0; loop < background->env->config.loops; loop++) {
-        const struct survey_report part = report_of(background, loop_survey_of(background, loop));
+        const struct repair_report part = report_of(background, loop_report_of(background, loop));
 
-        if (!loop_survey_of(background, loop)->valid)
+        if (!loop_report_of(background, loop)->valid)
             return false;
-        survey_report_add(ret_report, &part);
+        repair_report_add(ret_report, &part);
     }
     return true;
 }
 
 /* --- other members --- */
 
-void survey_demand_all(struct background *background, bool gives_up)
+void repair_status_demand_all(struct background *background, bool gives_up)
 {
     assert(background->cluster->layout);
     demand_here(background, gives_up);
     for (unsigned i = 0; i < background->cluster->layout->member_count; i++) {
-        background->partners[i].demand.stage = SURVEY_WANTED;
+        background->partners[i].demand.stage = REPORT_WANTED;
         /* A member that is away must not give up the keys that are damaged when it returns. */
         background->partners[i].demand.gives_up =
             gives_up &&
@@ -322,28 +325,28 @@ void survey_demand_all(struct background *background, bool gives_up)
 }
 
 /* The unfinished demand that goes through this peer, or NULL. One loop speaks for each member. */
-static struct survey_demand *demand_for(const struct background *background,
-                                        const struct peer *peer)
+static struct repair_status_demand *demand_for(const struct background *background,
+                                               const struct peer *peer)
 {
-    const int at = background->survey.demanded_ms && background->cluster->layout
+    const int at = background->reporting.demanded_ms && background->cluster->layout
                        ? layout_find(background->cluster->layout, peer->id)
                        : -1;
 
-    if (at < 0 || background->partners[at].demand.stage == SURVEY_DONE || !compares(peer) ||
+    if (at < 0 || background->partners[at].demand.stage == REPORT_DONE || !compares(peer) ||
         peer != peer_of(background->peers, peer->id))
         return NULL;
     return &background->partners[at].demand;
 }
 
 /* On a new link the member may be a new process, which knows nothing of the demand. */
-static bool has_begun(const struct survey_demand *demand, const struct peer *peer)
+static bool has_begun(const struct repair_status_demand *demand, const struct peer *peer)
 {
-    return demand->stage == SURVEY_RUNNING && demand->link == peer->interactive.link;
+    return demand->stage == REPORT_RUNNING && demand->link == peer->interactive.link;
 }
 
 static bool ping_due(const struct background *background, const struct peer *peer)
 {
-    const struct survey_peer *told = told_by(background, peer);
+    const struct report_peer *told = told_by(background, peer);
 
     if (background->env->phase != NODE_SERVING || !peer_usable(peer) || !compares(peer))
         return false;
@@ -351,25 +354,26 @@ static bool ping_due(const struct background *background, const struct peer *pee
         return !cluster_is_stray(background->cluster, peer->id);
     if (demand_for(background, peer))
         return true;
-    if (told->report.of[SURVEY_CHANGED] != last_change(background))
+    if (told->report.of[REPORT_CHANGED] != last_change(background))
         return !cluster_is_stray(background->cluster, peer->id);
     return background->env->now_ms >= told->at_ms + ASK_MS &&
-           (moves_data(&told->report) || peer->behind || told->report.of[SURVEY_BEHIND] ||
-            told->report.of[SURVEY_STALLED_LOOPS]);
+           (moves_data(&told->report) || peer->behind || told->report.of[REPORT_BEHIND] ||
+            told->report.of[REPORT_STALLED_LOOPS]);
 }
 
 static void ask_for_report(struct background *background, struct peer *peer)
 {
-    struct survey_demand *demand = demand_for(background, peer);
+    struct repair_status_demand *demand = demand_for(background, peer);
     const bool demands = demand && !has_begun(demand, peer);
     const uint32_t flags = demands ? MESSAGE_REPAIR | (demand->gives_up ? MESSAGE_GIVE_UP : 0) : 0;
 
     assert(compares(peer));
     if (lane_ping(background->peers, &peer->interactive, flags) && demands)
-        *demand = (struct survey_demand){.stage = SURVEY_SENT, .link = peer->interactive.link};
+        *demand =
+            (struct repair_status_demand){.stage = REPORT_SENT, .link = peer->interactive.link};
 }
 
-void survey_tick(struct background *background)
+void repair_status_tick(struct background *background)
 {
     struct map_entry entry;
     unsigned cursor = 0;
@@ -377,32 +381,32 @@ void survey_tick(struct background *background)
     while (map_next(&background->peers->table, &cursor, &entry))
         if (ping_due(background, entry.value))
             ask_for_report(background, entry.value);
-    survey_own(background);
+    examine_own(background);
 }
 
-void survey_link_gone(struct background *background, uint64_t link)
+void repair_status_link_gone(struct background *background, uint64_t link)
 {
-    struct survey_peer *told = map_remove(&background->survey.told, link);
+    struct report_peer *told = map_remove(&background->reporting.told, link);
 
     if (told)
         buffer_fini(&told->behind);
     mem_free(told);
 }
 
-void survey_fini(struct background *background)
+void repair_status_fini(struct background *background)
 {
     struct map_entry entry;
     unsigned cursor = 0;
 
-    while (map_next(&background->survey.told, &cursor, &entry))
-        buffer_fini(&((struct survey_peer *)entry.value)->behind);
-    map_free_values(&background->survey.told);
-    buffer_fini(&background->survey.behind);
+    while (map_next(&background->reporting.told, &cursor, &entry))
+        buffer_fini(&((struct report_peer *)entry.value)->behind);
+    map_free_values(&background->reporting.told);
+    buffer_fini(&background->reporting.behind);
 }
 
-struct bytes survey_answer(struct background *background, const struct message *ping)
+struct bytes repair_status_answer(struct background *background, const struct message *ping)
 {
-    struct survey_report report;
+    struct repair_report report;
 
     assert(ping->kind == MESSAGE_PING);
     if (ping->flags & MESSAGE_REPAIR)
@@ -411,48 +415,49 @@ struct bytes survey_answer(struct background *background, const struct message *
     /* After a stall, only the next tick finds out that this node may have missed writes. */
     if (background->env->now_ms < background->peers->ticked_ms + QUIET_MS &&
         report_of_node(background, &report))
-        survey_report_encode(&report, buffer_bytes(&background->survey.behind),
+        repair_report_encode(&report, buffer_bytes(&background->reporting.behind),
                              &background->env->scratch);
     return buffer_bytes(&background->env->scratch);
 }
 
-void survey_pong(struct background *background, struct peer *peer, const struct message *pong)
+void repair_status_pong(struct background *background, struct peer *peer,
+                        const struct message *pong)
 {
-    struct survey_demand *demand = demand_for(background, peer);
-    struct survey_peer *told = told_by(background, peer);
+    struct repair_status_demand *demand = demand_for(background, peer);
+    struct report_peer *told = told_by(background, peer);
     const bool first = !told;
     struct bytes behind;
 
     assert(peer_usable(peer));
     if (first) {
         told = mem_alloc(sizeof(*told));
-        map_set(&background->survey.told, peer->interactive.link, told);
+        map_set(&background->reporting.told, peer->interactive.link, told);
     }
-    if (!survey_report_decode(pong->payload, &told->report, &behind)) {
-        survey_link_gone(background, peer->interactive.link);
+    if (!repair_report_decode(pong->payload, &told->report, &behind)) {
+        repair_status_link_gone(background, peer->interactive.link);
         return;
     }
     if (first || !bytes_equal(behind, buffer_bytes(&told->behind)))
-        background->survey.outdated = true;
+        background->reporting.outdated = true;
     told->at_ms = background->env->now_ms;
     buffer_clear(&told->behind);
     buffer_append(&told->behind, behind.data, behind.size);
     /* A peer that shares no partition says so only here. */
     peer_set_behind(peer, behind.size > 0);
-    if (demand && demand->stage != SURVEY_WANTED && demand->link == peer->interactive.link)
-        demand->stage = told->report.of[SURVEY_UNCOMPARED] ? SURVEY_RUNNING : SURVEY_DONE;
+    if (demand && demand->stage != REPORT_WANTED && demand->link == peer->interactive.link)
+        demand->stage = told->report.of[REPORT_UNCOMPARED] ? REPORT_RUNNING : REPORT_DONE;
 }
 
 static bool report_of_peer(const struct background *background, const struct peer *peer,
-                           struct survey_report *ret_report)
+                           struct repair_report *ret_report)
 {
-    const struct survey_peer *told = told_by(background, peer);
-    const struct survey_demand *demand;
+    const struct report_peer *told = told_by(background, peer);
+    const struct repair_status_demand *demand;
 
     if (!told || cluster_is_stray(background->cluster, peer->id))
         return false;
     *ret_report = told->report;
-    survey_report_age(ret_report, background->env->now_ms - told->at_ms);
+    repair_report_age(ret_report, background->env->now_ms - told->at_ms);
     demand = demand_for(background, peer);
     if (demand && !has_begun(demand, peer))
         show_not_begun(ret_report);
@@ -460,44 +465,45 @@ static bool report_of_peer(const struct background *background, const struct pee
 }
 
 static bool report_of_member(const struct background *background, uint64_t id,
-                             struct survey_report *ret_report)
+                             struct repair_report *ret_report)
 {
     return id == background->env->config.node_id
                ? report_of_node(background, ret_report)
                : report_of_peer(background, peer_of(background->peers, id), ret_report);
 }
 
-bool survey_of_cluster(const struct background *background, struct survey_report *ret_sum)
+bool repair_status_of_cluster(const struct background *background, struct repair_report *ret_sum)
 {
     const struct layout *layout = background->cluster->layout;
     bool complete = true;
 
     assert(layout);
-    *ret_sum = (struct survey_report){0};
+    *ret_sum = (struct repair_report){0};
     for (unsigned i = 0; i < layout->member_count; i++) {
-        struct survey_report report;
+        struct repair_report report;
 
         if (report_of_member(background, layout->members[i].id, &report) &&
-            report.of[SURVEY_CHANGED] == last_change(background))
-            survey_report_add(ret_sum, &report);
+            report.of[REPORT_CHANGED] == last_change(background))
+            repair_report_add(ret_sum, &report);
         else
             complete &= layout->members[i].removed;
     }
     return complete;
 }
 
-void survey_pack_member(const struct background *background, uint64_t id, struct buffer *buffer)
+void repair_status_pack_member(const struct background *background, uint64_t id,
+                               struct buffer *buffer)
 {
     static const char *const names[] = {
         "partitions", "behind", "recovering",    "uncompared", "behind_bytes",
         "fetched",    "failed", "stalled_loops", "behind_ms",  "oldest_comparison_ms"};
     const struct cluster_member *member = cluster_find(background->cluster, id);
     const struct peer *peer = peer_of(background->peers, id);
-    struct survey_report report;
+    struct repair_report report;
     const bool known = report_of_member(background, id, &report);
     uint64_t waits_for;
 
-    static_assert(ARRAY_SIZE(names) == SURVEY_WAITS_FOR, "a name for each number");
+    static_assert(ARRAY_SIZE(names) == REPORT_WAITS_FOR, "a name for each number");
     pack_entry_str(buffer, "pace",
                    member && member->meta.has_pace ? budget_pace_name(member->meta.pace.pace) : "");
     pack_str(buffer, "repair_unsupported");
@@ -512,15 +518,15 @@ void survey_pack_member(const struct background *background, uint64_t id, struct
         pack_str(buffer, names[i]);
         pack_uint(buffer, report.of[i]);
     }
-    pack_entry_uint(buffer, "incoming", report.of[SURVEY_INCOMING]);
-    pack_entry_uint(buffer, "uncopied", report.of[SURVEY_UNCOPIED]);
-    pack_entry_uint(buffer, "handover_keys", report.of[SURVEY_HANDOVER_KEYS]);
-    pack_entry_uint(buffer, "left_ms", report.of[SURVEY_LEFT_MS]);
-    pack_entry_uint(buffer, "damaged", report.of[SURVEY_DAMAGED]);
+    pack_entry_uint(buffer, "incoming", report.of[REPORT_INCOMING]);
+    pack_entry_uint(buffer, "uncopied", report.of[REPORT_UNCOPIED]);
+    pack_entry_uint(buffer, "handover_keys", report.of[REPORT_HANDOVER_KEYS]);
+    pack_entry_uint(buffer, "left_ms", report.of[REPORT_LEFT_MS]);
+    pack_entry_uint(buffer, "damaged", report.of[REPORT_DAMAGED]);
     pack_str(buffer, "waits_for");
     /* An index, which may mean another member in another epoch. */
     waits_for =
-        report.of[SURVEY_CHANGED] == last_change(background) ? report.of[SURVEY_WAITS_FOR] : 0;
+        report.of[REPORT_CHANGED] == last_change(background) ? report.of[REPORT_WAITS_FOR] : 0;
     if (waits_for > 0 && waits_for <= background->cluster->layout->member_count)
         pack_text(buffer, background->cluster->layout->members[waits_for - 1].name);
     else

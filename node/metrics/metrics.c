@@ -55,7 +55,7 @@ void metrics_add(struct metrics *sum, const struct metrics *part)
     add_words(&sum->counters, &part->counters, sizeof(sum->counters));
     sum->purge_waiting_ms = MAX(sum->purge_waiting_ms, part->purge_waiting_ms);
     loop_status_add(&sum->load, &part->load);
-    survey_report_add(&sum->repair, &part->repair);
+    repair_report_add(&sum->repair, &part->repair);
     sum->ready = sum->ready && part->ready;
     sum->phase = MIN(sum->phase, part->phase);
     for (unsigned i = 0; i < MIN(sum->peer_count, part->peer_count); i++)
@@ -298,31 +298,31 @@ static void load_text(const struct loop_status *l, struct buffer *text)
     numbers_text(text, numbers, ARRAY_SIZE(numbers));
 }
 
-static void replicas_text(const struct survey_report *r, const struct survey_copies *c,
+static void replicas_text(const struct repair_report *r, const struct report_copies *c,
                           struct buffer *text)
 {
     const struct number numbers[] = {
         {"shoal_partitions_owned", EXPOSITION_GAUGE, "Partitions that this node owns.",
-         r->of[SURVEY_PARTITIONS]},
+         r->of[REPORT_PARTITIONS]},
         {"shoal_partitions_behind", EXPOSITION_GAUGE, "Own partitions that may lack writes.",
-         r->of[SURVEY_BEHIND]},
+         r->of[REPORT_BEHIND]},
         {"shoal_partitions_recovering", EXPOSITION_GAUGE,
          "Own partitions that have lost data: their answers count like a fallback's.",
-         r->of[SURVEY_RECOVERING]},
+         r->of[REPORT_RECOVERING]},
         {"shoal_partitions_incoming", EXPOSITION_GAUGE,
-         "Partitions that this node gets in the change that is copying.", r->of[SURVEY_INCOMING]},
+         "Partitions that this node gets in the change that is copying.", r->of[REPORT_INCOMING]},
         {"shoal_partitions_uncopied", EXPOSITION_GAUGE,
-         "Incoming partitions that this node has still to fetch.", r->of[SURVEY_UNCOPIED]},
+         "Incoming partitions that this node has still to fetch.", r->of[REPORT_UNCOPIED]},
         {"shoal_handover_keys", EXPOSITION_GAUGE,
          "Keys of former partitions that this node has still to hand over.",
-         r->of[SURVEY_HANDOVER_KEYS]},
+         r->of[REPORT_HANDOVER_KEYS]},
         {"shoal_repair_behind_bytes", EXPOSITION_GAUGE,
-         "Estimate of the data that this node has still to fetch.", r->of[SURVEY_BEHIND_BYTES]},
+         "Estimate of the data that this node has still to fetch.", r->of[REPORT_BEHIND_BYTES]},
         {"shoal_repair_behind_seconds", EXPOSITION_GAUGE,
-         "For how long some own partition has been behind.", r->of[SURVEY_BEHIND_MS] / 1000},
+         "For how long some own partition has been behind.", r->of[REPORT_BEHIND_MS] / 1000},
         {"shoal_repair_oldest_comparison_seconds", EXPOSITION_GAUGE,
          "Age of the oldest comparison of an own partition with another owner; at most the uptime.",
-         r->of[SURVEY_OLDEST_MS] / 1000},
+         r->of[REPORT_OLDEST_MS] / 1000},
         {"shoal_partitions_degraded", EXPOSITION_GAUGE,
          "Partitions of the cluster with an owner that is unreachable or behind, as this node sees "
          "it.",

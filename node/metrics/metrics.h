@@ -34,13 +34,13 @@ struct loop_status {
     uint64_t hints, hint_bytes;
     uint64_t purge_waiting, strip_waiting, unconfirmed, purged;
     uint64_t disk_failed, machine_crashed; /* loops */
-    struct survey_copies copies;
+    struct report_copies copies;
     /* These do not. */
     uint64_t space_limit;                            /* enum store_space_limit */
     uint64_t purge_since_ms, purge_blocker;          /* as in struct purge_status */
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
-    struct loop_survey survey;
+    struct loop_report reporting;
     uint8_t damaged_keys[2048]; /* node/status/damaged_keys.c; the longest name fits */
 };
 
@@ -57,7 +57,7 @@ struct metrics_peer {
 struct metrics {
     struct counters counters;
     struct loop_status load;
-    struct survey_report repair;
+    struct repair_report repair;
     uint64_t purge_waiting_ms;
     /* of the node as a whole, not of its parts */
     const char *commit; /* NULL: not known */

@@ -25,14 +25,14 @@ static const char *advice_for(const struct epoch_waiting *waiting)
 static void pack_moves(const struct node *node, struct buffer *buffer)
 {
     const struct epoch_progress *progress = &node->progress;
-    struct survey_report sum;
-    const bool reported = survey_of_cluster(&node->background, &sum);
-    const uint64_t copied = sum.of[SURVEY_INCOMING] - sum.of[SURVEY_UNCOPIED];
+    struct repair_report sum;
+    const bool reported = repair_status_of_cluster(&node->background, &sum);
+    const uint64_t copied = sum.of[REPORT_INCOMING] - sum.of[REPORT_UNCOPIED];
 
     pack_entry_uint(buffer, "copied",
                     progress->stage == EPOCH_COPYING ? MIN(copied, (uint64_t)progress->copies)
                                                      : progress->copies);
-    pack_entry_uint(buffer, "handover_keys", sum.of[SURVEY_HANDOVER_KEYS]);
+    pack_entry_uint(buffer, "handover_keys", sum.of[REPORT_HANDOVER_KEYS]);
     pack_entry_bool(buffer, "reported", reported);
 }
 

@@ -100,8 +100,8 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     status->locked_keys = node->replica.locks.count;
     status->unwritten = node->replica.appended - MIN(node->replica.written, node->replica.appended);
     status->unsynced = node->replica.appended - MIN(node->replica.synced, node->replica.appended);
-    status->copies = node->background.survey.own.copies;
-    status->survey = node->background.survey.own;
+    status->copies = node->background.reporting.own.copies;
+    status->reporting = node->background.reporting.own;
     status->memory_max = node->env.config.memory_max;
     status->disk_failed = node->replica.disk_failed;
     status->machine_crashed = node->replica.machine_crashed;

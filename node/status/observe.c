@@ -74,7 +74,7 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
     char why[NODE_ERROR_SIZE];
 
     *ret_metrics = (struct metrics){.counters = node->env.counters,
-                                    .repair = survey_of_loop(&node->background),
+                                    .repair = repair_status_of_loop(&node->background),
                                     .phase = node->env.phase,
                                     .removed = was_removed(node),
                                     .ready = node_ready(node, why),

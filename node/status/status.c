@@ -378,7 +378,7 @@ static void pack_member(const struct node *node, const struct loop_status *sum,
     pack_wall(peer_wall(peer), buffer); /* 2 */
     pack_entry_uint(buffer, "layout", meta->layout_digest);
     pack_entry_bool(buffer, "catching_up", meta->flags & MEMBER_CATCHING_UP);
-    survey_pack_member(&node->background, member->id, buffer); /* 3 */
+    repair_status_pack_member(&node->background, member->id, buffer); /* 3 */
     pack_differs(self && member->has_meta ? member_differs(&self->meta, meta) : 0, buffer);
     status_pack_keys(meta->key_ids, meta->key_count, buffer);
     pack_entry_str(buffer, "refusal", peer ? peer->interactive.refusal : "");

@@ -16,7 +16,7 @@ static int64_t shown(struct fixture *f, unsigned machine, const char *key)
     const msgpack_object *report;
 
     pack_map(&packed, 3);
-    survey_pack_member(&node_of(f, 0)->background, node_rig_id(machine), &packed);
+    repair_status_pack_member(&node_of(f, 0)->background, node_rig_id(machine), &packed);
     assert_true(unpack(&unpacked, buffer_bytes(&packed), &scan_answer));
     report = unpack_find(&unpacked.root, "repair");
     return report->type == MSGPACK_OBJECT_NIL ? -1 : (int64_t)unpack_find(report, key)->via.u64;
@@ -56,8 +56,8 @@ static void assert_keys(struct fixture *f, uint64_t degraded, uint64_t below_quo
 {
     for (unsigned i = 0; i < f->rig.count; i++) {
         if (node_of(f, i)) {
-            degraded -= node_of(f, i)->background.survey.own.copies.keys_degraded;
-            below_quorum -= node_of(f, i)->background.survey.own.copies.keys_below_quorum;
+            degraded -= node_of(f, i)->background.reporting.own.copies.keys_degraded;
+            below_quorum -= node_of(f, i)->background.reporting.own.copies.keys_below_quorum;
         }
     }
     assert_int_equal(degraded, 0);
@@ -90,12 +90,12 @@ static void test_copies_are_counted_by_partition(void **state)
     restart(f, 2, true); /* it recovers the partitions that machine 3 does not own */
     node_rig_run(&f->rig, SOON_MS);
     assert_in_range(shown(f, 2, "behind"), 1, shown(f, 2, "partitions") - 1);
-    assert_int_equal(node_of(f, 0)->background.survey.own.copies.partitions_degraded, owned);
-    assert_int_equal(node_of(f, 0)->background.survey.own.copies.partitions_below_quorum,
+    assert_int_equal(node_of(f, 0)->background.reporting.own.copies.partitions_degraded, owned);
+    assert_int_equal(node_of(f, 0)->background.reporting.own.copies.partitions_below_quorum,
                      shown(f, 2, "behind"));
     node_rig_start(&f->rig, 3);
     node_rig_run(&f->rig, SOON_MS + 2000);
-    assert_int_equal(node_of(f, 0)->background.survey.own.copies.partitions_degraded, 0);
+    assert_int_equal(node_of(f, 0)->background.reporting.own.copies.partitions_degraded, 0);
 }
 
 static void test_a_disk_too_full_for_copies_degrades_its_partitions(void **state)
@@ -120,14 +120,14 @@ static void test_the_degraded_count_follows_a_report_at_once(void **state)
     for (unsigned phase_ms = 0; phase_ms < 1000; phase_ms += 250) {
         node_rig_kill(&f->rig, 2);
         node_rig_run(&f->rig, SOON_MS + phase_ms);
-        assert_true(node_of(f, 0)->background.survey.own.copies.partitions_degraded > 0);
+        assert_true(node_of(f, 0)->background.reporting.own.copies.partitions_degraded > 0);
         node_rig_start(&f->rig, 2);
         for (unsigned ms = 0; shown(f, 2, "behind") != 0; ms += 10) {
             assert_true(ms < 2 * SOON_MS);
             node_rig_run(&f->rig, 10);
         }
         node_rig_run(&f->rig, 60); /* one tick */
-        assert_int_equal(node_of(f, 0)->background.survey.own.copies.partitions_degraded, 0);
+        assert_int_equal(node_of(f, 0)->background.reporting.own.copies.partitions_degraded, 0);
     }
 }
 
@@ -186,16 +186,16 @@ static void test_a_peer_without_shared_partitions_is_not_asked_last_for_ever(voi
 static void test_a_report_may_have_later_fields_but_not_be_cut(void **state)
 {
     static const uint8_t later[] = {2, 0x80, [2] = 7, [10] = 9, [18] = 1, 0, 0x55, 0xff};
-    const struct survey_report expected = {.of = {[SURVEY_BEHIND] = 7, [SURVEY_LEFT_MS] = 9}};
-    struct survey_report report;
+    const struct repair_report expected = {.of = {[REPORT_BEHIND] = 7, [REPORT_LEFT_MS] = 9}};
+    struct repair_report report;
     struct bytes behind;
 
     (void)state;
-    assert_true(survey_report_decode(bytes_of(later, sizeof(later)), &report, &behind));
+    assert_true(repair_report_decode(bytes_of(later, sizeof(later)), &report, &behind));
     assert_memory_equal(&report, &expected, sizeof(report));
     assert_true(bytes_equal(behind, text("\x55")));
     for (size_t size = 0; size < sizeof(later) - 1; size++)
-        assert_false(survey_report_decode(bytes_of(later, size), &report, &behind));
+        assert_false(repair_report_decode(bytes_of(later, size), &report, &behind));
 }
 
 int main(void)

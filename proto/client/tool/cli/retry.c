@@ -7,7 +7,7 @@
 
 enum { TELL_US = 10 * 1000 * 1000 };
 
-bool patience_may_pass(const struct shoal_reply *failure)
+bool retry_may_pass(const struct shoal_reply *failure)
 {
     static const char *const codes[] = {"unreachable", "unavailable", "incomplete", "timeout",
                                         "unknown",     "overloaded",  "not_ready"};
@@ -18,8 +18,8 @@ bool patience_may_pass(const struct shoal_reply *failure)
     return false;
 }
 
-bool patience_repeats(struct patience *patience, const struct tool *tool,
-                      const struct shoal_reply *reply, uint64_t *failing_us)
+bool retry_repeats(struct patience *patience, const struct tool *tool,
+                   const struct shoal_reply *reply, uint64_t *failing_us)
 {
     uint64_t now_us;
 
@@ -31,7 +31,7 @@ bool patience_repeats(struct patience *patience, const struct tool *tool,
     now_us = shoal_now_us();
     if (*failing_us == 0)
         *failing_us = now_us;
-    if (!patience->reached || !patience_may_pass(reply) || interrupted() ||
+    if (!patience->reached || !retry_may_pass(reply) || interrupted() ||
         now_us >= *failing_us + tool->arguments.retry_seconds * 1000000)
         return false;
     if (patience->told_us == 0 || now_us >= patience->told_us + TELL_US) {
@@ -43,23 +43,23 @@ bool patience_repeats(struct patience *patience, const struct tool *tool,
     return true;
 }
 
-int patience_call(struct patience *patience, const struct tool *tool,
-                  const struct shoal_request *request, struct shoal_reply *ret_reply)
+int retry_call(struct patience *patience, const struct tool *tool,
+               const struct shoal_request *request, struct shoal_reply *ret_reply)
 {
-    for (uint64_t failing_us = 0;; wait_readable(-1, PATIENCE_PAUSE_US)) {
+    for (uint64_t failing_us = 0;; wait_readable(-1, RETRY_PAUSE_US)) {
         const int r = shoal_call(tool->shoal, request, ret_reply);
 
         if (r)
             return r;
         patience->may_have_applied |= ret_reply->may_apply == 1;
-        if (!patience_repeats(patience, tool, ret_reply, &failing_us))
+        if (!retry_repeats(patience, tool, ret_reply, &failing_us))
             return 0;
         shoal_reply_fini(ret_reply);
     }
 }
 
-bool patience_ask_limits(struct patience *patience, const struct tool *tool,
-                         struct key_limits *ret_limits)
+bool retry_ask_limits(struct patience *patience, const struct tool *tool,
+                      struct key_limits *ret_limits)
 {
     const struct shoal_options *given = &tool->arguments.options;
     const struct shoal_request request = {
@@ -69,7 +69,7 @@ bool patience_ask_limits(struct patience *patience, const struct tool *tool,
     json_auto_t *hello = NULL;
     int r;
 
-    r = patience_call(patience, tool, &request, &reply);
+    r = retry_call(patience, tool, &request, &reply);
     if (r)
         (void)tool_refused(r);
     else if (reply.failed)

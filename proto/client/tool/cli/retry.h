@@ -7,22 +7,22 @@
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/commands/key_limits.h"
 
-enum { PATIENCE_PAUSE_US = 200 * 1000 }; /* before each repetition */
+enum { RETRY_PAUSE_US = 200 * 1000 }; /* before each repetition */
 
 struct patience {          /* of a job; all zeroes at first */
     bool reached;          /* some node has answered */
-    bool may_have_applied; /* a request of patience_call failed, and may have changed keys */
+    bool may_have_applied; /* a request of retry_call failed, and may have changed keys */
     uint64_t told_us;
 };
 
 /* Call it with each reply. `*failing_us` belongs to the request, and begins as 0. */
-bool patience_repeats(struct patience *patience, const struct tool *tool,
-                      const struct shoal_reply *reply, uint64_t *failing_us);
-bool patience_may_pass(const struct shoal_reply *failure); /* waiting may help */
+bool retry_repeats(struct patience *patience, const struct tool *tool,
+                   const struct shoal_reply *reply, uint64_t *failing_us);
+bool retry_may_pass(const struct shoal_reply *failure); /* waiting may help */
 
 /* As shoal_call, but repeats the request. */
-MUST_CHECK int patience_call(struct patience *patience, const struct tool *tool,
-                             const struct shoal_request *request, struct shoal_reply *ret_reply);
+MUST_CHECK int retry_call(struct patience *patience, const struct tool *tool,
+                          const struct shoal_request *request, struct shoal_reply *ret_reply);
 /* Asks a node for the cluster's limits. False: the cause was printed on standard error. */
-MUST_CHECK bool patience_ask_limits(struct patience *patience, const struct tool *tool,
-                                    struct key_limits *ret_limits);
+MUST_CHECK bool retry_ask_limits(struct patience *patience, const struct tool *tool,
+                                 struct key_limits *ret_limits);

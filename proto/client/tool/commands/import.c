@@ -299,14 +299,14 @@ static void take_failure(struct import *import, struct job *job, const struct sh
         print_refusal(import, job, reply->code, reply->message);
     }
     job->fate = FATE_REFUSED;
-    if (may_apply || (job->written > 0 && (patience_may_pass(reply) || !take_back(import, job))))
+    if (may_apply || (job->written > 0 && (retry_may_pass(reply) || !take_back(import, job))))
         job->fate = FATE_UNCERTAIN;
     job_end(import, job);
 }
 
 static void resume_jobs(struct import *import)
 {
-    wait_readable(-1, PATIENCE_PAUSE_US);
+    wait_readable(-1, RETRY_PAUSE_US);
     for (unsigned i = 0; i < JOBS_MAX; i++) {
         if (import->jobs[i].paused)
             submit(import, &import->jobs[i]);
@@ -336,7 +336,7 @@ static void await_replies(struct import *import)
         const bool damaged = found_damage(&reply);
 
         if (!damaged && !import->stopped &&
-            patience_repeats(&import->patience, import->tool, &reply, &job->failing_us))
+            retry_repeats(&import->patience, import->tool, &reply, &job->failing_us))
             pause_job(import, job, &reply);
         else if (!damaged && reply.failed)
             take_failure(import, job, &reply);
@@ -383,7 +383,7 @@ static void begin_key(struct import *import, struct export_key *key)
     struct job *job = NULL;
 
     if (import->limits.of[LIMIT_SIBLINGS] == 0)
-        import->stopped = !patience_ask_limits(&import->patience, import->tool, &import->limits);
+        import->stopped = !retry_ask_limits(&import->patience, import->tool, &import->limits);
     while (!import->stopped && !(job = free_job_for(import, key)))
         await_replies(import);
     if (!job) {

@@ -37,7 +37,7 @@ static struct shoal_request page_request(const struct arguments *arguments,
 static enum exit_code fetch(struct walk *walk, const struct shoal_request *request,
                             struct shoal_reply *ret_reply)
 {
-    const int r = patience_call(&walk->patience, walk->tool, request, ret_reply);
+    const int r = retry_call(&walk->patience, walk->tool, request, ret_reply);
     json_auto_t *answer = r == 0 && walk->method == SHOAL_DROP ? json_of_reply(ret_reply) : NULL;
 
     walk->uncounted |= walk->patience.may_have_applied || json_get_bool(answer, "uncounted");
@@ -203,7 +203,7 @@ enum exit_code tool_export(struct tool *tool)
     tool->arguments.json = false; /* errors do not belong into the file */
     tool->arguments.options.set |= SHOAL_OPTION_RETURN_BODY;
     tool->arguments.options.return_body = true;
-    if (!check_names(&tool->arguments) || !patience_ask_limits(&walk.patience, tool, &limits))
+    if (!check_names(&tool->arguments) || !retry_ask_limits(&walk.patience, tool, &limits))
         return TOOL_ERROR;
     export_write_header(stdout, &limits);
     if (walk_pages(&walk) != TOOL_OK)

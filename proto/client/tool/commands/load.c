@@ -217,7 +217,7 @@ static void watch_cluster(struct load *load, const struct shoal_reply *reply, bo
 {
     const uint64_t now_us = shoal_now_us();
 
-    if (!reply->failed || !patience_may_pass(reply)) {
+    if (!reply->failed || !retry_may_pass(reply)) {
         load->failing_us = 0;
     } else if (first_attempt) {
         load->failing_us = load->failing_us ? load->failing_us : now_us;
@@ -231,7 +231,7 @@ static void take_reply(struct load *load, const struct shoal_reply *reply)
     struct entry *entry = load->batch[reply->tag];
     const bool first_attempt = entry->failing_us == 0;
     const bool repeats = !load->impatient && !load->stopped &&
-                         patience_repeats(&load->patience, load->tool, reply, &entry->failing_us);
+                         retry_repeats(&load->patience, load->tool, reply, &entry->failing_us);
 
     watch_cluster(load, reply, first_attempt);
     if (reply->failed && reply->may_apply != 0) {
@@ -246,7 +246,7 @@ static void take_reply(struct load *load, const struct shoal_reply *reply)
         count_stored(load, entry, reply);
     } else {
         count_failed(load, entry);
-        load->impatient |= patience_may_pass(reply);
+        load->impatient |= retry_may_pass(reply);
         if (load->tally.failed <= ERRORS_SHOWN) {
             (void)fprintf(stderr, "line %" PRIu64 ": ", entry->line);
             tool_print_failure(reply);
@@ -317,7 +317,7 @@ static int write_batch(struct load *load)
     if (!load->tool->arguments.sibling)
         keep_last_rows(load);
     while ((r = write_round(load)) == 0 && load->repeats && !load->stopped)
-        wait_readable(-1, PATIENCE_PAUSE_US);
+        wait_readable(-1, RETRY_PAUSE_US);
     for (size_t i = 0; i < load->batch_count; i++) {
         if (load->batch[i]->rows && (load->batch[i]->failing_us || !interrupted()))
             count_failed(load, load->batch[i]);
