@@ -1,16 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
-proto_lib = static_library('proto', 'base/address.c', 'wire/auth.c', 'base/bytes.c', 'crypto/channel.c', 'model/version_vector.c', 'base/hash.c', 'crypto/identity.c',
-  'crypto/key_ring.c', 'base/memory.c', 'wire/message.c', 'crypto/noise.c', 'model/object.c', 'model/object_codec.c', 'model/object_reclaim.c',
-  'msgpack/write.c', 'msgpack/read.c', 'model/request_id.c', 'wire/rpc.c', 'wire/rpc_options.c', 'wire/rpc_string_error.c', 'crypto/datagram_cipher.c', 'base/siphash.c', 'model/context_token.c', 'msgpack/tree.c', include_directories: root,
-  dependencies: [dep_msgpack, dep_sodium], gnu_symbol_visibility: 'hidden')
+proto_lib = static_library('proto',
+  'base/address.c', 'base/bytes.c', 'base/hash.c', 'base/memory.c', 'base/siphash.c',
+  'crypto/channel.c', 'crypto/datagram_cipher.c', 'crypto/identity.c', 'crypto/key_ring.c',
+  'crypto/noise.c',
+  'model/context_token.c', 'model/object.c', 'model/object_codec.c', 'model/object_reclaim.c',
+  'model/request_id.c', 'model/version_vector.c',
+  'msgpack/read.c', 'msgpack/tree.c', 'msgpack/write.c',
+  'wire/auth.c', 'wire/message.c', 'wire/rpc.c', 'wire/rpc_options.c', 'wire/rpc_string_error.c',
+  include_directories: root, dependencies: [dep_msgpack, dep_sodium],
+  gnu_symbol_visibility: 'hidden')
 proto_dep = declare_dependency(link_with: proto_lib, include_directories: root)
-packed_json_lib = static_library('packed_json', 'base/base64.c', 'msgpack/json.c', include_directories: root,
-  dependencies: [proto_dep, dep_jansson, dep_msgpack])
-packed_json_dep = declare_dependency(link_with: packed_json_lib, dependencies: [proto_dep, dep_jansson])
-unit_tests += {'proto/auth': proto_dep, 'proto/bytes': proto_dep, 'proto/version_vector': proto_dep, 'proto/hash': proto_dep, 'proto/object': proto_dep, 'proto/object_retry': proto_dep,
-  'proto/object_codec': proto_dep, 'proto/object_reclaim': proto_dep, 'proto/request_id': proto_dep, 'proto/context_token': proto_dep}
-unit_tests += {'proto/channel': proto_dep, 'proto/key_ring': proto_dep, 'proto/message': proto_dep,
-  'proto/noise': proto_dep, 'proto/msgpack': proto_dep, 'proto/rpc': proto_dep, 'proto/datagram_cipher': proto_dep}
+packed_json_lib = static_library('packed_json',
+  'base/base64.c',
+  'msgpack/json.c',
+  include_directories: root, dependencies: [proto_dep, dep_jansson, dep_msgpack])
+packed_json_dep = declare_dependency(link_with: packed_json_lib,
+  dependencies: [proto_dep, dep_jansson])
+unit_tests += {
+  'proto/auth': proto_dep, 'proto/bytes': proto_dep, 'proto/context_token': proto_dep,
+  'proto/hash': proto_dep, 'proto/object': proto_dep, 'proto/object_codec': proto_dep,
+  'proto/object_reclaim': proto_dep, 'proto/object_retry': proto_dep, 'proto/request_id': proto_dep,
+  'proto/version_vector': proto_dep}
+unit_tests += {
+  'proto/channel': proto_dep, 'proto/datagram_cipher': proto_dep, 'proto/key_ring': proto_dep,
+  'proto/message': proto_dep, 'proto/msgpack': proto_dep, 'proto/noise': proto_dep,
+  'proto/rpc': proto_dep}
 vectors_dep = declare_dependency(dependencies: proto_dep,
   compile_args: '-DVECTORS="@0@"'.format(meson.current_source_dir() / 'vectors'))
 unit_tests += {'proto/vectors': vectors_dep,

@@ -6,39 +6,64 @@ admin_page = custom_target(output: 'admin_page.c', capture: true,
   command: [find_program('admin/dashboard/embed.py'), '@INPUT@'])
 
 # What needs no core is a library of its own: its tests link it.
-io_lib = static_library('io', admin_page, 'admin/timeline.c', 'admin/admin.c', 'admin/host.c', 'config/auth_file.c', 'clock.c', 'net/client_port.c', 'config/config.c', 'config/bucket.c',
-  'config/print.c', 'config/sources.c', 'config/text.c', 'config/value.c', 'net/connection.c', 'net/partial_messages.c', 'loop/control_loop.c', 'start/core_dump.c', 'disk/data_dir.c',
-  'net/datagram.c', 'disk/disk.c', 'disk/read.c', 'disk/space.c', 'loop/event_queue.c', 'loop/deferred.c', 'admin/http.c', 'admin/io_metrics.c', 'net/links.c', 'net/listener.c', 'log.c',
-  'log_limit.c', 'loop/loop.c', 'loop/mailbox.c', 'config/memory_limit.c', 'net/net.c', 'start/reload.c', 'net/resolver.c', 'net/sealing.c', 'disk/segments.c', 'disk/segment_pool.c', 'disk/store_places.c', 'disk/store_switch.c', 'net/stream.c', 'disk/mapped_segment.c', 'loop/worker.c',
-  'net/batch.c', 'net/grants.c', 'net/unread_answers.c', 'start/allocator.c', 'net/transfer.c',
-  include_directories: root, dependencies: [base_dep, metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
+io_lib = static_library('io', admin_page,
+  'clock.c', 'log.c', 'log_limit.c',
+  'admin/admin.c', 'admin/host.c', 'admin/http.c', 'admin/io_metrics.c', 'admin/timeline.c',
+  'config/auth_file.c', 'config/bucket.c', 'config/config.c', 'config/memory_limit.c',
+  'config/print.c', 'config/sources.c', 'config/text.c', 'config/value.c',
+  'disk/data_dir.c', 'disk/disk.c', 'disk/mapped_segment.c', 'disk/read.c', 'disk/segment_pool.c',
+  'disk/segments.c', 'disk/space.c', 'disk/store_places.c', 'disk/store_switch.c',
+  'loop/control_loop.c', 'loop/deferred.c', 'loop/event_queue.c', 'loop/loop.c', 'loop/mailbox.c',
+  'loop/worker.c',
+  'net/batch.c', 'net/client_port.c', 'net/connection.c', 'net/datagram.c', 'net/grants.c',
+  'net/links.c', 'net/listener.c', 'net/net.c', 'net/partial_messages.c', 'net/resolver.c',
+  'net/sealing.c', 'net/stream.c', 'net/transfer.c', 'net/unread_answers.c',
+  'start/allocator.c', 'start/core_dump.c', 'start/reload.c',
+  include_directories: root,
+  dependencies: [base_dep, metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 io_dep = declare_dependency(link_with: io_lib, include_directories: root,
   dependencies: [base_dep, metrics_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 
 # Whole stores, while no node uses them.
-store_tools_lib = static_library('store_tools', 'disk/reshard.c', 'disk/store_parts.c', 'disk/store_reader.c', include_directories: root,
-  dependencies: [io_dep, node_dep])
+store_tools_lib = static_library('store_tools',
+  'disk/reshard.c', 'disk/store_parts.c', 'disk/store_reader.c',
+  include_directories: root, dependencies: [io_dep, node_dep])
 store_tools_dep = declare_dependency(link_with: store_tools_lib, dependencies: [io_dep, node_dep])
 
-shoald = executable('shoald', commit_c, 'start/check.c', 'start/main.c', 'start/setup.c', 'start/setup_addresses.c', 'start/setup_config.c', 'start/setup_memory.c',
-  'start/setup_dry_run.c', 'admin/snapshots.c', 'loop/threads.c', include_directories: root,
-  dependencies: [store_tools_dep, packed_json_dep], install: true)
+shoald = executable('shoald', commit_c,
+  'admin/snapshots.c',
+  'loop/threads.c',
+  'start/check.c', 'start/main.c', 'start/setup.c', 'start/setup_addresses.c',
+  'start/setup_config.c', 'start/setup_dry_run.c', 'start/setup_memory.c',
+  include_directories: root, dependencies: [store_tools_dep, packed_json_dep], install: true)
 test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--config',
   meson.project_source_root() / 'deploy' / 'shoald.conf',
   '--insecure', '--cluster-key-file=', '--data-dir', meson.current_build_dir() / 'data'])
 
-unit_tests += {'node/io/config/config': io_dep, 'node/io/net/connection': io_dep, 'node/io/disk/data_dir': io_dep, 'node/io/net/datagram': io_dep,
-  'node/io/disk/disk': io_dep, 'node/io/loop/deferred': io_dep, 'node/io/admin/http': io_dep, 'proto/identity': proto_dep, 'node/io/net/links': io_dep, 'node/io/log_limit': io_dep,
-  'node/io/config/memory_limit': io_dep, 'node/io/net/net': io_dep, 'node/io/net/sealing': io_dep, 'node/io/disk/segment_pool': io_dep, 'node/io/net/stream': io_dep, 'node/io/disk/mapped_segment': io_dep,
-  'node/io/loop/event_queue': io_dep, 'node/io/net/long_turns': io_dep, 'node/io/admin/admin_host': io_dep}
-unit_tests += {'node/io/net/batch': declare_dependency(dependencies: io_dep, link_args: '-Wl,--wrap=io_uring_submit')}
+unit_tests += {
+  'node/io/admin/admin_host': io_dep, 'node/io/admin/http': io_dep, 'node/io/config/config': io_dep,
+  'node/io/config/memory_limit': io_dep, 'node/io/disk/data_dir': io_dep,
+  'node/io/disk/disk': io_dep, 'node/io/disk/mapped_segment': io_dep,
+  'node/io/disk/segment_pool': io_dep, 'node/io/log_limit': io_dep, 'node/io/loop/deferred': io_dep,
+  'node/io/loop/event_queue': io_dep, 'node/io/net/connection': io_dep,
+  'node/io/net/datagram': io_dep, 'node/io/net/links': io_dep, 'node/io/net/long_turns': io_dep,
+  'node/io/net/net': io_dep, 'node/io/net/sealing': io_dep, 'node/io/net/stream': io_dep,
+  'proto/identity': proto_dep}
+unit_tests += {
+  'node/io/net/batch': declare_dependency(dependencies: io_dep,
+    link_args: '-Wl,--wrap=io_uring_submit')}
 unit_tests += {'node/io/admin/timeline': [io_dep, packed_json_dep]}
 # In which any of these calls may fail.
 reshard_test_args = []
-foreach name : ['fdatasync', 'fsync', 'mkdirat', 'openat64', 'pread64', 'pwrite64', 'renameat', 'unlinkat', 'write']
+foreach name : ['fdatasync', 'fsync', 'mkdirat', 'openat64', 'pread64', 'pwrite64', 'renameat',
+  'unlinkat', 'write']
   reshard_test_args += '-Wl,--wrap=' + name
 endforeach
-unit_tests += {'node/io/disk/reshard': declare_dependency(dependencies: store_tools_dep, link_args: reshard_test_args)}
+unit_tests += {
+  'node/io/disk/reshard': declare_dependency(dependencies: store_tools_dep,
+    link_args: reshard_test_args)}
 # Their cores are the tests' own; of node they take only how effects are added.
-unit_tests += {'node/io/loop/loop': declare_dependency(dependencies: [io_dep, node_dep]),
-  'node/io/loop/control_loop': declare_dependency(dependencies: [io_dep, node_dep]), 'node/io/loop/mailbox': io_dep}
+unit_tests += {
+  'node/io/loop/control_loop': declare_dependency(dependencies: [io_dep, node_dep]),
+  'node/io/loop/loop': declare_dependency(dependencies: [io_dep, node_dep]),
+  'node/io/loop/mailbox': io_dep}

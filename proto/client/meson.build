@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-client_lib = static_library('shoal_client', 'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c',
-  'lib/outcome.c', 'lib/page.c', 'lib/pending.c', 'lib/pick.c', 'lib/read_first.c', 'lib/refresh.c', 'lib/reply.c', 'lib/route.c', 'lib/timing.c',
-  include_directories: root,
-  dependencies: [proto_dep, dep_msgpack], gnu_symbol_visibility: 'hidden')
+client_lib = static_library('shoal_client',
+  'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c', 'lib/outcome.c',
+  'lib/page.c', 'lib/pending.c', 'lib/pick.c', 'lib/read_first.c', 'lib/refresh.c', 'lib/reply.c',
+  'lib/route.c', 'lib/timing.c',
+  include_directories: root, dependencies: [proto_dep, dep_msgpack],
+  gnu_symbol_visibility: 'hidden')
 client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
 
-client_io_lib = static_library('shoal_client_io', 'io/call.c', 'io/shoal.c', 'io/socket.c',
+client_io_lib = static_library('shoal_client_io',
+  'io/call.c', 'io/shoal.c', 'io/socket.c',
   include_directories: root, dependencies: client_dep, gnu_symbol_visibility: 'hidden')
 client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: client_dep)
 
@@ -29,22 +32,34 @@ foreach example : ['blocking', 'event_loop']
     override_options: 'c_std=c99')
 endforeach
 
-tool_lib = static_library('shoal_tool', 'tool/cli/arguments.c', 'tool/formats/dialect.c', 'tool/cli/help.c',
-  'tool/cli/histogram.c', 'tool/cli/json.c', 'tool/formats/lines.c', 'tool/cli/progress.c', 'tool/formats/rows.c', 'tool/cli/tally.c',
-  'tool/formats/export_file.c', 'tool/formats/json_key.c', 'tool/formats/json_values.c', 'tool/commands/key_limits.c', 'tool/commands/key_set.c',
-  'tool/formats/titles.c', 'io/interrupt.c', 'io/secret_file.c', 'io/terminal.c', 'io/wait.c', include_directories: root,
-  dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack])
+tool_lib = static_library('shoal_tool',
+  'io/interrupt.c', 'io/secret_file.c', 'io/terminal.c', 'io/wait.c',
+  'tool/cli/arguments.c', 'tool/cli/help.c', 'tool/cli/histogram.c', 'tool/cli/json.c',
+  'tool/cli/progress.c', 'tool/cli/tally.c',
+  'tool/commands/key_limits.c', 'tool/commands/key_set.c',
+  'tool/formats/dialect.c', 'tool/formats/export_file.c', 'tool/formats/json_key.c',
+  'tool/formats/json_values.c', 'tool/formats/lines.c', 'tool/formats/rows.c',
+  'tool/formats/titles.c',
+  include_directories: root, dependencies: [client_io_dep, packed_json_dep, dep_csv, dep_msgpack])
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
-shoal = executable('shoal', commit_c, 'tool/cli/main.c', 'tool/commands/bench.c', 'tool/commands/change.c',
-  'tool/commands/change_view.c', 'tool/commands/change_wait.c', 'tool/commands/status.c', 'tool/commands/get_put.c',
-  'tool/commands/import.c', 'tool/commands/list.c', 'tool/cli/retry.c',
-  'tool/commands/load.c', 'tool/commands/repair.c', 'tool/commands/cluster_key.c', 'tool/commands/top.c', dependencies: tool_dep, install: true)
+shoal = executable('shoal', commit_c,
+  'tool/cli/main.c', 'tool/cli/retry.c',
+  'tool/commands/bench.c', 'tool/commands/change.c', 'tool/commands/change_view.c',
+  'tool/commands/change_wait.c', 'tool/commands/cluster_key.c', 'tool/commands/get_put.c',
+  'tool/commands/import.c', 'tool/commands/list.c', 'tool/commands/load.c',
+  'tool/commands/repair.c', 'tool/commands/status.c', 'tool/commands/top.c',
+  dependencies: tool_dep, install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.
-executable('shoal-demo', 'tool/demo/demo.c', 'tool/demo/records.c', 'tool/demo/status.c',
-  'tool/demo/replicas.c', 'tool/demo/storm.c', 'io/process.c', dependencies: [tool_dep, dep_msgpack])
+executable('shoal-demo',
+  'io/process.c',
+  'tool/demo/demo.c', 'tool/demo/records.c', 'tool/demo/replicas.c', 'tool/demo/status.c',
+  'tool/demo/storm.c',
+  dependencies: [tool_dep, dep_msgpack])
 
-unit_tests += {'proto/client/client': client_dep, 'proto/client/client_repeat': client_dep, 'proto/client/client_reply': client_dep,
-  'proto/client/client_cluster': client_dep, 'proto/client/client_write': client_dep,
-  'proto/client/client_route': client_dep, 'proto/client/client_tool': tool_dep}
+unit_tests += {
+  'proto/client/client': client_dep, 'proto/client/client_cluster': client_dep,
+  'proto/client/client_repeat': client_dep, 'proto/client/client_reply': client_dep,
+  'proto/client/client_route': client_dep, 'proto/client/client_tool': tool_dep,
+  'proto/client/client_write': client_dep}
