@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * No bytes but a sealed token open. The MAC keeps a fuzzer out, so the input is also read as the
- * context within: what context_decode accepts, sealed, opens to the same, and not with one bit
- * changed. */
+ * Only a signed context token decodes. The MAC keeps a fuzzer out, so the input is also read as
+ * the context within: a context that context_decode accepts comes back the same from its token,
+ * and not at all if one bit of the token is changed. */
 #include "proto/model/context_token.h"
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */

@@ -32,7 +32,7 @@ def test_a_clock_that_is_off_or_jumps_disturbs_only_what_asks_for_it(cluster):
         took = time.monotonic() - begun
         assert took < 5, took
         assert seen_alive(nodes)
-    # R-deadline: no wall clock takes part in a timeout.
+    # No wall clock takes part in a timeout.
     for node in nodes[1:]:
         node.pause()
     begun = time.monotonic()
@@ -43,7 +43,7 @@ def test_a_clock_that_is_off_or_jumps_disturbs_only_what_asks_for_it(cluster):
             node.resume()
     assert 0.5 < time.monotonic() - begun < 3.
     wait_whole(nodes)
-    # R-lww: a stamp of the hour to come does not block later writes of its key.
+    # A stamp of the hour to come does not block later writes of its key.
     stamped = ahead.call('put', BUCKET, 'last', b'from the future', {'lww': True, 'w': 'all'})
     assert stamped['siblings'] == 1
     later = right.call('put', BUCKET, 'last', b'now', {'lww': True})

@@ -35,7 +35,7 @@ static bool check_shown(struct checker *checker, const struct op *op)
     return true;
 }
 
-/* R-context: what the answer's context covers was shown, or somebody meant to replace it. */
+/* An answer's context covers only values that were shown, or that a write meant to replace. */
 static void check_claim(struct checker *checker, const struct op *op, const struct op *shown,
                         struct dot dot)
 {

@@ -45,7 +45,7 @@ static void check_put(struct checker *checker, const struct op *op, const struct
 }
 
 /* A put that was done twice is gone when either one was replaced, as long as an owner remembers it:
- * all that took it still run, and one of them had the replaced attempt (R-retry). But two attempts
+ * all that took it still run, and one of them had the replaced attempt. But two attempts
  * of a blind put that found different states are two writes, with different ids. */
 static bool covers_twin(const struct checker *checker, const struct context *context,
                         unsigned number, const struct request_id *id)

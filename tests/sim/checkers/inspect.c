@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-enum { ROUNDS_MAX = 100000, TOKEN = 1 };
+enum { ROUNDS_MAX = 100000, TAG = 1 };
 
 /* Answers the reads that the store asked for. True: `ret_result` ends the one that is pending. */
 static bool answer_reads(struct inspection *inspection, struct store_result *ret_result)
@@ -59,11 +59,11 @@ int inspection_read(struct inspection *inspection, const struct store_key *key,
     int r;
 
     effects_clear(&inspection->effects);
-    r = store_read(inspection->store, key, TOKEN, &inspection->effects, &record);
+    r = store_read(inspection->store, key, TAG, &inspection->effects, &record);
     if (r == STORE_E_PENDING) {
         for (unsigned i = 0; i < ROUNDS_MAX && !answer_reads(inspection, &result); i++) {
         }
-        assert(result.tag == TOKEN);
+        assert(result.tag == TAG);
         r = result.outcome;
         record = result.record;
     }

@@ -146,7 +146,7 @@ uint64_t ledger_until_us(const struct op *write);
 bool ledger_emptied_since(const struct ledger *ledger, unsigned key, uint64_t since_us);
 
 /* Whether R + W > N holds for an acknowledged write. A wiped owner is no excuse: it votes only when
- * it has fetched the write from another (R-vote). */
+ * it has fetched the write from another. */
 bool ledger_still_due(const struct op *write);
 /* An acknowledged write, in what reads must cover from now on; or all, after a loss. */
 void ledger_add_due(struct ledger *ledger, const struct op *write, unsigned n_max);
@@ -167,7 +167,7 @@ unsigned ledger_dots_covered(const struct ledger *ledger, const struct version_v
 bool ledger_covers(const struct ledger *ledger, const struct context *context, unsigned value);
 bool ledger_shows(const struct op *op, unsigned value); /* its answer does */
 /* Whether the value expires, or a write had the right to replace it: one whose context covers any
- * of its dots (a put that was done twice is one, R-retry), or a blind one that had not ended when
+ * of its dots (a put that was done twice counts as one), or a blind one that had not ended when
  * the value was stored. */
 bool ledger_may_be_gone(const struct ledger *ledger, unsigned value);
 bool ledger_may_be_replaced(const struct ledger *ledger, unsigned value); /* by such a write */

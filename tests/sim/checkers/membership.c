@@ -242,7 +242,7 @@ void membership_on_step(void *context, const struct machine *machine)
     membership_publish(cluster);
 }
 
-/* Such a record is not handed over. The owners confirm or reject it (STORE.md, "Suspects"). */
+/* Such a record is not handed over. The owners confirm or reject it (deploy/RECOVERY.md). */
 static bool is_unconfirmed(const struct driver_part *part, const struct tree_item *item)
 {
     const struct entry *entry = store_index_find(&part->node->replica.store->index, item->position,

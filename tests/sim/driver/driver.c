@@ -194,9 +194,9 @@ void driver_carry_out(struct driver *driver, struct driver_part *part, const str
     case EFFECT_TELL:
         driver_tell(driver, part, effect, bytes);
         break;
-    case EFFECT_DISK_SYNC:    /* it waited, and that was all */
+    case EFFECT_DISK_SYNC:    /* holding it has requested the sync */
     case EFFECT_LINK_AES:     /* nothing is sealed */
-    case EFFECT_CLIENT_KNOWN: /* all have room */
+    case EFFECT_CLIENT_KNOWN: /* no client is turned away */
         break;
     case EFFECT_RELOAD: /* no client here asks for it */
         assert(false);
@@ -237,7 +237,7 @@ static bool carry_out_all(struct driver *driver, struct driver_part *part)
     return true;
 }
 
-/* Its thread has: nothing reaches it any more. */
+/* Whether its thread has ended: no event reaches it any more. */
 static bool has_ended(const struct driver_part *part)
 {
     return part->stopped && part->deferred_count == 0;

@@ -22,7 +22,7 @@ static bool delete_it(struct sim_cluster *cluster)
 
     if (put(cluster, 0) == 0)
         return false;
-    order.token = &cluster->workload.clients[0].tokens[KEY];
+    order.context = &cluster->workload.clients[0].contexts[KEY];
     op = cluster_call(cluster, &order);
     if (!op || !expect(cluster, op->state == OP_DONE, "a delete is acknowledged"))
         return false;

@@ -99,7 +99,7 @@ static bool delete_then_put(struct sim_cluster *cluster, uint64_t until_us)
     order.request.options.timeout_ms = 5000;
     if (!succeed(cluster, &order, "the delete") || !rest(cluster, SECOND_US / 2))
         return false;
-    buffer_clear(&cluster->workload.clients[0].tokens[KEY]);
+    buffer_clear(&cluster->workload.clients[0].contexts[KEY]);
     value = put(cluster, other);
     if (value == 0 || !get(cluster, other, value) || !cluster_run(cluster, until_us))
         return false;

@@ -5,8 +5,7 @@
  */
 #include "tests/sim/scenarios/scenario.h"
 
-/* A loop that lags would also hold up the requests of its siblings, so scripts with `lag` have one.
- */
+/* Scripts with `lag` use one loop, because a lagging loop would hold up the other local loops. */
 const struct scenario scenarios_members[] = {
     /* --- faults of other stores --- */
 

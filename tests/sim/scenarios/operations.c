@@ -28,7 +28,7 @@ static bool paused_machine(struct sim_cluster *cluster)
 
     if (value == 0 || !get(cluster, paused, value))
         return false;
-    late.token = &cluster->workload.clients[0].tokens[KEY];
+    late.context = &cluster->workload.clients[0].contexts[KEY];
     late.client = 1; /* it gives up at its timeout */
     driver_halt(&cluster->driver, paused, until_us, DRIVER_PAUSED);
     if (!cluster_call(cluster, &late) || !rest(cluster, 10 * SECOND_US))

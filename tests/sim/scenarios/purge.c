@@ -12,7 +12,7 @@ static bool delete_key(struct sim_cluster *cluster, unsigned node)
 {
     struct workload_order order = order_of(node, RPC_DELETE);
 
-    order.token = &cluster->workload.clients[0].tokens[KEY];
+    order.context = &cluster->workload.clients[0].contexts[KEY];
     return succeed(cluster, &order, "a delete");
 }
 
@@ -173,7 +173,7 @@ static bool old_context(struct sim_cluster *cluster)
 
     for (unsigned i = 0; i < 3; i++)
         value = put(cluster, owner_at(cluster, i));
-    read.token = &cluster->workload.clients[0].tokens[KEY];
+    read.context = &cluster->workload.clients[0].contexts[KEY];
     return is_purged(cluster) && shows(cluster, read, value) && put(cluster, owner_at(cluster, 0));
 }
 
@@ -187,9 +187,9 @@ static bool busy_key(struct sim_cluster *cluster)
 }
 
 /* The client polls, so its context is from the last moment before the purge. */
-static bool poll_until_purged(struct sim_cluster *cluster, struct buffer *ret_token)
+static bool poll_until_purged(struct sim_cluster *cluster, struct buffer *ret_context)
 {
-    const struct buffer *latest = &cluster->workload.clients[0].tokens[KEY];
+    const struct buffer *latest = &cluster->workload.clients[0].contexts[KEY];
     const struct workload_order poll = order_of(stranger(cluster), RPC_GET);
     const uint64_t until_us = cluster->heap.now_us + AMPLE_US;
     const struct node *node = cluster->driver.machines[poll.node].parts[MACHINE_LOOP].node;
@@ -198,8 +198,8 @@ static bool poll_until_purged(struct sim_cluster *cluster, struct buffer *ret_to
     while (cluster->checker.purges_checked == 0 && cluster->heap.now_us < until_us) {
         const struct op *op;
 
-        buffer_clear(ret_token);
-        buffer_append(ret_token, latest->data, latest->size);
+        buffer_clear(ret_context);
+        buffer_append(ret_context, latest->data, latest->size);
         op = succeed(cluster, &poll, "a get");
         if (!op)
             return false;
@@ -214,19 +214,19 @@ static bool poll_until_purged(struct sim_cluster *cluster, struct buffer *ret_to
 /* An owner goes down, and the other two restart. */
 static bool old_context_in_outage(struct sim_cluster *cluster)
 {
-    CLEANUP(buffer_fini) struct buffer token = {0};
+    CLEANUP(buffer_fini) struct buffer context = {0};
     struct workload_order read = order_of(stranger(cluster), RPC_GET);
     unsigned value = 0;
 
     for (unsigned i = 0; i < 3; i++)
         value = put(cluster, owner_at(cluster, i));
-    if (!rest(cluster, 4 * SECOND_US) || !poll_until_purged(cluster, &token))
+    if (!rest(cluster, 4 * SECOND_US) || !poll_until_purged(cluster, &context))
         return false;
     for (unsigned i = 0; i < 3; i++)
         driver_kill(&cluster->driver, owner_at(cluster, i));
     for (unsigned i = 0; i < 2; i++)
         driver_start(&cluster->driver, owner_at(cluster, i));
-    read.token = &token;
+    read.context = &context;
     if (!rest(cluster, 5 * SECOND_US) || !shows(cluster, read, value))
         return false;
     driver_start(&cluster->driver, owner_at(cluster, 2));
@@ -238,7 +238,7 @@ static bool is_stale(struct sim_cluster *cluster, unsigned node)
     struct workload_order read = order_of(node, RPC_GET);
     const struct op *op;
 
-    read.token = &cluster->workload.clients[0].tokens[KEY];
+    read.context = &cluster->workload.clients[0].contexts[KEY];
     op = cluster_call(cluster, &read);
     return op && expect(cluster, strcmp(op->code, "stale") == 0, "the get is stale");
 }

@@ -10,10 +10,10 @@
 static bool write_all(struct sim_cluster *cluster, unsigned node, enum rpc_method method)
 {
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
-        const struct buffer *token = &cluster->workload.clients[0].tokens[key];
+        const struct buffer *context = &cluster->workload.clients[0].contexts[key];
         struct workload_order order = on_key(key, order_of(node, method));
 
-        order.token = token->size > 0 ? token : NULL;
+        order.context = context->size > 0 ? context : NULL;
         if (!succeed(cluster, &order, "a write"))
             return false;
     }

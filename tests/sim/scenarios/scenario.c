@@ -54,8 +54,8 @@ unsigned put(struct sim_cluster *cluster, unsigned node)
     struct workload_order order = order_of(node, RPC_PUT);
     const struct op *op;
 
-    if (cluster->workload.clients[0].tokens[KEY].size > 0)
-        order.token = &cluster->workload.clients[0].tokens[KEY];
+    if (cluster->workload.clients[0].contexts[KEY].size > 0)
+        order.context = &cluster->workload.clients[0].contexts[KEY];
     op = succeed(cluster, &order, "a put");
     return op ? op->value : 0;
 }

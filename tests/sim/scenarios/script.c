@@ -147,7 +147,7 @@ static bool ask(const struct step *step)
 /* The checker judges what a get shows. */
 static bool request(const struct step *step)
 {
-    const struct buffer *token = &step->cluster->workload.clients[0].tokens[KEY];
+    const struct buffer *context = &step->cluster->workload.clients[0].contexts[KEY];
     struct workload_order order = order_of(step->node, step->variant & METHOD);
     struct rpc_options *options = &order.request.options;
     const bool reads = order.request.method == RPC_GET;
@@ -158,7 +158,7 @@ static bool request(const struct step *step)
     options->sloppy = step->variant & SLOPPY;
     options->pw = 0;
     options->set |= RPC_OPTION_SLOPPY | (reads ? RPC_OPTION_R : RPC_OPTION_W | RPC_OPTION_PW);
-    order.token = (!reads || step->variant & CONTEXT) && token->size > 0 ? token : NULL;
+    order.context = (!reads || step->variant & CONTEXT) && context->size > 0 ? context : NULL;
     /* The checker orders requests by their times. */
     if (!cluster_run(step->cluster, MAX(heap_next_us(heap), heap->now_us + 1)))
         return false;

@@ -7,7 +7,7 @@
  *    if a sync that began after it has succeeded; until then any of its sectors may be lost, in
  *    any combination.
  *  - A sync that fails leaves the system believing that the pages are clean: what they held is
- *    still read, and no later sync saves it (R-sync is about this).
+ *    still read, and no later sync saves it.
  *  - A segment that is removed leaves its content to the next file that is made, as a driver does
  *    that uses files again: what was never written there is stale, not zero.
  *  - Small files are replaced wholly and for good, or not at all. */

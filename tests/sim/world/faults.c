@@ -282,7 +282,8 @@ uint64_t faults_draw_space_limit(struct faults *faults)
     return left[prng_below(&faults->prng, ARRAY_SIZE(left))];
 }
 
-/* To any of the floors; or so that a few more records stop the copying, or find no space at all. */
+/* Fills each disk to one of the free-space limits, or so far that a few more records stop the
+ * copying or find no space at all. */
 static void fill_disks(struct faults *faults)
 {
     for (unsigned i = 0; i < faults->driver->nodes; i++) {

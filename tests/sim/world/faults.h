@@ -21,7 +21,7 @@ enum fault {
     FAULT_WIPE = 1 << 11,     /* a node starts again without its store */
     FAULT_SKEW = 1 << 12,
     FAULT_REPLACE = 1 << 13,    /* replacing a small file fails: the process ends */
-    FAULT_FULL = 1 << 14,       /* disks, of some machines: to a floor, or to the last byte */
+    FAULT_FULL = 1 << 14,       /* some disks: to a free-space limit, or to the last byte */
     FAULT_NARROW = 1 << 15,     /* it starts again with memory for no new keys */
     FAULT_SLEEP = 1 << 16,      /* a pause of minutes, of one machine at a time */
     FAULT_JUMP = 1 << 17,       /* a wall clock is wrong by hours, then corrected */
@@ -69,7 +69,7 @@ void faults_end(struct faults *faults);
 /* One is about to begin, or has just begun or ended: within this time, and within 100 ms. */
 bool faults_near(const struct faults *faults, uint64_t within_us);
 bool faults_rotating(const struct faults *faults);       /* some node has steps left */
-uint64_t faults_draw_space_limit(struct faults *faults); /* free bytes below one of the floors */
+uint64_t faults_draw_space_limit(struct faults *faults); /* free bytes, just below a limit */
 void faults_event(struct faults *faults, const struct heap_event *event);
 
 /* By name, separated by commas; 0: there is no such fault. */

@@ -46,10 +46,10 @@ void workload_fini(struct workload *workload)
         struct workload_client *client = &workload->clients[i];
 
         for (unsigned key = 0; key < LEDGER_KEYS; key++)
-            buffer_fini(&client->tokens[key]);
+            buffer_fini(&client->contexts[key]);
         buffer_fini(&client->input);
         buffer_fini(&client->value);
-        buffer_fini(&client->token);
+        buffer_fini(&client->context);
         buffer_fini(&client->status);
     }
 }
@@ -216,7 +216,7 @@ static void describe(const struct workload *workload, const struct workload_orde
                       .head = options->head,
                       .notfound_ok = options->notfound_ok};
     op->kind = method == RPC_GET ? OP_GET : method == RPC_PUT ? OP_PUT : OP_DELETE;
-    op->blind = options->overwrite || (method == RPC_DELETE && !order->token) ||
+    op->blind = options->overwrite || (method == RPC_DELETE && !order->context) ||
                 (method != RPC_GET && options->lww);
     op->id = options->request_id;
     op->lww = options->lww;
@@ -241,10 +241,10 @@ unsigned workload_issue(struct workload *workload, const struct workload_order *
     *request = order->request;
     request->bucket = ledger_bucket(order->key);
     request->key = ledger_key_bytes(order->key);
-    if (order->token) {
-        buffer_clear(&client->token);
-        buffer_append(&client->token, order->token->data, order->token->size);
-        request->options.context = buffer_bytes(&client->token);
+    if (order->context) {
+        buffer_clear(&client->context);
+        buffer_append(&client->context, order->context->data, order->context->size);
+        request->options.context = buffer_bytes(&client->context);
         request->options.set |= RPC_OPTION_CONTEXT;
         op.has_context =
             context_token_decode(&workload->checker->keys, request->bucket, request->key,
@@ -305,16 +305,16 @@ static void keep_context(struct workload *workload, struct workload_client *clie
                          const struct shoal_reply *reply)
 {
     struct op *op = op_of(workload, client);
-    struct buffer *token = &client->tokens[op->key];
+    struct buffer *context = &client->contexts[op->key];
 
     if (!reply->context.data && op->kind == OP_GET)
         checker_broken(workload->checker, 3, (int)op->key, "a get gives no context to delete with");
     if (!reply->context.data)
         return; /* not all is known: the older one stays usable */
-    buffer_clear(token);
-    buffer_append(token, reply->context.data, reply->context.size);
+    buffer_clear(context);
+    buffer_append(context, reply->context.data, reply->context.size);
     op->told = context_token_decode(&workload->checker->keys, client->request.bucket,
-                                    client->request.key, buffer_bytes(token), &op->covers) == 0;
+                                    client->request.key, buffer_bytes(context), &op->covers) == 0;
     if (!op->told)
         checker_broken(workload->checker, 5, (int)op->key, "a context that cannot be opened");
 }

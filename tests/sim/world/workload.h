@@ -43,7 +43,7 @@ struct workload_client {
     unsigned loop;         /* whose port it uses, from 1 on; 0: any */
     network_stream stream; /* 0: none */
     struct buffer input;
-    struct buffer tokens[LEDGER_KEYS]; /* the latest context of each key */
+    struct buffer contexts[LEDGER_KEYS]; /* the latest context of each key */
     bool busy;
     bool shares;  /* the workload's handle of libshoal */
     bool retries; /* sends its request again when it may have failed */
@@ -51,7 +51,7 @@ struct workload_client {
     uint32_t attempt; /* of all its requests: the message id */
     uint64_t sent_us;
     struct rpc_request request; /* the one under way; views into the buffers below */
-    struct buffer value, token;
+    struct buffer value, context;
     bool asks;            /* for a status */
     struct buffer status; /* packed: the latest answer */
 };
@@ -88,13 +88,13 @@ void workload_network(struct workload *workload, const struct network_event *eve
 /* Bytes of a client have reached a machine, though perhaps not yet its process. */
 void workload_delivered(struct workload *workload, const struct network_event *event);
 
-/* One request of one client that is not busy; `request` has method and options, and its context is
- * the client's latest for the key if `with_context`. Returns the operation's index. */
+/* One request of one client that is not busy; `request` has method and options.
+ * workload_issue returns the operation's index. */
 struct workload_order {
     unsigned client, node, key;
     struct rpc_request request;
     size_t value_size;
-    const struct buffer *token; /* NULL: no context */
+    const struct buffer *context; /* NULL: none */
     bool retries;
 };
 unsigned workload_issue(struct workload *workload, const struct workload_order *order);

@@ -60,14 +60,14 @@ static enum rpc_method draw_method(struct workload *workload, unsigned key)
 }
 
 /* The context that the request goes out with: the client's own, or one that it was handed. */
-static const struct buffer *draw_token(struct workload *workload,
-                                       const struct workload_client *client, unsigned key)
+static const struct buffer *draw_context(struct workload *workload,
+                                         const struct workload_client *client, unsigned key)
 {
-    const struct buffer *token = &client->tokens[key];
+    const struct buffer *context = &client->contexts[key];
 
     if (prng_chance(&workload->prng, workload->style.borrow_per_million))
-        token = &workload->clients[prng_below(&workload->prng, WORKLOAD_CLIENTS)].tokens[key];
-    return token->size > 0 ? token : NULL;
+        context = &workload->clients[prng_below(&workload->prng, WORKLOAD_CLIENTS)].contexts[key];
+    return context->size > 0 ? context : NULL;
 }
 
 static void draw_write(struct workload *workload, const struct workload_client *client,
@@ -90,9 +90,9 @@ static void draw_write(struct workload *workload, const struct workload_client *
         return;
     }
     if (!prng_chance(prng, workload->style.bare_per_million))
-        order->token = draw_token(workload, client, order->key);
+        order->context = draw_context(workload, client, order->key);
     if (class == KEY_LOOSE && prng_chance(prng, workload->style.blind_per_million)) {
-        order->token = NULL;
+        order->context = NULL;
         options->overwrite = order->request.method == RPC_PUT;
         options->set |= options->overwrite ? RPC_OPTION_OVERWRITE : 0;
     }
@@ -108,7 +108,7 @@ static void draw_write(struct workload *workload, const struct workload_client *
         options->set |= RPC_OPTION_LWW;
     }
     /* A strict key is deleted only by who has read it. */
-    if (class == KEY_STRICT && order->request.method == RPC_DELETE && !order->token)
+    if (class == KEY_STRICT && order->request.method == RPC_DELETE && !order->context)
         order->request.method = RPC_GET;
 }
 
@@ -148,7 +148,7 @@ void workload_draw(struct workload *workload, struct workload_client *client,
             options->set |= RPC_OPTION_LWW;
         }
         if (prng_chance(prng, 50000))
-            ret_order->token = draw_token(workload, client, ret_order->key);
+            ret_order->context = draw_context(workload, client, ret_order->key);
     }
     if (prng_chance(prng, workload->style.odd_per_million))
         draw_counts(workload, options, ret_order->request.method == RPC_GET);

@@ -215,7 +215,7 @@ static void test_cursors_work_at_any_node_while_owners_change(void **state)
     struct walk slow = {.method = RPC_LIST}, walk = slow;
     struct fixture *f = *state;
     struct store_status left = {.keys = 1};
-    struct epoch *held = NULL; /* so that a whole listing falls into each stage (R-end) */
+    struct epoch *held = NULL; /* so that a whole listing falls into each stage */
     unsigned stages = 0;
 
     form(f, 4, 3);

@@ -78,8 +78,8 @@ static void test_a_frozen_owner_of_a_large_object_delays_a_get_by_a_second(void 
     }
 }
 
-/* R-slow: by virtual time. Whoever does not answer is stood in for when a second and a tick are
- * over, and not before; after that nobody waits for it any more. */
+/* A fallback replaces a silent owner after one second and one tick, and not before. Later
+ * requests do not wait for that owner. */
 static void test_a_silent_owner_is_routed_around_after_a_second(void **state)
 {
     enum { SILENCE_MS = 1000, TICK_MS = 50, LAN_MS = 20 };
@@ -170,7 +170,7 @@ static void test_a_put_whose_coordinator_hangs_is_repeated_as_a_retry(void **sta
     assert_int_equal(node_rig_values(&f->rig, get), 1);
 }
 
-/* R-retry: the first attempt surfaces after the value was deleted. */
+/* The first attempt arrives after the value was deleted. */
 static void test_a_late_first_attempt_undoes_no_delete(void **state)
 {
     static const unsigned owners[] = {0, 1, 3};
@@ -444,7 +444,7 @@ static void test_values_that_expired_keep_no_put_out_for_long(void **state)
     assert_non_null(node_rig_context(&f->rig, request).data);
 }
 
-/* R-lww: what the context covers need not be known to the coordinator. */
+/* The coordinator need not know the values that the context covers. */
 static void test_a_last_write_is_above_what_its_context_covers(void **state)
 {
     static const struct actor elsewhere = {.run = 5, .e = 1};

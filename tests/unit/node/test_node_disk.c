@@ -276,7 +276,7 @@ static void test_a_failed_disk_leaves_no_client_waiting(void **state)
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "disk_failed");
 }
 
-/* R-sync: what was acknowledged as written may be gone, whatever the file shows now. */
+/* After a failed sync, acknowledged writes may be gone, whatever the file shows now. */
 static void test_a_disk_whose_syncs_failed_does_not_count_at_the_next_start(void **state)
 {
     static const unsigned owners[] = {0, 1, 2};

@@ -60,7 +60,7 @@ static void test_owners_that_hold_too_much_together_are_told_of_and_live(void **
     assert_int_equal(node_rig_number(&f->rig, request, "may_apply", NULL), 0);
 }
 
-/* R-deadline, at the replica. */
+/* The replica checks the deadline, too. */
 static void test_a_read_whose_time_is_over_is_not_answered_with_an_object(void **state)
 {
     static const unsigned owner[] = {1};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * R-retry among whole nodes: who may say that a put was done before. */
+ * Retried puts among whole nodes: which node may answer that a put was done before. */
 #include "node/machine.h"
 #include "tests/unit/support/node_fixture.h"
 

@@ -146,8 +146,8 @@ static void test_a_token_under_an_unknown_key_is_expired(void **state)
     assert_int_equal(opened(fixture, buffer_bytes(&fixture->token)), CONTEXT_TOKEN_E_EXPIRED);
 }
 
-/* A ring of keys, the primary first: what is sealed by one is opened by all that have it. */
-static void test_any_key_of_the_ring_opens_and_the_first_seals(void **state)
+/* A ring of keys, the primary first: a context token decodes wherever its key is known. */
+static void test_any_key_of_the_ring_opens_and_the_first_signs(void **state)
 {
     struct fixture *fixture = *state;
     static const uint8_t both[2 * CLUSTER_KEY_SIZE] = {9, 9, 9, [CLUSTER_KEY_SIZE] = 1, 2, 3};
@@ -233,7 +233,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_token_under_an_unknown_key_is_expired, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_any_key_of_the_ring_opens_and_the_first_seals, setup,
+        cmocka_unit_test_setup_teardown(test_any_key_of_the_ring_opens_and_the_first_signs, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_every_changed_bit_is_noticed, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_cut_or_lengthened_token_is_refused, setup, teardown),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests that are done twice (R-retry): dead ids and the contexts that carry them. */
+ * Requests that are done twice: dead ids and the contexts that carry them. */
 #include "proto/base/prng.h"
 #include "tests/unit/proto/object_steps.h"
 

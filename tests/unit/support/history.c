@@ -187,7 +187,7 @@ bool history_may_mint(const struct history_node *node)
     return node->record.mint.e > 0 && node->record.mint.run == node->run;
 }
 
-/* R-actor: a higher counter for an actor whose right I hold says that my store is too old. */
+/* A higher counter for one of a node's own actors shows that its store is too old. */
 static void notice_evidence(const struct history *history, struct history_node *node,
                             const struct version_vector *clock)
 {
@@ -287,7 +287,7 @@ static void cut_context(struct context *context, const struct object *object)
     }
 }
 
-/* R-retry's answer "done" is due exactly when the request was superseded. */
+/* A retry must be answered "done" exactly when the request was superseded. */
 static bool model_done(const struct history *history, const struct history_record *record,
                        uint64_t shown, unsigned request)
 {

@@ -2,11 +2,11 @@
  *
  * Random histories of one key over several nodes, against a model that knows true causality.
  *
- * The model is a set of events (puts and deletes) per node, message and token. A put replaces, and
- * a delete drops, every put that its client had been shown; so the live values of a node follow
+ * The model is a set of events (puts and deletes) per node, message and context. A put replaces,
+ * and a delete drops, every put that its client had been shown; so the live values of a node follow
  * from its set alone, and must be those of the real object after every step. Everything else is
- * the shipped code: objects, clocks, their bytes, tokens; and the rules of R-actor for the right
- * to mint, which a node keeps beside each record.
+ * the shipped code: objects, version vectors, context tokens and their bytes. Beside each
+ * record, a node keeps the actor under which it may make new dots.
  *
  * history.c has the model, its checkers and what a node does to its record; history_ops.c has
  * the operations that a history draws from. */
@@ -67,7 +67,7 @@ struct history_event {
 
 struct history_record {
     struct object object;
-    struct actor mint; /* R-actor: local, never sent */
+    struct actor mint; /* local, never sent */
     uint64_t events;
 };
 
@@ -78,7 +78,7 @@ struct history_node {
     struct history_record record, synced, backup;
 };
 
-struct history_sent { /* an object under way, or a token */
+struct history_sent { /* an object under way, or a context token */
     struct buffer bytes;
     uint64_t events;
 };
@@ -130,7 +130,7 @@ void history_join(const struct history *history, struct object *object, const st
 void history_receive(struct history *history, unsigned at, struct bytes bytes, uint64_t events);
 void history_replicate(struct history *history, unsigned at, unsigned to);
 
-/* Hands a client a token for `object`, and says what it was shown. */
+/* Hands a client a context for `object`, and says what it was shown. */
 int history_give_token(struct history *history, const struct object *object, uint64_t events);
 /* A request reaches its coordinator; `first` is the event that it repeats, or NO_EVENT. Returns
  * its event, or NO_EVENT if nothing was put. */

@@ -5,7 +5,7 @@
 
 enum { STEPS_MIN = 8, STEPS_MAX = 80 };
 
-/* Some nodes are asked, `at` among them; the client gets a token for the merged answer. */
+/* Some nodes are asked, `at` among them; the client gets a context for the merged answer. */
 static int read_some(struct history *history, unsigned at)
 {
     CLEANUP(object_fini) struct object object = {0};
@@ -26,7 +26,7 @@ static int any_token(struct history *history)
     return (int)history_below(history, history->token_count + 1) - 1;
 }
 
-/* R-context: a token only if the client knows all that is live, or is sent it (return_body). */
+/* A put returns a context only if the client knows all live values or is sent them. */
 static void answer_put(struct history *history, unsigned at, int number)
 {
     const struct history_record *record = &history->nodes[at].record;

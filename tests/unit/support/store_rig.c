@@ -527,8 +527,8 @@ static const char *check_key(struct rig *rig, enum store_space space, unsigned k
     if (space == STORE_OWN && (shown || r == STORE_E_UNREADABLE) && !tree_shows(rig, key, r))
         return "an item of the tree differs from its record";
     store_status(rig->store, &status);
-    /* R-torn takes a hole before a later write for damage: what was newest cannot be read, or, with
-     * a list of segments in the hole, what was cut off before. */
+    /* Recovery takes a hole before a later write for damage. Then the newest version cannot be
+     * read or, if the hole held a list of segments, a version that was cut off before. */
     if (r == STORE_E_UNREADABLE &&
         (rig->lies || (rig->holes && (history->count > 1 || status.lost_keys))))
         return NULL;

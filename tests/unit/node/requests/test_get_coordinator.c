@@ -99,7 +99,7 @@ static void lose(struct fixture *f, unsigned target)
          &(struct get_event){.kind = GET_FAILED, .target = target, .outcome = MESSAGE_NOT_READY});
 }
 
-/* R-retry: else a put would be answered that nobody has. */
+/* Otherwise a retried put would be acknowledged although no replica has it. */
 static void test_a_request_was_done_only_where_an_object_shows_for_it(void **state)
 {
     struct fixture *f = *state;

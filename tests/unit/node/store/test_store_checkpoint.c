@@ -357,7 +357,7 @@ static void test_a_round_ends_with_a_failed_sync(void **state)
     rig_fini(&rig);
 }
 
-/* R-sync: slices speak of records that a power loss could take until they are synced, and the
+/* Slices speak of records that a power loss could take until they are synced, and the
  * former checkpoint is needed until the root is. */
 static void test_a_checkpoint_counts_once_it_and_its_log_are_synced(void **state)
 {
@@ -389,7 +389,7 @@ static void test_a_checkpoint_counts_once_it_and_its_log_are_synced(void **state
     rig_fini(&rig);
 }
 
-/* R-erase: a slice cut between a copy and the end of what was copied would not know that the key is
+/* A slice cut between a copy and the end of what was copied would not know that the key is
  * on disk twice, and its removal would go while one of the two is left. */
 static void test_no_round_begins_while_a_compaction_is_under_way(void **state)
 {

@@ -183,7 +183,7 @@ static void reopen(struct rig *rig)
     assert_fine(rig_check_opened(rig), "reopened", 0, 0);
 }
 
-/* R-erase: the removal is copied, segment after segment, until the last old record is gone. */
+/* The removal is copied, segment after segment, until the last old record is gone. */
 static void test_a_removal_outlives_what_was_written_twice(void **state)
 {
     struct rig rig;
@@ -348,7 +348,7 @@ static void put_five(struct rig *rig)
     }
 }
 
-/* R-torn: the hole stays known for what it is, whenever the process dies next. */
+/* The hole still counts as an unfinished write, not as damage, whenever the process dies next. */
 static void test_a_machine_crash_takes_an_unsynced_write_and_nothing_else(void **state)
 {
     for (unsigned key = 2; key < 5; key++) {
@@ -428,7 +428,7 @@ static void test_a_machine_crash_excuses_no_other_damage(void **state)
     rig_fini(&rig);
 }
 
-/* R-sync: a segment is full of dead records only if what replaced them cannot be lost. */
+/* A segment is full of dead records only if what replaced them cannot be lost. */
 static void test_a_segment_stays_until_what_replaced_its_records_is_synced(void **state)
 {
     struct rig rig;
@@ -439,7 +439,7 @@ static void test_a_segment_stays_until_what_replaced_its_records_is_synced(void 
     rig_open(&rig);
     assert_int_equal(rig_put(&rig, STORE_OWN, 1, 2500), 0);
     rig_settle(&rig, 5);
-    assert_int_equal(rig_put(&rig, STORE_OWN, 2, 2500), 0); /* seals the first segment */
+    assert_int_equal(rig_put(&rig, STORE_OWN, 2, 2500), 0); /* closes the first segment */
     rig_turn(&rig);
     rig_sync(&rig);
     assert_int_equal(rig_put(&rig, STORE_OWN, 1, 100), 0);

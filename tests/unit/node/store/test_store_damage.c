@@ -286,7 +286,7 @@ static void test_a_read_that_fails_while_compacting_loses_nothing(void **state)
     }
 }
 
-/* R-erase: of key 1, which was put in a segment that stays because a live record there is lost. The
+/* Removes key 1, which was put in a segment that stays because a live record there is lost. The
  * removal comes before that is known, or after the put was copied elsewhere. */
 static void outlive_segment(bool late)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The bytes of STORE.md, and the scan that reads them in pieces of any size. */
+ * The bytes of node/store/FORMAT.md, and the scan that reads them in pieces of any size. */
 #include "node/store/log/log.h"
 #include "node/store/recovery/scan.h"
 

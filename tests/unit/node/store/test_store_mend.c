@@ -240,7 +240,7 @@ static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void
     assert_whole();
 }
 
-/* R-erase: segment 1 is mostly live, and holds the record that the removal hid. */
+/* Segment 1 is mostly live, and holds the record that the removal hid. */
 static void test_a_damaged_removal_brings_nothing_back(void **state)
 {
     (void)state;
@@ -352,7 +352,7 @@ static void test_refusals_writes_and_compaction_are_no_damage_to_the_scrub(void 
     assert_whole();
 }
 
-/* R-erase: the lost record may be a tombstone, which the owners then purge. */
+/* The lost record may be a tombstone, which the owners then purge. */
 static void test_a_lost_record_brings_no_older_one_back(void **state)
 {
     (void)state;
