@@ -71,7 +71,7 @@ static void on_request(struct node *node, const struct arrival *arrival, uint64_
         return;
     if (!arrival->from_member) { /* each module refuses what is not of this cluster */
         foreign = *request;
-        foreign.layout = 0;
+        foreign.cluster_id = 0;
         request = &foreign;
     }
     dispatch_request(node, arrival->link, request);

@@ -19,7 +19,7 @@ struct epoch *cluster_epoch_for(const struct cluster *cluster, const struct mess
     const uint64_t number = cluster_stamp_number(request->epoch);
     struct epoch *epoch = cluster->epoch;
 
-    if (!epoch || request->layout != epoch->cluster)
+    if (!epoch || request->cluster_id != epoch->cluster)
         return NULL;
     if (number == epoch->number || (number == epoch->number + 1 && !(request->epoch & 1)))
         return epoch;

@@ -77,7 +77,7 @@ bool place_has_owner(const struct place *place, uint64_t id);
 /* Sets `layout` and `epoch` of a request to a peer. */
 static inline void cluster_stamp(const struct epoch *epoch, struct message *request)
 {
-    request->layout = epoch->cluster;
+    request->cluster_id = epoch->cluster;
     request->epoch =
         epoch->number == 1 ? 0 : epoch->number << 1 | (epoch->changed == epoch->number);
 }

@@ -31,7 +31,7 @@ void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_i
         .cluster = bytes_of_string(peers->env->config.cluster_name),
         .partitions = peers->env->config.partitions,
         .n_max = peers->env->config.n_max,
-        .layout = peers->cluster->layout ? peers->cluster->epoch->cluster : 0,
+        .cluster_id = peers->cluster->layout ? peers->cluster->epoch->cluster : 0,
         .expect = buffer_bytes(&peers->cluster->expect),
         .loop = peers->env->config.loop,
         .loops = peers->env->config.loops,
@@ -58,7 +58,7 @@ static bool check_expect(const struct peers *peers, const struct message *hello,
     const char *side = "only here";
     struct bytes odd, other;
 
-    if (peers->cluster->layout || hello->layout || bytes_equal(mine.rest, theirs.rest))
+    if (peers->cluster->layout || hello->cluster_id || bytes_equal(mine.rest, theirs.rest))
         return true;
     do {
         odd = next_name(&mine);
@@ -197,13 +197,13 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
         !check_twin(peers, link, hello, ret_why) || !check_expect(peers, hello, ret_why) ||
         !check_loop(link, hello, ret_why))
         return false;
-    if (peers->cluster->layout && hello->layout &&
-        peers->cluster->epoch->cluster != hello->layout) {
+    if (peers->cluster->layout && hello->cluster_id &&
+        peers->cluster->epoch->cluster != hello->cluster_id) {
         (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
                        "two clusters of one name were formed apart: layout %016" PRIx64
                        " here, %016" PRIx64 " at the peer; merging them is not possible yet: keep "
                        "them apart, or give up what one of them stores",
-                       peers->cluster->epoch->cluster, hello->layout);
+                       peers->cluster->epoch->cluster, hello->cluster_id);
         return false;
     }
     return true;

@@ -307,7 +307,7 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     }
     if (!epoch) {
         reply.outcome = MESSAGE_STALE;
-        reply.layout = replica->cluster->epoch->cluster;
+        reply.cluster_id = replica->cluster->epoch->cluster;
         send_refusal(replica, link, &reply);
         return;
     }
@@ -320,7 +320,7 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     if (reply.outcome != MESSAGE_DONE) {
         if (message->target != 0)
             hint_intake_count(replica, reply.outcome);
-        reply.layout = epoch->cluster;
+        reply.cluster_id = epoch->cluster;
         send_refusal(replica, link, &reply);
         return;
     }

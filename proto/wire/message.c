@@ -10,7 +10,7 @@ enum field {
     FIELD_ID = 1,
     FIELD_FLAGS = 2,
     FIELD_OUTCOME = 3,
-    FIELD_LAYOUT = 4,
+    FIELD_CLUSTER_ID = 4,
     FIELD_TARGET = 5,
     FIELD_TIMEOUT_MS = 6,
     FIELD_STORE_ID = 7,
@@ -67,7 +67,7 @@ static const struct field_rule fields[FIELD_END] = {
     [FIELD_ID] = {FIELD_U64, AT(id), 0, UINT64_MAX},
     [FIELD_FLAGS] = {FIELD_U32, AT(flags), 0, UINT32_MAX},
     [FIELD_OUTCOME] = {FIELD_U32, AT(outcome), 0, MESSAGE_OUTCOME_END - 1},
-    [FIELD_LAYOUT] = {FIELD_U64, AT(layout), 0, UINT64_MAX},
+    [FIELD_CLUSTER_ID] = {FIELD_U64, AT(cluster_id), 0, UINT64_MAX},
     [FIELD_TARGET] = {FIELD_U64, AT(target), 0, UINT64_MAX},
     [FIELD_TIMEOUT_MS] = {FIELD_U32, AT(timeout_ms), 0, 60000},
     [FIELD_STORE_ID] = {FIELD_U64, AT(store_id), 0, UINT64_MAX},
@@ -107,30 +107,30 @@ static const struct {
 } kinds[MESSAGE_KIND_END] = {
     [MESSAGE_HELLO] = {F(VERSION_MIN) | F(VERSION_MAX) | F(NODE_ID) | F(NAME) | F(CLUSTER) |
                            F(PARTITIONS) | F(N_MAX) | F(STORE_ID) | F(INCARNATION),
-                       F(FEATURES) | F(PURGE_ROUND) | F(EXPECT) | F(LAYOUT) | F(FLAGS) | F(LOOP) |
-                           F(LOOPS) | F(CLOCK_MS) | F(WALL_MS)},
+                       F(FEATURES) | F(PURGE_ROUND) | F(EXPECT) | F(CLUSTER_ID) | F(FLAGS) |
+                           F(LOOP) | F(LOOPS) | F(CLOCK_MS) | F(WALL_MS)},
     [MESSAGE_REFUSED] = {F(TEXT), 0},
     [MESSAGE_PING] = {F(ID), F(FLAGS)},
     [MESSAGE_PONG] = {F(ID), F(PAYLOAD) | F(CLOCK_MS) | F(WALL_MS)},
-    [MESSAGE_APPLY] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY) | F(OBJECT),
+    [MESSAGE_APPLY] = {F(ID) | F(CLUSTER_ID) | F(BUCKET) | F(KEY) | F(OBJECT),
                        F(FLAGS) | F(TARGET) | F(PREDECESSOR) | F(TIMEOUT_MS) | F(REQUEST_ID) |
                            F(EPOCH)},
     [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID),
-                         F(FLAGS) | F(LAYOUT) | F(DIGEST) | F(CREDIT) | F(PAUSE_MS)},
-    [MESSAGE_READ] = {F(ID) | F(LAYOUT) | F(BUCKET) | F(KEY),
+                         F(FLAGS) | F(CLUSTER_ID) | F(DIGEST) | F(CREDIT) | F(PAUSE_MS)},
+    [MESSAGE_READ] = {F(ID) | F(CLUSTER_ID) | F(BUCKET) | F(KEY),
                       F(FLAGS) | F(TIMEOUT_MS) | F(REQUEST_ID) | F(EPOCH)},
-    [MESSAGE_READ_REPLY] = {F(ID) | F(OUTCOME),
-                            F(FLAGS) | F(LAYOUT) | F(STORE_ID) | F(OBJECT) | F(DIGEST) | F(EPOCH)},
-    [MESSAGE_FORWARD] = {F(ID) | F(LAYOUT) | F(TIMEOUT_MS) | F(PAYLOAD),
+    [MESSAGE_READ_REPLY] = {F(ID) | F(OUTCOME), F(FLAGS) | F(CLUSTER_ID) | F(STORE_ID) | F(OBJECT) |
+                                                    F(DIGEST) | F(EPOCH)},
+    [MESSAGE_FORWARD] = {F(ID) | F(CLUSTER_ID) | F(TIMEOUT_MS) | F(PAYLOAD),
                          F(FLAGS) | F(CLOCK_MS) | F(EPOCH)},
-    [MESSAGE_FORWARDED] = {F(ID) | F(OUTCOME), F(FLAGS) | F(LAYOUT) | F(PAYLOAD)},
+    [MESSAGE_FORWARDED] = {F(ID) | F(OUTCOME), F(FLAGS) | F(CLUSTER_ID) | F(PAYLOAD)},
     [MESSAGE_LAYOUT_GET] = {F(ID), 0},
-    [MESSAGE_LAYOUT] = {F(ID), F(LAYOUT) | F(PAYLOAD)},
-    [MESSAGE_EXCHANGE] = {F(ID) | F(LAYOUT) | F(PAYLOAD), F(EPOCH)},
+    [MESSAGE_LAYOUT] = {F(ID), F(CLUSTER_ID) | F(PAYLOAD)},
+    [MESSAGE_EXCHANGE] = {F(ID) | F(CLUSTER_ID) | F(PAYLOAD), F(EPOCH)},
     [MESSAGE_EXCHANGED] = {F(ID), F(OUTCOME) | F(FLAGS) | F(TIMEOUT_MS) | F(PAYLOAD)},
-    [MESSAGE_PURGE] = {F(ID) | F(LAYOUT) | F(PAYLOAD), F(EPOCH)},
+    [MESSAGE_PURGE] = {F(ID) | F(CLUSTER_ID) | F(PAYLOAD), F(EPOCH)},
     [MESSAGE_PURGED] = {F(ID), F(PAYLOAD)},
-    [MESSAGE_LIST] = {F(ID) | F(LAYOUT) | F(PAYLOAD), F(EPOCH) | F(FLAGS) | F(TIMEOUT_MS)},
+    [MESSAGE_LIST] = {F(ID) | F(CLUSTER_ID) | F(PAYLOAD), F(EPOCH) | F(FLAGS) | F(TIMEOUT_MS)},
     [MESSAGE_LISTED] = {F(ID) | F(OUTCOME), F(PAYLOAD)},
 };
 
@@ -211,7 +211,7 @@ static ALWAYS_INLINE uint64_t fields_set(const struct message *message)
     SET(ID, message->id != 0);
     SET(FLAGS, message->flags != 0);
     SET(OUTCOME, message->outcome != 0);
-    SET(LAYOUT, message->layout != 0);
+    SET(CLUSTER_ID, message->cluster_id != 0);
     SET(TARGET, message->target != 0);
     SET(TIMEOUT_MS, message->timeout_ms != 0);
     SET(STORE_ID, message->store_id != 0);

@@ -99,7 +99,7 @@ struct message {
     uint64_t id;         /* pairs answers with requests on one link */
     uint32_t flags;      /* enum message_flag; unknown ones are kept */
     uint32_t outcome;    /* enum message_outcome */
-    uint64_t layout;     /* digest of the cluster's first layout; 0: none */
+    uint64_t cluster_id; /* digest of the cluster's first layout; 0: none */
     uint64_t epoch;      /* requests: in which they began, as a stamp (PROTOCOL.md) */
     uint64_t target;     /* APPLY: node id of the owner the copy is kept for; 0: for you */
     uint32_t timeout_ms; /* remaining (R-deadline); 0: the receiver's default */

@@ -205,7 +205,7 @@ static void test_a_question_with_a_wrong_stamp_is_refused(void **state)
     slice_query_encode(&(struct slice_query){.records_max = 1}, &query);
     say(f, 1, 0,
         &(struct message){
-            .kind = MESSAGE_LIST, .id = 7, .layout = 1, .payload = buffer_bytes(&query)});
+            .kind = MESSAGE_LIST, .id = 7, .cluster_id = 1, .payload = buffer_bytes(&query)});
     assert_int_equal(f->rig.last[MESSAGE_LISTED].outcome, MESSAGE_STALE);
 }
 

@@ -374,7 +374,7 @@ static void test_a_peers_request_never_hops(void **state)
         unsigned loop = i / 2; /* the second one is that of the key */
         struct message message = {.kind = MESSAGE_FORWARD,
                                   .flags = i % 2 ? MESSAGE_HOP : 0,
-                                  .layout = node_layout(f->nodes[0])->digest,
+                                  .cluster_id = node_layout(f->nodes[0])->digest,
                                   .timeout_ms = 1000};
         struct effects effects = {0};
 

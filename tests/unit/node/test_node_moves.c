@@ -84,7 +84,7 @@ static int apply(struct fixture *f, unsigned from, unsigned to, uint64_t stamp, 
     struct object object = {0};
     struct message message = {.kind = MESSAGE_APPLY,
                               .id = 7,
-                              .layout = epoch_of(f, to)->cluster,
+                              .cluster_id = epoch_of(f, to)->cluster,
                               .epoch = stamp,
                               .target = target,
                               .bucket = text("b"),

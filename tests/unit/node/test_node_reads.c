@@ -15,7 +15,7 @@ static void crowd(struct fixture *f, unsigned to, const char *key, uint64_t firs
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct object object = {0};
     struct message message = {.kind = MESSAGE_APPLY,
-                              .layout = node_layout(f->rig.machines[to].node)->digest,
+                              .cluster_id = node_layout(f->rig.machines[to].node)->digest,
                               .bucket = text("b"),
                               .key = text(key)};
 

@@ -445,7 +445,7 @@ static void test_an_owner_vouches_for_no_put_that_its_answer_lacks(void **state)
 
     form_without_exchange(f, 2, 2);
     layout = node_layout(f->rig.machines[0].node);
-    read.layout = layout->digest;
+    read.cluster_id = layout->digest;
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("older"), NULL)), "");
     node_rig_run(&f->rig, 500); /* it is on disk only */
     f->rig.machines[1].reads_stall = true;

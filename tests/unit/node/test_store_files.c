@@ -95,7 +95,7 @@ static void show_higher_counter(struct fixture *f, unsigned to, const char *key,
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct message message = {.kind = MESSAGE_APPLY,
                               .id = 99,
-                              .layout = node_layout(f->rig.machines[0].node)->digest,
+                              .cluster_id = node_layout(f->rig.machines[0].node)->digest,
                               .bucket = bytes_of_string("b"),
                               .key = bytes_of_string(key)};
 

@@ -19,7 +19,7 @@ static struct message example(enum message_kind kind, bool full)
     bool keyed = kind == MESSAGE_APPLY || kind == MESSAGE_READ;
 
     if (keyed) {
-        message.layout = 0xfedcba9876543210;
+        message.cluster_id = 0xfedcba9876543210;
         message.bucket = text("bucket");
         message.key = text("key");
         message.flags = full ? MESSAGE_REQUEST_ID : 0;
@@ -32,7 +32,7 @@ static struct message example(enum message_kind kind, bool full)
     } else if (kind == MESSAGE_APPLIED) {
         message.store_id = 9;
         message.outcome = full ? MESSAGE_STALE : MESSAGE_DONE;
-        message.layout = full ? 3 : 0;
+        message.cluster_id = full ? 3 : 0;
         message.flags = full ? MESSAGE_SYNC : 0;
     } else if (kind == MESSAGE_READ_REPLY && full) {
         message.flags = MESSAGE_DIGEST | MESSAGE_OWNER | MESSAGE_CAUGHT_UP;
@@ -41,17 +41,17 @@ static struct message example(enum message_kind kind, bool full)
     } else if (kind == MESSAGE_READ_REPLY) {
         message.object = text("object");
     } else if (kind == MESSAGE_FORWARD) {
-        message.layout = 4;
+        message.cluster_id = 4;
         message.timeout_ms = 5000;
         message.payload = text("request");
         message.flags = full ? MESSAGE_SYNC : 0;
     } else if (kind == MESSAGE_FORWARDED) {
         message.outcome = full ? MESSAGE_STALE : MESSAGE_DONE;
-        message.layout = full ? 4 : 0;
+        message.cluster_id = full ? 4 : 0;
         message.payload = full ? bytes_of(NULL, 0) : text("answer");
     } else if (kind == MESSAGE_EXCHANGE || kind == MESSAGE_PURGE || kind == MESSAGE_LIST ||
                (kind == MESSAGE_LAYOUT && full)) {
-        message.layout = 4;
+        message.cluster_id = 4;
         message.payload = text("layout");
     } else if (kind == MESSAGE_REFUSED) {
         message.id = 0;
@@ -69,7 +69,7 @@ static struct message example(enum message_kind kind, bool full)
         message.features = full ? 1 : 0;
         message.purge_round = full ? 6 : 0;
         message.expect = full ? text("n1\nn2\n") : bytes_of(NULL, 0);
-        message.layout = full ? 8 : 0;
+        message.cluster_id = full ? 8 : 0;
         message.loop = full ? 2 : 0;
         message.loops = full ? 4 : 0;
     }
@@ -82,7 +82,7 @@ static void assert_equal(const struct message *a, const struct message *b)
     assert_int_equal(a->id, b->id);
     assert_int_equal(a->flags, b->flags);
     assert_int_equal(a->outcome, b->outcome);
-    assert_int_equal(a->layout, b->layout);
+    assert_int_equal(a->cluster_id, b->cluster_id);
     assert_int_equal(a->target, b->target);
     assert_int_equal(a->timeout_ms, b->timeout_ms);
     assert_int_equal(a->store_id, b->store_id);
