@@ -27,7 +27,7 @@
  * A write that found no space is emitted again later, for the same place. A write without bytes
  * touches no file.
  *
- * R-sync: FILE_REPLACE is carried out when the driver meets it in the list, wholly (written new,
+ * FILE_REPLACE is carried out when the driver meets it in the list, wholly (written new,
  * synced, renamed, directory synced) and before any effect behind it; it has no number and no
  * answer. If it fails, the driver says why and, unless the core gave up on the disk, ends the
  * process: nothing that depends on the file has left yet. DISK_UNLINK always waits for `synced`. */
@@ -62,7 +62,7 @@ enum effect_kind {
     EFFECT_LINK_AES,     /* to = link: its other end can open AES records */
     EFFECT_DATAGRAM,     /* address, bytes */
     EFFECT_DISK_WRITE,   /* write, file = segment, offset, bytes */
-    EFFECT_DISK_READ,    /* to = token, file = segment, offset, size: answer with DISK_READ */
+    EFFECT_DISK_READ,    /* to = tag, file = segment, offset, size: answer with DISK_READ */
     EFFECT_DISK_UNLINK,  /* file = segment, after */
     EFFECT_DISK_SYNC,    /* after: nothing but that its write be synced soon */
     EFFECT_FILE_REPLACE, /* file = enum node_file, bytes */
@@ -78,7 +78,7 @@ enum log_level { LOG_ERROR = 1, LOG_WARNING, LOG_INFO, LOG_DEBUG };
 
 struct effect {
     enum effect_kind kind;
-    uint64_t to;    /* client, link, node id, token or level */
+    uint64_t to;    /* client, link, node id, tag or level */
     uint64_t write; /* the number of this write */
     struct after after;
     uint64_t file;   /* segment id or enum node_file */
@@ -118,7 +118,7 @@ enum event_kind {
     EVENT_WRITE_FAILED, /* write, error = errno: this write (and none after it) was not carried out
                          */
     EVENT_SYNC_FAILED,  /* write, error: everything after the last EVENT_SYNCED is in doubt */
-    EVENT_DISK_READ,    /* from = token, bytes, error (0 or errno; short = end of file), took_us */
+    EVENT_DISK_READ,    /* from = tag, bytes, error (0 or errno; short = end of file), took_us */
     EVENT_SEEDS,        /* bytes = array of struct address: what the seeds resolve to now;
                            error = how many names have no address */
     EVENT_DISK_SPACE,   /* free_bytes, total_bytes of the store's file system */

@@ -25,7 +25,7 @@ enum note_kind {
     NOTE_REFUSED,   /* address, bytes = why a link or datagram from there does not fit; from the
                        control to all loops, too */
     /* Sent whenever one of its fields changes. epoch: the loop has ended what it began in earlier
-     * epochs, its store is synced, and store/state holds this epoch (R-end). serial: of the last
+     * epochs, its store is synced, and store/state holds this epoch. serial: of the last
      * NOTE_IGNORE. COPIED and HANDED_OVER speak of that epoch; PURGE_MANY, PURGE_NONE; linked. */
     NOTE_EPOCH_FACTS,
     NOTE_LATER_EPOCH, /* id, epoch: this peer sent a request of a later epoch than the loop's */

@@ -86,7 +86,7 @@ void entry_encode_delete(const struct page_entry *entry, const struct env *env,
                          const struct rpc_options *drop, struct buffer *buffer)
 {
     CLEANUP(context_fini) struct context context = {0};
-    CLEANUP(buffer_fini) struct buffer token = {0};
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct rpc_request request = {.method = RPC_DELETE,
                                   .bucket = entry->record.bucket,
                                   .key = entry->record.key,
@@ -94,8 +94,8 @@ void entry_encode_delete(const struct page_entry *entry, const struct env *env,
 
     assert(!drop->lww);
     context_of(&context, &entry->object);
-    context_token_encode(&env->keys, request.bucket, request.key, &context, &token);
-    request.options.context = buffer_bytes(&token);
+    context_token_encode(&env->keys, request.bucket, request.key, &context, &encoded);
+    request.options.context = buffer_bytes(&encoded);
     request.options.set &= RPC_OPTION_W | RPC_OPTION_PW | RPC_OPTION_DW;
     request.options.set |= RPC_OPTION_CONTEXT;
     request.options.set |= RPC_OPTION_LWW; /* false: a bucket's `lww` would remove unseen writes */

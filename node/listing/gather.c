@@ -15,7 +15,7 @@ struct gather {
     struct timer timer;
     uint64_t link, call, deadline_ms;
     uint64_t charged;    /* in env->request_bytes */
-    struct epoch *epoch; /* R-end */
+    struct epoch *epoch; /* held, so that it cannot end before this work does */
     unsigned partition;
     bool one_bucket;
     struct buffer question;

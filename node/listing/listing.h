@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The methods `list` and `drop` (DESIGN.md, "Listing"). This module owns the pages, gathers and
- * scans that are under way. Only the files at the top of node/ call it.
+ * The methods `list` and `drop` (node/DESIGN.md, "Listing"). This module owns the pages, gathers
+ * and scans that are under way. Only the files at the top of node/ call it.
  *
  *     page.c     in the client's loop: asks for slice after slice, and lists or deletes their keys
  *     gather.c   in this node's loop for the partition: asks the owners, and merges their slices

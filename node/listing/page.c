@@ -290,7 +290,7 @@ void page_take_slice(struct listing *listing, struct page *page, const struct me
 {
     assert(page->call);
     page->call = NULL;
-    /* R-deadline: a late slice may have values that were written after the client gave up. */
+    /* A late slice may have values that were written after the client gave up. */
     if (listing->env->now_ms >= page->deadline_ms) {
         finish_late(listing, page);
         return;

@@ -7,7 +7,7 @@
 
 struct scan {
     struct scan *next;
-    struct epoch *epoch; /* R-end */
+    struct epoch *epoch; /* held, so that it cannot end before this work does */
     uint64_t link, call;
     uint64_t charged; /* in env->peer_bytes */
     struct buffer question, slice;
@@ -20,7 +20,7 @@ struct scan {
     } reads[];
 };
 
-/* R-vote: a slice also says that all other keys are absent, so its partition must vote. */
+/* A slice also says that all other keys are absent, so its partition must vote. */
 static enum message_outcome check_scan(const struct listing *listing, uint64_t position)
 {
     const struct cluster *cluster = listing->cluster;

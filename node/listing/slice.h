@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A slice holds all matching records, tombstones included, in a range of ring positions within one
- * partition. The asker says where it begins, and the sender where it ends. PROTOCOL.md, "Slices".
- */
+ * partition. The asker says where it begins, and the sender where it ends
+ * (proto/NODE_PROTOCOL.md). */
 #pragma once
 
 #include "proto/wire/message.h"

@@ -22,13 +22,13 @@ struct hash128 {
 
 /* Authenticates context tokens (context_token.h). */
 struct context_key {
-    uint32_t id; /* carried in each token */
+    uint32_t id; /* carried in each context */
     uint8_t key[HASH_KEY_SIZE];
 };
 
 /* Everything that is derived from the cluster's name and keys. */
 struct cluster_keys {
-    unsigned context_count; /* of the first new tokens are made, any opens one */
+    unsigned context_count; /* new contexts use the first key; all keys are accepted */
     struct context_key contexts[CLUSTER_KEYS_MAX];
     uint8_t ring_seed[HASH_KEY_SIZE]; /* these two only from the key that the process began with */
     uint8_t tree_key[HASH_KEY_SIZE];
@@ -55,6 +55,6 @@ struct hash128 hash128(const uint8_t key[static HASH_KEY_SIZE],
 uint64_t digest64(struct bytes bytes);
 
 /* Where a key lies on the ring: hash64 over the bucket's length (one byte), the bucket and the
- * key (PROTOCOL.md, "Routing"). `bucket.size` <= 255. */
+ * key (proto/CLIENT_PROTOCOL.md, "Routing"). `bucket.size` <= 255. */
 uint64_t ring_position(const uint8_t seed[static HASH_KEY_SIZE], struct bytes bucket,
                        struct bytes key);

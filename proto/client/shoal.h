@@ -158,7 +158,7 @@ enum shoal_method {
     SHOAL_LIST,      /* one page of keys: see struct shoal_page */
     SHOAL_DROP,      /* deletes one page of keys */
     SHOAL_TOP,       /* the busiest keys and slowest clients of one loop */
-    /* These change the members (PROTOCOL.md). `value` is their parameter, as MessagePack. */
+    /* These change the members (CLIENT_PROTOCOL.md). `value` is their parameter, as MessagePack. */
     SHOAL_ADD,     /* [name, ...] */
     SHOAL_REMOVE,  /* [name, ...] */
     SHOAL_REPLACE, /* [old name, new name] */
@@ -221,8 +221,8 @@ enum shoal_option {
     SHOAL_OPTION_TTL_MS = 1 << 17,
     /* For changes of members; the bit alone turns them on. */
     SHOAL_OPTION_PLAN = 1 << 24,  /* change nothing, only answer with the plan */
-    SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost; put: see PROTOCOL.md */
-    SHOAL_OPTION_LOST = 1 << 26,  /* remove: the nodes will not return; repair: PROTOCOL.md */
+    SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost; put: pass size limits */
+    SHOAL_OPTION_LOST = 1 << 26,  /* remove: give the nodes up; repair: the damaged keys */
     /* Has no member. The read before an `overwrite` or a delete is left to the node, which saves a
      * round trip. Danger: if the request is repeated, its first attempt may arrive after the reply
      * (though within the timeout) and remove a newer value. */
@@ -332,7 +332,7 @@ struct shoal_reply {
     struct shoal_explanation *explanations;
 
     /* The packed map of MessagePack that the node answered, of a failure its details: this is how
-     * hello, status, locate and layout are read (proto/PROTOCOL.md lists their keys). */
+     * hello, status, locate and layout are read (CLIENT_PROTOCOL.md lists their keys). */
     struct shoal_bytes result;
     const char *node;                          /* "host:port" that answered; "": nobody did */
     uint8_t request_id[SHOAL_REQUEST_ID_SIZE]; /* put, delete: under which it was sent */
@@ -346,7 +346,7 @@ struct shoal_reply {
  *     unreachable        no node could be connected; the message names the last and why
  *     timeout            no answer in time (nodes say this too, when a quorum is late)
  *     unknown            the connection broke after a write was sent, and it was not repeated
- *     malformed          an answer that is not what PROTOCOL.md says
+ *     malformed          an answer that is not what CLIENT_PROTOCOL.md says
  *     no_room            answers that nobody took fill the handle; the request was carried out
  *
  * From nodes, each with a message that says what to do:

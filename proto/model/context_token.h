@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Context tokens: what clients hold between a read and the write that follows it. Opaque,
- * authenticated, bound to bucket and key, with the id of the key that made them (R-context).
- * PROTOCOL.md, "Contexts". */
+ * authenticated, bound to bucket and key, with the id of the key that made them.
+ * proto/CLIENT_PROTOCOL.md, "Contexts". */
 #pragma once
 
 #include "proto/model/object.h"

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * An object: everything that is known of one key. A clock, the live versions, and the ids of
- * replaced writes of which another attempt may still surface (R-retry, "dead ids"). A tombstone is
+ * replaced writes of which another attempt may still surface ("dead ids"). A tombstone is
  * an object without a live version.
  *
  * Values are views: into the bytes an object was decoded from, or into whatever the caller put in.
- * They must outlive the object; a join borrows from both sides. R-whole: the unit of replication
- * is always the whole object. R-lww: joining never looks at a wall clock or a setting.
+ * They must outlive the object; a join borrows from both sides. The unit of replication
+ * is always the whole object. Joining never looks at a wall clock or a setting.
  *
  * Of the dead ids only the greatest are kept, so that a key whose every put is a retry stays small
  * and writable. Ids begin with the time at which they were drawn (request_id_stamp): what is
@@ -21,8 +21,8 @@ enum {
     BUCKET_SIZE_MAX = 255,
     KEY_SIZE_MAX = 1024,
     OBJECT_VERSIONS_MAX = 4096, /* what decoding accepts; clients are limited far below */
-    /* 4 KiB. Beyond it is only who had more retried puts replaced than this while the first attempt
-     * of one of them was still on its way. */
+    /* 4 KiB. If more retried puts of a key are replaced while the first attempt of one of them is
+     * still on its way, that attempt can reappear. */
     OBJECT_DEAD_IDS_MAX = REQUEST_IDS_MAX,
     CONTEXT_EPOCH_MIN = 3, /* the date of a context that encodes none; purging begins later */
 };
@@ -109,8 +109,8 @@ bool object_reclaim(struct object *object, uint64_t wall_ms);
 /* `object` includes `other`. If `other` still has the value of an emptied last write, this makes
  * `object` newer also for nodes that compare only dots and dead ids. True: `object` has changed. */
 bool object_supersede_unemptied(struct object *object, const struct object *other);
-/* R-settle: forgets the dead ids and the actors without a live version. The right to mint under an
- * actor that is gone from the clock ends with it. */
+/* For a purge: forgets the dead ids and the actors without a live version. The right to mint under
+ * an actor that is gone from the clock ends with it. */
 void object_strip(struct object *object);
 
 /* How `a` relates to `b`: NEWER when joining b into a would change nothing, and so on. */
@@ -153,8 +153,8 @@ struct object_outlook {
 /* Reads the heads of an encoded object, and allocates nothing. False: it is no object. */
 MUST_CHECK bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook);
 
-/* The item of the hash tree and the digest of a read: keyed, over the clock, the live dots, dead
- * ids and a checksum of each value; nothing local, nothing time-dependent (R-tree). */
+/* The digest of a read that cannot use the index's tree_hash: keyed, over the clock, the live dots,
+ * the dead ids and a checksum of each value. Nothing in it is local or depends on the time. */
 struct hash128 object_digest(const struct object *object,
                              const uint8_t tree_key[static HASH_KEY_SIZE], struct bytes bucket,
                              struct bytes key);

@@ -2,7 +2,7 @@
  *
  * Causality: actors, dots and version vectors.
  *
- * R-actor: an actor is (run, e): 64 random bits drawn when the process starts, and a number that
+ * An actor is (run, e): 64 random bits drawn when the process starts, and a number that
  * counts up in memory. The dots of one actor are contiguous from 1, so a clock needs one counter
  * per actor. Source: dotted version vector sets (Almeida, Baquero, Goncalves, Preguica, Fonte,
  * DAIS 2014). */
@@ -46,7 +46,7 @@ bool version_vector_equal(const struct version_vector *a, const struct version_v
 void version_vector_add(struct version_vector *clock, struct dot dot); /* counter = max of both */
 void version_vector_join(struct version_vector *clock,
                          const struct version_vector *other); /* least upper bound */
-void version_vector_remove(struct version_vector *clock, struct actor actor); /* R-settle's strip */
+void version_vector_remove(struct version_vector *clock, struct actor actor); /* for a purge */
 
 /* count u16, then per entry run u64, e u32, counter u64, little-endian. Encoding asserts
  * VERSION_VECTOR_ENTRIES_MAX. Decoding replaces `clock`, in its memory; it refuses what is not

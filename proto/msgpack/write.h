@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * MessagePack, bounded: writing it into a buffer, and finding the end of a message in bytes that
- * are not trusted. Reading: msgpack/read.h, and msgpack/tree.h for those who want a tree.
- * PROTOCOL.md, "Boundaries". */
+ * are not trusted. msgpack/read.h reads it in place, and msgpack/tree.h into a tree.
+ * proto/CLIENT_PROTOCOL.md has the limits. */
 #pragma once
 
 #include "proto/base/bytes.h"

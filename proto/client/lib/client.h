@@ -10,7 +10,7 @@
  * `ping`, and given up a second later.
  *
  * What is repeated, unless a request says `once`: reads, when their link breaks; writes, only under
- * their request id and with `retry` (R-retry), when their link breaks or the coordinator is
+ * their request id and with `retry`, when their link breaks or the coordinator is
  * `unknown`; both, when a node is `not_ready`, or refuses for a reason that another node may not
  * have. Nothing is repeated after its deadline or more than PENDING_ATTEMPTS_MAX times. */
 #pragma once

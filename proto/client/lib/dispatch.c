@@ -54,7 +54,7 @@ void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t 
     dispatch_wake(turn->client, MIN(pending->resume_us, pending->deadline_us));
 }
 
-/* Writes are repeated under their id only, so each has one. Newer ones are greater (R-retry). */
+/* Writes are repeated under their id only, so each has one. Newer ones are greater. */
 static void give_request_id(struct client *client, struct rpc_options *options, uint64_t now_us)
 {
     uint64_t serial = ++client->request_serial;
@@ -87,7 +87,7 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
             return;
         timing_set_options(turn, pending, link);
     }
-    if (pending->maybe_applied) { /* R-retry */
+    if (pending->maybe_applied) {
         options->retry = true;
         options->set |= RPC_OPTION_RETRY;
     }

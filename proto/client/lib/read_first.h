@@ -2,7 +2,7 @@
  *
  * A put with `overwrite` and a delete without a context replace what the node finds when it carries
  * them out. An attempt that arrives late would then remove newer values. So the client reads the
- * context itself, and every attempt carries that context (R-retry). The caller gets the results
+ * context itself, and every attempt carries that context. The caller gets the results
  * that the node's own read would give. */
 #pragma once
 

@@ -121,8 +121,8 @@ static void measure_explains(const msgpack_object *explains, struct parts *parts
     }
 }
 
-/* False: not what PROTOCOL.md says. A value that is left out would be one that its reader replaces
- * unseen, and a get without values one that says "not found". */
+/* False: the answer is malformed. It must not be used in part: its reader would replace a missing
+ * value unseen, or take a get without values for "not found". */
 static bool measure(enum shoal_method method, bool head, const msgpack_object *result,
                     struct parts *parts)
 {
@@ -192,10 +192,10 @@ static void fill_result(struct shoal_reply *reply, struct bytes bytes, const msg
 {
     const msgpack_object *context = unpack_find(result, "context");
     const msgpack_object *answers = unpack_find(result, "answers");
-    struct bytes token;
+    struct bytes encoded;
 
-    if (context && unpack_bytes(context, &token) && token.size > 0)
-        reply->context = copied(reply, bytes, token);
+    if (context && unpack_bytes(context, &encoded) && encoded.size > 0)
+        reply->context = copied(reply, bytes, encoded);
     reply->siblings = find_count(result, "siblings");
     fill_counts(reply, answers ? answers : unpack_find(result, "acks"));
 }

@@ -16,7 +16,7 @@ struct reply_notes {
 };
 
 /* Fills in what the node answered, as rpc_response_decode found it. Copies `response`, whose views
- * may die afterwards. Numbers and words that are missing or of another type than PROTOCOL.md says
+ * may die afterwards. Numbers and words that are missing or have the wrong type
  * stay unknown; an answer whose values are not there or not bytes (`head`: sizes) is a failure,
  * `malformed`. */
 struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_response *response,

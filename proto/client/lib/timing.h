@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The times that a write carries: its deadline and its submission on the node's own clock
- * (R-deadline), and the lww timestamp that it must exceed. Nodes that do not tell their clock know
+ * The times that a write carries: its deadline and its submission on the node's own clock,
+ * and the lww timestamp that it must exceed. Nodes that do not tell their clock know
  * none of these options. */
 #pragma once
 

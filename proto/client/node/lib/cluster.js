@@ -260,7 +260,7 @@ export class Cluster {
   }
 
   /**
-   * Verifies the cluster before it shows the token (PROTOCOL.md, "One cluster").
+   * Verifies the cluster before it shows the token (proto/CLIENT_PROTOCOL.md).
    * @param {Connection} connection
    */
   async #greet(connection) {

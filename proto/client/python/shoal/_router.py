@@ -197,7 +197,7 @@ class Router:
             self.call(link, method, (options,), partial(self._greet, link, greeting))
 
     def _greeting(self, link: Link) -> Greeting:
-        """Verifies the cluster before it shows the token (PROTOCOL.md, "One cluster")."""
+        """Verifies the cluster before it shows the token (proto/CLIENT_PROTOCOL.md)."""
         cluster, asked = self._cluster, self.now
         try:
             first = hello = yield 'hello', {}

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * key: replaces the cluster's key while all nodes run (PROTOCOL.md, "Keys"). Edits a key file, has
+ * key: replaces the cluster's key while all nodes run (deploy/SECURITY.md). Edits a key file, has
  * the nodes read theirs again, and refuses what would leave a member unable to speak or listen. */
 #include "proto/client/tool/cli/secret_file.h"
 #include "proto/client/tool/cli/tool.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Writes and reads the file of `shoal export`: JSON Lines with a header, a line for each key, and
- * an end line (CLIENTS.md, "The export file"). */
+ * an end line (proto/client/tool/README.md, "The export file"). */
 #pragma once
 
 #include "proto/client/shoal.h"
