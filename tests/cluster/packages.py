@@ -13,7 +13,7 @@ import sys
 import tempfile
 import textwrap
 
-from clients.test_foreign_clients import snippet
+from clients.test_manual import snippet
 from harness.cluster import SLOW_S, wait_until
 from harness.engine import MIRROR, ROOT, run
 
@@ -97,7 +97,7 @@ def three_nodes_form_a_cluster(shell, root):
 
 
 def the_examples_run_while_a_node_is_down(shell, root):
-    (root / 'root/program.c').write_text(snippet('proto/CLIENTS.md', 'c'))
+    (root / 'root/program.c').write_text(snippet('proto/client/README.md', 'c'))
     (root / 'root/cart.py').write_text(snippet('proto/client/python/README.md', 'python'))
     shell('''apt-get install -y --no-install-recommends ./lib*.deb ./python3*.deb gcc libc6-dev pkg-config
         systemctl stop shoald3

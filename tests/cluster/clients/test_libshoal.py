@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """libshoal as somebody gets it who installs Shoal: the header, pkg-config, both libraries, the
-examples and the C of proto/CLIENTS.md, against three nodes and against servers that mean harm.
+examples and the C of the manual, against three nodes and against servers that mean harm.
 
 CC, SANITIZE and BUILD say which compiler, which sanitizers, and which build directory."""
 import os
@@ -208,7 +208,7 @@ def test_the_event_loop_example_keeps_many_under_way(cluster):
 
 def test_the_c_of_the_documents_works_as_written(cluster):
     source = installed().directory / 'document.c'
-    page = ROOT / 'proto/CLIENTS.md'
+    page = ROOT / 'proto/client/README.md'
     snippet = re.search(r'```c\n(.*?)```', page.read_text(), re.S)[1]
     node = cluster.start('abc')[0]
     assert snippet.count('127.0.0.1:7401') == 1
