@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How far a node is behind the other owners of its partitions. Pongs carry it (PROTOCOL.md,
- * "Reports"), and `status` shows it. */
+ * How far a node is behind the other owners of its partitions. Pongs carry it
+ * (proto/NODE_PROTOCOL.md), and `status` shows it. */
 #pragma once
 
 #include "proto/base/bytes.h"

@@ -27,7 +27,7 @@ static void store_has_opened(struct replica *replica)
 
     assert(!replica->open);
     store_status(replica->store, &status);
-    if (replica->outdated_below > status.next_sequence) { /* new records are not suspect */
+    if (replica->outdated_below > status.next_sequence) { /* new records are not in doubt */
         replica->outdated_below = status.next_sequence;
         replica_save_state(replica, false);
     }

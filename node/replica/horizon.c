@@ -2,7 +2,7 @@
  *
  * An owner that lacks a write has either purged it or not received it yet. Its horizon tells the
  * two apart: it has received every record that any node had before that epoch. A context carries
- * the epoch by which its records existed (DESIGN.md, "Old contexts"). */
+ * the epoch by which its records existed (node/RETRIES.md). */
 #include "node/replica/private.h"
 
 /* A node that starts on a restored directory can be so many epochs behind, and keep its writes. */
@@ -44,7 +44,7 @@ void horizon_advance(struct replica *replica, uint64_t epoch)
     votes_note(replica, (struct repair_event){.kind = REPAIR_AUDIT});
 }
 
-/* R-sync: what the audit has fetched must survive a power loss before the horizon moves. */
+/* The fetched records must survive a power loss before the horizon moves. */
 void horizon_tick(struct replica *replica)
 {
     struct horizon *horizon = &replica->horizon;

@@ -2,7 +2,7 @@
  *
  * A purge removes the evidence that a put was applied and then deleted. A late retry of that put
  * would bring the value back. Every owner must agree to a purge, so one owner that has agreed to
- * none since the first attempt can clear the retry (DESIGN.md, "Late retries"). */
+ * none since the first attempt can clear the retry (node/RETRIES.md). */
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 

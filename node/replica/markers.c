@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Damage markers: an owner that lacks a key remembers that another copy of it is damaged, so that
- * it does not answer "not found". DESIGN.md, "When no copy can be read". */
+ * it does not answer "not found" (node/store/README.md). */
 #include "node/replica/private.h"
 
 enum {

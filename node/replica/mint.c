@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * R-actor: under which actor this run may name new versions. No dot may ever name two values. */
+ * Chooses the actor for the dot of a new version. No dot may ever name two values, so a process
+ * adds dots only under actors that it created itself, and each actor belongs to one record. */
 #include "node/replica/private.h"
 
 static bool replica_may_mint(const struct replica *replica, const struct store_record *record)
@@ -14,7 +15,7 @@ static void replica_new_run(struct replica *replica)
     replica->next_e = 0;
 }
 
-/* R-actor: counts on under the record's actor if this run may, else under a new one. */
+/* Reuses the record's actor if this run created it, and otherwise creates one. */
 struct actor replica_actor_for(struct replica *replica, const struct store_record *record)
 {
     if (replica_may_mint(replica, record)) {
@@ -26,8 +27,8 @@ struct actor replica_actor_for(struct replica *replica, const struct store_recor
     return (struct actor){.run = replica->run, .e = ++replica->next_e};
 }
 
-/* R-actor: only this record may raise its actor's counter, so a higher counter elsewhere proves
- * that the store lost history. A new run ends the right to mint for all records at once. */
+/* Only this record may raise its actor's counter, so a higher counter elsewhere proves that the
+ * store lost history. A new run retires the actors of all records at once. */
 void replica_check_evidence(struct replica *replica, const struct store_record *record,
                             const struct object *local, const struct version_vector *incoming)
 {

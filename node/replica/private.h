@@ -21,7 +21,7 @@ struct replica_op *replica_list_take(struct replica_list *list);            /* t
 void replica_list_move(struct replica_list *to, struct replica_list *from); /* all, behind `to` */
 void replica_read_done(struct replica *replica, const struct store_result *result);
 
-/* large_replies.c. NULL: the link is gone, or leads to a sibling. */
+/* large_replies.c. NULL: the link is gone, or leads to a local loop. */
 struct reply_link *reply_link_of(struct replica *replica, uint64_t id);
 /* True: the operation now waits until its link has room for a large record. */
 bool replica_waits_for_link(struct replica *replica, struct replica_op *op);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ids of the requests that this replica applied last (R-retry). It reaches back for as long as
- * a request and its repetition can last, and grows with the load of that time, 13 bytes an id, up
- * to some 70,000 a second over a minute. Ids are kept as 64-bit hashes of (position, id); a
- * collision makes a retry believe it was done, once in 2^42 retries at the worst. */
+ * The ids of the requests that this replica applied last, so that it recognises a retry. The set
+ * reaches back for as long as a request and its repetition can last, and grows with the load of
+ * that time, 13 bytes an id, up to some 70,000 a second over a minute. Ids are kept as 64-bit
+ * hashes of (position, id); a collision makes a retry believe it was done, once in 2^42 retries at
+ * the worst. */
 #pragma once
 
 #include "proto/base/hash.h"

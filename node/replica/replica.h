@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A loop's copy of the data. This module owns the store, the key locks, the recent request ids,
- * the right to mint, and the knowledge of which partitions vote. Requests, background work and
+ * A loop's copy of the data. This module owns the store, the key locks, the recent request ids, the
+ * actors for new dots, and the knowledge of which partitions vote. Requests, background work and
  * node/receive_peer.c call it. It reports back through `run` of an operation. */
 #pragma once
 
@@ -100,7 +100,7 @@ struct replica {
     struct replica_list starting; /* begun, and not looked up yet */
     struct replica_list large;    /* for the next turn: others come first */
     struct replica_list crowded;  /* writes that wait until a sync has freed memory */
-    struct map reads;             /* token: an operation that waits for the disk */
+    struct map reads;             /* by tag: an operation that waits for the disk */
     uint64_t next_tag;
     struct latency disk_latency;
     struct damaged_key damaged;
@@ -118,7 +118,7 @@ struct replica {
     struct buffer news;            /* struct recent_put: what the present write brings */
     struct object local, incoming; /* a record, and what a peer sent for it */
     uint64_t run;
-    uint32_t next_e; /* R-actor: the next actor of this run */
+    uint32_t next_e; /* the next actor of this run */
 
     /* serve.c, large_replies.c, hint_intake.c */
     struct replica_op *free_op; /* chained by `next` */
@@ -134,7 +134,7 @@ struct replica {
     struct repair *repair; /* NULL until the node serves; anti_entropy.c carries out its effects */
     uint8_t
         *good_copies; /* of each partition, for `repair`; background/repair_status.c counts them */
-    bool catching_up; /* some partition does not vote (R-vote) */
+    bool catching_up; /* some partition does not vote */
     char catching_up_why[96];
     bool told_older;     /* by a peer, in this run */
     bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */
@@ -180,11 +180,11 @@ void replica_begin(struct replica *replica, struct replica_op *op);
 /* The only way in which a record changes. A hint without targets is removed. */
 MUST_CHECK int replica_write(struct replica *replica, const struct store_record *record);
 
-/* Removes the own records that still have the hashes of these items (R-erase). */
+/* Removes the own records that still have the hashes of these items. */
 MUST_CHECK int replica_erase(struct replica *replica, const struct tree_item *items,
                              unsigned count);
 
-/* R-settle: writes an own record again without old clock entries, ids and expired siblings. */
+/* For purging: writes an own record again without old clock entries, ids and expired siblings. */
 MUST_CHECK int replica_strip(struct replica *replica, const struct store_record *found,
                              uint64_t wall_ms);
 /* Writes a record or a hint again without the values that had expired by `wall_ms`.
@@ -223,7 +223,7 @@ void replica_report_damaged(struct replica *replica, const struct store_key *key
 /* This node was asked to keep a hint: counts the outcome, and logs a refusal now and then. */
 void hint_intake_count(struct replica *replica, enum message_outcome outcome);
 
-/* --- damage markers (DESIGN.md, "When no copy can be read") --- */
+/* --- damage markers (node/store/README.md) --- */
 
 /* Between nodes, the empty object stands for a damaged record. */
 bool replica_is_marker(struct bytes object);
@@ -246,7 +246,7 @@ bool replica_no_room(const struct replica *replica, const struct store_key *key,
                      const struct object *object);
 bool object_fits(const struct object *object); /* in a frame, so that it may be stored and sent */
 
-/* --- minting (R-actor) and request ids (R-retry) --- */
+/* --- new dots and request ids --- */
 
 struct actor replica_actor_for(struct replica *replica, const struct store_record *record);
 void replica_check_evidence(struct replica *replica, const struct store_record *record,
@@ -258,7 +258,7 @@ bool replica_took(const struct replica *replica, const struct store_key *key,
  * such a request under another dot and has replaced it since, the id becomes a dead one. */
 void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
                        const struct object *incoming);
-/* For a coordinator: begins the news of a write, and adds the version that it has minted. */
+/* For a coordinator: begins the news of a write, and adds the version that it has created. */
 void replica_clear_news(struct replica *replica);
 void replica_add_news(struct replica *replica, const struct version *version);
 /* Call it only after the write was accepted: a retry must not take a refused write for done. */
@@ -279,7 +279,7 @@ uint64_t replica_date(const struct replica *replica, const struct store_record *
 /* No member has a hint from before this epoch: begins the audit that makes it the horizon. */
 void horizon_advance(struct replica *replica, uint64_t epoch);
 
-/* --- votes (R-vote) --- */
+/* --- votes --- */
 
 bool replica_votes(const struct replica *replica, const struct store_key *key);
 struct tree_owner replica_tree_owner(const struct replica *replica);

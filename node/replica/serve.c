@@ -13,7 +13,7 @@ enum {
 /* An APPLY or READ of a peer, while it is under way. */
 struct peer_op {
     struct replica_op op;
-    struct epoch *epoch; /* R-end */
+    struct epoch *epoch; /* referenced, so that the next epoch is not announced before this ends */
     bool late, partial;
     uint64_t link, id;
     uint32_t flags;
@@ -73,7 +73,7 @@ static void note_operation(struct replica *replica, const struct peer_op *op,
                   replica->env->now_us - op->begun_us);
 }
 
-/* DESIGN.md, "Reads that the index saves". */
+/* True if the hash in the index answers the peer, so that the record need not be read. */
 static bool hash_is_enough(void *owner, struct replica_op *op)
 {
     const struct peer_op *asked = CONTAINER_OF(op, struct peer_op, op);
@@ -83,7 +83,7 @@ static bool hash_is_enough(void *owner, struct replica_op *op)
     return op->item_hash == asked->predecessor && replica_may_replace(owner, asked->object);
 }
 
-/* R-deadline: a copy is applied even after its timeout, because it may never be sent again. */
+/* A copy is applied even after its timeout, because it may never be sent again. */
 static void serve_apply(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *record)
 {
@@ -159,7 +159,7 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
 
     assert(!op->exclusive);
     if (replica->disk_failed || replica->env->now_ms >= op->deadline_ms) {
-        record = NULL; /* it may be unwritten, or the peer has timed out (R-deadline) */
+        record = NULL; /* it may be unwritten, or the peer has timed out */
         outcome = replica->disk_failed ? (int)STORE_E_FAILED : (int)REPLICA_E_OVERLOADED;
     }
     object_clear(object);

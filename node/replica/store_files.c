@@ -45,8 +45,8 @@ void replica_save_state(struct replica *replica, bool clean)
     small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
 }
 
-/* R-sync: the failed disk may refuse this write too, and no event reports that. So replica_tick
- * repeats it while the process lives. */
+/* The failed disk may refuse this write too, and no event reports that. So replica_tick repeats it
+ * while the process lives. */
 void history_note_lost(struct replica *replica)
 {
     assert(replica->disk_failed);

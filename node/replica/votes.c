@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * R-vote: whether this loop's answers count as an owner's. repair/ knows that for each partition.
- * store/state only says whether all of them count, so after a restart during a recovery all are
- * compared again; that is cheap where they are equal. */
+ * A partition votes if this loop's answers for it count as an owner's. After a loss of data, it
+ * votes again when it was compared with all its other owners. repair/ tracks that for each
+ * partition. store/state only says whether all of them count, so after a restart during a recovery
+ * all are compared again; that is cheap where they are equal. */
 #include "node/replica/private.h"
 
 #include <stdio.h>
@@ -208,7 +209,7 @@ static void mark_lost_keys(struct replica *replica)
     }
 }
 
-/* R-sync: what was fetched must survive a power loss before store/state says that it is there. */
+/* Fetched records must survive a power loss before store/state says that they are there. */
 void votes_tick(struct replica *replica)
 {
     assert(replica->repair);

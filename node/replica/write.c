@@ -63,7 +63,7 @@ int replica_strip(struct replica *replica, const struct store_record *found, uin
     (void)object_expire(object, wall_ms);
     (void)object_expire_last_writes(object, wall_ms);
     if (version_vector_counter(&object->clock, record.mint) == 0)
-        record.mint = (struct actor){0}; /* R-actor: it would count from 1 again */
+        record.mint = (struct actor){0}; /* its counter would begin at 1 again */
     buffer_clear(&replica->env->scratch);
     object_encode(object, &replica->env->scratch);
     record.object = buffer_bytes(&replica->env->scratch);
@@ -207,12 +207,12 @@ bool replica_may_replace(struct replica *replica, struct bytes successor)
 {
     struct object *object = &replica->incoming;
 
-    /* R-retry: only the record tells which siblings are new, and whether a retry was replaced. */
+    /* Only the record tells which siblings are new, and whether a retry was replaced. */
     if (!object_decode(object, successor) || object->version_count > 1)
         return false;
     if (object->version_count == 1 && (object->versions[0].flags & VERSION_RETRY))
         return false;
-    /* R-actor: only the record holds the right to mint, and the counter to check evidence with. */
+    /* Only the record names this run's actor, and has the counter that shows lost history. */
     for (unsigned i = 0; i < object->clock.count; i++)
         if (object->clock.at[i].actor.run == replica->run)
             return false;

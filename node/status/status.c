@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a node says about itself, its cluster and its layout. PROTOCOL.md, "Answers". */
+ * What a node says about itself, its cluster and its layout (proto/CLIENT_PROTOCOL.md). */
 #include "node/status/status.h"
 
 #include "gossip/datagram.h"

@@ -3,7 +3,7 @@
 
 #include "node/store/private.h"
 
-/* In place of a mint right. A run is 64 random bits, so none is 0. */
+/* Stands in place of an actor. A run is 64 random bits, so none is 0. */
 static const struct actor marker_mint = {.run = 0, .e = UINT32_MAX};
 
 int store_damage_outcome(const struct log_record *record)
@@ -87,7 +87,7 @@ int store_put_marker(struct store *store, const struct store_key *key, uint64_t 
     return store_put_unreadable(store, &marker, ret_write);
 }
 
-/* Nobody may read a suspect record, and it may be the leftover of a purged key. */
+/* Nobody may read an unconfirmed record, and it may be the leftover of a purged key. */
 static bool is_damaged(const struct entry *entry)
 {
     return (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT | ENTRY_UNCONFIRMED)) == ENTRY_UNREADABLE;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Unreadable records and damage markers (STORE.md, "Damage markers"). Private to node/store. */
+ * Unreadable records and damage markers (node/store/README.md). Private to node/store. */
 #pragma once
 
 #include "node/store/index/index.h"

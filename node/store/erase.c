@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Removals (R-erase). A key leaves the index at once. A record in the log hides its older records
- * from the next start. */
+ * Removals. A key leaves the index at once. A record in the log hides its older records from the
+ * next start. */
 #include "node/store/private.h"
 
 static int check_erasable(const struct store *store)

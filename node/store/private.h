@@ -44,7 +44,7 @@ struct store {
     struct store_compaction compaction;
     struct store_checkpoint checkpoint;
     struct store_scrub scrub;
-    struct map pending; /* by token */
+    struct map pending; /* by tag */
     struct pending *free_pending;
     struct buffer read_buffer; /* what store_read showed last */
     uint64_t next_tag;

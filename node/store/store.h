@@ -8,7 +8,7 @@
  * Pure: appends collect in memory until the turn ends (store_turn_end emits one DISK_WRITE); reads
  * see them at once. Everything that was appended and is not known to be synced stays in memory,
  * bounded by `unsynced_bytes_max`, so that a failed write or sync is repeated elsewhere.
- * PROTOCOL.md has no part in this; node/STORE.md gives the format byte by byte. */
+ * node/store/README.md explains the rules, and FORMAT.md has the bytes. */
 #pragma once
 
 #include "node/base/effect.h"
@@ -22,7 +22,7 @@ enum {
     STORE_LARGE_SIZE = 64 << 10, /* records above it wait for their turn and their link */
 };
 
-/* A key may have two records: this node's own, and a hint for owners that were down (R-hint). */
+/* A key may have two records: this node's own, and a hint for owners that were down. */
 enum store_space { STORE_OWN = 0, STORE_HINT = 1 };
 
 enum store_outcome {
@@ -30,7 +30,7 @@ enum store_outcome {
     STORE_E_PENDING,    /* the disk is asked; the result comes as a struct store_result */
     STORE_E_UNREADABLE, /* there was something and it is damaged: a fault, never "absent" */
     STORE_E_REFUSED,    /* a read error; the record may be intact, so nothing may replace it */
-    STORE_E_FULL,       /* refused: no room (disk floor, memory, unsynced bytes) */
+    STORE_E_FULL,       /* refused: no room (free disk space, memory, unsynced bytes) */
     STORE_E_FAILED,     /* the disk failed twice; nothing is written any more */
     STORE_E_LATER,      /* the record is large, and this turn has read enough of those */
     STORE_E_MARKED,     /* only a damage marker is there (store_put_marker) */
@@ -49,8 +49,8 @@ struct store_key {
  * next call). */
 struct store_record {
     struct store_key key;
-    struct actor mint;     /* R-actor: the actor this run may mint under; e 0: none. Meaningless
-                              unless mint.run is the current run */
+    struct actor mint;     /* the actor for new dots of this key; e 0: none. It counts only
+                              if mint.run is the current run */
     unsigned target_count; /* STORE_HINT: for whom, node ids */
     uint64_t targets[STORE_TARGETS_MAX];
     struct bytes object; /* encoded */
@@ -90,9 +90,9 @@ struct store_memory_limits {
 struct store_options {
     uint64_t segment_bytes;      /* 0: SEGMENT_SIZE_DEFAULT */
     uint64_t unsynced_bytes_max; /* 0: 256 MiB */
-    uint64_t kept_bytes_max;     /* 0: 1 GiB: past it a fallback refuses to stand in (R-hint) */
+    uint64_t kept_bytes_max;     /* 0: 1 GiB: past it a fallback refuses to stand in */
     struct store_memory_limits memory;
-    uint64_t checkpoint_bytes; /* of log that a checkpoint may be behind; 0: as STORE.md says */
+    uint64_t checkpoint_bytes; /* of log that a checkpoint may be behind; 0: see checkpoint.h */
     unsigned partitions;
     unsigned loops;       /* stores that share the disk; 0 is 1 */
     uint64_t store_id;    /* seeds checksums: records of another store are damage */
@@ -148,8 +148,8 @@ struct store *store_new(const struct store_options *options, const struct store_
                         unsigned segment_count, struct effects *effects);
 void store_free(struct store *store);
 
-/* Feeds EVENT_DISK_READ (tokens with the top bit set are the store's own; reads asked for by
- * store_read come back under the caller's token), EVENT_WRITTEN, EVENT_SYNCED, EVENT_WRITE_FAILED,
+/* Feeds EVENT_DISK_READ (tags with the top bit set are the store's own; reads asked for by
+ * store_read come back under the caller's tag), EVENT_WRITTEN, EVENT_SYNCED, EVENT_WRITE_FAILED,
  * EVENT_SYNC_FAILED. True: `ret_result` holds the end of a pending read. */
 MUST_CHECK bool store_step(struct store *store, const struct event *event, struct effects *effects,
                            struct store_result *ret_result);
@@ -174,7 +174,7 @@ void store_prefetch(const struct store *store, uint64_t position, bool writes);
 /* Sets the key's fingerprint, which each later call would compute again. */
 void store_expect(const struct store *store, struct store_key *key);
 
-/* 0: *ret_record is filled; else STORE_E_ABSENT, STORE_E_PENDING (under `token`, top bit clear,
+/* 0: *ret_record is filled; else STORE_E_ABSENT, STORE_E_PENDING (under `tag`, top bit clear,
  * unique among pending reads; only the object's size is filled, about), STORE_E_UNREADABLE,
  * STORE_E_MARKED, STORE_E_LATER. Of an unreadable record or a marker only bucket and key are
  * filled; they are empty if the damage has destroyed them. */
@@ -186,7 +186,7 @@ struct tree_source store_tree_source(const struct store *store);
 
 /* What waits to be purged; for as long as the store lives. */
 struct purge_source store_purge_source(struct store *store);
-/* A suspect record is no leftover of a purged key. */
+/* Makes an unconfirmed record readable: the other owners have shown that it was not purged. */
 void store_confirm_record(struct store *store, const struct tree_item *item);
 /* The Unix time, now and then: the store notes which values have expired, some in each call. */
 void store_expire(struct store *store, uint64_t wall_ms);
@@ -242,8 +242,8 @@ bool store_next_damaged(const struct store *store, uint64_t *position, unsigned 
                         struct tree_item *ret_item);
 bool store_is_damaged(const struct store *store, const struct tree_item *item);
 
-/* Appends a logged removal (R-erase). Erasing what is not there appends nothing. *ret_write 0:
- * there is nothing to wait for. */
+/* Appends a logged removal. Erasing what is not there appends nothing. *ret_write 0: there is
+ * nothing to wait for. */
 MUST_CHECK int store_erase(struct store *store, const struct store_key *key, uint64_t *ret_write);
 /* The same for the own records that still have these items' hashes. It reads nothing, and appends
  * 12 bytes a key. */
@@ -267,13 +267,13 @@ uint64_t store_hints_count(const struct store *store, uint64_t target); /* targe
 /* Fills in the targets of the hint for record->key, even a damaged one. False: there is none. */
 bool store_hints_targets(const struct store *store, struct store_record *record);
 
-/* Free space of the disk: each floor includes those before it. The store itself refuses
+/* Free space of the disk: each limit includes those before it. The store itself refuses
  * (STORE_E_FULL) only in RESERVE, and there neither erasures nor what is essential. */
 enum store_space_limit {
     SPACE_LIMIT_NONE,
     SPACE_LIMIT_CLIENT,  /* below 10 %: no puts of clients */
     SPACE_LIMIT_REPLICA, /* below 5 %: no repair of missing keys */
-    SPACE_LIMIT_RESERVE, /* below the reserve (STORE.md): only what makes room */
+    SPACE_LIMIT_RESERVE, /* below the reserve: only writes that make room */
 };
 void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes);
 /* Unused bytes in files that the driver has allocated for this log: nobody else can take them. */

@@ -191,7 +191,7 @@ int http_parse(struct bytes bytes, struct http_request *ret_request, enum http_s
     bool first = true;
     int r;
 
-    /* One empty line before the request is forgiven, as RFC 9112, 2.2 asks. */
+    /* One empty line before the request is ignored, as RFC 9112, 2.2 asks. */
     if (head.rest.size >= 2 && memcmp(head.rest.data, "\r\n", 2) == 0)
         (void)take_bytes(&head.rest, 2);
     while ((r = take_line(&head.rest, first, &line)) == 0 && (line.size > 0 || first)) {

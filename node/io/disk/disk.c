@@ -213,8 +213,8 @@ void disk_unlink(struct disk *disk, const struct effect *effect)
                             .id = effect->file,
                             .slot = again ? segment_pool_reserve(&disk->segments.spares) : -1};
     worker_add(&disk->syncer, &unlinking->job);
-    /* R-erase: compaction drops records because this file is gone. The next sync runs behind this
-     * job, and syncs the directory first. */
+    /* Compaction drops records because this file is gone. The next sync runs behind this job, and
+     * syncs the directory first. */
     disk->directory_unsynced = true;
 }
 
@@ -223,7 +223,7 @@ static void run_sync(struct job *job)
     struct sync_job *sync = CONTAINER_OF(job, struct sync_job, job);
     uint64_t begun_us = clock_us();
 
-    /* The names first: what is in a new segment must not outlive its name (STORE.md, "Spares"). */
+    /* The names first: what is in a new segment must not outlive its name (segment_pool.h). */
     if (sync->directory && fsync(sync->disk->store) < 0) {
         sync->error = errno;
         return;

@@ -3,7 +3,11 @@
  * A start with another number of loops: everything that lives in the store is copied into stores
  * for that number, in a directory inside `store`. When the copy is synced it replaces the original
  * (store_switch.h). If the process dies, the next start begins again or finishes the switch. It
- * needs room for a second copy, and the time to write it. */
+ * needs room for a second copy, and the time to write it.
+ *
+ * The copy has the store id of the first part, and no removals: they would hide nothing in a fresh
+ * log. It is catching up if a part was, or if a part has another id, has lost keys or is an older
+ * copy. It is abandoned if a read fails, or if it finds less than recovery did. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"

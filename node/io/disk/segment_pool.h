@@ -2,7 +2,11 @@
  *
  * Files for future segments, named `spare-<n>` in the store directory. They are recycled segments,
  * which sync faster, or new files that were allocated in advance. On a full disk they still take
- * deletes and compaction's copies. STORE.md says why their old contents are harmless.
+ * deletes and compaction's copies. Their old contents are harmless, because a header is valid only
+ * under the id of its own segment.
+ *
+ * A power loss that takes the name of a new segment frees its id, and makes its file a spare again.
+ * So the directory is synced before anything in a new segment is, and a start empties the spares.
  *
  * segment_pool_keep and segment_pool_make block, so a helper thread calls them. The loop reserves
  * the slot before that, and calls segment_pool_done afterwards. */

@@ -18,7 +18,7 @@ struct segment {
     int fd;
     unsigned users;   /* jobs on helper threads */
     bool unsynced;    /* written since its last sync began */
-    bool sync_failed; /* R-sync: never written or synced again */
+    bool sync_failed; /* the file is never written or synced again */
     bool unlinked;
     uint64_t read_to; /* end of its last large read */
     struct mapped_segment window;

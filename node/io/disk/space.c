@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The free space of disk.h, which all loops of a node share, and the spares that are made of it. */
+ * The free space of disk.h, which all loops of a node share, and the spares that are made of it.
+ *
+ *   free segments       a new segment                          a segment that is given up
+ *   loops + 7 or more   takes a spare, or is allocated whole   becomes a spare
+ *   fewer               grows as it is written                 is removed
+ *   less than one       takes a spare if the loop has one      becomes a spare if the loop has none
+ *
+ * So a restart on a nearly full disk costs no space. A write that finds no space removes spares of
+ * any loop. */
 #include "node/io/disk/disk.h"
 #include "node/io/log.h"
 #include "proto/base/memory.h"

@@ -2,7 +2,11 @@
  *
  * How a copy of the store (node/io/disk/reshard.h) replaces the original. Everything happens inside
  * the directory `store`, which may be a mount point or a symbolic link. The name of the copy's
- * directory says how far the switch has come (STORE.md).
+ * directory says how far the switch has come:
+ *
+ *   copy.partial    the original counts; a start removes the copy
+ *   copy.complete   the copy is synced, and counts; the original's files are being removed
+ *   copy.moving     the original is gone; the copy's files are being moved up into `store`
  *
  * The data directory must be locked. Results are 0 or -errno. */
 #pragma once

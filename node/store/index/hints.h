@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The keys and targets of this store's hints (R-hint). They are in memory, so that delivery finds
- * an owner's hints without reading the log. */
+ * The keys and targets of this store's hints. They are in memory, so that delivery finds an owner's
+ * hints without reading the log. */
 #pragma once
 
 #include "node/store/store.h"

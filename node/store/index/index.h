@@ -12,7 +12,9 @@
  * of few entries has no table.
  *
  * Two keys may share a position: an entry also holds 32 bits of another hash of the key, under a
- * secret of the store (the store id), and a read compares the key in the record. */
+ * secret of the store (the store id), and a read compares the key in the record. A put or a removal
+ * trusts position, space and fingerprint, so it confuses one in 2^32 pairs of keys that share a
+ * position. Hints have their keys in memory, and are compared whole. */
 #pragma once
 
 #include "proto/base/hash.h"
@@ -29,7 +31,7 @@ enum entry_flag {
     ENTRY_ERASED = 1 << 1,      /* only while the store opens: a removal was read */
     ENTRY_UNREADABLE = 1 << 2,  /* the newest record is known to be damaged */
     ENTRY_DELETED = 1 << 3,     /* a tombstone */
-    ENTRY_SURPLUS = 1 << 4,     /* it has clock entries or retry ids that are worth stripping */
+    ENTRY_SURPLUS = 1 << 4,     /* a purge of its old clock entries or retry ids is worthwhile */
     ENTRY_ENDS = 1 << 5,        /* at `due_s` the whole key can go; of a hint: `due_s` is known */
     ENTRY_DUE = 1 << 6,         /* `due_s` has passed */
     ENTRY_UNCONFIRMED = 1 << 7, /* PURGE_UNCONFIRMED: nobody may read it */

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Which keys wait to be purged. Each entry of the index has flags and a time for that. A summary
- * for every few dozen entries lets a search skip the others. Private to node/store. */
+ * for every few dozen entries lets a search skip the others. So the count of live keys follows
+ * expiry within a second or two, or half a minute in an index of millions. Private to
+ * node/store. */
 #pragma once
 
 #include "node/store/index/index.h"

@@ -3,7 +3,7 @@
 
 #include "node/store/log/crc32c.h"
 
-/* Offsets in a batch's header; STORE.md has the table. */
+/* Offsets in a batch's header; node/store/FORMAT.md has the table. */
 enum {
     BATCH_MAGIC = 0,
     BATCH_CRC = 4,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The bytes of the log (STORE.md): batches and their records, encoded and decoded.
+ * The bytes of the log (node/store/FORMAT.md): batches and their records, encoded and decoded.
  *
  * Every header's checksum is seeded with the place where it lies, so that bytes of another store,
  * segment or offset are damage wherever they turn up. An object has a checksum of its own: damage
@@ -22,16 +22,16 @@ enum {
 /* Append only: the numbers are on disk. */
 enum log_kind {
     LOG_PUT = 1,
-    LOG_ERASE,      /* R-erase */
+    LOG_ERASE,      /* a removal: hides the older records of its key */
     LOG_UNREADABLE, /* there was a record of this key that could not be read */
-    LOG_SEGMENTS,   /* opens a segment: (id u64, valid bytes u64) of each older one in use */
+    LOG_SEGMENTS,   /* opens a segment: the older ones in use, and their valid bytes */
     LOG_VOID,       /* id u64: this segment holds nothing that counts any more */
     /* Of checkpoints, never in the log. */
     LOG_ROOT,  /* the first: the others are there */
     LOG_SLICE, /* entries of the index */
     LOG_CLOSE, /* the last: all else that the store knew */
     /* In the log again. */
-    LOG_PURGE, /* R-erase: (position u64, fingerprint u32) of each own key that it removes */
+    LOG_PURGE, /* (position u64, fingerprint u32) of each own key that it removes */
 };
 
 static inline bool log_is_removal(enum log_kind kind)

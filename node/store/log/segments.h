@@ -13,10 +13,10 @@ struct segment {
     uint64_t loose;       /* the last of the valid bytes: a machine crash left holes among them */
     uint64_t live;        /* bytes of records that the index points to */
     uint64_t removals;    /* bytes of them, or more: needed while an older segment exists */
-    bool lost_keys;       /* holds damage whose keys are unknown: kept until it is forgiven */
+    bool lost_keys;       /* holds damage whose keys are unknown: kept until store_forgive */
     bool has_bad_records; /* holds damage whose keys are known: to be copied at once */
     bool doubtful; /* there are batches behind `end`, which may not last: to be copied at once */
-    bool stuck;    /* flawed, and compaction could not find the records that are still live */
+    bool stuck;    /* it has bad records, and compaction could not find some live ones */
     uint64_t rests_until_ms; /* the disk refused to read it: compaction leaves it alone */
 };
 
@@ -25,7 +25,7 @@ static inline bool segment_has_damage(const struct segment *segment)
     return segment->lost_keys || segment->has_bad_records;
 }
 
-/* R-erase: a removal that cannot be read cannot be copied. The older segments must go first. */
+/* A removal that cannot be read cannot be copied. The older segments must go first. */
 static inline bool segment_may_lack_removals(const struct segment *segment)
 {
     return segment_has_damage(segment) && segment->removals > 0;
@@ -39,7 +39,7 @@ struct store_segments { /* all zeroes: none */
 
 void store_segments_fini(struct store_segments *segments);
 struct segment *store_segments_find(const struct store_segments *segments, uint64_t id);
-/* `id` is above all others. Pointers die. */
+/* `id` is above all others. Invalidates pointers to segments. */
 struct segment *store_segments_add(struct store_segments *segments, uint64_t id, uint64_t size);
 void store_segments_remove(struct store_segments *segments, uint64_t id);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The end of the log: collects what is appended into batches, emits them, and keeps every one in
- * memory until it is known to be synced, so that it can be written again elsewhere (R-sync). */
+ * memory until it is known to be synced, so that it can be written again elsewhere. */
 #pragma once
 
 #include "node/store/log/log.h"
@@ -64,7 +64,7 @@ void store_writer_end(const struct store_writer *writer, uint64_t *ret_segment,
                       uint64_t *ret_offset);
 
 /* Emits what is collected. With nothing to write and everything synced, writes that down once: from
- * then on damage to the last records cannot pass for an unfinished write (R-torn). */
+ * then on damage to the last records cannot pass for an unfinished write. */
 void store_writer_emit(struct store_writer *writer, struct effects *effects);
 
 /* Asks the driver to sync this write at once. */

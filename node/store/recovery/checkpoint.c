@@ -251,7 +251,7 @@ static void close_round(struct store *store)
     uint64_t size;
 
     assert(checkpoint->shard == INDEX_SHARDS);
-    assert(checkpoint->write <= store->writer.synced); /* R-sync */
+    assert(checkpoint->write <= store->writer.synced);
     buffer_clear(object);
     buffer_append_u64(object, checkpoint->replay_segment);
     buffer_append_u64(object, checkpoint->replay_offset);
@@ -287,7 +287,7 @@ static void end_round(struct store *store, struct effects *effects)
 {
     struct store_checkpoint *checkpoint = &store->checkpoint;
 
-    assert(checkpoint->write <= store->writer.synced); /* R-sync */
+    assert(checkpoint->write <= store->writer.synced);
     assert(checkpoint->former < checkpoint->file);
     if (checkpoint->former)
         unlink_checkpoint(checkpoint->former, checkpoint->write, effects);

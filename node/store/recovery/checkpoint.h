@@ -1,14 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Checkpoints of the index, so that opening need not read the log: one file a round, in slices of
- * the ring, each with the position of the log up to which it holds (STORE.md has the bytes).
+ * the ring, each with the position of the log up to which it holds (node/store/FORMAT.md).
+ *
+ * A round begins at a clean stop, and when the log has grown by four segments, or by the size of
+ * two checkpoints if that is more. Compaction and rounds take turns: after a round, compaction has
+ * up to eight passes to make up for the log's growth. An idle store also replaces a checkpoint of
+ * which half the keys are gone. A shard that does not fit into a record ends the round
+ * (`checkpoint-skipped`); only keys that were chosen to crowd can cause that.
  *
  * A slice is cut at the end of a turn, when nothing is collected and no compaction is under way: it
- * says exactly what the log up to there amounts to. R-sync: the record that closes the round, and
- * the root that makes it count, are written when all slices are synced, and with them the log up to
- * the last one's position; the former round is removed when the root is. A disk that fails ends the
- * round, since records that are written again elsewhere are no longer where slices say.
- * Private to node/store. */
+ * says exactly what the log up to there amounts to. The record that closes the round, and the root
+ * that makes it count, are written when all slices are synced, and with them the log up to the last
+ * one's position; the former round is removed when the root is. A disk that fails ends the round,
+ * since records that are written again elsewhere are no longer where slices say. Private to
+ * node/store. */
 #pragma once
 
 #include "proto/base/bytes.h"

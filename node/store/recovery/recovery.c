@@ -125,7 +125,7 @@ static void take_key(struct store *store, const struct scan_item *item)
         store_state_set(store, record, store->recovery->scan.segment, item->offset);
 }
 
-/* R-erase. A removal lies behind the records that it hides. Its entry stays until all is judged: a
+/* A removal lies behind the records that it hides. Its entry stays until all is judged: a
  * repeated write or a damaged record must not bring the key back. */
 static void remove_key(struct store *store, const struct store_key *key,
                        const struct scan_item *item)

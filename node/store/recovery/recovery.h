@@ -3,7 +3,8 @@
  * Opening a store: loads the newest checkpoint of the index and reads the log behind it, or all of
  * it where there is none, in the order of the segments' ids, and rebuilds the index. What is
  * damaged is judged at the end, when it is known how far the log was synced and which segments
- * count (R-torn). Private to node/store. */
+ * count (node/store/README.md). A whole record counts even if its batch is not whole: no caller was
+ * told that the write took place, nor that it did not. Private to node/store. */
 #pragma once
 
 #include "node/store/private.h"

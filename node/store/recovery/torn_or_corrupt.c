@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The end of recovery. Once the whole log is read, decides for each damaged place whether it is a
- * torn tail, a hole from a machine crash or corruption (R-torn), and opens the store. */
+ * torn tail, a hole from a machine crash or corruption, and opens the store. */
 #include "node/store/recovery/recovery.h"
 #include "proto/base/memory.h"
 
@@ -184,8 +184,8 @@ static bool is_synced(const struct store_recovery *recovery, uint64_t segment, u
            (segment == recovery->synced_segment && offset < recovery->synced_offset);
 }
 
-/* R-torn: of what was not synced a machine crash may take any part, and leave what was written
- * later. Such holes are no corruption, now or at later starts. */
+/* A machine crash may take any part of the unsynced writes, and leave later ones. Such holes are no
+ * corruption, now or at later starts. */
 static bool is_hole(const struct store *store, struct file *file, uint64_t offset)
 {
     const struct store_recovery *recovery = store->recovery;
@@ -199,8 +199,8 @@ static bool is_hole(const struct store *store, struct file *file, uint64_t offse
     return true;
 }
 
-/* R-torn: damage before a point known to be synced, or before a valid batch, is corruption; only
- * damage at the very end is an unfinished write. */
+/* Damage before a point known to be synced, or before a valid batch, is corruption; only damage at
+ * the very end is an unfinished write. */
 static bool is_torn_tail(const struct store_recovery *recovery, unsigned index, uint64_t offset)
 {
     const struct file *file = &recovery->files[index];

@@ -247,8 +247,8 @@ static void settle_victims(struct store *store)
     victims->count = kept;
 }
 
-/* R-erase: an older segment may hold a record that the removal hides. So may a newer one, if a
- * repetition of both was cut off. */
+/* An older segment may hold a record that the removal hides. So may a newer one, if a repetition of
+ * both was cut off. */
 static void copy_removal(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
@@ -267,7 +267,7 @@ static void end_copies(struct store *store, struct effects *effects)
 
     assert(compaction->removals == 0);
     store_held_release(compaction);
-    /* R-sync: what made the other records dead must be synced as well, not the copies alone. */
+    /* The writes that replaced the other records must be synced as well, not the copies alone. */
     compaction->write = store->writer.last_number;
     compaction->state = COMPACTION_COPIED;
     if (compaction->victims.count == 0)
@@ -480,7 +480,7 @@ static void void_victims(struct store *store, struct effects *effects)
     struct log_record record = {.kind = LOG_VOID};
     uint64_t segment, offset;
 
-    assert(compaction->write <= store->writer.synced); /* R-sync */
+    assert(compaction->write <= store->writer.synced);
     assert(compaction->victims.count > 0);
     buffer_clear(&compaction->ids);
     for (unsigned i = 0; i < compaction->victims.count; i++)
@@ -501,7 +501,7 @@ static void forget_segments(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
 
-    assert(compaction->write <= store->writer.synced); /* R-sync */
+    assert(compaction->write <= store->writer.synced);
     for (unsigned i = 0; i < compaction->victims.count; i++) {
         assert(store_segments_find(&store->segments, compaction->victims.at[i])->live == 0);
         store_segments_remove(&store->segments, compaction->victims.at[i]);

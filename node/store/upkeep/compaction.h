@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compaction: copies what is live out of the sealed segments that waste most, in ring order, then
- * gives the segments up. The live records of one pass are held in memory, or as many at a time
- * as fit. The work of a turn grows with what was put in it, so that compaction keeps up with any
- * rate of writes.
+ * Compaction: copies what is live out of the closed segments that waste most, in ring order, then
+ * gives the segments up. The live records of one pass are held in memory, or as many at a time as
+ * fit. The work of a turn grows with what was put in it, so that compaction keeps up with any rate
+ * of writes.
  *
- * R-sync: the copies are synced before the log says that the segments are void, and that is synced
- * before the files go. R-erase: a removal is left out only when no older segment stays.
+ * The copies are synced before the log says that the segments are void, and that is synced before
+ * the files go. A removal is left out only when no older segment stays. So the log also holds what
+ * is written during a few syncs: hundreds of MiB at the full speed of a disk.
  *
  * A segment that the disk refuses to read stays as it is, and so do the others of its pass. It is
  * tried again after a while. Private to node/store. */

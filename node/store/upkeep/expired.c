@@ -93,7 +93,7 @@ static const struct entry *next_up_to(struct store *store, uint64_t last, struct
     return NULL;
 }
 
-/* Searches the rest of one range of the census, and corrects what that range promises. */
+/* Searches the rest of one range of the ring, and corrects its summary. */
 static const struct entry *next_in_range(struct store *store, struct purge_cut cut)
 {
     struct candidates_expired *search = &store->candidates.expired;

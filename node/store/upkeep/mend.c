@@ -109,8 +109,8 @@ void store_mend_mark_lost(struct store *store)
         store_state_unreadable(store, entry);
 }
 
-/* R-erase: without a removal, the next start would find an older record of the key. The owners may
- * have purged the key by then. */
+/* Without a removal, the next start would find an older record of the key. The owners may have
+ * purged the key by then. */
 static void erase_lost(struct store *store, struct entry *entry)
 {
     const struct tree_item item = store_tree_item(entry);
@@ -129,7 +129,7 @@ static void erase_lost(struct store *store, struct entry *entry)
 }
 
 /* An unreadable entry costs only its key's vote, so it waits for a peer's copy until the next
- * forgiveness. */
+ * store_forgive. */
 void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
                      void *context)
 {
@@ -178,7 +178,7 @@ void store_mend_tick(struct store *store, struct effects *effects)
         store->forgiven = false;
         return;
     }
-    /* Compaction takes sealed segments only. A run's first list leaves out the missing ones. */
+    /* Compaction takes closed segments only. A run's first list leaves out the missing ones. */
     open = store_segments_find(&store->segments, store->writer.segment);
     if (open ? open->has_bad_records : store->forgiven) {
         if (store_space_limit(store) != SPACE_LIMIT_RESERVE)

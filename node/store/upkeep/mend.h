@@ -5,7 +5,12 @@
  *
  * A segment that lost unknown keys waits for store_forgive: until then it tells each start to
  * compare. No step here needs to be atomic: after a crash the node at worst compares again.
- * Private to node/store. */
+ *
+ * A segment is stuck if compaction did not find some of its live records; their keys are
+ * unreadable. Entries that no peer has replaced by the next store_forgive are dropped: markers take
+ * their places, their partitions lose their votes, and the segment counts as having lost keys. When
+ * no such segment is left, the node logs `store-mended`, and a new checkpoint replaces the one that
+ * tells of the damage. Private to node/store. */
 #pragma once
 
 #include "node/store/log/segments.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The scrub reads the synced log again, oldest segment first, to find damage that no request meets.
- * It hands segments with damage to mend.h, and corrects wrong hashes in the index.
- * Private to node/store. */
+ * It hands segments with damage to mend.h, and corrects wrong hashes in the index. If the disk
+ * refuses a read, the pass skips the rest of that segment (`scrub-skipped`). Private to
+ * node/store. */
 #pragma once
 
 #include "node/store/recovery/scan.h"
@@ -16,5 +17,5 @@ struct store_scrub {
     uint64_t pending_bytes, passes;
 };
 
-/* The answer to the read with `token`. */
+/* The answer to the read with `tag`. */
 void store_scrub_read(struct store *store, const struct event *event, struct effects *effects);

@@ -120,7 +120,7 @@ uint64_t store_room_bytes(const struct store *store)
         return UINT64_MAX;
     if (!store->recovery)
         bytes += store->segments.size - MIN(store->segments.size, kept);
-    /* Copying stops a little above the floor. */
+    /* Copying stops a little above the limit. */
     return bytes < space_limit + store->writer.segment_bytes / 4 ? 0 : bytes - space_limit;
 }
 
@@ -146,7 +146,7 @@ static bool is_space_error(const struct store *store, int error)
 bool store_space_stall(struct store *store, const struct event *event, struct effects *effects)
 {
     assert(!store->failed);
-    /* R-sync: a repetition holds writes that were acknowledged, and cannot wait. */
+    /* A repetition holds writes that were acknowledged, and cannot wait. */
     if (event->kind != EVENT_WRITE_FAILED || store->failed_once ||
         !is_space_error(store, event->error))
         return false;
@@ -165,7 +165,7 @@ void store_space_written(struct store *store, uint64_t write, struct effects *ef
     effects_log(effects, LOG_INFO, "writes-resumed reason=\"the disk has space again\"");
 }
 
-/* Well above the list that opens a segment, or sealing would never end. */
+/* Well above the list that opens a segment, or the store would close segments without end. */
 static uint64_t sealed_size_min(const struct store *store)
 {
     const uint64_t usual = store->writer.segment_bytes / 8;
@@ -175,7 +175,7 @@ static uint64_t sealed_size_min(const struct store *store)
                : usual;
 }
 
-/* Compaction takes sealed segments only. The open one may hold all that was deleted. A sweep drops
+/* Compaction takes closed segments only. The open one may hold all that was deleted. A sweep drops
  * its removals if they outweigh all that lives. */
 static void close_if_dead(struct store *store)
 {

@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A store on a disk that is short of space, which all loops of a node share. Private to
+ * A store on a disk that is short of space, which all loops of a node share. deploy/RECOVERY.md
+ * lists the free-space limits.
+ *
+ * Short of space, the store closes an open segment that is two thirds dead, so that it can be
+ * compacted. An idle store compacts every segment that is half dead, the open one too.
+ *
+ * If a write finds no space and the driver has no spare to remove, the store stalls. It removes an
+ * unfinished checkpoint, appends nothing, and tries the same write twice a second. Private to
  * node/store. */
 #pragma once
 

@@ -19,5 +19,6 @@ struct store;
 /* `debt`: bytes that the log has grown by, and that compaction has yet to give back. */
 void store_victims_choose(const struct store *store, uint64_t debt,
                           struct store_victims *ret_victims);
-/* R-erase: begins a sweep if removals take too much of the log, or if some may be damaged. */
+/* A sweep compacts the oldest segments, however much of them is live, so that removals can go. This
+ * begins one if removals take too much of the log, or if some may be damaged. */
 void store_victims_plan_sweep(struct store *store);
