@@ -69,6 +69,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not refilled its store in an hour: shoal status says whom it waits for"
       # The best view of any serving node counts: one that is cut off sees no good copy at all.
+      # shoal_keys_below_quorum counts all keys of these partitions, deleted ones too.
       - alert: ShoalPartitionsBelowQuorum
         expr: min(shoal_partitions_below_quorum and shoal_partitions_owned > 0) > 0
         for: 2m
@@ -109,6 +110,8 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "another process has the identity of {{ $labels.instance }}: end one of them"
+      # Under steady deletes shoal_purge_waiting_seconds can be twice the real wait. It begins anew
+      # when a node restarts, so the largest of all nodes counts.
       - alert: ShoalPurgeWaits
         expr: (shoal_peer_blocks_purge == 1) * ignoring (peer) group_left () (shoal_purge_waiting_keys and shoal_purge_waiting_seconds > 900)
         labels: {severity: ticket}

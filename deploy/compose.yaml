@@ -10,8 +10,15 @@
 # which is why node N listens on that port inside its container too. For clients elsewhere, publish
 # another address than 127.0.0.1, and say it in SHOAL_ADVERTISE_CLIENT.
 #
-# OPERATIONS.md, "Containers", says how to choose other ports, how to require tokens, and how to
-# change one node at a time: `up -d` without a service restarts all changed nodes at once.
+# INSTALL.md, "Containers", says how to change one node at a time: `up -d` without a service restarts
+# all changed nodes at once. Put these variables in deploy/.env, so that every command sees them:
+#
+#   SHOAL_PORT_1 to SHOAL_PORT_7                 the client ports, instead of 7401 to 7407
+#   SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients    clients need a token (SECURITY.md)
+#
+# With tokens, give `shoal repair` in a container `--token-file /etc/shoal/compose-keys.token`. If you
+# mount a token file of your own, also mount compose-health.token and compose-keys.token in
+# /etc/shoal, with a `read` and an `admin` token from it.
 #
 # Each container shows its metrics at 127.0.0.1:7601, to itself. For a Prometheus and a Grafana
 # beside the nodes add two services with their images, SHOAL_LISTEN_ADMIN: 0.0.0.0:7601 to the
@@ -166,6 +173,8 @@ services:
     volumes: ["key:/etc/shoal:ro", "data6:/var/lib/shoal"]
 
   # A seventh node, which joins the running cluster: docker compose up -d node7
+  # While it is a member, keep COMPOSE_PROFILES=grow in .env, and add it to SHOAL_NODES of `keys`.
+  # For more nodes, copy this service and its volume.
   node7:
     <<: *node
     profiles: [grow]
