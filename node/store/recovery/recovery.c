@@ -14,10 +14,10 @@ void store_recovery_free(struct store_recovery *recovery)
 {
     if (!recovery)
         return;
-    for (unsigned i = 0; i < recovery->unconfirmed_count; i++)
-        mem_free(recovery->unconfirmed[i].name);
-    mem_free(recovery->unconfirmed);
-    map_fini(&recovery->unconfirmed_positions);
+    for (unsigned i = 0; i < recovery->bad_range_count; i++)
+        mem_free(recovery->bad_ranges[i].name);
+    mem_free(recovery->bad_ranges);
+    map_fini(&recovery->bad_positions);
     mem_free(recovery->files);
     mem_free(recovery->checkpoints);
     store_load_fini(&recovery->load);
@@ -27,27 +27,27 @@ void store_recovery_free(struct store_recovery *recovery)
     mem_free(recovery);
 }
 
-static struct unconfirmed *unconfirmed(struct store_recovery *recovery, uint64_t offset,
+static struct bad_range *add_bad_range(struct store_recovery *recovery, uint64_t offset,
                                        uint64_t size)
 {
     struct file *file = &recovery->files[recovery->file];
-    struct unconfirmed *added;
+    struct bad_range *added;
 
     assert(recovery->file < recovery->file_count);
-    if (recovery->unconfirmed_count == recovery->unconfirmed_capacity) {
-        recovery->unconfirmed_capacity = MAX(16U, recovery->unconfirmed_capacity * 2);
-        recovery->unconfirmed = mem_resize(recovery->unconfirmed, recovery->unconfirmed_capacity,
-                                           sizeof(*recovery->unconfirmed));
+    if (recovery->bad_range_count == recovery->bad_range_capacity) {
+        recovery->bad_range_capacity = MAX(16U, recovery->bad_range_capacity * 2);
+        recovery->bad_ranges = mem_resize(recovery->bad_ranges, recovery->bad_range_capacity,
+                                          sizeof(*recovery->bad_ranges));
     }
     file->damaged_to = MAX(file->damaged_to, offset + size);
-    added = &recovery->unconfirmed[recovery->unconfirmed_count++];
-    *added = (struct unconfirmed){.file = recovery->file, .offset = offset, .size = size};
+    added = &recovery->bad_ranges[recovery->bad_range_count++];
+    *added = (struct bad_range){.file = recovery->file, .offset = offset, .size = size};
     return added;
 }
 
-static void unconfirmed_record(struct store_recovery *recovery, const struct scan_item *item)
+static void add_bad_record(struct store_recovery *recovery, const struct scan_item *item)
 {
-    struct unconfirmed *added = unconfirmed(recovery, item->offset, item->size);
+    struct bad_range *added = add_bad_range(recovery, item->offset, item->size);
     struct store_key *key = &added->header.record.key;
 
     assert(item->object_damaged);
@@ -59,8 +59,8 @@ static void unconfirmed_record(struct store_recovery *recovery, const struct sca
         memcpy(added->name, key->bucket.data, key->bucket.size);
     if (key->key.size)
         memcpy(added->name + key->bucket.size, key->key.data, key->key.size);
-    if (!map_get(&recovery->unconfirmed_positions, key->position | 1))
-        map_set(&recovery->unconfirmed_positions, key->position | 1, recovery);
+    if (!map_get(&recovery->bad_positions, key->position | 1))
+        map_set(&recovery->bad_positions, key->position | 1, recovery);
     key->bucket.data = added->name;
     key->key.data = added->name + key->bucket.size;
 }
@@ -145,7 +145,7 @@ static void remove_key(struct store *store, const struct store_key *key,
         return;
     /* Copies that hide nothing any more may be many. */
     if (!entry && removal.sequence < store->recovery->sequence_max &&
-        !map_get(&store->recovery->unconfirmed_positions, key->position | 1))
+        !map_get(&store->recovery->bad_positions, key->position | 1))
         return;
     if (entry)
         store_state_drop(store, entry);
@@ -193,7 +193,7 @@ static void replay_record(struct store *store, const struct scan_item *item)
         recovery->last_offset = item->offset;
     }
     if (keyed ? !sane : item->object_damaged || record->kind > LOG_VOID) {
-        (void)unconfirmed(recovery, item->offset, item->size);
+        (void)add_bad_range(recovery, item->offset, item->size);
         return;
     }
     if (!keyed) {
@@ -202,7 +202,7 @@ static void replay_record(struct store *store, const struct scan_item *item)
     }
     recovery->sequence_max = MAX(recovery->sequence_max, record->sequence);
     if (item->object_damaged)
-        unconfirmed_record(recovery, item);
+        add_bad_record(recovery, item);
     else if (log_is_removal(record->kind))
         take_removal(store, item);
     else
@@ -224,7 +224,7 @@ static bool scan_file(struct store *store)
         else if (item.kind == SCAN_RECORD)
             replay_record(store, &item);
         else if (item.kind == SCAN_DAMAGE)
-            (void)unconfirmed(recovery, item.offset, item.size);
+            (void)add_bad_range(recovery, item.offset, item.size);
         else if (item.kind == SCAN_END)
             file->end = item.offset;
     } while (item.kind != SCAN_MORE && item.kind != SCAN_END);

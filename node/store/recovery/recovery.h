@@ -24,7 +24,7 @@ struct file {
 };
 
 /* Bytes whose keys are not known, or a record whose object is damaged. */
-struct unconfirmed {
+struct bad_range {
     unsigned file;
     uint64_t offset, size;
     bool record;
@@ -41,11 +41,11 @@ struct store_recovery {
     unsigned file_count, file; /* the one being read */
     struct store_scan scan;
     uint64_t tag;
-    uint64_t again_ms;                /* the disk refused: when to ask again; 0: it did not */
-    uint64_t told_ms;                 /* when the log last said so */
-    struct map unconfirmed_positions; /* of damaged records, with the lowest bit set */
-    struct unconfirmed *unconfirmed;
-    unsigned unconfirmed_count, unconfirmed_capacity;
+    uint64_t again_ms;        /* the disk refused: when to ask again; 0: it did not */
+    uint64_t told_ms;         /* when the log last said so */
+    struct map bad_positions; /* of damaged records, with the lowest bit set */
+    struct bad_range *bad_ranges;
+    unsigned bad_range_count, bad_range_capacity;
     uint64_t lister;              /* the newest segment that says which older ones count */
     struct buffer listed, voided; /* its list; what was given up */
     uint64_t synced_segment, synced_offset; /* the log was synced up to here */

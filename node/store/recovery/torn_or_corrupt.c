@@ -215,38 +215,38 @@ static bool is_torn_tail(const struct store_recovery *recovery, unsigned index, 
     return !is_synced(recovery, file->id, offset);
 }
 
-static void judge_unconfirmed(struct store *store, const struct unconfirmed *unconfirmed)
+static void judge_bad_range(struct store *store, const struct bad_range *range)
 {
     struct store_recovery *recovery = store->recovery;
-    struct file *file = &recovery->files[unconfirmed->file];
+    struct file *file = &recovery->files[range->file];
     struct entry *entry;
-    enum store_fault fault = unconfirmed->record ? STORE_FAULT_RECORD : STORE_FAULT_RANGE;
+    enum store_fault fault = range->record ? STORE_FAULT_RECORD : STORE_FAULT_RANGE;
 
-    assert(unconfirmed->file < recovery->file_count);
-    if (file->superseded || (file->listed && unconfirmed->offset >= file->listed_end)) {
+    assert(range->file < recovery->file_count);
+    if (file->superseded || (file->listed && range->offset >= file->listed_end)) {
         fault = STORE_FAULT_SUPERSEDED;
-    } else if (is_hole(store, file, unconfirmed->offset)) {
+    } else if (is_hole(store, file, range->offset)) {
         fault = STORE_FAULT_HOLE;
-        file->end = MAX(file->end, unconfirmed->offset + unconfirmed->size);
-    } else if (!file->listed && is_torn_tail(recovery, unconfirmed->file, unconfirmed->offset)) {
+        file->end = MAX(file->end, range->offset + range->size);
+    } else if (!file->listed && is_torn_tail(recovery, range->file, range->offset)) {
         fault = STORE_FAULT_TORN;
-        file->end = MIN(file->end, unconfirmed->offset);
+        file->end = MIN(file->end, range->offset);
     } else {
-        file->end = MAX(file->end, unconfirmed->offset + unconfirmed->size);
+        file->end = MAX(file->end, range->offset + range->size);
     }
-    report_damage(store, fault, file->id, unconfirmed->offset, unconfirmed->size);
+    report_damage(store, fault, file->id, range->offset, range->size);
     if (fault == STORE_FAULT_RANGE)
         store_segments_find(&store->segments, file->id)->lost_keys = true;
     if (fault != STORE_FAULT_RECORD)
         return;
     store_mend_flaw(store, store_segments_find(&store->segments, file->id));
-    entry = store_state_find(store, &unconfirmed->header.record.key);
-    if (!entry || entry->sequence < unconfirmed->header.sequence) {
-        struct log_record unreadable = unconfirmed->header;
+    entry = store_state_find(store, &range->header.record.key);
+    if (!entry || entry->sequence < range->header.sequence) {
+        struct log_record unreadable = range->header;
 
         unreadable.kind = LOG_UNREADABLE;
-        store_state_set(store, &unreadable, file->id, unconfirmed->offset);
-    } else if (entry->segment == file->id && entry->offset == unconfirmed->offset) {
+        store_state_set(store, &unreadable, file->id, range->offset);
+    } else if (entry->segment == file->id && entry->offset == range->offset) {
         store_state_unreadable(store, entry); /* a checkpoint knew it when it was whole */
     }
 }
@@ -365,8 +365,8 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     judge_newest(store);
     tell_missing(store, effects);
     drop_superseded(store, effects);
-    for (unsigned i = 0; i < recovery->unconfirmed_count; i++)
-        judge_unconfirmed(store, &recovery->unconfirmed[i]);
+    for (unsigned i = 0; i < recovery->bad_range_count; i++)
+        judge_bad_range(store, &recovery->bad_ranges[i]);
     for (unsigned i = 0; i < recovery->file_count; i++) {
         if (!recovery->files[i].superseded && !recovery->files[i].absent)
             judge_end(store, &recovery->files[i]);

@@ -166,7 +166,7 @@ void store_space_written(struct store *store, uint64_t write, struct effects *ef
 }
 
 /* Well above the list that opens a segment, or the store would close segments without end. */
-static uint64_t sealed_size_min(const struct store *store)
+static uint64_t closed_size_min(const struct store *store)
 {
     const uint64_t usual = store->writer.segment_bytes / 8;
 
@@ -190,7 +190,7 @@ static void close_if_dead(struct store *store)
     copied = open->live + (open->removals > store->segments.live ? 0 : open->removals);
     if (store->total_bytes > 0 && store->free_bytes / store->options.loops < copied + room / 8)
         return; /* deletes need the rest of its file */
-    if (copied < open->size / (store->idle ? 2 : 3) && open->size > sealed_size_min(store))
+    if (copied < open->size / (store->idle ? 2 : 3) && open->size > closed_size_min(store))
         store_writer_close_segment(&store->writer);
 }
 
