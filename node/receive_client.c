@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decodes and authorises what clients send. Gets, puts and deletes go on to node/requests, lists
- * and drops to node/listing; the other methods are answered here. */
+ * Decodes and authorises what clients send, and calls the handler that proto/wire/rpc_methods.h
+ * names for the method. */
 #include "node/machine.h"
 #include "node/status/status.h"
 #include "proto/crypto/key_ring.h"
@@ -10,6 +10,27 @@
 
 enum { RELOAD_PAUSE_MS = 100 };
 
+/* A handler either packs `answer`, which is then counted and sent, or leaves it empty and sees to
+ * it that the client is answered later. */
+struct client_call {
+    struct client *client;
+    struct rpc_request *request;
+    const struct event *event;
+    struct buffer answer;
+};
+
+/* The caller packs exactly one value into the buffer that is returned. */
+static struct buffer *result_of(struct client_call *call)
+{
+    rpc_answer_begin(&call->answer, call->request->id);
+    return &call->answer;
+}
+
+static void answer_not_ready(struct client_call *call, const char *why)
+{
+    rpc_error_encode(&call->answer, call->request->id, RPC_NOT_READY, why, &RPC_NO_DETAILS);
+}
+
 static void replace_keys(struct node *node, struct bytes secrets)
 {
     assert(secrets.size % CLUSTER_KEY_SIZE == 0);
@@ -17,25 +38,21 @@ static void replace_keys(struct node *node, struct bytes secrets)
     node->env.key_count = key_ring_ids(secrets, node->env.key_ids);
 }
 
-static void reload_request(struct node *node, struct client *client,
-                           const struct rpc_request *request)
+static void begin_reload(struct node *node, struct client_call *call)
 {
     struct rpc_details details = {-1, -1, -1, RELOAD_PAUSE_MS};
     const char *why = "the files were read a moment ago (at most ten times a second); try again";
-    CLEANUP(buffer_fini) struct buffer answer = {0};
 
-    assert(request->method == RPC_RELOAD);
     if (node->env.now_ms < node->reload_ms) {
-        rpc_error_encode(&answer, request->id, RPC_OVERLOADED, why, &details);
-        client_note_error(&node->clients, RPC_OVERLOADED, why, client->id);
-        node->env.counters.requests[RPC_RELOAD][RPC_OVERLOADED]++;
-        clients_send(&node->clients, client->id, &answer, (struct after){0});
+        rpc_error_encode(&call->answer, call->request->id, RPC_OVERLOADED, why, &details);
+        client_note_error(&node->clients, RPC_OVERLOADED, why, call->client->id);
         return;
     }
     node->reload_ms = node->env.now_ms + RELOAD_PAUSE_MS;
-    client_owe_answer(client);
+    client_owe_answer(call->client);
     effects_add(node->env.effects,
-                &(struct effect){.kind = EFFECT_RELOAD, .to = client->id, .offset = request->id},
+                &(struct effect){
+                    .kind = EFFECT_RELOAD, .to = call->client->id, .offset = call->request->id},
                 bytes_of(NULL, 0));
 }
 
@@ -74,14 +91,13 @@ void receive_reload(struct node *node, const struct event *event)
 }
 
 /* One at a time: a plan takes the time of the control, which must also answer probes. */
-static void ask_control(struct node *node, struct client *client, const struct rpc_request *request,
-                        struct bytes bytes)
+static void ask_control(struct node *node, struct client_call *call)
 {
+    struct client *client = call->client;
     struct loop_status sum;
 
-    assert(rpc_is_command(request->method));
     if (node->asks_control) {
-        requests_refuse(&node->requests, client->id, request, RPC_OVERLOADED,
+        requests_refuse(&node->requests, client->id, call->request, RPC_OVERLOADED,
                         "another change of members is being planned; try again");
         return;
     }
@@ -95,7 +111,7 @@ static void ask_control(struct node *node, struct client *client, const struct r
                        .live_bytes = sum.live_bytes,
                        .copy_ms = budget_estimate_ms(&node->env.budget, sum.keys, sum.live_bytes) /
                                   node->env.config.loops},
-        bytes, (struct after){0});
+        call->event->bytes, (struct after){0});
 }
 
 void receive_answer(struct node *node, const struct note *note, struct bytes bytes)
@@ -112,76 +128,77 @@ void receive_answer(struct node *node, const struct note *note, struct bytes byt
         client_answered(&node->clients, client);
 }
 
-/* For the methods that are answered at once, in any state of the node. */
-static void pack_answer(struct node *node, const struct client *client,
-                        const struct rpc_request *request, struct buffer *answer)
+static void coordinate(struct node *node, struct client_call *call)
 {
-    rpc_answer_begin(answer, request->id);
-    switch (request->method) {
-    case RPC_HELLO:
-        status_pack_hello(node, client, answer);
-        break;
-    case RPC_PING:
-        pack_map(answer, request->options.clock);
-        if (request->options.clock) {
-            pack_str(answer, "clock_ms");
-            pack_uint(answer, node->env.now_ms);
-        }
-        break;
-    case RPC_STATUS:
-        status_pack(node, client, answer);
-        break;
-    case RPC_TOP:
-        clients_pack_top(&node->clients, client, answer);
-        break;
-    case RPC_LAYOUT:
-    case RPC_LOCATE:
-    case RPC_REPAIR:
-        if (!node->env.cluster_id[0]) { /* it has no layout, or has given that up */
-            buffer_clear(answer);
-            rpc_error_encode(answer, request->id, RPC_NOT_READY,
-                             "this node knows no layout yet; try again or ask another node",
-                             &RPC_NO_DETAILS);
-        } else if (request->method == RPC_REPAIR && node->cluster.is_out) {
-            buffer_clear(answer);
-            rpc_error_encode(answer, request->id, RPC_NOT_READY, node->cluster.forming,
-                             &RPC_NO_DETAILS);
-        } else if (request->method == RPC_REPAIR) {
-            repair_status_demand_all(&node->background, request->options.lost);
-            pack_map(answer, 0);
-        } else if (request->method == RPC_LAYOUT) {
-            status_pack_layout(node, answer);
-        } else {
-            status_pack_locate(node, request->bucket, request->key, answer);
-        }
-        break;
-    case RPC_GET:
-    case RPC_PUT:
-    case RPC_DELETE:
-    case RPC_LIST:
-    case RPC_DROP:
-    case RPC_RELOAD:
-    case RPC_ADD:
-    case RPC_REMOVE:
-    case RPC_REPLACE:
-    case RPC_WEIGHT:
-    case RPC_ZONE:
-    case RPC_CANCEL:
-    case RPC_HOLD:
-    case RPC_PACE:
-        assert(false);
-        break;
-    }
+    requests_begin(&node->requests, call->client, call->request, call->event);
 }
 
-static void answer_at_once(struct node *node, const struct client *client,
-                           const struct rpc_request *request)
+static void begin_page(struct node *node, struct client_call *call)
 {
-    CLEANUP(buffer_fini) struct buffer answer = {0};
+    listing_begin(&node->listing, call->client, call->request, call->event->waited_ms);
+}
 
-    pack_answer(node, client, request, &answer);
-    node->env.counters.requests[request->method][rpc_answer_code(buffer_bytes(&answer))]++;
-    clients_send(&node->clients, client->id, &answer, (struct after){0});
+static void begin_repair(struct node *node, struct client_call *call)
+{
+    if (node->cluster.is_out) {
+        answer_not_ready(call, node->cluster.forming);
+        return;
+    }
+    repair_status_demand_all(&node->background, call->request->options.lost);
+    pack_map(result_of(call), 0);
+}
+
+static void answer_hello(struct node *node, struct client_call *call)
+{
+    status_pack_hello(node, call->client, result_of(call));
+}
+
+static void answer_ping(struct node *node, struct client_call *call)
+{
+    pack_map(result_of(call), call->request->options.clock);
+    if (call->request->options.clock)
+        pack_entry_uint(&call->answer, "clock_ms", node->env.now_ms);
+}
+
+static void answer_status(struct node *node, struct client_call *call)
+{
+    status_pack(node, call->client, result_of(call));
+}
+
+static void answer_top(struct node *node, struct client_call *call)
+{
+    clients_pack_top(&node->clients, call->client, result_of(call));
+}
+
+static void answer_layout(struct node *node, struct client_call *call)
+{
+    status_pack_layout(node, result_of(call));
+}
+
+static void answer_locate(struct node *node, struct client_call *call)
+{
+    status_pack_locate(node, call->request->bucket, call->request->key, result_of(call));
+}
+
+static void dispatch(struct node *node, struct client_call *call)
+{
+    static void (*const handlers[RPC_METHOD_END])(struct node *, struct client_call *) = {
+#define X(id, name, role, parameters, traits, handler) [RPC_##id] = (handler),
+        RPC_METHODS(X)
+#undef X
+    };
+    const enum rpc_method method = call->request->method;
+
+    /* A node has no cluster id before its first layout, and after it has given that up. */
+    if (rpc_method_is(method, RPC_NEEDS_LAYOUT) && !node->env.cluster_id[0])
+        answer_not_ready(call, "this node knows no layout yet; try again or ask another node");
+    else
+        handlers[method](node, call);
+    if (call->answer.size == 0)
+        return;
+    node->env.counters.requests[method][rpc_answer_code(buffer_bytes(&call->answer))]++;
+    clients_send(&node->clients, call->client->id, &call->answer, (struct after){0});
+    buffer_fini(&call->answer);
 }
 
 void receive_client_garbage(struct node *node, const struct address *from, struct bytes why)
@@ -216,14 +233,7 @@ void receive_client(struct node *node, const struct event *event)
         return;
     if (r == RPC_E_REFUSED)
         requests_refuse(&node->requests, event->from, &decoded, refusal.error, refusal.message);
-    else if (decoded.method == RPC_GET || decoded.method == RPC_PUT || decoded.method == RPC_DELETE)
-        requests_begin(&node->requests, client, &decoded, event);
-    else if (rpc_is_command(decoded.method))
-        ask_control(node, client, &decoded, event->bytes);
-    else if (decoded.method == RPC_LIST || decoded.method == RPC_DROP)
-        listing_begin(&node->listing, client, &decoded, event->waited_ms);
-    else if (decoded.method == RPC_RELOAD)
-        reload_request(node, client, &decoded);
     else
-        answer_at_once(node, client, &decoded);
+        dispatch(node,
+                 &(struct client_call){.client = client, .request = &decoded, .event = event});
 }

@@ -140,7 +140,7 @@ static void audit(struct clients *clients, const struct client *client,
 static void deny(struct clients *clients, const struct client *client,
                  const struct rpc_request *request, const char *needs, const char *message)
 {
-    bool writes = request->method == RPC_PUT || request->method == RPC_DELETE;
+    bool writes = rpc_method_is(request->method, RPC_WRITES_KEY);
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     assert(clients->auth.count > 0);
@@ -179,37 +179,6 @@ static bool take_token(struct clients *clients, struct client *client,
     return false;
 }
 
-static enum auth_role role_for(enum rpc_method method)
-{
-    switch (method) {
-    case RPC_HELLO:
-    case RPC_PING:
-    case RPC_GET:
-    case RPC_LIST:
-    case RPC_STATUS:
-    case RPC_LOCATE:
-    case RPC_LAYOUT:
-    case RPC_TOP:
-        return AUTH_READ;
-    case RPC_DROP:
-    case RPC_PUT:
-    case RPC_DELETE:
-        return AUTH_WRITE;
-    case RPC_ADD:
-    case RPC_REMOVE:
-    case RPC_REPLACE:
-    case RPC_WEIGHT:
-    case RPC_ZONE:
-    case RPC_CANCEL:
-    case RPC_HOLD:
-    case RPC_PACE:
-    case RPC_REPAIR:
-    case RPC_RELOAD:
-        return AUTH_ADMIN;
-    }
-    return AUTH_ADMIN; /* a request that could not be read to its method has none */
-}
-
 bool clients_allow(struct clients *clients, struct client *client,
                    const struct rpc_request *request)
 {
@@ -227,9 +196,9 @@ bool clients_allow(struct clients *clients, struct client *client,
              "this node asks for a token: send hello with the option 'token' first");
         return false;
     }
-    if (request->method == 0)
+    if (request->method == RPC_NO_METHOD)
         return true; /* refused anyway, by name */
-    role = request->options.force ? AUTH_ADMIN : role_for(request->method);
+    role = request->options.force ? AUTH_ADMIN : rpc_methods[request->method].role;
     if (token->role < role) {
         (void)snprintf(message, sizeof(message), "%s%s takes a token for %s; '%s' is for %s",
                        rpc_method_text(request->method),

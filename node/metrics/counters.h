@@ -7,9 +7,14 @@
 #include "proto/wire/message.h"
 #include "proto/wire/rpc.h"
 
+/* The methods that have a latency histogram, one bit each. */
+#define METRICS_DATA_BIT(id, name, role, parameters, traits, handler)                              \
+    | ((RPC_ON_KEY & (traits)) ? UINT64_C(1) << RPC_##id : 0)
+#define METRICS_DATA_BITS (0 RPC_METHODS(METRICS_DATA_BIT))
+
 enum {
-    METRICS_METHODS = RPC_METHOD_LAST + 1, /* [0]: a method that this node does not know */
-    METRICS_DATA_METHODS = 3,
+    METRICS_METHODS = RPC_METHOD_END,
+    METRICS_DATA_METHODS = __builtin_popcountll(METRICS_DATA_BITS),
     METRICS_UNSEEN = 5, /* behind enum gossip_state: in the layout, but not known from gossip */
     METRICS_MEMBER_STATES,
 };
@@ -17,11 +22,11 @@ enum {
 /* What peers ask. */
 enum metrics_operation { METRICS_READ = 0, METRICS_APPLY, METRICS_FORWARD, METRICS_OPERATIONS };
 
-/* [METRICS_DATA_METHODS]: get, put, delete. */
+/* The method's index in `request_us`. */
 static inline unsigned metrics_data_method(enum rpc_method method)
 {
-    assert(method == RPC_GET || method == RPC_PUT || method == RPC_DELETE);
-    return (unsigned)method - RPC_GET;
+    assert(rpc_method_is(method, RPC_ON_KEY));
+    return (unsigned)__builtin_popcountll(METRICS_DATA_BITS & ((UINT64_C(1) << method) - 1));
 }
 
 /* Since the start; every field is a uint64_t, so that parts are summed word by word. */

@@ -69,8 +69,8 @@ static const char *method_name(unsigned method)
     return method == 0 ? "unknown" : rpc_method_text((enum rpc_method)method);
 }
 
-/* All codes of what clients are here for, so that their first error is seen as an increase; of the
- * rest only what has happened. */
+/* The methods on keys show every code, so that their first error is seen as an increase. The others
+ * show only the errors that have happened. */
 static void requests_text(const struct counters *counters, struct buffer *text)
 {
     static const char name[] = "shoal_requests_total";
@@ -78,7 +78,7 @@ static void requests_text(const struct counters *counters, struct buffer *text)
     exposition_family(text, name, EXPOSITION_COUNTER,
                       "Clients' requests that this node answered, by outcome.");
     for (unsigned method = 0; method < METRICS_METHODS; method++) {
-        bool data = method == RPC_GET || method == RPC_PUT || method == RPC_DELETE;
+        bool data = rpc_method_is((enum rpc_method)method, RPC_ON_KEY);
 
         for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
             const struct exposition_label labels[] = {
@@ -88,6 +88,22 @@ static void requests_text(const struct counters *counters, struct buffer *text)
             if (data || count > 0 || (method > 0 && code == RPC_OK))
                 exposition_sample(text, name, labels, 2, count, EXPOSITION_NUMBER);
         }
+    }
+}
+
+static void durations_text(const struct counters *counters, struct buffer *text)
+{
+    static const char name[] = "shoal_request_duration_seconds";
+
+    exposition_family(text, name, EXPOSITION_HISTOGRAM,
+                      "From the arrival of a client's request to its answer.");
+    for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
+        const struct exposition_label label = {"method", rpc_method_text(method)};
+
+        if (rpc_method_is(method, RPC_ON_KEY))
+            exposition_histogram(text, name, &label,
+                                 &counters->request_us[metrics_data_method(method)],
+                                 &histogram_time);
     }
 }
 
@@ -121,18 +137,12 @@ struct histograms {
     struct {
         const char *value; /* of the label */
         const struct histogram *histogram;
-    } series[METRICS_DATA_METHODS];
+    } series[2];
 };
 
 static void histograms_text(const struct counters *c, struct buffer *text)
 {
     const struct histograms all[] = {
-        {"shoal_request_duration_seconds",
-         "From the arrival of a client's request to its answer.",
-         &histogram_time,
-         "method",
-         METRICS_DATA_METHODS,
-         {{"get", &c->request_us[0]}, {"put", &c->request_us[1]}, {"delete", &c->request_us[2]}}},
         {"shoal_replica_operation_duration_seconds",
          "From the arrival of a peer's operation to its outcome, without the wait until it is "
          "written.",
@@ -502,6 +512,7 @@ void metrics_text(const struct metrics *metrics, struct buffer *text)
     whole_text(metrics, text);
     epoch_text(metrics, text);
     requests_text(&metrics->counters, text);
+    durations_text(&metrics->counters, text);
     histograms_text(&metrics->counters, text);
     operations_text(&metrics->counters, text);
     counters_text(&metrics->counters, text);

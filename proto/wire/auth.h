@@ -26,12 +26,8 @@ enum {
     AUTH_FILE_SIZE_MAX = 768 << 10, /* AUTH_TOKENS_MAX of the longest lines fit */
 };
 
-/* Each may do what those before it may. */
-enum auth_role {
-    AUTH_READ = 1, /* get, list, locate, layout, status, ping */
-    AUTH_WRITE,    /* put, delete, drop */
-    AUTH_ADMIN,    /* reload */
-};
+/* Each role includes those before it. rpc_methods.h says which role a method needs. */
+enum auth_role { AUTH_READ = 1, AUTH_WRITE, AUTH_ADMIN };
 
 enum auth_outcome {
     AUTH_E_MALFORMED = 1, /* a line that is none */

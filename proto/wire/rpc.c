@@ -8,21 +8,21 @@
 
 enum { TYPE_REQUEST = 0, TYPE_RESPONSE = 1, TYPE_NOTIFICATION = 2, QUOTED_SIZE_MAX = 32 };
 
-struct method {
-    const char *name;
-    unsigned parameter_count; /* before the options */
+const struct rpc_method_row rpc_methods[RPC_METHOD_END] = {
+#define X(id, name, role, parameters, traits, handler)                                             \
+    [RPC_##id] = {name, sizeof(name) - 1, AUTH_##role, RPC_TAKES_##parameters, traits},
+    RPC_METHODS(X)
+#undef X
 };
 
-static const struct method methods[] = {
-    [RPC_HELLO] = {"hello", 0},     [RPC_PING] = {"ping", 0},     [RPC_GET] = {"get", 2},
-    [RPC_PUT] = {"put", 3},         [RPC_DELETE] = {"delete", 2}, [RPC_STATUS] = {"status", 0},
-    [RPC_LOCATE] = {"locate", 2},   [RPC_LAYOUT] = {"layout", 0}, [RPC_RELOAD] = {"reload", 0},
-    [RPC_REPAIR] = {"repair", 0},   [RPC_ADD] = {"add", 1},       [RPC_REMOVE] = {"remove", 1},
-    [RPC_REPLACE] = {"replace", 1}, [RPC_WEIGHT] = {"weight", 1}, [RPC_ZONE] = {"zone", 1},
-    [RPC_CANCEL] = {"cancel", 0},   [RPC_HOLD] = {"hold", 1},     [RPC_TOP] = {"top", 0},
-    [RPC_LIST] = {"list", 1},       [RPC_DROP] = {"drop", 1},     [RPC_PACE] = {"pace", 1},
+static const struct {
+    unsigned count;
+    const char *text;
+} parameter_lists[] = {
+    [RPC_TAKES_NOTHING] = {0, "no parameters"}, [RPC_TAKES_PACKED] = {1, "one parameter"},
+    [RPC_TAKES_BUCKET] = {1, "one parameter"},  [RPC_TAKES_BUCKET_OR_NIL] = {1, "one parameter"},
+    [RPC_TAKES_KEY] = {2, "bucket, key"},       [RPC_TAKES_VALUE] = {3, "bucket, key, value"},
 };
-static_assert(ARRAY_SIZE(methods) == RPC_METHOD_LAST + 1, "RPC_METHOD_LAST is the last");
 
 /* Nobody may use these for something else meanwhile: clients could not tell. */
 static const char *const reserved[] = {"scan", "if_absent", "if_match", "auth"};
@@ -46,12 +46,6 @@ enum rpc_error rpc_error_of(struct bytes text)
             return (enum rpc_error)i;
     }
     return RPC_OK;
-}
-
-const char *rpc_method_text(enum rpc_method method)
-{
-    assert(method >= RPC_HELLO && method < ARRAY_SIZE(methods));
-    return methods[method].name;
 }
 
 bool rpc_reserved(struct bytes name)
@@ -100,8 +94,8 @@ static int decode_method(struct reader *reader, enum rpc_method *ret_method,
     if (!packed_is_bytes(&name))
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the method must be a string; got %s",
                           packed_type_text(name.type));
-    for (unsigned i = RPC_HELLO; i < ARRAY_SIZE(methods); i++) {
-        if (bytes_equal(name.bytes, bytes_of_string(methods[i].name))) {
+    for (unsigned i = RPC_HELLO; i < RPC_METHOD_END; i++) {
+        if (bytes_equal(name.bytes, bytes_of(rpc_methods[i].name, rpc_methods[i].name_size))) {
             *ret_method = (enum rpc_method)i;
             return 0;
         }
@@ -155,14 +149,15 @@ static bool skip_nil(struct reader *reader)
     return true;
 }
 
-static int decode_parameters(struct reader *reader, unsigned count, struct rpc_request *ret_request,
-                             struct rpc_refusal *ret_refusal)
+static int decode_parameters(struct reader *reader, enum rpc_parameters parameters,
+                             struct rpc_request *ret_request, struct rpc_refusal *ret_refusal)
 {
+    const unsigned count = parameter_lists[parameters].count;
     int r = 0;
 
-    if (count == 1 && rpc_is_command(ret_request->method))
+    if (parameters == RPC_TAKES_PACKED)
         return decode_packed(reader, &ret_request->value);
-    if (ret_request->method == RPC_LIST && skip_nil(reader)) /* all buckets */
+    if (parameters == RPC_TAKES_BUCKET_OR_NIL && skip_nil(reader))
         return 0;
     if (count > 0)
         r = decode_name(reader, "bucket", BUCKET_SIZE_MAX, &ret_request->bucket, ret_refusal);
@@ -176,6 +171,7 @@ static int decode_parameters(struct reader *reader, unsigned count, struct rpc_r
 static int decode_call(struct reader *reader, struct rpc_request *ret_request,
                        struct rpc_refusal *ret_refusal)
 {
+    enum rpc_parameters parameters;
     struct packed given;
     unsigned count;
     int r;
@@ -188,18 +184,15 @@ static int decode_call(struct reader *reader, struct rpc_request *ret_request,
     if (given.type != PACKED_ARRAY)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "the parameters must be an array; got %s",
                           packed_type_text(given.type));
-    count = methods[ret_request->method].parameter_count;
+    parameters = rpc_methods[ret_request->method].parameters;
+    count = parameter_lists[parameters].count;
     if (given.number < count || given.number > count + 1) {
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "%s takes %s and a map of options, if any; got %llu parameters",
-                          methods[ret_request->method].name,
-                          count == 0   ? "no parameters"
-                          : count == 1 ? "one parameter"
-                          : count == 2 ? "bucket, key"
-                                       : "bucket, key, value",
+                          rpc_method_text(ret_request->method), parameter_lists[parameters].text,
                           (unsigned long long)given.number);
     }
-    r = decode_parameters(reader, count, ret_request, ret_refusal);
+    r = decode_parameters(reader, parameters, ret_request, ret_refusal);
     if (r == 0 && given.number > count)
         r = rpc_options_decode(reader, ret_request->method, &ret_request->options, ret_refusal);
     return r;
@@ -244,25 +237,26 @@ int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
 
 void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer)
 {
-    const struct method *method = &methods[request->method];
+    const struct rpc_method_row *method = &rpc_methods[request->method];
+    const unsigned count = parameter_lists[method->parameters].count;
     bool options = request->options.set != 0;
 
     assert(!request->notification);
-    assert(request->method >= RPC_HELLO && request->method < ARRAY_SIZE(methods));
+    assert(request->method >= RPC_HELLO && request->method < RPC_METHOD_END);
     pack_array(buffer, 4);
     pack_uint(buffer, TYPE_REQUEST);
     pack_uint(buffer, request->id);
-    pack_str(buffer, method->name);
-    pack_array(buffer, method->parameter_count + options);
-    if (method->parameter_count == 1 && rpc_is_command(request->method))
+    pack_str_bytes(buffer, bytes_of(method->name, method->name_size));
+    pack_array(buffer, count + options);
+    if (method->parameters == RPC_TAKES_PACKED)
         pack_raw(buffer, request->value);
-    else if (request->method == RPC_LIST && request->bucket.size == 0)
+    else if (method->parameters == RPC_TAKES_BUCKET_OR_NIL && request->bucket.size == 0)
         pack_nil(buffer);
-    else if (method->parameter_count > 0)
+    else if (count > 0)
         pack_bin(buffer, request->bucket);
-    if (method->parameter_count > 1)
+    if (count > 1)
         pack_bin(buffer, request->key);
-    if (method->parameter_count > 2)
+    if (count > 2)
         pack_bin(buffer, request->value);
     if (options)
         rpc_options_encode(&request->options, buffer);

@@ -6,38 +6,7 @@
 
 #include "proto/model/object.h"
 #include "proto/msgpack/write.h"
-
-enum rpc_method {
-    RPC_HELLO = 1,
-    RPC_PING,
-    RPC_GET,
-    RPC_PUT,
-    RPC_DELETE,
-    RPC_STATUS,
-    RPC_LOCATE,
-    RPC_LAYOUT,
-    RPC_RELOAD,
-    RPC_REPAIR,
-    RPC_LIST,
-    RPC_DROP,
-    RPC_TOP,
-    RPC_ADD,
-    RPC_REMOVE,
-    RPC_REPLACE,
-    RPC_WEIGHT,
-    RPC_ZONE,
-    RPC_CANCEL,
-    RPC_HOLD,
-    RPC_PACE,
-    RPC_METHOD_LAST = RPC_PACE,
-};
-
-/* An operator's commands for the whole cluster. They have one parameter at most, which stays
- * packed, in the request's `value`. */
-static inline bool rpc_is_command(enum rpc_method method)
-{
-    return method >= RPC_ADD && method <= RPC_PACE;
-}
+#include "proto/wire/rpc_methods.h"
 
 enum {
     RPC_PROTOCOL_VERSION = 1,
@@ -149,7 +118,6 @@ enum rpc_error {
 const char *rpc_error_text(enum rpc_error error);
 /* RPC_OK: a code that this version does not know. */
 enum rpc_error rpc_error_of(struct bytes text);
-const char *rpc_method_text(enum rpc_method method);
 
 enum { RPC_MESSAGE_SIZE_MAX = 256 };
 

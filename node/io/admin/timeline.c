@@ -7,10 +7,13 @@ void timeline_add(struct timeline *timeline, const struct counters *counters, ui
 {
     struct timeline_point point = {.at_ms = now_ms};
 
-    for (enum rpc_method method = RPC_GET; method <= RPC_DELETE; method++) {
-        struct timeline_requests *requests = method == RPC_GET ? &point.gets : &point.writes;
+    for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
+        struct timeline_requests *requests =
+            rpc_method_is(method, RPC_READS_KEY) ? &point.gets : &point.writes;
         const uint64_t *by_code = counters->requests[method];
 
+        if (!rpc_method_is(method, RPC_ON_KEY))
+            continue;
         for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
             requests->count += by_code[code];
             point.errors += code == RPC_OK ? 0 : by_code[code];

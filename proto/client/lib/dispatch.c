@@ -301,10 +301,9 @@ static void shun(struct endpoint *endpoint, enum rpc_error error, uint64_t now_u
 /* A member's refusal of a change or repair is final. A node that is no member cannot judge it. */
 static bool others_may_help(const struct pending *pending, enum rpc_error error)
 {
-    if (rpc_is_command(pending->request.method) || pending->request.method == RPC_REPAIR)
+    if (rpc_method_is(pending->request.method, RPC_OPERATES))
         return error == RPC_NOT_READY;
-    return pending->request.method == RPC_GET || pending_writes(pending) ||
-           pending_is_page(pending);
+    return rpc_method_is(pending->request.method, RPC_REPEATABLE);
 }
 
 /* Takes a node's error. False: the error is final. */

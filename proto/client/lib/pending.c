@@ -115,10 +115,9 @@ void pending_move(struct pending_table *table, struct pending *pending, enum pen
     enter(table, pending, state == PENDING_WAITING);
 }
 
-static bool has_key(enum shoal_method method)
+static bool takes(const struct shoal_request *request, enum rpc_parameters parameters)
 {
-    return method == SHOAL_GET || method == SHOAL_PUT || method == SHOAL_DELETE ||
-           method == SHOAL_LOCATE;
+    return rpc_methods[request->method].parameters == parameters;
 }
 
 static bool view_valid(struct shoal_bytes view)
@@ -132,7 +131,7 @@ static bool parameter_valid(const struct shoal_request *request)
     const struct bytes packed = bytes_of(request->value.data, request->value.size);
     size_t size;
 
-    if (!rpc_is_command((enum rpc_method)request->method) || request->method == SHOAL_CANCEL)
+    if (!takes(request, RPC_TAKES_PACKED))
         return true;
     return packed.size > 0 && message_size(packed, &scan_request, &size, NULL) == 0 &&
            size == packed.size;
@@ -148,7 +147,8 @@ static int check_sizes(const struct shoal_request *request)
     if (request->bucket.size > SHOAL_BUCKET_SIZE_MAX || request->key.size > SHOAL_KEY_SIZE_MAX ||
         request->value.size > SHOAL_VALUE_SIZE_MAX || context->size > SHOAL_VALUE_SIZE_MAX)
         return SHOAL_E_SIZE;
-    if (has_key(request->method) && (request->bucket.size == 0 || request->key.size == 0))
+    if ((takes(request, RPC_TAKES_KEY) || takes(request, RPC_TAKES_VALUE)) &&
+        (request->bucket.size == 0 || request->key.size == 0))
         return SHOAL_E_SIZE;
     return 0;
 }
@@ -341,12 +341,12 @@ void pending_take(struct pending_table *table, struct pending *pending,
 
 bool pending_is_page(const struct pending *pending)
 {
-    return pending->request.method == RPC_LIST || pending->request.method == RPC_DROP;
+    return rpc_method_is(pending->request.method, RPC_PAGED);
 }
 
 bool pending_writes(const struct pending *pending)
 {
-    return pending->request.method == RPC_PUT || pending->request.method == RPC_DELETE;
+    return rpc_method_is(pending->request.method, RPC_WRITES_KEY);
 }
 
 void pending_clear_reply(struct pending *pending)

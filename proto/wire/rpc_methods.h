@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The table of the methods that clients call; proto/CLIENT_PROTOCOL.md describes them. Decoding,
+ * permissions, dispatch, hello, metrics and libshoal all read it. To add a method, append a row and
+ * write its handler in node/receive_client.c. */
+#pragma once
+
+#include "proto/wire/auth.h"
+
+/* What comes before the map of options. */
+enum rpc_parameters {
+    RPC_TAKES_NOTHING,
+    RPC_TAKES_PACKED, /* one value of any type; it stays packed, in the request's `value` */
+    RPC_TAKES_BUCKET,
+    RPC_TAKES_BUCKET_OR_NIL, /* nil stands for all buckets */
+    RPC_TAKES_KEY,           /* bucket, key */
+    RPC_TAKES_VALUE,         /* bucket, key, value */
+};
+
+/* A method's traits also decide which options it accepts: see rpc_option_table.h. */
+enum rpc_trait {
+    RPC_READS_KEY = 1 << 0,
+    RPC_WRITES_KEY = 1 << 1, /* carries a request id; its errors say whether it may still apply */
+    RPC_PAGED = 1 << 2,      /* works on one page of a bucket's keys */
+    RPC_OPERATES = 1 << 3,   /* an operator's command to the cluster; a member's refusal is final */
+    RPC_PLANNED = 1 << 4,    /* changes the members, by a plan that the operator can see first */
+    RPC_NEEDS_LAYOUT = 1 << 5, /* is refused before its handler runs if the node has no layout */
+    RPC_TRAITS_END = 1 << 6,
+
+    RPC_ON_KEY = RPC_READS_KEY | RPC_WRITES_KEY, /* has a coordinator and a latency histogram */
+    RPC_REPEATABLE = RPC_ON_KEY | RPC_PAGED,     /* after one node's error, another may succeed */
+};
+
+/* Columns: constant, name, role that the client's token needs, parameters, traits, handler.
+ * Only the node expands the last column. The order is that of enum shoal_method. */
+/* clang-format off */
+#define RPC_METHODS(X)                                                                             \
+    X(HELLO,   "hello",   READ,  NOTHING,       0,                               answer_hello)     \
+    X(PING,    "ping",    READ,  NOTHING,       0,                               answer_ping)      \
+    X(GET,     "get",     READ,  KEY,           RPC_READS_KEY,                   coordinate)       \
+    X(PUT,     "put",     WRITE, VALUE,         RPC_WRITES_KEY,                  coordinate)       \
+    X(DELETE,  "delete",  WRITE, KEY,           RPC_WRITES_KEY,                  coordinate)       \
+    X(STATUS,  "status",  READ,  NOTHING,       0,                               answer_status)    \
+    X(LOCATE,  "locate",  READ,  KEY,           RPC_NEEDS_LAYOUT,                answer_locate)    \
+    X(LAYOUT,  "layout",  READ,  NOTHING,       RPC_NEEDS_LAYOUT,                answer_layout)    \
+    X(RELOAD,  "reload",  ADMIN, NOTHING,       0,                               begin_reload)     \
+    X(REPAIR,  "repair",  ADMIN, NOTHING,       RPC_OPERATES | RPC_NEEDS_LAYOUT, begin_repair)     \
+    X(LIST,    "list",    READ,  BUCKET_OR_NIL, RPC_PAGED,                       begin_page)       \
+    X(DROP,    "drop",    WRITE, BUCKET,        RPC_PAGED,                       begin_page)       \
+    X(TOP,     "top",     READ,  NOTHING,       0,                               answer_top)       \
+    X(ADD,     "add",     ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(REMOVE,  "remove",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(REPLACE, "replace", ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(WEIGHT,  "weight",  ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(ZONE,    "zone",    ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(CANCEL,  "cancel",  ADMIN, NOTHING,       RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(HOLD,    "hold",    ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
+    X(PACE,    "pace",    ADMIN, PACKED,        RPC_OPERATES,                    ask_control)
+/* clang-format on */
+
+enum rpc_method {
+    RPC_NO_METHOD = 0, /* the request names none that this version knows */
+#define X(id, ...) RPC_##id,
+    RPC_METHODS(X)
+#undef X
+        RPC_METHOD_END,
+    RPC_METHOD_LAST = RPC_METHOD_END - 1,
+};
+
+struct rpc_method_row {
+    const char *name;
+    size_t name_size;
+    enum auth_role role;
+    enum rpc_parameters parameters;
+    unsigned traits;
+};
+extern const struct rpc_method_row rpc_methods[RPC_METHOD_END];
+
+/* Whether the method has at least one of these traits. */
+static inline bool rpc_method_is(enum rpc_method method, unsigned traits)
+{
+    return rpc_methods[method].traits & traits;
+}
+
+static inline const char *rpc_method_text(enum rpc_method method)
+{
+    assert(method != RPC_NO_METHOD && method < RPC_METHOD_END);
+    return rpc_methods[method].name;
+}
