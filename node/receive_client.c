@@ -40,7 +40,7 @@ static void replace_keys(struct node *node, struct bytes secrets)
 
 static void begin_reload(struct node *node, struct client_call *call)
 {
-    struct rpc_details details = {-1, -1, -1, RELOAD_PAUSE_MS};
+    struct rpc_details details = RPC_RETRY_AFTER(RELOAD_PAUSE_MS, RPC_UNSAID);
     const char *why = "the files were read a moment ago (at most ten times a second); try again";
 
     if (node->env.now_ms < node->reload_ms) {

@@ -98,8 +98,9 @@ static void pack_failure(struct listing *listing, const struct page *page, struc
 {
     const enum rpc_error error = page->failure.error;
     const bool lasting = error == RPC_BAD_REQUEST || error == RPC_TOO_LARGE;
-    const struct rpc_details details = {
-        -1, -1, page->request.method == RPC_DROP ? page->deleted : -1, lasting ? -1 : RETRY_MS};
+    const struct rpc_details details =
+        RPC_RETRY_AFTER(lasting ? RPC_UNSAID : RETRY_MS,
+                        page->request.method == RPC_DROP ? page->deleted : RPC_UNSAID);
 
     assert(error != RPC_OK);
     rpc_error_encode(answer, page->request.id, error, page->failure.message, &details);

@@ -141,7 +141,7 @@ void requests_begin_queued(struct requests *requests)
 {
     while (requests->first_queued && may_begin_large(requests, requests->first_queued)) {
         struct request *request = requests->first_queued;
-        struct rpc_details details = {-1, -1, request->options.retry, -1};
+        struct rpc_details details = RPC_MAY_APPLY(request->options.retry);
 
         assert(request->queued);
         request_unqueue(requests, request);
@@ -206,7 +206,7 @@ bool request_queue_again(struct requests *requests, struct request *first, uint6
  * makes it try again. */
 static void refuse_late(struct requests *requests, struct request *request)
 {
-    const struct rpc_details details = {-1, -1, 0, -1};
+    const struct rpc_details details = RPC_NOT_APPLIED;
 
     assert(!request->begun);
     if (request->forwarded_here) {
@@ -264,7 +264,7 @@ void requests_set_leaving(struct requests *requests, bool leaving)
 void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
                      enum rpc_error error, const char *why)
 {
-    struct rpc_details details = {-1, -1, request->options.retry, retry_after_ms(error)};
+    struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), request->options.retry);
     struct buffer *answer = answer_buffer(requests);
 
     rpc_error_encode(answer, request->id, error, why, &details);
@@ -339,7 +339,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
     }
     error = admission(requests, &decoded, charge, FORWARDED_TIMES, &why);
     if (error != RPC_OK) {
-        struct rpc_details details = {-1, -1, decoded.options.retry, retry_after_ms(error)};
+        struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), decoded.options.retry);
 
         rpc_error_encode(&answer, decoded.id, error, why.text, &details);
         reply.payload = buffer_bytes(&answer);

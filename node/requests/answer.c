@@ -72,7 +72,7 @@ static void send_answer(struct requests *requests, struct request *request,
 /* The answer is too large. If the request is a write, it was applied. */
 static void fail_oversized(struct requests *requests, struct request *request)
 {
-    const struct rpc_details details = {-1, -1, 1, -1};
+    const struct rpc_details details = RPC_MAY_APPLY(true);
 
     assert(!request->answered);
     request_fail(
@@ -307,9 +307,11 @@ static void name_catching_up(const struct request *request, struct buffer *ret_w
 void answer_get_failed(struct requests *requests, struct request *request)
 {
     CLEANUP(buffer_fini) struct buffer words = {0};
-    struct rpc_details details = {(int)request->r, (int)get_coordinator_counted(&request->get), -1,
-                                  RETRY_LATER_MS};
-    const struct rpc_details nothing_done = {-1, -1, 0, -1};
+    struct rpc_details details = {.needed = (int)request->r,
+                                  .got = (int)get_coordinator_counted(&request->get),
+                                  .may_apply = RPC_UNSAID,
+                                  .retry_after_ms = RETRY_LATER_MS};
+    const struct rpc_details nothing_done = RPC_NOT_APPLIED;
     const char *lacking;
 
     assert(request->get.answered);
@@ -387,7 +389,10 @@ void answer_put_failed(struct requests *requests, struct request *request)
                  [PUT_LACKS_PW] = {"pw", "owners"},
                  [PUT_LACKS_DW] = {"dw", "disks"}};
     const struct put_coordinator *put = &request->put;
-    struct rpc_details details = {(int)put->needed, (int)put->got, 1, RETRY_LATER_MS};
+    struct rpc_details details = {.needed = (int)put->needed,
+                                  .got = (int)put->got,
+                                  .may_apply = true,
+                                  .retry_after_ms = RETRY_LATER_MS};
     const bool late = put->outcome == PUT_E_TIMEOUT;
 
     assert(put->outcome != PUT_OK);

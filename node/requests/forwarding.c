@@ -102,7 +102,8 @@ static void encode_for_owner(struct requests *requests, struct request *request,
 static enum request_next fail_unreachable(struct requests *requests, struct request *request)
 {
     const struct node_config *config = &requests->env->config;
-    struct rpc_details details = {(int)request->w, 0, 0, RETRY_LATER_MS};
+    struct rpc_details details = {
+        .needed = (int)request->w, .got = 0, .may_apply = false, .retry_after_ms = RETRY_LATER_MS};
     enum rpc_error error = RPC_UNAVAILABLE;
     const char *why = "no node that may coordinate this write can be reached from here";
 
@@ -243,7 +244,7 @@ enum request_next forwarding_hop(struct requests *requests, struct request *requ
                    &message, (struct after){0});
     if (!request->forward_call) {
         return request_fail(requests, request, RPC_OVERLOADED,
-                            &(struct rpc_details){-1, -1, request->options.retry, RETRY_SOON_MS},
+                            &RPC_RETRY_AFTER(RETRY_SOON_MS, request->options.retry),
                             "the loop that has this key has too much under way (" PEER_LIMITS_TEXT
                             ")");
     }
@@ -272,7 +273,7 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
 
 enum request_next forwarding_lost(struct requests *requests, struct request *request)
 {
-    struct rpc_details details = {-1, -1, 1, -1};
+    struct rpc_details details = RPC_MAY_APPLY(true);
 
     assert(!request->forward_call);
     request->forward_lost = true;

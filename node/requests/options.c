@@ -42,7 +42,7 @@ static bool resolve_option(struct requests *requests, struct request *request,
     if (!(request->options.set & option))
         resolved = MIN(resolved, (int32_t)request->n);
     if (resolved < least || resolved > (int32_t)request->n) {
-        struct rpc_details details = {-1, -1, 0, -1};
+        struct rpc_details details = RPC_NOT_APPLIED;
 
         request_fail(requests, request, RPC_BAD_REQUEST, &details,
                      "`%s` is %d; it must be %d to %u, the number of copies of the key (n)", name,
@@ -87,7 +87,7 @@ void options_for_other_owners(const struct request *request, struct put_options 
 
 bool options_open_context(struct requests *requests, struct request *request)
 {
-    struct rpc_details details = {-1, -1, 0, -1};
+    struct rpc_details details = RPC_NOT_APPLIED;
     int r;
 
     if (!request->options.context.data)

@@ -65,7 +65,7 @@ static bool outgrows(const struct requests *requests, const struct request *requ
 /* Where only its share of memory_max is full, the get waits for room instead. */
 static enum request_next fail_outgrown(struct requests *requests, struct request *request)
 {
-    const struct rpc_details details = {-1, -1, -1, RETRY_SOON_MS};
+    const struct rpc_details details = RPC_RETRY_AFTER(RETRY_SOON_MS, RPC_UNSAID);
     const bool waits = requests->env->answers_pile_up || requests->env->intake_max != UINT64_MAX;
 
     assert(request->method == RPC_GET);

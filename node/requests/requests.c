@@ -256,7 +256,7 @@ void requests_down(struct requests *requests, const struct call_for *call)
 /* For a request that no coordinator machine watches. */
 static enum request_next fail_late(struct requests *requests, struct request *request)
 {
-    struct rpc_details details = {-1, -1, 0, -1};
+    struct rpc_details details = RPC_NOT_APPLIED;
 
     assert(requests->env->now_ms >= request->deadline_ms);
     if (request->queued) {
@@ -298,7 +298,7 @@ static enum request_next get_timer(struct requests *requests, struct request *re
 /* Meanwhile the node may have been paused, or have learned that it was removed. */
 static enum request_next route_again(struct requests *requests, struct request *request, bool over)
 {
-    const struct rpc_details details = {-1, -1, request->options.retry, RETRY_LATER_MS};
+    const struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->options.retry);
 
     assert(request->linking);
     if (!over && !requests->cluster->is_out) {

@@ -23,7 +23,7 @@ static enum request_next decline(struct request *request, enum message_outcome w
 static enum request_next fail_local(struct requests *requests, struct request *request,
                                     enum rpc_error error, const char *why)
 {
-    struct rpc_details details = {-1, -1, 0, -1};
+    struct rpc_details details = RPC_NOT_APPLIED;
 
     assert(!request->put_started); /* the error says that this attempt changed nothing */
     return request_fail(requests, request, error, &details, "%s", why);
@@ -34,7 +34,7 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
                             const struct object *object, unsigned count_before, size_t bytes_before)
 {
     const struct node_config *config = &requests->env->config;
-    const struct rpc_details unchanged = {-1, -1, 0, -1};
+    const struct rpc_details unchanged = RPC_NOT_APPLIED;
 
     if (object->version_count > config->siblings_max && object->version_count > count_before) {
         request_fail(requests, request, RPC_TOO_MANY_SIBLINGS, &unchanged,
@@ -67,7 +67,7 @@ static bool change(struct requests *requests, struct request *request,
     if (request->was_applied && !request->options.retry && !request_mints(request)) {
         /* A late first attempt has no client any more. A new delete must not seem to succeed. */
         request_fail(
-            requests, request, RPC_BAD_REQUEST, &(struct rpc_details){-1, -1, 1, -1},
+            requests, request, RPC_BAD_REQUEST, &RPC_MAY_APPLY(true),
             "a delete with this 'request_id' was applied before; give each write its own id");
         return false;
     }
@@ -92,7 +92,7 @@ static enum request_next fail_store(struct requests *requests, struct request *r
     if (request->forwarded_here || why != MESSAGE_OVERLOADED)
         return decline(request, why);
     return request_fail(
-        requests, request, RPC_OVERLOADED, &(struct rpc_details){-1, -1, 0, RETRY_SOON_MS},
+        requests, request, RPC_OVERLOADED, &RPC_RETRY_AFTER(RETRY_SOON_MS, false),
         "this loop holds as much as it may for its disk (unsynced_bytes_max: %" PRIu64
         " bytes), or for owners that are down (kept_bytes_max: %" PRIu64 " bytes); try again later",
         options->unsynced_bytes_max, options->kept_bytes_max);
@@ -183,7 +183,7 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
     if (request->forwarded_here)
         return decline(request, MESSAGE_OVERLOADED);
     return request_fail(
-        requests, request, RPC_OVERLOADED, &(struct rpc_details){-1, -1, 0, RETRY_SOON_MS},
+        requests, request, RPC_OVERLOADED, &RPC_RETRY_AFTER(RETRY_SOON_MS, false),
         "this node has too much under way for a key of this size (inflight_bytes_max allows "
         "%" PRIu64 " bytes for each loop); try again later",
         requests->env->config.inflight_bytes_max);
@@ -327,7 +327,10 @@ enum request_next writing_start(struct requests *requests, struct request *reque
 enum request_next writing_after_read(struct requests *requests, struct request *request)
 {
     const struct get_coordinator *get = &request->get;
-    struct rpc_details details = {(int)request->r, (int)get_coordinator_counted(get), 0, -1};
+    struct rpc_details details = {.needed = (int)request->r,
+                                  .got = (int)get_coordinator_counted(get),
+                                  .may_apply = false,
+                                  .retry_after_ms = RPC_UNSAID};
     bool blind_delete = !request_mints(request) && !request->has_context;
     bool forgotten;
 
@@ -345,8 +348,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
                     recent_forgot(requests->replica->recent, &request->options.request_id,
                                   requests->env->now_ms, requests->env->wall_ms);
         if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */
-            return request_fail(requests, request, RPC_UNKNOWN,
-                                &(struct rpc_details){-1, -1, 0, -1},
+            return request_fail(requests, request, RPC_UNKNOWN, &RPC_NOT_APPLIED,
                                 "this was first sent too long ago to say whether it was done "
                                 "(purge_delay is %" PRIu64 " ms); read "
                                 "the key, and put under a new 'request_id' what is still wanted",

@@ -148,12 +148,19 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
 /* An answer is [1, id, nil, result]: call this, then pack exactly one value. */
 void rpc_answer_begin(struct buffer *buffer, uint32_t id);
 
-struct rpc_details { /* of a failed request; fields that are negative are left out */
+enum { RPC_UNSAID = -1 };
+
+struct rpc_details { /* of a failed request; fields that are RPC_UNSAID are left out */
     int needed, got;
     int may_apply; /* 1: the write may still happen or have happened; 0: it has not */
     int64_t retry_after_ms;
 };
-#define RPC_NO_DETAILS ((struct rpc_details){-1, -1, -1, -1})
+#define RPC_RETRY_AFTER(ms, may)                                                                   \
+    ((struct rpc_details){                                                                         \
+        .needed = RPC_UNSAID, .got = RPC_UNSAID, .may_apply = (may), .retry_after_ms = (ms)})
+#define RPC_MAY_APPLY(may) RPC_RETRY_AFTER(RPC_UNSAID, may)
+#define RPC_NOT_APPLIED    RPC_MAY_APPLY(false)
+#define RPC_NO_DETAILS     RPC_MAY_APPLY(RPC_UNSAID)
 
 /* [1, id, [code, message, details], nil] */
 void rpc_error_encode(struct buffer *buffer, uint32_t id, enum rpc_error error, const char *message,

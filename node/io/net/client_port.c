@@ -50,7 +50,7 @@ static void stranger_remove(struct stranger *stranger)
 
 static void refuse_surplus(struct connection *connection, struct bytes message)
 {
-    const struct rpc_details details = {-1, -1, 0, SURPLUS_RETRY_MS};
+    const struct rpc_details details = RPC_RETRY_AFTER(SURPLUS_RETRY_MS, false);
     CLEANUP(buffer_fini) struct buffer answer = {0};
     CLEANUP(buffer_fini) struct buffer scratch = {0};
     char words[RPC_MESSAGE_SIZE_MAX], address[ADDRESS_TEXT_SIZE];

@@ -146,7 +146,7 @@ static inline void answer_error(struct fixture *f, uint64_t link, uint32_t id, e
 
 static inline void refuse_next(struct fixture *f, enum rpc_error error, int may_apply)
 {
-    const struct rpc_details details = {-1, -1, may_apply, -1};
+    const struct rpc_details details = RPC_MAY_APPLY(may_apply);
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
     assert_non_null(hear(f));
