@@ -23,7 +23,7 @@ static void ask_for_layout(struct node *node)
             !member->meta.layout_digest || !peer_usable(peer))
             continue;
         node->layout_fetch.asked_ms = node->env.now_ms;
-        (void)peers_call(&node->peers, peer, (struct call_for){.kind = CALL_LAYOUT}, &ask,
+        (void)peers_call(&node->peers, peer, (struct call_for){.kind = CALL_PLAIN}, &ask,
                          (struct after){0});
         return;
     }

@@ -5,30 +5,125 @@
 
 enum { HOLD_MS = 500, HELD_BYTES_MAX = 16 << 20, LATER_TELL_MS = 20 };
 
-static void dispatch_request(struct node *node, uint64_t link, const struct message *message)
-{
-    if (message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ) {
-        replica_serve(&node->replica, link, message);
-    } else if (message->kind == MESSAGE_FORWARD) {
-        requests_begin_forwarded(&node->requests, link, message);
-    } else if (message->kind == MESSAGE_LIST) {
-        listing_question(&node->listing, link, message);
-    } else if (message->kind == MESSAGE_EXCHANGE) {
-        anti_entropy_question(&node->background, link, message);
-    } else if (message->kind == MESSAGE_PURGE) {
-        purging_question(&node->background, link, message);
-    } else if (message->kind == MESSAGE_PING) {
-        const struct message pong = {.kind = MESSAGE_PONG,
-                                     .id = message->id,
-                                     .clock_ms = node->env.now_ms,
-                                     .wall_ms = node->env.wall_ms,
-                                     .payload = repair_status_answer(&node->background, message)};
+/* --- The handlers of MESSAGE_TABLE. serve_<name> takes a peer's request. end_<name> takes the end
+ * of this loop's call: `end->message` is the reply, or NULL if none will come. --- */
 
-        peers_send(&node->peers, link, &pong, (struct after){0});
-    } else if (message->kind == MESSAGE_LAYOUT_GET) {
-        layout_fetch_answer(node, link, message);
-    }
+static void serve_ping(struct node *node, uint64_t link, const struct message *request)
+{
+    const struct message pong = {.kind = MESSAGE_PONG,
+                                 .id = request->id,
+                                 .clock_ms = node->env.now_ms,
+                                 .wall_ms = node->env.wall_ms,
+                                 .payload = repair_status_answer(&node->background, request)};
+
+    peers_send(&node->peers, link, &pong, (struct after){0});
 }
+
+static void end_ping(struct node *node, const struct arrival *end)
+{
+    if (end->message && !end->peer->ignored && end->link == end->peer->interactive.link)
+        repair_status_pong(&node->background, end->peer, end->message);
+}
+
+static void tell_coordinator(struct node *node, const struct arrival *end)
+{
+    if (end->message)
+        requests_reply(&node->requests, &end->call, end->message);
+    else
+        requests_failed(&node->requests, &end->call, end->outcome);
+}
+
+static void serve_apply(struct node *node, uint64_t link, const struct message *request)
+{
+    replica_serve(&node->replica, link, request);
+}
+
+/* Read repair does not wait for its reply. */
+static void end_apply(struct node *node, const struct arrival *end)
+{
+    if (end->call.kind == CALL_PUT)
+        tell_coordinator(node, end);
+    else if (end->call.kind == CALL_HANDOFF)
+        hint_delivery_reply(&node->background, end->call.owner, end->message);
+    else if (end->call.kind == CALL_HANDOVER)
+        handover_reply(&node->background, &end->call, end->message);
+}
+
+static void serve_read(struct node *node, uint64_t link, const struct message *request)
+{
+    replica_serve(&node->replica, link, request);
+}
+
+static void end_read(struct node *node, const struct arrival *end)
+{
+    tell_coordinator(node, end);
+}
+
+static void serve_forward(struct node *node, uint64_t link, const struct message *request)
+{
+    requests_begin_forwarded(&node->requests, link, request);
+}
+
+static void end_forward(struct node *node, const struct arrival *end)
+{
+    if (end->call.kind == CALL_DROP)
+        listing_reply(&node->listing, &end->call, end->message);
+    else
+        tell_coordinator(node, end);
+}
+
+static void serve_layout_get(struct node *node, uint64_t link, const struct message *request)
+{
+    layout_fetch_answer(node, link, request);
+}
+
+static void end_layout_get(struct node *node, const struct arrival *end)
+{
+    if (end->message)
+        layout_fetch_learned(node, end->message->payload);
+}
+
+static void serve_exchange(struct node *node, uint64_t link, const struct message *request)
+{
+    anti_entropy_question(&node->background, link, request);
+}
+
+static void end_exchange(struct node *node, const struct arrival *end)
+{
+    if (end->call.kind == CALL_OFFER)
+        handover_reply(&node->background, &end->call, end->message);
+    else
+        anti_entropy_answer(&node->background, end->peer, end->call.target, end->message);
+}
+
+static void serve_purge(struct node *node, uint64_t link, const struct message *request)
+{
+    purging_question(&node->background, link, request);
+}
+
+static void end_purge(struct node *node, const struct arrival *end)
+{
+    purging_answer(&node->background, end->call.target, end->message);
+}
+
+static void serve_list(struct node *node, uint64_t link, const struct message *request)
+{
+    listing_question(&node->listing, link, request);
+}
+
+static void end_list(struct node *node, const struct arrival *end)
+{
+    listing_reply(&node->listing, &end->call, end->message);
+}
+
+#define HANDLERS(name, link, feature, request, reply)                                              \
+    [MESSAGE_KIND_OF request] = {serve_##name, end_##name},
+static const struct {
+    void (*serve)(struct node *node, uint64_t link, const struct message *request);
+    void (*end)(struct node *node, const struct arrival *end);
+} handlers[MESSAGE_KIND_END] = {MESSAGE_TABLE(HANDLERS)};
+
+/* --- dispatch --- */
 
 /* The sender may have entered an epoch with other owners before this loop has. True: the request
  * waits for that epoch. */
@@ -74,7 +169,8 @@ static void on_request(struct node *node, const struct arrival *arrival, uint64_
         foreign.cluster_id = 0;
         request = &foreign;
     }
-    dispatch_request(node, arrival->link, request);
+    if (handlers[request->kind].serve) /* a late hello or refusal is ignored */
+        handlers[request->kind].serve(node, arrival->link, request);
 }
 
 void receive_peer_held(struct node *node)
@@ -96,53 +192,6 @@ void receive_peer_held(struct node *node)
     assert(!reader.failed);
 }
 
-/* A reply, or the news that none will come. */
-static void on_call_end(struct node *node, const struct arrival *arrival)
-{
-    const struct message *reply = arrival->message;
-
-    switch (arrival->call.kind) {
-    case CALL_GET:
-    case CALL_PUT:
-    case CALL_FORWARD:
-        if (reply)
-            requests_reply(&node->requests, &arrival->call, reply);
-        else
-            requests_failed(&node->requests, &arrival->call, arrival->outcome);
-        break;
-    case CALL_EXCHANGE:
-        anti_entropy_answer(&node->background, arrival->peer, arrival->call.target, reply);
-        break;
-    case CALL_OFFER:
-    case CALL_HANDOVER:
-        handover_reply(&node->background, &arrival->call, reply);
-        break;
-    case CALL_PURGE:
-        purging_answer(&node->background, arrival->call.target, reply);
-        break;
-    case CALL_HANDOFF:
-        hint_delivery_reply(&node->background, arrival->call.owner, reply);
-        break;
-    case CALL_PAGE:
-    case CALL_SCAN:
-    case CALL_DROP:
-        listing_reply(&node->listing, &arrival->call, reply);
-        break;
-    case CALL_PING:
-        if (reply && !arrival->peer->ignored && arrival->link == arrival->peer->interactive.link)
-            repair_status_pong(&node->background, arrival->peer, reply);
-        break;
-    case CALL_LAYOUT:
-        if (reply)
-            layout_fetch_learned(node, reply->payload);
-        break;
-    case CALL_REPAIR:
-    case CALL_ABANDONED:
-    case CALL_FREE:
-        break;
-    }
-}
-
 static void on_arrival(struct node *node, const struct arrival *arrival)
 {
     const enum call_kind call = arrival->call.kind;
@@ -153,7 +202,7 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
         break;
     case ARRIVAL_REPLY:
     case ARRIVAL_LOST:
-        on_call_end(node, arrival);
+        handlers[arrival->asked].end(node, arrival);
         break;
     case ARRIVAL_DOWN:
         if (call == CALL_GET || call == CALL_PUT || call == CALL_FORWARD)

@@ -313,7 +313,7 @@ static bool begin_merge(struct background *background, struct epoch *epoch, stru
 /* The link on which the peer can be asked; 0: none. */
 static uint64_t exchange_link(const struct peer *peer)
 {
-    return peer_usable(peer) && peer->bulk.greeted && (peer->features & MESSAGE_FEATURE_EXCHANGE)
+    return peer_usable(peer) && peer->bulk.greeted && peer_serves(peer, MESSAGE_EXCHANGE)
                ? peer->bulk.link
                : 0;
 }

@@ -197,7 +197,7 @@ static bool call_member(struct background *background, const struct purge_questi
     cluster_stamp(background->cluster->epoch, &message);
     return peer_usable(peer) &&
            peers_call(background->peers, peer,
-                      (struct call_for){CALL_PURGE, background, question->number}, &message,
+                      (struct call_for){CALL_PLAIN, background, question->number}, &message,
                       (struct after){0});
 }
 

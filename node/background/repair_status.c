@@ -35,7 +35,7 @@ static void set_bit(struct buffer *bits, unsigned index)
 
 static bool compares(const struct peer *peer)
 {
-    return peer->features & MESSAGE_FEATURE_EXCHANGE;
+    return peer_serves(peer, MESSAGE_EXCHANGE);
 }
 
 /* NULL: the peer is down, or has not reported on its present link. */

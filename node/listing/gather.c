@@ -102,7 +102,7 @@ static void ask_owner(struct listing *listing, struct gather *gather, unsigned i
     cluster_stamp(gather->epoch, &message);
     if (!peer_usable(peer)) {
         owner->trouble = "is down";
-    } else if (!peer->local && !(peer->features & MESSAGE_FEATURE_LIST)) {
+    } else if (!peer_serves(peer, MESSAGE_LIST)) {
         owner->trouble = "runs a version that cannot list (upgrade it)";
     } else {
         owner->call = peers_call(listing->peers, peer, (struct call_for){CALL_SCAN, gather, index},

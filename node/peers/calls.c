@@ -76,6 +76,7 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
     assert(lane->link != 0);
     call = call_new(peers);
     call->kind = what.kind;
+    call->asked = message->kind;
     call->bytes = bytes;
     call->lane = lane;
     call->owner = what.owner;
@@ -100,17 +101,18 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
     return call;
 }
 
-/* Background work has a link of its own, so that requests and pings never wait behind it. */
+/* Background work has a link of its own, so that requests and pings never wait behind it. That
+ * includes the copies that no client waits for. */
 struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
                         struct message *message, struct after after)
 {
-    bool bulk = what.kind == CALL_HANDOFF || what.kind == CALL_REPAIR ||
-                what.kind == CALL_EXCHANGE || what.kind == CALL_PURGE || what.kind == CALL_OFFER ||
-                what.kind == CALL_HANDOVER;
+    const enum message_link link = message_rules[message->kind].link;
+    bool bulk = link == MESSAGE_LINK_BULK || what.kind == CALL_HANDOFF ||
+                what.kind == CALL_REPAIR || what.kind == CALL_HANDOVER;
 
-    if (!peer || peer->ignored)
+    if (!peer || peer->ignored || !peer_serves(peer, message->kind))
         return NULL;
-    bulk |= what.kind == CALL_SCAN && peer->bulk.greeted;
+    bulk |= link == MESSAGE_LINK_BULK_IF_UP && peer->bulk.greeted;
     return lane_call(peers, bulk && !peer->local ? &peer->bulk : &peer->interactive, what, message,
                      after);
 }
@@ -178,46 +180,13 @@ void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kin
     }
 }
 
-static enum message_kind answer_kind(enum call_kind kind)
-{
-    assert(kind != CALL_FREE);
-    switch (kind) {
-    case CALL_PING:
-        return MESSAGE_PONG;
-    case CALL_GET:
-        return MESSAGE_READ_REPLY;
-    case CALL_PUT:
-    case CALL_REPAIR:
-    case CALL_HANDOFF:
-    case CALL_HANDOVER:
-        return MESSAGE_APPLIED;
-    case CALL_PAGE:
-    case CALL_SCAN:
-        return MESSAGE_LISTED;
-    case CALL_DROP:
-    case CALL_FORWARD:
-        return MESSAGE_FORWARDED;
-    case CALL_LAYOUT:
-        return MESSAGE_LAYOUT;
-    case CALL_PURGE:
-        return MESSAGE_PURGED;
-    case CALL_EXCHANGE:
-    case CALL_OFFER:
-        return MESSAGE_EXCHANGED;
-    case CALL_FREE:
-    case CALL_ABANDONED:
-        break;
-    }
-    return MESSAGE_KIND_END;
-}
-
 bool call_answered(struct peers *peers, struct lane *lane, const struct message *message)
 {
     const struct call *call = call_find(peers, message->id);
 
     if (!call || call->lane != lane)
         return true;
-    if (call->kind != CALL_ABANDONED && message->kind != answer_kind(call->kind))
+    if (call->kind != CALL_ABANDONED && message->kind != message_rules[call->asked].reply)
         return false;
     if (message->kind == MESSAGE_READ_REPLY) /* late ones too */
         latency_add(&lane->peer->latency, peers->env->now_us - call->sent_us);

@@ -19,8 +19,8 @@ void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_i
     const struct last_hello *greeter = greeter_id ? map_get(&peers->last_hellos, greeter_id) : NULL;
     struct message hello = {
         .kind = MESSAGE_HELLO,
-        .features = (peers->env->config.aes ? MESSAGE_FEATURE_AES : 0) | MESSAGE_FEATURE_EXCHANGE |
-                    MESSAGE_FEATURE_LIST,
+        .features =
+            (peers->env->config.aes ? MESSAGE_FEATURE_AES : 0) | MESSAGE_FEATURES_OF_REQUESTS,
         .flags = greeter && greeter->older ? MESSAGE_OLDER : 0,
         .version_min = LINK_VERSION,
         .version_max = LINK_VERSION,

@@ -37,6 +37,8 @@ void peers_queue(struct peers *peers, struct arrival arrival)
     peers->arrivals[peers->arrival_count++] = arrival;
 }
 
+static_assert(MESSAGE_KIND_END <= UINT8_MAX, "an arrival keeps the kind in one byte");
+
 /* False: the call has ended since, or its owner has abandoned it. */
 static bool take_call(struct peers *peers, struct arrival *arrival)
 {
@@ -45,6 +47,7 @@ static bool take_call(struct peers *peers, struct arrival *arrival)
     if (!call)
         return false;
     arrival->call = (struct call_for){call->kind, call->owner, call->target};
+    arrival->asked = (uint8_t)call->asked;
     arrival->peer = call->lane->peer;
     if (arrival->kind != ARRIVAL_DOWN)
         call_end(peers, call);

@@ -69,8 +69,10 @@ struct peer {
     uint64_t told_wall_ms, told_awake_ms; /* the Unix time that it told last (0: none), and when */
 };
 
+/* The purpose of a call, where its message does not say enough. */
 enum call_kind {
     CALL_FREE = 0,
+    CALL_PLAIN, /* the message has only one purpose */
     CALL_PING,
     CALL_GET,
     CALL_PUT,
@@ -80,11 +82,9 @@ enum call_kind {
     CALL_SCAN, /* for one owner's slice */
     CALL_DROP, /* a delete for `drop` */
     CALL_HANDOFF,
-    CALL_LAYOUT,
     CALL_EXCHANGE,
     CALL_OFFER,
     CALL_HANDOVER,
-    CALL_PURGE,
     CALL_ABANDONED, /* its owner has given up; its bytes may still be queued */
 };
 
@@ -99,6 +99,7 @@ struct call_for {
 struct call {
     uint64_t id;
     enum call_kind kind;
+    enum message_kind asked;
     struct lane *lane;
     void *owner;     /* struct request, struct handoff_item */
     unsigned target; /* index in the owner's preference list */
@@ -121,6 +122,7 @@ enum arrival_kind {
 struct arrival {
     enum arrival_kind kind;
     uint8_t outcome;
+    uint8_t asked;    /* with `call`: the enum message_kind of its request */
     bool from_member; /* cluster_listens_to its sender */
     uint64_t link, call_id;
     const struct message *message; /* lives until the step ends */
@@ -187,6 +189,12 @@ static inline bool peer_usable(const struct peer *peer)
     return peer && peer->interactive.greeted && !peer->interactive.down && !peer->ignored;
 }
 
+/* Whether the peer's version has this request. */
+static inline bool peer_serves(const struct peer *peer, enum message_kind kind)
+{
+    return !(message_rules[kind].feature & ~peer->features) || peer->local;
+}
+
 /* No attempt to connect has succeeded or failed yet. NULL: gossip has not shown the peer. */
 static inline bool peer_untried(const struct peer *peer)
 {
@@ -210,7 +218,8 @@ struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a lin
 
 #define PEER_LIMITS_TEXT "at most 65,536 calls or 48 MiB may wait for one loop"
 
-/* Sends `message` with a fresh id. NULL: there is no link, or too much waits for the peer. */
+/* Sends `message` with a fresh id. NULL: there is no link, the peer does not serve such
+ * requests, or too much waits for it. */
 struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
                         struct message *message, struct after after);
 /* The owner is told nothing more. Until the reply comes, the call still counts as outstanding. */

@@ -4,44 +4,46 @@
 #include "proto/base/hash.h"
 #include "proto/msgpack/read.h"
 
-/* The keys of the map. On the wire: only append. */
-enum field {
-    FIELD_KIND = 0,
-    FIELD_ID = 1,
-    FIELD_FLAGS = 2,
-    FIELD_OUTCOME = 3,
-    FIELD_CLUSTER_ID = 4,
-    FIELD_TARGET = 5,
-    FIELD_TIMEOUT_MS = 6,
-    FIELD_STORE_ID = 7,
-    FIELD_BUCKET = 8,
-    FIELD_KEY = 9,
-    FIELD_OBJECT = 10,
-    FIELD_PAYLOAD = 11,
-    FIELD_DIGEST = 12,
-    FIELD_REQUEST_ID = 13,
-    FIELD_TEXT = 14,
-    FIELD_VERSION_MIN = 15,
-    FIELD_VERSION_MAX = 16,
-    FIELD_FEATURES = 17,
-    FIELD_NODE_ID = 18,
-    FIELD_INCARNATION = 19,
-    FIELD_PURGE_ROUND = 20,
-    FIELD_NAME = 21,
-    FIELD_CLUSTER = 22,
-    FIELD_PARTITIONS = 23,
-    FIELD_N_MAX = 24,
-    FIELD_EXPECT = 25,
-    FIELD_LOOP = 26,
-    FIELD_LOOPS = 27,
-    FIELD_CLOCK_MS = 28,
-    FIELD_WALL_MS = 29,
-    FIELD_CREDIT = 30,
-    FIELD_PAUSE_MS = 31,
-    FIELD_PREDECESSOR = 32,
-    FIELD_EPOCH = 33,
-    FIELD_END
-};
+/* ROW(key on the wire, member of struct message, type, min, max). Keys ascend. A bound that depends
+ * on the configuration is checked by the field's user. */
+#define FIELD_TABLE(ROW)                                                                           \
+    ROW(0, kind, U32, 1, MESSAGE_KIND_END - 1)                                                     \
+    ROW(1, id, U64, 0, UINT64_MAX)                                                                 \
+    ROW(2, flags, U32, 0, UINT32_MAX)                                                              \
+    ROW(3, outcome, U32, 0, MESSAGE_OUTCOME_END - 1)                                               \
+    ROW(4, cluster_id, U64, 0, UINT64_MAX)                                                         \
+    ROW(5, target, U64, 0, UINT64_MAX)                                                             \
+    ROW(6, timeout_ms, U32, 0, 60000)                                                              \
+    ROW(7, store_id, U64, 0, UINT64_MAX)                                                           \
+    ROW(8, bucket, BYTES, 1, BUCKET_SIZE_MAX)                                                      \
+    ROW(9, key, BYTES, 1, KEY_SIZE_MAX)                                                            \
+    ROW(10, object, BYTES, 1, FRAME_SIZE_MAX)                                                      \
+    ROW(11, payload, BYTES, 1, FRAME_SIZE_MAX)                                                     \
+    ROW(12, digest, HASH, 0, 0)                                                                    \
+    ROW(13, request_id, ID16, 0, 0)                                                                \
+    ROW(14, text, LINE, 1, MESSAGE_TEXT_SIZE_MAX)                                                  \
+    ROW(15, version_min, U32, 1, UINT32_MAX)                                                       \
+    ROW(16, version_max, U32, 1, UINT32_MAX)                                                       \
+    ROW(17, features, U64, 0, UINT64_MAX)                                                          \
+    ROW(18, node_id, U64, 1, UINT64_MAX)                                                           \
+    ROW(19, incarnation, U64, 0, UINT64_MAX)                                                       \
+    ROW(20, purge_round, U64, 0, UINT64_MAX)                                                       \
+    ROW(21, name, LINE, 1, MESSAGE_NAME_SIZE_MAX)                                                  \
+    ROW(22, cluster, LINE, 1, CLUSTER_NAME_SIZE_MAX)                                               \
+    ROW(23, partitions, U32, 1, UINT32_MAX)                                                        \
+    ROW(24, n_max, U32, 1, UINT32_MAX)                                                             \
+    ROW(25, expect, LINES, 0, MESSAGE_EXPECT_SIZE_MAX)                                             \
+    ROW(26, loop, U32, 0, UINT8_MAX)                                                               \
+    ROW(27, loops, U32, 0, UINT8_MAX)                                                              \
+    ROW(28, clock_ms, U64, 0, UINT64_C(1) << 52)                                                   \
+    ROW(29, wall_ms, U64, 0, UINT64_C(1) << 52)                                                    \
+    ROW(30, credit, U32, 0, UINT32_MAX)                                                            \
+    ROW(31, pause_ms, U32, 0, 60000)                                                               \
+    ROW(32, predecessor, U64, 0, UINT64_MAX)                                                       \
+    ROW(33, epoch, U64, 0, UINT64_MAX)
+
+#define FIELD_NUMBER(key, member, type, min, max) FIELD_##member = (key),
+enum field { FIELD_TABLE(FIELD_NUMBER) FIELD_END };
 
 enum field_type {
     FIELD_U32 = 1,
@@ -59,83 +61,37 @@ struct field_rule {
     uint64_t min, max; /* of the number, or of the size */
 };
 
-#define AT(field) offsetof(struct message, field)
+#define FIELD_RULE(key, member, type, min, max)                                                    \
+    [key] = {FIELD_##type, offsetof(struct message, member), min, max},
+static const struct field_rule fields[FIELD_END] = {FIELD_TABLE(FIELD_RULE)};
 
-/* Where only the sender's configuration can tell, bounds are left to whoever compares them. */
-static const struct field_rule fields[FIELD_END] = {
-    [FIELD_KIND] = {FIELD_U32, AT(kind), 1, MESSAGE_KIND_END - 1},
-    [FIELD_ID] = {FIELD_U64, AT(id), 0, UINT64_MAX},
-    [FIELD_FLAGS] = {FIELD_U32, AT(flags), 0, UINT32_MAX},
-    [FIELD_OUTCOME] = {FIELD_U32, AT(outcome), 0, MESSAGE_OUTCOME_END - 1},
-    [FIELD_CLUSTER_ID] = {FIELD_U64, AT(cluster_id), 0, UINT64_MAX},
-    [FIELD_TARGET] = {FIELD_U64, AT(target), 0, UINT64_MAX},
-    [FIELD_TIMEOUT_MS] = {FIELD_U32, AT(timeout_ms), 0, 60000},
-    [FIELD_STORE_ID] = {FIELD_U64, AT(store_id), 0, UINT64_MAX},
-    [FIELD_BUCKET] = {FIELD_BYTES, AT(bucket), 1, BUCKET_SIZE_MAX},
-    [FIELD_KEY] = {FIELD_BYTES, AT(key), 1, KEY_SIZE_MAX},
-    [FIELD_OBJECT] = {FIELD_BYTES, AT(object), 1, FRAME_SIZE_MAX},
-    [FIELD_PAYLOAD] = {FIELD_BYTES, AT(payload), 1, FRAME_SIZE_MAX},
-    [FIELD_DIGEST] = {FIELD_HASH, AT(digest), 0, 0},
-    [FIELD_REQUEST_ID] = {FIELD_ID16, AT(request_id), 0, 0},
-    [FIELD_TEXT] = {FIELD_LINE, AT(text), 1, MESSAGE_TEXT_SIZE_MAX},
-    [FIELD_VERSION_MIN] = {FIELD_U32, AT(version_min), 1, UINT32_MAX},
-    [FIELD_VERSION_MAX] = {FIELD_U32, AT(version_max), 1, UINT32_MAX},
-    [FIELD_FEATURES] = {FIELD_U64, AT(features), 0, UINT64_MAX},
-    [FIELD_NODE_ID] = {FIELD_U64, AT(node_id), 1, UINT64_MAX},
-    [FIELD_INCARNATION] = {FIELD_U64, AT(incarnation), 0, UINT64_MAX},
-    [FIELD_PURGE_ROUND] = {FIELD_U64, AT(purge_round), 0, UINT64_MAX},
-    [FIELD_NAME] = {FIELD_LINE, AT(name), 1, MESSAGE_NAME_SIZE_MAX},
-    [FIELD_CLUSTER] = {FIELD_LINE, AT(cluster), 1, CLUSTER_NAME_SIZE_MAX},
-    [FIELD_PARTITIONS] = {FIELD_U32, AT(partitions), 1, UINT32_MAX},
-    [FIELD_N_MAX] = {FIELD_U32, AT(n_max), 1, UINT32_MAX},
-    [FIELD_EXPECT] = {FIELD_LINES, AT(expect), 0, MESSAGE_EXPECT_SIZE_MAX},
-    [FIELD_LOOP] = {FIELD_U32, AT(loop), 0, UINT8_MAX},
-    [FIELD_LOOPS] = {FIELD_U32, AT(loops), 0, UINT8_MAX},
-    [FIELD_CLOCK_MS] = {FIELD_U64, AT(clock_ms), 0, UINT64_C(1) << 52},
-    [FIELD_WALL_MS] = {FIELD_U64, AT(wall_ms), 0, UINT64_C(1) << 52},
-    [FIELD_CREDIT] = {FIELD_U32, AT(credit), 0, UINT32_MAX},
-    [FIELD_PAUSE_MS] = {FIELD_U32, AT(pause_ms), 0, 60000},
-    [FIELD_PREDECESSOR] = {FIELD_U64, AT(predecessor), 0, UINT64_MAX},
-    [FIELD_EPOCH] = {FIELD_U64, AT(epoch), 0, UINT64_MAX},
-};
+/* One bit for each key. The compiler drops the upper half for the kinds that do not use it. */
+__extension__ typedef unsigned __int128 field_set;
 
-#define F(name) (UINT64_C(1) << FIELD_##name)
+#define BIT(field) ((field_set)1 << (field))
+#define F(member)  BIT(FIELD_##member)
 
-/* Which fields a kind must carry, and which it may. */
+#define KIND_FIELDS(kind, number, required, optional)   [number] = {required, optional},
+#define ROW_FIELDS(name, link, feature, request, reply) KIND_FIELDS request KIND_FIELDS reply
 static const struct {
-    uint64_t required, optional;
+    field_set required, optional;
 } kinds[MESSAGE_KIND_END] = {
-    [MESSAGE_HELLO] = {F(VERSION_MIN) | F(VERSION_MAX) | F(NODE_ID) | F(NAME) | F(CLUSTER) |
-                           F(PARTITIONS) | F(N_MAX) | F(STORE_ID) | F(INCARNATION),
-                       F(FEATURES) | F(PURGE_ROUND) | F(EXPECT) | F(CLUSTER_ID) | F(FLAGS) |
-                           F(LOOP) | F(LOOPS) | F(CLOCK_MS) | F(WALL_MS)},
-    [MESSAGE_REFUSED] = {F(TEXT), 0},
-    [MESSAGE_PING] = {F(ID), F(FLAGS)},
-    [MESSAGE_PONG] = {F(ID), F(PAYLOAD) | F(CLOCK_MS) | F(WALL_MS)},
-    [MESSAGE_APPLY] = {F(ID) | F(CLUSTER_ID) | F(BUCKET) | F(KEY) | F(OBJECT),
-                       F(FLAGS) | F(TARGET) | F(PREDECESSOR) | F(TIMEOUT_MS) | F(REQUEST_ID) |
-                           F(EPOCH)},
-    [MESSAGE_APPLIED] = {F(ID) | F(OUTCOME) | F(STORE_ID),
-                         F(FLAGS) | F(CLUSTER_ID) | F(DIGEST) | F(CREDIT) | F(PAUSE_MS)},
-    [MESSAGE_READ] = {F(ID) | F(CLUSTER_ID) | F(BUCKET) | F(KEY),
-                      F(FLAGS) | F(TIMEOUT_MS) | F(REQUEST_ID) | F(EPOCH)},
-    [MESSAGE_READ_REPLY] = {F(ID) | F(OUTCOME), F(FLAGS) | F(CLUSTER_ID) | F(STORE_ID) | F(OBJECT) |
-                                                    F(DIGEST) | F(EPOCH)},
-    [MESSAGE_FORWARD] = {F(ID) | F(CLUSTER_ID) | F(TIMEOUT_MS) | F(PAYLOAD),
-                         F(FLAGS) | F(CLOCK_MS) | F(EPOCH)},
-    [MESSAGE_FORWARDED] = {F(ID) | F(OUTCOME), F(FLAGS) | F(CLUSTER_ID) | F(PAYLOAD)},
-    [MESSAGE_LAYOUT_GET] = {F(ID), 0},
-    [MESSAGE_LAYOUT] = {F(ID), F(CLUSTER_ID) | F(PAYLOAD)},
-    [MESSAGE_EXCHANGE] = {F(ID) | F(CLUSTER_ID) | F(PAYLOAD), F(EPOCH)},
-    [MESSAGE_EXCHANGED] = {F(ID), F(OUTCOME) | F(FLAGS) | F(TIMEOUT_MS) | F(PAYLOAD)},
-    [MESSAGE_PURGE] = {F(ID) | F(CLUSTER_ID) | F(PAYLOAD), F(EPOCH)},
-    [MESSAGE_PURGED] = {F(ID), F(PAYLOAD)},
-    [MESSAGE_LIST] = {F(ID) | F(CLUSTER_ID) | F(PAYLOAD), F(EPOCH) | F(FLAGS) | F(TIMEOUT_MS)},
-    [MESSAGE_LISTED] = {F(ID) | F(OUTCOME), F(PAYLOAD)},
-};
+    [MESSAGE_HELLO] = {F(version_min) | F(version_max) | F(node_id) | F(name) | F(cluster) |
+                           F(partitions) | F(n_max) | F(store_id) | F(incarnation),
+                       F(features) | F(purge_round) | F(expect) | F(cluster_id) | F(flags) |
+                           F(loop) | F(loops) | F(clock_ms) | F(wall_ms)},
+    [MESSAGE_REFUSED] = {F(text), 0},
+    MESSAGE_TABLE(ROW_FIELDS)};
 
-static_assert(FIELD_END <= 64, "a set of fields is 64 bits");
-static_assert(FIELD_END <= 0x80, "the key of a field is one byte");
+#define ROW_RULE(name, link, feature, request, reply)                                              \
+    [MESSAGE_KIND_OF request] = {MESSAGE_KIND_OF reply, MESSAGE_LINK_##link, feature},
+const struct message_rule message_rules[MESSAGE_KIND_END] = {MESSAGE_TABLE(ROW_RULE)};
+
+enum { ONE_BYTE_KEYS = 0x80 }; /* MessagePack's positive fixint */
+
+static_assert((int)FIELD_END <= ONE_BYTE_KEYS, "the key of a field is one byte");
+static_assert(sizeof(field_set) * 8 >= ONE_BYTE_KEYS, "a set has room for every such key");
+static_assert(!(MESSAGE_FEATURES_OF_REQUESTS & MESSAGE_FEATURE_AES), "that bit is taken");
 static_assert(sizeof(enum message_kind) == sizeof(uint32_t), "the kind is read as a number");
 static_assert(sizeof(struct request_id) == 16 && sizeof(struct hash128) == 16, "16 bytes each");
 
@@ -149,7 +105,7 @@ static void *field_of(struct message *message, unsigned field)
     return (char *)message + fields[field].offset;
 }
 
-/* What is shown to people or put into logs must not forge lines there. */
+/* Text goes into logs and terminals, where it must not forge lines. */
 static bool printable(struct bytes text, enum field_type type)
 {
     for (size_t i = 0; i < text.size; i++) {
@@ -161,101 +117,66 @@ static bool printable(struct bytes text, enum field_type type)
     return true;
 }
 
-static const struct request_id no_id; /* nobody may choose it */
+static const struct request_id no_id; /* stands for none */
 
-/* What holds between the fields of one message, whoever made it. `present`: those it carries. */
-static bool consistent(const struct message *message, uint64_t present)
+/* Checks the rules that concern several fields. `present`: the fields that the message carries. */
+static ALWAYS_INLINE bool consistent(enum message_kind kind, const struct message *message,
+                                     field_set present)
 {
-    const uint64_t object_or_digest = message->flags & MESSAGE_DIGEST ? F(DIGEST) : F(OBJECT);
-
-    switch (message->kind) {
-    case MESSAGE_HELLO:
+    if (kind == MESSAGE_HELLO) {
         return message->version_min <= message->version_max &&
                (message->expect.size == 0 ||
                 message->expect.data[message->expect.size - 1] == '\n');
-    case MESSAGE_READ_REPLY:
-        return (present & (F(DIGEST) | F(OBJECT))) ==
-               (message->outcome == MESSAGE_DONE ? object_or_digest : 0);
-    case MESSAGE_FORWARDED:
-        return ((present & F(PAYLOAD)) != 0) == (message->outcome == MESSAGE_DONE);
-    case MESSAGE_READ:
-        return !(message->flags & MESSAGE_REQUEST_ID) ||
-               request_id_compare(&message->request_id, &no_id) != 0;
-    case MESSAGE_REFUSED:
-    case MESSAGE_PING:
-    case MESSAGE_PONG:
-    case MESSAGE_APPLY:
-    case MESSAGE_APPLIED:
-    case MESSAGE_FORWARD:
-    case MESSAGE_LIST:
-    case MESSAGE_LISTED:
-    case MESSAGE_LAYOUT_GET:
-    case MESSAGE_LAYOUT:
-    case MESSAGE_EXCHANGE:
-    case MESSAGE_EXCHANGED:
-    case MESSAGE_PURGE:
-    case MESSAGE_PURGED:
-        return true;
-    case MESSAGE_KIND_END:
-        break;
+    }
+    if (kind == MESSAGE_READ_REPLY) {
+        const field_set wanted = message->flags & MESSAGE_DIGEST ? F(digest) : F(object);
+
+        return (present & (F(digest) | F(object))) ==
+               (message->outcome == MESSAGE_DONE ? wanted : 0);
+    }
+    if (kind == MESSAGE_FORWARDED)
+        return ((present & F(payload)) != 0) == (message->outcome == MESSAGE_DONE);
+    if (kind == MESSAGE_READ && message->flags & MESSAGE_REQUEST_ID)
+        return request_id_compare(&message->request_id, &no_id) != 0;
+    return true;
+}
+
+/* A field that is zero or empty is left out, unless it is required. */
+static ALWAYS_INLINE bool field_is_set(const struct message *message, unsigned field)
+{
+    const void *at = const_field_of(message, field);
+    const struct hash128 *hash = at;
+
+    switch (fields[field].type) {
+    case FIELD_U32:
+        return *(const uint32_t *)at != 0;
+    case FIELD_U64:
+        return *(const uint64_t *)at != 0;
+    case FIELD_BYTES:
+    case FIELD_LINE:
+    case FIELD_LINES:
+        return ((const struct bytes *)at)->size != 0;
+    case FIELD_HASH:
+        return (hash->low | hash->high) != 0;
+    case FIELD_ID16:
+        return request_id_compare(at, &no_id) != 0;
     }
     return false;
 }
 
-/* The fields that differ from what a message without them has. */
-static ALWAYS_INLINE uint64_t fields_set(const struct message *message)
-{
-    uint64_t set = 0;
-
-#define SET(name, holds) set |= (uint64_t)(holds) << FIELD_##name
-    SET(ID, message->id != 0);
-    SET(FLAGS, message->flags != 0);
-    SET(OUTCOME, message->outcome != 0);
-    SET(CLUSTER_ID, message->cluster_id != 0);
-    SET(TARGET, message->target != 0);
-    SET(TIMEOUT_MS, message->timeout_ms != 0);
-    SET(STORE_ID, message->store_id != 0);
-    SET(BUCKET, message->bucket.size != 0);
-    SET(KEY, message->key.size != 0);
-    SET(OBJECT, message->object.size != 0);
-    SET(PAYLOAD, message->payload.size != 0);
-    SET(DIGEST, (message->digest.low | message->digest.high) != 0);
-    SET(REQUEST_ID, request_id_compare(&message->request_id, &no_id) != 0);
-    SET(TEXT, message->text.size != 0);
-    SET(VERSION_MIN, message->version_min != 0);
-    SET(VERSION_MAX, message->version_max != 0);
-    SET(FEATURES, message->features != 0);
-    SET(NODE_ID, message->node_id != 0);
-    SET(INCARNATION, message->incarnation != 0);
-    SET(PURGE_ROUND, message->purge_round != 0);
-    SET(NAME, message->name.size != 0);
-    SET(CLUSTER, message->cluster.size != 0);
-    SET(PARTITIONS, message->partitions != 0);
-    SET(N_MAX, message->n_max != 0);
-    SET(EXPECT, message->expect.size != 0);
-    SET(LOOP, message->loop != 0);
-    SET(LOOPS, message->loops != 0);
-    SET(CLOCK_MS, message->clock_ms != 0);
-    SET(WALL_MS, message->wall_ms != 0);
-    SET(CREDIT, message->credit != 0);
-    SET(PAUSE_MS, message->pause_ms != 0);
-    SET(PREDECESSOR, message->predecessor != 0);
-    SET(EPOCH, message->epoch != 0);
-#undef SET
-    return set;
-}
-
-/* Room for the key, the head and what is not a view, of each field. */
+/* Room for the key and the head of a field, and for its value unless that is a view. */
 enum { FIELD_SIZE_MAX = 24 };
 
-static size_t encoded_size_max(const struct message *message)
+static ALWAYS_INLINE size_t field_size_max(const struct message *message, unsigned field)
 {
-    return PACK_HEAD_SIZE_MAX + (size_t)FIELD_END * FIELD_SIZE_MAX + message->bucket.size +
-           message->key.size + message->object.size + message->payload.size + message->text.size +
-           message->name.size + message->cluster.size + message->expect.size;
+    const enum field_type type = fields[field].type;
+    const struct bytes *view = const_field_of(message, field);
+
+    return FIELD_SIZE_MAX +
+           (type == FIELD_BYTES || type == FIELD_LINE || type == FIELD_LINES ? view->size : 0);
 }
 
-/* Returns where the next one goes. */
+/* Returns the position of the next field. */
 static ALWAYS_INLINE uint8_t *encode_field(const struct message *message, unsigned field,
                                            uint8_t *to)
 {
@@ -291,27 +212,35 @@ static ALWAYS_INLINE uint8_t *encode_field(const struct message *message, unsign
 static ALWAYS_INLINE void encode_as(enum message_kind kind, const struct message *message,
                                     struct buffer *buffer)
 {
-    const size_t size_max = encoded_size_max(message);
-    uint64_t present = F(KIND), allowed;
+    field_set present, allowed;
+    size_t size_max = 0;
     uint8_t *to;
 
     assert(kind == message->kind && kind >= 1 && kind < MESSAGE_KIND_END);
-    present |= kinds[kind].required;
+    present = F(kind) | kinds[kind].required;
     allowed = present | kinds[kind].optional;
-    present |= fields_set(message);
+#pragma GCC unroll 128
+    for (unsigned field = 0; field < FIELD_END; field++) {
+        if (allowed & BIT(field)) {
+            present |= (field_set)field_is_set(message, field) << field;
+            size_max += field_size_max(message, field);
+        } else {
+            assert(!field_is_set(message, field));
+        }
+    }
     /* A digest of zero is as likely as any other. */
-    if (message->kind == MESSAGE_READ_REPLY && message->outcome == MESSAGE_DONE &&
+    if (kind == MESSAGE_READ_REPLY && message->outcome == MESSAGE_DONE &&
         message->flags & MESSAGE_DIGEST)
-        present |= F(DIGEST);
-    assert(!(present & ~allowed));
-    assert(consistent(message, present));
+        present |= F(digest);
+    assert(consistent(kind, message, present));
 
-    pack_map(buffer, (uint32_t)__builtin_popcountll(present));
+    pack_map(buffer, (uint32_t)(__builtin_popcountll((uint64_t)present) +
+                                __builtin_popcountll((uint64_t)(present >> 64))));
     buffer_reserve(buffer, size_max);
     to = buffer->data + buffer->size;
-#pragma GCC unroll 64
+#pragma GCC unroll 128
     for (unsigned field = 0; field < FIELD_END; field++) {
-        if (present & allowed & UINT64_C(1) << field)
+        if (present & allowed & BIT(field))
             to = encode_field(message, field, to);
     }
 
@@ -372,7 +301,7 @@ static ALWAYS_INLINE bool decode_field(struct reader *reader, unsigned field,
            (rule->type == FIELD_BYTES || printable(*view, rule->type));
 }
 
-/* Passes over a value, whatever it is: of a later version. */
+/* Skips a value of any type: a later version may send fields that this one does not know. */
 static bool skip_value(struct reader *reader)
 {
     struct scan_limits limits = scan_frame;
@@ -385,53 +314,54 @@ static bool skip_value(struct reader *reader)
     return true;
 }
 
-/* Reads the fields in `wanted`, in any order, and adds them to `*present`. Skips others. */
-static bool decode_fields(struct reader *reader, uint64_t count, uint64_t wanted,
-                          struct message *message, uint64_t *present)
+/* Reads the fields in `wanted`, in any order, and skips others. Returns `present` with the fields
+ * that it has read, or the empty set if the bytes are malformed. */
+static field_set decode_fields(struct reader *reader, uint64_t count, field_set wanted,
+                               field_set present, struct message *message)
 {
     uint64_t field;
 
     for (uint64_t i = 0; i < count; i++) {
         if (!packed_uint(reader, UINT64_MAX, &field))
-            return false;
-        if (field >= FIELD_END || !(wanted & UINT64_C(1) << field)) {
+            return 0;
+        if (field >= FIELD_END || !(wanted & BIT(field))) {
             if (!skip_value(reader))
-                return false;
+                return 0;
             continue;
         }
-        if (*present & UINT64_C(1) << field)
-            return false; /* twice */
-        *present |= UINT64_C(1) << field;
-        if (!decode_field(reader, (unsigned)field, message))
-            return false;
+        if (present & BIT(field) || !decode_field(reader, (unsigned)field, message))
+            return 0;
+        present |= BIT(field);
     }
-    return reader->rest.size == 0;
+    return present;
 }
 
 /* Shoal writes the fields in the order of their keys. Any others are left to decode_fields. */
 static ALWAYS_INLINE bool decode_as(enum message_kind kind, struct reader reader, uint64_t count,
                                     struct message *message)
 {
-    const uint64_t required = kinds[kind].required,
-                   wanted = F(KIND) | required | kinds[kind].optional;
-    uint64_t present = 0;
+    const field_set required = F(kind) | kinds[kind].required;
+    const field_set wanted = required | kinds[kind].optional;
+    field_set present = 0;
 
-#pragma GCC unroll 64
+#pragma GCC unroll 128
     for (unsigned field = 0; field < FIELD_END; field++) {
-        if (!(wanted >> field & 1) || count == 0 || reader.rest.size == 0 ||
+        if (!(wanted & BIT(field)) || count == 0 || reader.rest.size == 0 ||
             reader.rest.data[0] != field)
             continue;
         reader.rest = bytes_of(reader.rest.data + 1, reader.rest.size - 1);
         count--;
-        present |= UINT64_C(1) << field;
+        present |= BIT(field);
         if (!decode_field(&reader, field, message))
             return false;
     }
-    return decode_fields(&reader, count, wanted, message, &present) &&
-           (present & required) == required && consistent(message, present);
+    if (count > 0)
+        present = decode_fields(&reader, count, wanted, present, message);
+    return reader.rest.size == 0 && (present & required) == required &&
+           consistent(kind, message, present);
 }
 
-/* What kind of message it is decides what else to look for. Ours say it first. */
+/* The kind decides which other fields to look for. Shoal writes it first. */
 static bool decode_kind(struct bytes rest, uint64_t count, struct message *message)
 {
     struct reader reader = {.rest = rest};
@@ -440,8 +370,8 @@ static bool decode_kind(struct bytes rest, uint64_t count, struct message *messa
     for (uint64_t i = 0; i < count; i++) {
         if (!packed_uint(&reader, UINT64_MAX, &field))
             return false;
-        if (field == FIELD_KIND)
-            return decode_field(&reader, FIELD_KIND, message);
+        if (field == FIELD_kind)
+            return decode_field(&reader, FIELD_kind, message);
         if (!skip_value(&reader))
             return false;
     }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What nodes say to each other on their links: one message is one frame, a MessagePack map with
- * integer keys; unknown keys are skipped. One struct holds any message; each kind has the fields
- * it must carry and those it may carry, checked on both sides. PROTOCOL.md, "Nodes". */
+ * The messages between nodes (proto/NODE_PROTOCOL.md). A message is one frame: a MessagePack map
+ * with integer keys, of which unknown ones are skipped. One struct holds any message. Sender and
+ * receiver both check its required and optional fields. */
 #pragma once
 
 #include "proto/model/object.h"
@@ -16,49 +16,100 @@ enum {
     MESSAGE_TEXT_SIZE_MAX = 512,
 };
 
-/* Numbers are on the wire: only append. In brackets what a message may carry besides. */
+/* Each row is a request with its reply. To add one, append a row and write its two handlers.
+ *
+ *     ROW(name, link, feature, request, reply)
+ *
+ * - name: node/receive_peer.c has the handlers serve_<name> and end_<name>.
+ * - link: an enum message_link.
+ * - feature: the bit that the peer's hello must have announced; 0 if every version has the request.
+ * - request, reply: (KIND, number on the wire, required fields, optional fields). Numbers ascend.
+ *   F() takes a member of struct message. */
+/* clang-format off */
+#define MESSAGE_TABLE(ROW)                                                                         \
+    /* The payload is that of node/metrics/repair_report.h. */                                     \
+    ROW(ping, INTERACTIVE, 0,                                                                      \
+        (PING, 3, F(id), F(flags)),                                                                \
+        (PONG, 4, F(id), F(payload) | F(clock_ms) | F(wall_ms)))                                   \
+    /* Merges an object into a replica. With `target`, a fallback keeps it as a hint. */           \
+    ROW(apply, INTERACTIVE, 0,                                                                     \
+        (APPLY, 5, F(id) | F(cluster_id) | F(bucket) | F(key) | F(object),                         \
+         F(flags) | F(target) | F(predecessor) | F(timeout_ms) | F(request_id) | F(epoch)),        \
+        (APPLIED, 6, F(id) | F(outcome) | F(store_id),                                             \
+         F(flags) | F(cluster_id) | F(digest) | F(credit) | F(pause_ms)))                          \
+    /* A reply that is DONE has the object or its digest. */                                       \
+    ROW(read, INTERACTIVE, 0,                                                                      \
+        (READ, 7, F(id) | F(cluster_id) | F(bucket) | F(key),                                      \
+         F(flags) | F(timeout_ms) | F(request_id) | F(epoch)),                                     \
+        (READ_REPLY, 8, F(id) | F(outcome),                                                        \
+         F(flags) | F(cluster_id) | F(store_id) | F(object) | F(digest) | F(epoch)))               \
+    /* The payloads are a client's request and, if the reply is DONE, the answer to it. */         \
+    ROW(forward, INTERACTIVE, 0,                                                                   \
+        (FORWARD, 9, F(id) | F(cluster_id) | F(timeout_ms) | F(payload),                           \
+         F(flags) | F(clock_ms) | F(epoch)),                                                       \
+        (FORWARDED, 10, F(id) | F(outcome), F(flags) | F(cluster_id) | F(payload)))                \
+    /* The payload is the encoded layout, if the peer has one. */                                  \
+    ROW(layout_get, INTERACTIVE, 0,                                                                \
+        (LAYOUT_GET, 11, F(id), 0),                                                                \
+        (LAYOUT, 12, F(id), F(cluster_id) | F(payload)))                                           \
+    /* The payloads are those of repair/exchange.h. The reply's timeout_ms asks for a pause. */    \
+    ROW(exchange, BULK, 1 << 0,                                                                    \
+        (EXCHANGE, 13, F(id) | F(cluster_id) | F(payload), F(epoch)),                              \
+        (EXCHANGED, 14, F(id), F(outcome) | F(flags) | F(timeout_ms) | F(payload)))                \
+    /* The payloads are those of repair/purge.h. */                                                \
+    ROW(purge, BULK, 0,                                                                            \
+        (PURGE, 15, F(id) | F(cluster_id) | F(payload), F(epoch)),                                 \
+        (PURGED, 16, F(id), F(payload)))                                                           \
+    /* The payloads are a query and a slice of node/listing/slice.h. */                            \
+    ROW(list, BULK_IF_UP, 1 << 4,                                                                  \
+        (LIST, 17, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
+        (LISTED, 18, F(id) | F(outcome), F(payload)))
+/* clang-format on */
+
+#define MESSAGE_NUMBER(kind, number, required, optional)  MESSAGE_##kind = (number),
+#define MESSAGE_KIND_OF(kind, number, required, optional) MESSAGE_##kind
+#define MESSAGE_NUMBERS(name, link, feature, request, reply)                                       \
+    MESSAGE_NUMBER request MESSAGE_NUMBER reply
+#define MESSAGE_FEATURE(name, link, feature, request, reply) | (feature)
+
 enum message_kind {
-    MESSAGE_HELLO = 1,       /* first on each link, both ways: who, which cluster, which store */
-    MESSAGE_REFUSED = 2,     /* text: why this link ends */
-    MESSAGE_PING = 3,        /* id [flags] */
-    MESSAGE_PONG = 4,        /* id [clock_ms, wall_ms, payload = node/metrics/repair_report.h] */
-    MESSAGE_APPLY = 5,       /* id, layout, bucket, key, object [flags, timeout_ms, request_id];
-                                target when for a fallback to keep */
-    MESSAGE_APPLIED = 6,     /* id, outcome, store_id [flags, layout, digest, credit, pause_ms] */
-    MESSAGE_READ = 7,        /* id, layout, bucket, key [flags, timeout_ms, request_id] */
-    MESSAGE_READ_REPLY = 8,  /* id, outcome [flags, layout, store_id]; object or digest when DONE */
-    MESSAGE_FORWARD = 9,     /* id, layout, timeout_ms, payload = the client's request [flags] */
-    MESSAGE_FORWARDED = 10,  /* id, outcome [layout, flags]; payload = the answer when DONE */
-    MESSAGE_LAYOUT_GET = 11, /* id */
-    MESSAGE_LAYOUT = 12,     /* id [layout]; payload = encoded layout, none if there is none */
-    MESSAGE_EXCHANGE = 13,   /* id, layout, payload = a question of repair/exchange.h */
-    MESSAGE_EXCHANGED = 14,  /* id [outcome, flags, timeout_ms = pause, payload = the answer] */
-    MESSAGE_PURGE = 15,      /* id, layout, payload = a question of repair/purge.h */
-    MESSAGE_PURGED = 16,     /* id [payload = the answer] */
-    MESSAGE_LIST = 17,       /* id, layout, payload = a query of node/listing/slice.h [flags] */
-    MESSAGE_LISTED = 18,     /* id, outcome [payload = the slice] */
-    MESSAGE_KIND_END
+    MESSAGE_HELLO = 1,   /* opens a link, in both directions: names the node, cluster and store */
+    MESSAGE_REFUSED = 2, /* says why the sender closes the link */
+    MESSAGE_TABLE(MESSAGE_NUMBERS) MESSAGE_KIND_END
 };
+
+/* The bits of a hello's `features`. */
+enum {
+    MESSAGE_FEATURE_AES = 1 << 1, /* the sender can decrypt AES-GCM */
+    MESSAGE_FEATURES_OF_REQUESTS = 0 MESSAGE_TABLE(MESSAGE_FEATURE),
+};
+
+enum message_link {
+    MESSAGE_LINK_INTERACTIVE,
+    MESSAGE_LINK_BULK,
+    MESSAGE_LINK_BULK_IF_UP, /* the interactive link stands in for a missing bulk link */
+};
+
+/* The table's row for a request. It is all zeroes for other kinds. */
+struct message_rule {
+    enum message_kind reply;
+    enum message_link link;
+    uint64_t feature;
+};
+
+extern const struct message_rule message_rules[MESSAGE_KIND_END];
 
 static inline bool message_is_reply(enum message_kind kind)
 {
-    return kind == MESSAGE_PONG || kind == MESSAGE_APPLIED || kind == MESSAGE_READ_REPLY ||
-           kind == MESSAGE_FORWARDED || kind == MESSAGE_LAYOUT || kind == MESSAGE_EXCHANGED ||
-           kind == MESSAGE_PURGED || kind == MESSAGE_LISTED;
+    return kind > MESSAGE_REFUSED && !message_rules[kind].reply;
 }
-
-enum message_feature {
-    MESSAGE_FEATURE_EXCHANGE = 1 << 0,
-    MESSAGE_FEATURE_AES = 1 << 1,
-    MESSAGE_FEATURE_LIST = 1 << 4,
-};
 
 enum message_flag {
     MESSAGE_SYNC = 1 << 0,       /* APPLY: answer when synced; APPLIED: it is synced */
     MESSAGE_DIGEST = 1 << 1,     /* READ: a digest will do; READ_REPLY: it is one */
     MESSAGE_CAUGHT_UP = 1 << 2,  /* READ_REPLY: counts towards r and pr */
-    MESSAGE_OWNER = 1 << 3,      /* READ_REPLY, APPLIED: from an owner (else from kept copies) */
-    MESSAGE_HANDOFF = 1 << 4,    /* APPLY: a hint comes home */
+    MESSAGE_OWNER = 1 << 3,      /* READ_REPLY, APPLIED: from an owner (else from hints) */
+    MESSAGE_HANDOFF = 1 << 4,    /* APPLY: delivers a hint to its owner */
     MESSAGE_REPAIR = 1 << 5,     /* APPLY: read repair, may be shed; PING: compare everything */
     MESSAGE_REQUEST_ID = 1 << 6, /* READ: request_id is asked for too; READ_REPLY: it was applied */
     MESSAGE_HOP = 1 << 7, /* FORWARD, within a node: as if the client had asked the receiver */
@@ -80,7 +131,7 @@ enum message_flag {
  * epoch e + 1 - n. 0: unknown. */
 enum { MESSAGE_AGE_SHIFT = 13, MESSAGE_AGE_MAX = 7 };
 
-/* APPLIED, READ_REPLY, FORWARDED: why not. */
+/* The result that a reply reports. */
 enum message_outcome {
     MESSAGE_DONE = 0,
     MESSAGE_ABSENT, /* READ: this replica has nothing for the key; LIST: it does not vote */
@@ -100,9 +151,9 @@ struct message {
     uint32_t flags;      /* enum message_flag; unknown ones are kept */
     uint32_t outcome;    /* enum message_outcome */
     uint64_t cluster_id; /* digest of the cluster's first layout; 0: none */
-    uint64_t epoch;      /* requests: in which they began, as a stamp (PROTOCOL.md) */
-    uint64_t target;     /* APPLY: node id of the owner the copy is kept for; 0: for you */
-    uint32_t timeout_ms; /* remaining (R-deadline); 0: the receiver's default */
+    uint64_t epoch;      /* the epoch in which a request began, set by cluster_stamp */
+    uint64_t target;     /* APPLY: node id of the hint's owner; 0: for the receiver */
+    uint32_t timeout_ms; /* time left until the deadline; 0: the receiver's default */
     uint64_t clock_ms;   /* HELLO, PONG, a hop: the sender's monotonic clock; 0: not told */
     uint64_t wall_ms;    /* HELLO, PONG: the sender's Unix time; 0: not told */
     uint64_t store_id;
@@ -127,6 +178,6 @@ struct message {
 /* Appends the encoded message, without the frame's length. Asserts what message_decode would
  * refuse; a field that is set and that the kind does not have is a defect too. */
 void message_encode(const struct message *message, struct buffer *buffer);
-/* False: garbage; close the link. Fields that the kind does not have are left zero. The views look
- * into `bytes`. */
+/* False: the bytes are malformed; close the link. Fields that the kind does not have are left zero.
+ * The views look into `bytes`. */
 MUST_CHECK bool message_decode(struct bytes bytes, struct message *ret_message);

@@ -203,7 +203,8 @@ static void test_what_a_later_version_adds_is_skipped(void **state)
     struct message message;
 
     (void)state;
-    pack_map(&buffer, 5);
+    pack_map(&buffer, 6);
+    pack_uint(&buffer, 65), pack_str(&buffer, "?"); /* in a set of 64 bits this would be the id */
     pack_uint(&buffer, 200), pack_array(&buffer, 1), pack_nil(&buffer);
     pack_uint(&buffer, 1), pack_uint(&buffer, 5);
     pack_uint(&buffer, 0), pack_uint(&buffer, MESSAGE_PING);

@@ -95,7 +95,7 @@ static struct call *greet_and_call(void)
     struct message question = {.kind = MESSAGE_LAYOUT_GET};
 
     assert_int_equal(greet("a\nb\nd\n"), 1U << ARRIVAL_GREETED);
-    return peers_call(&peers, peer, (struct call_for){.kind = CALL_LAYOUT}, &question,
+    return peers_call(&peers, peer, (struct call_for){.kind = CALL_PLAIN}, &question,
                       (struct after){0});
 }
 
@@ -144,7 +144,7 @@ static void test_an_abandoned_call_ends_unreported(void **state)
 
 static void test_abandoned_calls_take_no_more_than_their_share_of_memory(void **state)
 {
-    const struct call_for what = {.kind = CALL_LAYOUT};
+    const struct call_for what = {.kind = CALL_PLAIN};
     struct message question = {.kind = MESSAGE_LAYOUT_GET};
     struct call *call = greet_and_call();
 
@@ -155,6 +155,18 @@ static void test_abandoned_calls_take_no_more_than_their_share_of_memory(void **
     assert_null(peers_call(&peers, peer, what, &question, (struct after){0}));
     (void)receive((struct message){.kind = MESSAGE_LAYOUT, .id = call->id});
     assert_non_null(peers_call(&peers, peer, what, &question, (struct after){0}));
+}
+
+static void test_a_request_goes_only_to_a_peer_that_has_announced_it(void **state)
+{
+    const struct call_for what = {.kind = CALL_SCAN};
+    struct message list = {.kind = MESSAGE_LIST, .payload = bytes_of_string("query")};
+
+    (void)state;
+    assert_non_null(greet_and_call());
+    assert_null(peers_call(&peers, peer, what, &list, (struct after){0}));
+    peer->features = 1 << 4;
+    assert_non_null(peers_call(&peers, peer, what, &list, (struct after){0}));
 }
 
 static void test_a_refusal_names_a_node_that_only_one_side_expects(void **state)
@@ -182,6 +194,7 @@ int main(void)
         MODULE_TEST(test_a_reply_of_the_wrong_kind_ends_the_link_and_its_calls),
         MODULE_TEST(test_an_abandoned_call_ends_unreported),
         MODULE_TEST(test_abandoned_calls_take_no_more_than_their_share_of_memory),
+        MODULE_TEST(test_a_request_goes_only_to_a_peer_that_has_announced_it),
         MODULE_TEST(test_a_refusal_names_a_node_that_only_one_side_expects),
     };
 
