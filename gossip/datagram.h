@@ -1,17 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The bytes of gossip: little-endian, fixed layout, one datagram a message. PROTOCOL.md, "Gossip".
+ * The bytes of gossip: little-endian, fixed layout, one datagram a message.
  *
- *     header  version u8, kind u8, flags u8, 0 u8, sequence u32, cluster u64, from u64
+ *     header  version u8 (1), kind u8, flags u8 (1: part of a push-pull), 0 u8, sequence u32,
+ *             cluster u64 (a digest of what must agree), from u64
  *     body    PING, PING_REQ, ACK, NACK: target u64; PING_REQ: window_ms u16 more;
  *             ACK: digest u32 more
- *             DIGEST: DATAGRAM_BUCKETS x u32; SUMMARY: low u64, high u64
+ *             DIGEST: DATAGRAM_BUCKETS x u32, by the top five bits of the ids
+ *             SUMMARY: low u64, high u64
  *             ASK: count u8, count x id u64; GOSSIP: nothing
  *             MESSAGE: target u64, then the caller's bytes until the end
  *     records until the end, each: size u16 of what follows, id u64, flags u8 (state in the low
- *             three bits), incarnation u64, payload_version u64, ip (4 or 16 bytes), port u16;
+ *             three bits: 0 alive, 1 suspect, 2 dead, 3 left, 4 removed; 8: IPv6; 16: a payload),
+ *             incarnation u64, payload_version u64, ip (4 or 16 bytes), port u16;
  *             if suspect: count u8, count x accuser u32; if RECORD_PAYLOAD: size u16, payload;
- *             and a tail that this version does not know, which is kept and forwarded
+ *             and an unknown tail of up to 64 bytes, which is kept and forwarded
  *
  * Decoding copies nothing and trusts nothing: one wrong byte refuses the whole datagram. */
 #pragma once

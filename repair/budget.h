@@ -3,7 +3,11 @@
  * How much background work one loop may do. Hints, anti-entropy, handover and purging share one
  * budget. A loop without requests works in large batches and does not pause. A loop that serves
  * requests works in small batches, because a request may have to wait for one. They get a share of
- * its time, which follows what the loop measures. Pure; node/DESIGN.md has the reasons. */
+ * its time, which follows what the loop measures. Pure; repair/README.md has the reasons.
+ *
+ * The core has no clock, so it books a batch at a fixed cost for each record and byte. Where
+ * batches take longer, the idle time shows it, and the share falls. The least share is exact only
+ * at those costs: the normal pace has 15 %, so that a tenth remains on a faster machine. */
 #pragma once
 
 #include "proto/base/bytes.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The hash tree over the ring (R-tree). An item is one record: its ring position and a hash of its
+ * The hash tree over the ring. An item is one record: its ring position and a hash of its
  * encoded object. A node of the tree is a range of positions with a common prefix, and holds the
  * sum of its items' hashes; it has 16 children. Sums do not depend on the order of writes, so equal
  * contents give equal trees. A partition is one such range.
@@ -28,7 +28,8 @@ struct tree_item {
     uint32_t fingerprint; /* tells the store's records of one position apart */
 };
 
-/* Reads memory only, and changes nothing. */
+/* Reads memory only, and changes nothing. As effects, the hundreds of lookups for one message would
+ * each need a state to wait in. */
 struct tree_source {
     const void *context;
     struct tree_sum (*sum)(const void *context, struct tree_range range);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What a node stores, and how much more its disk can take. Announcements carry it, and plans check
- * against it that a move fits. PROTOCOL.md, "Room". */
+ * against it that a move fits. The `own_bytes` and `partitions` of all members give the size of a
+ * partition. Until a new node's first announcement, its member record stands in. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -10,7 +11,7 @@
 #define ROOM_UNLIMITED (UINT64_C(1) << 56)
 
 struct room {
-    uint64_t free_bytes;  /* that it can fetch before copying stops */
+    uint64_t free_bytes;  /* that it can fetch before copying stops, with what compaction frees */
     uint64_t own_bytes;   /* in the partitions for which reads ask it */
     uint64_t moved_bytes; /* in other partitions: it is fetching them, or handing them over */
     unsigned partitions;  /* that hold `own_bytes` */

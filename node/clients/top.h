@@ -1,11 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The busiest keys and the slowest clients of the last ten seconds (PROTOCOL.md, "top").
+ * The busiest keys and the slowest clients of the last ten seconds.
  *
  * A loop keeps about a hundred answered requests of each second, whatever its load. Each sample
  * stands for the requests since the previous one. The gaps are random, so they cannot fall in step
  * with a client's pattern. Slow requests are sampled apart: a few among many fast ones are all
- * kept. Samples are grouped and sorted only when somebody asks. */
+ * kept. Samples are grouped and sorted only when somebody asks.
+ *
+ * **top** [] returns estimates for the gets, puts and deletes at this port, in the token's buckets:
+ *
+ * - `window_ms`, `requests`: how far it looks back, and the requests in that time.
+ * - `keys`: up to 20, the busiest first: `bucket`, `key`, `gets`, `writes`, `mean_us`, `max_us`.
+ * - `clients`: up to 20 connections, the slowest first: `address`, `token` (its name, or empty) and
+ *   the same four numbers. It is nil without the admin role. */
 #pragma once
 
 #include "proto/base/address.h"

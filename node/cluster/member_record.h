@@ -1,7 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a node tells all others about itself: the payload that gossip spreads for it. PROTOCOL.md,
- * "Member records". */
+ * What a node tells all others about itself: the payload that gossip spreads for it. Numbers are
+ * little-endian, and a string is a length u8 and bytes. Older versions may end before any of the
+ * last six lines; the bytes of later versions are skipped.
+ *
+ *     format u8 (1), name, zone, client ("host:port"), weight u32, flags u32, store_id u64,
+ *         expect_digest u64, layout_digest u64, bucket_digest u64, purge_round u64 (reserved)
+ *     partitions u32, n_max u32, key_count u8 (0 to 4), key_ids u32 each
+ *     loops u8 (1 if absent), port_step u16
+ *     version
+ *     tokens_digest u64
+ *     room_bytes u64, only with MEMBER_ROOM
+ *     the pace's serial u64, pace u8 (enum budget_pace) */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -25,7 +35,7 @@ enum member_flag {
     MEMBER_EPOCHS = 1 << 3,  /* it takes announcements */
     MEMBER_JOIN = 1 << 4,    /* it asks to be added */
     MEMBER_REMOVED = 1 << 5, /* it knows that it was removed, and refuses all links */
-    MEMBER_DATES = 1 << 6,   /* its contexts carry an epoch */
+    MEMBER_DATES = 1 << 6,   /* its contexts carry an epoch; otherwise it cannot be added */
     MEMBER_ROOM = 1 << 7,    /* it reports its room, and knows the marks for full members */
 };
 

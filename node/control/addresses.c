@@ -2,7 +2,8 @@
  *
  * The last known addresses of the other members. The file `cluster` keeps them, and the node calls
  * those whose members are absent. So a restarted member needs no seed, and a machine that has lost
- * its disk hears of its cluster before it forms a new one (founding.c). */
+ * its disk hears of its cluster before it forms a new one (founding.c). A node that starts at a new
+ * address discards the list. */
 #include "node/control/machine.h"
 
 enum {

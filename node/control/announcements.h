@@ -2,7 +2,19 @@
  *
  * Carries the announcements of ring/agreement.h between controls, and fetches the epochs and
  * changes that they name. Every member needs the announcement of every other, so each goes straight
- * to all, and is repeated until it is acknowledged. PROTOCOL.md, "Announcements". */
+ * to all, and is repeated (after 50 to 800 ms) until it is acknowledged. Only nodes with
+ * MEMBER_EPOCHS get them, in gossip messages. Numbers are little-endian, and u64 unless noted:
+ *
+ *     1 announce   the sender's run, challenge and sequence; the same of the receiver, as known;
+ *                  cluster, epoch number, epoch digest, digest of the wanted changes;
+ *                  flags u8 (enum announcement_flag); u8 1 if it wants an answer;
+ *                  its room, which older versions omit: free, own and moved bytes, partitions u32
+ *     2 fetch      digest of an epoch or of wanted changes, offset u32
+ *     3 part       digest, offset u32, whole size u32, bytes
+ *
+ * A run is a random number for each start. A node accepts a peer's new run when that echoes its
+ * challenge. It then draws a new challenge, and forgets what earlier runs announced. It believes an
+ * announcement only if it names the node's own run. */
 #pragma once
 
 #include "node/base/map.h"

@@ -1,7 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The methods that change members: their parameters and their answer. PROTOCOL.md, "Changing
- * members". */
+ * The methods that change members. Any member takes them, with up to 120 names each.
+ *
+ *     add      [[name, ...]]            nodes with an empty data directory become members
+ *     remove   [[name, ...]]            they hand over their data and leave
+ *     replace  [[old name, new name]]   gives the old one up; the new one takes its place
+ *     weight   [{name: 0 to 1000}]
+ *     zone     [{name: zone}]
+ *     cancel   []                       asks for the owners that reads ask now
+ *     hold     [milliseconds]           keeps the next epoch from ending, and refuses changes
+ *
+ * Both names of `replace` may be equal. After `cancel`, nodes that were being added leave, and are
+ * given up if they are away within 30 s; a member that was given up stays so. A hold lasts at most
+ * seven days, and 0 ends it.
+ *
+ * The option `plan` only shows the plan. With `lost`, `remove` gives the members up at once. An
+ * impossible or unsafe request is `refused`, and `force`, which is logged, accepts its risk. That
+ * is needed to give up a running member, half of the members or half of a partition's owners, and
+ * to leave fewer nodes than copies.
+ *
+ * The node answers when it has synced the change, which is complete when `changing` is false in its
+ * status. A request during copying joins that change; one during switching is queued.
+ *
+ * The answer is a **plan** of all that remains to be done, with earlier changes:
+ *
+ * - `epoch`: the present one.
+ * - `changes`: how many this request adds; 0 if everything is as asked already.
+ * - `partitions`: how many get a new owner.
+ * - `copies`, `copies_min`: copies of partitions to fetch, and the minimum if zones did not matter.
+ * - `bytes`, `seconds`: estimates from this node's store and load; nil if it owns nothing.
+ * - `balance_percent`: the partitions of the fullest member; 100 is its share by weight.
+ * - `zones_shared`: some partition will have two owners in one zone.
+ * - `risk`: what force accepts; empty if the plan is safe.
+ * - `members`: each has `name`, `zone`, `weight`, its partitions `before` and `after`, how many it
+ *   `fetches`, `awaited` (it is away, and the change waits for it), `replaces` (a name, or empty),
+ *   `need_bytes` and `room_bytes` (what it must and can fetch; nil if it is away or reports no
+ *   room), and `full` (others take its new partitions). */
 #pragma once
 
 #include "proto/wire/rpc.h"

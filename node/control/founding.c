@@ -6,7 +6,9 @@
  *
  * It cannot wait for ever, because the seeds of a new cluster may start later. If a member of the
  * old cluster turns up after all, it *claims* this node: it announces that its cluster has a member
- * of this name. The node then stops serving. */
+ * of this name. A claimed node without a layout forms none in this run. One that has its first
+ * layout stops serving, unless the claimant has the name of one of its members. After PROBATION_MS
+ * of serving, only a seed can claim it. */
 #include "node/control/machine.h"
 
 #include <stdio.h>

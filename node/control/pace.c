@@ -2,7 +2,8 @@
  *
  * The pace of background work, which an operator sets for the whole cluster. It travels in the
  * member records: each node takes the latest that it sees, and shows that in its own record. So a
- * node that was away or has restarted learns it from any other. */
+ * node that was away or has restarted learns it from any other. An epoch would need every member,
+ * and the pace matters most while one is away. */
 #include "node/control/machine.h"
 #include "proto/wire/rpc_options.h"
 

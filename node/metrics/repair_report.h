@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How far a node is behind the other owners of its partitions. Pongs carry it
- * (proto/NODE_PROTOCOL.md), and `status` shows it. */
+ * How far a node is behind the other owners of its partitions. `status` shows it
+ * (node/status/status.h), and pongs carry it, little-endian:
+ *
+ *     mask u16           bit i: field i of the enum below follows; the others are 0
+ *     u64 for each bit   for the whole node; the epoch has all bits set if the loops differ
+ *     size u16, bytes    bit p % 8 of byte p / 8: the answering loop owns partition p and has no
+ *                        good copy of it; missing bytes are 0
+ *     damaged u64        left out if it is 0; later versions may append more */
 #pragma once
 
 #include "proto/base/bytes.h"

@@ -2,7 +2,111 @@
  *
  * What a node says about itself: the answers to hello, status, layout and locate, and the numbers
  * for the metrics. This module reads all others, and changes only what the loops have told each
- * other (node->loops). The files at the top of node/ and the admin port call it. */
+ * other (node->loops). The files at the top of node/ and the admin port call it.
+ *
+ * proto/CLIENT_PROTOCOL.md specifies hello, layout and locate. The methods for operators follow;
+ * tests/cluster/clients/test_protocol.py compares these lists with a node's answers.
+ *
+ * **status** [] returns, for all loops together:
+ *
+ * - `node`, `zone`, `id`, `cluster`, `cluster_id`, `version`, `limits`, `defaults`: as in hello.
+ * - `commit`: the commit of the build.
+ * - `versions`: of the protocols for `clients`, `links` and `gossip`, and of the `store`.
+ * - `state`: opening, joining, serving, stopping or removed.
+ * - `waiting_for`: nil, or what a joining node waits for, or what to do about a removed one. A
+ *   serving node waits until it has reached another member; so does /readyz.
+ * - `alone`: none of two or more other machines answers, so this one is probably cut off.
+ * - `refused`: nil, or for a minute the last refused link or datagram: `address`, `reason`,
+ *   `ago_ms`.
+ * - `uptime_ms`, `incarnation`, `store_id`: the last is a digest, which tells stores apart.
+ * - `insecure`: the cluster has no key.
+ * - `keys`, `bytes`: the objects that it holds as an owner, and the size of its live records.
+ * - `purge`: `waiting` (deleted and expired keys, which "keys" leaves out), `waiting_ms` (an upper
+ *   bound for the oldest, in this run), `waits_for` (a member or nil), `purged` (since the start),
+ *   `waiting_strip` (live keys with old metadata), `suspect` (unconfirmed records).
+ * - `hints_pending`, `log_bytes`, `segments`, `corrupt_bytes`: of the store.
+ * - `unreadable_keys`: damaged records and damage markers.
+ * - `damaged_keys`: their `bucket` and `key`, up to 32 or 2 KiB for each loop. The admin port shows
+ *   none.
+ * - `catching_up`: nil, or why it refills its store.
+ * - `partitions_degraded`, `partitions_below_quorum`: partitions of the cluster in which not all
+ *   owners, or no majority, are reachable, have a working disk and are not behind.
+ * - `disk_failed`, `disk_full`: it forwards all writes; it forwards puts and takes deletes.
+ * - `tokens_error`: nil, or why the last reload of the tokens failed. The old ones stay valid.
+ * - `machine_crashed`: the machine went down since this node's last orderly stop.
+ * - `requests`, `inflight_bytes`: under way.
+ * - `sockets`, `loops`: io_uring or plain; the number of loops.
+ * - `memory_bytes`, `memory_max`: what index and buffers take or reserve, and their limit or 0.
+ * - `counters`: `gets`, `puts`, `deletes`, `forwarded`, `errors`, `hedges`, `repairs` and
+ *   `handed_off` since the start.
+ * - `layout`: nil, or `version`, `digest`, `partitions`, `n_max` and `zones_shared` (some partition
+ *   has two owners in one zone).
+ * - `epoch`: see below; nil if this node is no member.
+ * - `members`: an array of all known nodes, with this one and all members of the layout.
+ *
+ * Each **member** has:
+ *
+ * - `id`, `name`, `zone`, `weight`, `incarnation`, `catching_up`: from its record.
+ * - `version`, `pace`, `keys`: its software, its pace, and the ids of its cluster keys, the primary
+ *   first. Each is empty if it does not report that.
+ * - `address`, `node_address`: for clients, and for nodes.
+ * - `state`: alive, suspect, dead, left or removed. An "unseen" member of the layout has not been
+ *   heard from since this node started, and its other fields are empty.
+ * - `partitions`, `layout`: how many it owns, and the digest of its layout.
+ * - `stray`: the layout leaves it out.
+ * - `routed_around`: this node alone believes that it is down.
+ * - `latency_us`: its recent time for reads, or the age of an unanswered one; 0 if unknown.
+ * - `clock_offset_ms`: its wall clock minus this node's, exact to a round trip, or nil.
+ * - `clock_differs`: that offset has passed 500 ms, and has not fallen to 250 ms since.
+ * - `repair`: its report; nil if it is unreachable, starting or too old.
+ * - `repair_unsupported`: its version cannot compare replicas.
+ * - `differs`: the settings in which it differs: partitions, n_max, bucket (the defaults),
+ *   client_auth_file (only one node has one) or tokens.
+ * - `refusal`: why there is no link, or empty.
+ *
+ * A **report** has:
+ *
+ * - `partitions`, `behind`, `recovering`: it owns so many; so many may lack writes; so many of
+ *   those have lost data and do not vote.
+ * - `behind_bytes`, `behind_ms`: about what it must fetch, and for how long it has been behind.
+ * - `oldest_comparison_ms`: the age of its oldest comparison, or of its start; 0 without other
+ *   owners.
+ * - `damaged`: its unreadable keys. If any outlast two complete repairs, no owner has a copy.
+ * - `uncompared`: partitions not compared with all other owners since the last repair.
+ * - `fetched`, `failed`: records that comparisons changed, or could not store, since the last
+ *   repair or the start. The first includes a catch-up from the 2 s before the repair.
+ * - `stalled_loops`: loops whose disk is full or has failed.
+ * - `incoming`, `uncopied`: partitions that it gets while copying, and those still to fetch.
+ * - `handover_keys`: keys of partitions that it no longer owns.
+ * - `left_ms`: about how long fetching and handover will take; 0 if done or unknown.
+ * - `waits_for`: nil, or an owner that it cannot ask.
+ *
+ * The **epoch** has:
+ *
+ * - `number`, `stage`, `age_ms`: see ring/README.md. The age never exceeds the node's uptime.
+ * - `changing`: a change of members is wanted, queued or under way.
+ * - `copies`, `copied`: copies of partitions that new owners must fetch, and have fetched.
+ * - `handover_keys`: keys that former owners must still hand over.
+ * - `reported`: the last two numbers include every member's report of this stage.
+ * - `wanted`: how many changes still lack some member's agreement.
+ * - `needs_force`: removals from different nodes are unsafe together; repeat one with force.
+ * - `held_ms`: how much longer a hold lasts.
+ * - `goals`: for up to 16 members of the change: `name`, `weight`, `zone`, `leaves`, `cancelled`
+ *   (it only takes an earlier goal back). Older nodes omit this.
+ * - `waits_for`: members that keep the epoch from ending: `name`, `for_ms`, `advice`, `full`,
+ *   `reason` (away, old_version, announce, agree, copy or hand_over).
+ *
+ * **repair** [] returns an empty map at once, and all members then compare all their partitions.
+ * With the option `lost` they first remove damaged records and damage markers. Poll status at the
+ * same address until every member of the layout reports `uncompared` 0. Then each owner has all
+ * that any owner had at the request. Repeat the request if that node restarts.
+ *
+ * **pace** ["gentle", "normal" or "fast"] sets the pace of all members, and returns {pace}.
+ *
+ * **reload** [] reads the files of cluster keys and tokens again. An unusable file changes nothing
+ * and is `refused`; more than ten reloads a second are `overloaded`. It returns:
+ *
+ * - `keys`: the ids of the cluster keys now in use, the primary first. */
 #pragma once
 
 #include "node/machine.h"

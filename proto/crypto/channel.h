@@ -3,16 +3,7 @@
  * A sealed stream between two nodes: the handshake, the choice of a key that both have, and
  * records. The driver puts it between its socket and the frames: what it reads goes through
  * channel_receive, what it writes through channel_send, all of a flush at once.
- *
- *     record  size u16, big-endian; a Noise message of so many bytes
- *     1st     payload: count u8, count x key id u32: what the dialling side has, its primary first
- *     2nd     payload: chosen u8 (index into the above; 255: none), count u8, count x key id u32
- *     3rd     payload: empty. From here on the records are plain bytes of the stream, sealed.
- *     switch  a sealed record without content: the sender goes on under its next AES key
- *     refusal size 0, reason u8: instead of the second record, in the clear
- *
- * Noise_XXpsk3; the static key is the node's identity, the psk comes from the chosen key, the
- * prologue is "shoal link 1", a zero byte and the cluster's name. PROTOCOL.md, "Sealing". */
+ * proto/crypto/README.md has the bytes. */
 #pragma once
 
 #include "proto/crypto/identity.h"

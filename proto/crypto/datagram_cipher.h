@@ -1,16 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Seals datagrams under a key of the cluster: XChaCha20-Poly1305, with a nonce that counts.
- *
- *     version u8 (0x81), key id u32, node u64, run u64, counter u64, sealed content and tag
- *
- * Little-endian; node, run and counter are the nonce. No random number is drawn here: the run is
- * what a process draws when it starts, so that two processes do not meet in a nonce even if they
- * share an identity. A datagram that does not open is answered in the clear, for the log only:
- *
- *     version u8 (0x82), why u8 (enum seal_outcome), count u8, count x key id u32
- *
- * A repeated datagram opens again: gossip takes none for news twice. PROTOCOL.md, "Sealing". */
+ * Seals datagrams under a key of the cluster: XChaCha20-Poly1305, with a nonce that counts. No
+ * random number is drawn here. proto/crypto/README.md has the bytes. */
 #pragma once
 
 #include "proto/crypto/key_ring.h"

@@ -7,7 +7,7 @@
  * Kept in a text file, readable by its owner only: a line of 64 hexadecimal digits for each key,
  * the primary first; empty lines and lines that begin with '#' do not count. A file of 32 bytes
  * that are no digits is one key as it is. No key is used itself, only what is derived from it for
- * one purpose each. PROTOCOL.md, "Sealing". */
+ * one purpose each. proto/crypto/README.md says how. */
 #pragma once
 
 #include "proto/base/hash.h"
@@ -59,8 +59,8 @@ void key_ring_encode(const struct key_ring *ring, struct buffer *text);
  * to blame, from 1 on (0: the file), and `ret_ring` is untouched. */
 MUST_CHECK int key_ring_decode(struct bytes text, struct key_ring *ret_ring, unsigned *ret_line);
 
-/* Wipes it. */
 /* The ids of keys that lie one behind the other, at most KEY_RING_MAX; returns how many. */
 unsigned key_ring_ids(struct bytes secrets, uint32_t ret_ids[static KEY_RING_MAX]);
 
+/* Wipes the keys. */
 void key_ring_fini(struct key_ring *ring);

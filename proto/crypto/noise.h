@@ -5,7 +5,7 @@
  *
  * Pure: the driver draws the ephemeral secret and carries the bytes. Whatever arrives gives an
  * outcome. Every outcome but NOISE_E_EXHAUSTED ends the exchange: all keys are wiped, and later
- * calls answer the same. PROTOCOL.md, "Sealing". */
+ * calls answer the same. */
 #pragma once
 
 #include "proto/base/bytes.h"

@@ -103,6 +103,9 @@ enum scan_outcome {
 };
 
 /* Finds the end of the message that begins at `bytes`. 0: complete, *ret_size is its size. Never
- * allocates. `ret_why` receives a static string and may be NULL. */
+ * allocates, and reads only headers. The size that SCAN_E_MORE asks for counts a byte for each
+ * value that has not begun, so s bytes cost at most 16 s steps, however slowly they arrive. The
+ * byte c1 is refused; extension types are measured like any other. `ret_why` receives a static
+ * string and may be NULL. */
 MUST_CHECK int message_size(struct bytes bytes, const struct scan_limits *limits, size_t *ret_size,
                             const char **ret_why);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who may do what as a client: the tokens of client_auth_file. PROTOCOL.md, "Authentication".
+ * Who may do what as a client: the tokens of client_auth_file.
  *
  * A token is a name, a dot and 64 hexadecimal digits, all of them drawn by whoever makes it. The
  * file does not hold it but its digest, so that reading the file lets nobody in; a digest without
@@ -10,7 +10,14 @@
  *
  * with blanks between; DIGEST is 64 hexadecimal digits. With prefixes the token is for buckets that
  * begin with one of them, without for all. A prefix that looks like a comment stands in quotes.
- * Every line ends with a newline: a line that was cut off would allow more buckets. */
+ * Every line ends with a newline: a line that was cut off would allow more buckets. No comment may
+ * follow a token. One faulty line refuses the whole file. It holds at most 1,024 tokens with 8
+ * prefixes each. Names and prefixes have 1 to 63 printable characters. A name has no dot, quote,
+ * comma, semicolon, '=' or '#'.
+ *
+ * DIGEST is the BLAKE2b-256 of the token, keyed with "shoal client token" and zeroes up to 32
+ * bytes. For app.000102...1f it is
+ * 182faa5e13424497c0856d30f017a54eb9769c14786831567aaaf43e3eb5c289. */
 #pragma once
 
 #include "proto/base/bytes.h"

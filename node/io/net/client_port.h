@@ -1,7 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The client port: connections that carry unframed MessagePack-RPC (PROTOCOL.md, "Clients").
- * Calls for a client that is gone do nothing. */
+ * The client port: connections that carry unframed MessagePack-RPC (proto/CLIENT_PROTOCOL.md).
+ * Calls for a client that is gone do nothing.
+ *
+ * All connections together have these limits, which are lower when memory is short:
+ *
+ * - Unread answers may take half of `inflight_bytes_max`. Beyond half of that, 64 KiB pause a
+ *   connection. Beyond all of it, the connection with the most is closed.
+ * - Incomplete requests may take as much; grants.c and partial_messages.c enforce that.
+ * - A connection beyond `connections_max` gets `overloaded` and is closed. If tokens are required,
+ *   the oldest connection without one is closed instead.
+ * - A half-closed client that reads nothing for 30 s is closed. */
 #pragma once
 
 #include "node/io/loop/feed.h"

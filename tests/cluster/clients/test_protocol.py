@@ -1,28 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
-"""PROTOCOL.md and the answers of a node: each names what the other has."""
+"""CLIENT_PROTOCOL.md, the headers that it points to, and a node's answers name the same keys."""
 import pathlib
 import re
 import struct
 
 from harness.cluster import refused, run, wait_until
 
-DOCUMENT = pathlib.Path(__file__).parents[3] / 'proto' / 'PROTOCOL.md'
+DOCUMENT = pathlib.Path(__file__).parents[3] / 'proto' / 'CLIENT_PROTOCOL.md'
 
 
-def section(heading):
-    """The lines of an answer's table: from its name in bold to the next."""
-    text = DOCUMENT.read_text().split('### Answers')[1].split('### Errors')[0]
-    match = re.search(rf'\n\*\*{heading}\*\*[^\n]*\n\n(.*?)(?=\n\n\*\*|\Z)', text, re.S)
-    return match[1].split('\n\n')[0].splitlines()
+def specification():
+    """The page, and the first comment of each header that it names for other methods."""
+    page = DOCUMENT.read_text()
+    methods = page.split('\n## Methods')[1].split('\n## ')[0]
+    comments = [(DOCUMENT.parent / path).read_text().split('*/')[0]
+                for path in re.findall(r'\]\((\S+\.h)\)', methods)]
+    return '\n\n'.join([page] + [re.sub(r'(?m)^ \* ?', '', comment) for comment in comments])
 
 
 def rows(heading):
-    """{key: (type, text)} of the table."""
+    """{key: description} of the list that follows the paragraph with this name in bold."""
+    items = re.search(rf'\*\*{heading}\*\*(?:.+\n)+\n((?:.+\n?)+)', specification())[1]
     found = {}
-    for line in section(heading):
-        cells = [cell.strip() for cell in line.strip().strip('|').split(' | ')]
-        for key in re.findall(r'`(\w+)`', cells[0]):
-            found[key] = (cells[1] if len(cells) > 1 else '', ' '.join(cells[2:]))
+    for item in re.split(r'(?m)^- ', items)[1:]:
+        keys, description = item.split(':', 1)
+        found.update(dict.fromkeys(named(keys), description))
     return found
 
 
@@ -44,7 +46,7 @@ def test_answers_have_the_keys_that_are_documented(cluster):
     hello = call('hello')
     check_keys('hello', hello)
     for each in 'limits', 'defaults':
-        assert set(hello[each]) == named(rows('hello')[each][1]), hello[each]
+        assert set(hello[each]) == named(rows('hello')[each]), hello[each]
     check_keys('status', call('status'))
     check_keys('locate', call('locate', 'b', 'k'))
     check_keys('layout', call('layout'))
@@ -65,21 +67,20 @@ def test_maps_inside_of_answers_have_the_keys_that_are_documented(cluster):
     nodes = cluster.start('abc')
     status = nodes[0].call('status')
     table = rows('status')
-    assert set(status['counters']) == named(table['counters'][1]), set(status['counters'])
-    assert set(status['versions']) == named(table['versions'][1]), status['versions']
-    assert set(status['layout']) == named(table['layout'][1]), set(status['layout'])
-    states = {'alive', 'suspect', 'dead', 'left', 'removed', 'unseen'}
-    assert set(status['members'][0]) == named(table['members'][1]) - states, status['members'][0]
+    assert set(status['counters']) == named(table['counters']), set(status['counters'])
+    assert set(status['versions']) == named(table['versions']), status['versions']
+    assert set(status['layout']) == named(table['layout']), set(status['layout'])
+    check_keys('member', status['members'][0])
     check_keys('report', wait_until('a report', lambda: nodes[0].status()['members'][0]['repair']))
     layout = nodes[0].call('layout')
-    assert set(layout['members'][0]) == named(rows('layout')['members'][1]), layout['members'][0]
+    assert set(layout['members'][0]) == named(rows('layout')['members']), layout['members'][0]
     owner = nodes[0].call('locate', 'b', 'k')['owners'][0]
-    assert set(owner) == named(rows('locate')['owners'][1]), owner
+    assert set(owner) == named(rows('locate')['owners']), owner
 
 
 def test_the_options_that_are_documented_are_taken(cluster):
     node = cluster.start('a')[0]
-    text = DOCUMENT.read_text().split('### Options')[1].split('The words are')[0]
+    text = DOCUMENT.read_text().split('\n## Options')[1].split('\n## ')[0]
     count = 0
     for line in text.splitlines():
         cells = [cell.strip() for cell in line.strip('|').split(' | ')]
@@ -89,7 +90,7 @@ def test_the_options_that_are_documented_are_taken(cluster):
         count += 1
         for method, params in (('get', ['b', 'k']), ('put', ['b', 'k', b'v']),
                                ('delete', ['b', 'k'])):
-            takes = method in cells[3] or cells[3] in ('all', 'as `r`')
+            takes = method in cells[2] or cells[2] == 'all'
             words = match[1] if takes else f"'{match[1]}'"
             refused('bad_request', words, node.call, method, *params, {match[1]: ['wrong']})
     assert count >= 18, count
@@ -126,7 +127,7 @@ def siphash(seed, data):
     return v[0] ^ v[1] ^ v[2] ^ v[3]
 
 
-def test_who_follows_the_document_finds_the_owners_of_a_key(cluster):
+def test_the_documented_routing_finds_the_owners_of_a_key(cluster):
     node = cluster.start('abc')[0]
     layout = node.call('layout')
     count = layout['owner_count']

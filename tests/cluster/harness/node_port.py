@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Speaks to node ports as a node would, for strangers in tests: links in Noise_XXpsk3 and sealed
-datagrams, written from PROTOCOL.md, "Sealing", and from nothing else. The primitives are
+datagrams, written from proto/crypto/README.md and from nothing else. The primitives are
 libsodium's and hashlib's."""
 import ctypes
 import hashlib

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proto/vectors/: one message of each kind, byte by byte, as PROTOCOL.md describes it. Each is
+ * proto/vectors/: one message of each kind, byte by byte, as the manual describes it. Each is
  * decoded and encoded again; the bytes must be the same. A file's name says what it holds. */
 #include "proto/model/context_token.h"
 #include "proto/wire/message.h"

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the page reads of /dashboard.json. PROTOCOL.md explains `status` and `top`.
+// What the page reads of /dashboard.json. node/status/status.h and
+// node/clients/top.h explain `status` and `top`.
 
 type Numbers<Names extends string> = Record<Names, number>;
 type Texts<Names extends string> = Record<Names, string>;
