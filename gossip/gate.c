@@ -5,9 +5,9 @@
 #include "proto/base/memory.h"
 
 enum {
-    KNOCK_PAUSE_MS = 100,       /* between knocks that a stranger's datagrams cause */
-    KNOCK_BACK_PAUSE_MS = 2000, /* between knocks that a member's knocks cause */
-    RETRY_MS = 500,             /* until a seed that was not admitted is asked again */
+    REQUEST_PAUSE_MS = 100,       /* between table requests that a stranger's datagrams cause */
+    REQUEST_BACK_PAUSE_MS = 2000, /* between those that a member's table requests cause */
+    RETRY_MS = 500,               /* until a seed that was not admitted is asked again */
     /* So many conflicts in a row take a minute. Gossip suspects a dead process much sooner. */
     CONFLICTS_CERTAIN = 120,
     HELD_SIZE_MAX = 4096,
@@ -15,15 +15,15 @@ enum {
 };
 
 struct stranger {
-    struct address address; /* where this node knocks */
+    struct address address; /* where this node sends table requests */
     bool is_seed;
-    bool is_self;      /* a knock at this address came back to this node */
-    uint64_t called;   /* the member that the last knock was meant for; 0: any process */
-    uint32_t sequence; /* of the knocks, and so of the answers */
+    bool is_self;      /* a request to this address came back to this node */
+    uint64_t called;   /* the member that the last request was for; 0: any process */
+    uint32_t sequence; /* of the requests, and so of the answers */
     uint64_t used_ms;
-    uint64_t knocked_ms; /* in reaction to a datagram; 0: never */
-    uint64_t retry_ms;   /* 0: none is due */
-    struct buffer held;  /* its datagrams since that knock, each after its size (u16) */
+    uint64_t requested_ms; /* in reaction to a datagram; 0: never */
+    uint64_t retry_ms;     /* 0: none is due */
+    struct buffer held;    /* its datagrams since that request, each after its size (u16) */
 
     /* A view may take several datagrams. What they have shown so far: */
     struct view {
@@ -113,11 +113,11 @@ static bool may_pass(const struct gate *gate, uint64_t id, const struct address 
     return false;
 }
 
-/* Knocks */
+/* Table requests */
 
-/* A knock is a digest that matches no table and has no records. So a node without a gate answers
- * it with its whole table, too, and learns nothing from it. */
-static void knock(struct gate *gate, struct stranger *stranger)
+/* A table request is a digest that matches no table and has no records. So a node without a gate
+ * answers it with its whole table, too, and learns nothing from it. */
+static void request_table(struct gate *gate, struct stranger *stranger)
 {
     struct datagram datagram = {
         .kind = DATAGRAM_DIGEST, .push_pull = true, .sequence = stranger->sequence};
@@ -129,26 +129,26 @@ static void knock(struct gate *gate, struct stranger *stranger)
     gossip_send(gate->gossip, &stranger->address);
 }
 
-static struct stranger *knock_paced(struct gate *gate, const struct address *address,
-                                    uint64_t pause_ms)
+static struct stranger *request_table_paced(struct gate *gate, const struct address *address,
+                                            uint64_t pause_ms)
 {
     struct stranger *stranger = stranger_at(gate, address);
 
     stranger->called = 0;
-    if (stranger->knocked_ms == 0 || gate->now_ms >= stranger->knocked_ms + pause_ms) {
-        stranger->knocked_ms = MAX(gate->now_ms, 1);
+    if (stranger->requested_ms == 0 || gate->now_ms >= stranger->requested_ms + pause_ms) {
+        stranger->requested_ms = MAX(gate->now_ms, 1);
         buffer_clear(&stranger->held);
-        knock(gate, stranger);
+        request_table(gate, stranger);
     }
     return stranger;
 }
 
-void gate_knock_at_seed(struct gate *gate, const struct address *seed)
+void gate_request_seed_table(struct gate *gate, const struct address *seed)
 {
     struct stranger *stranger = stranger_at(gate, seed);
 
     stranger->is_seed = true;
-    knock(gate, stranger);
+    request_table(gate, stranger);
 }
 
 void gate_ask_seed(struct gate *gate, const struct address *seed, uint64_t now_ms,
@@ -157,7 +157,7 @@ void gate_ask_seed(struct gate *gate, const struct address *seed, uint64_t now_m
     gate->now_ms = now_ms;
     gate->gossip->effects = effects;
     if (!gossip_is_silent(gate->gossip))
-        gate_knock_at_seed(gate, seed);
+        gate_request_seed_table(gate, seed);
     gate->gossip->effects = NULL;
 }
 
@@ -166,14 +166,15 @@ void gate_call_member(struct gate *gate, uint64_t id, const struct address *addr
 {
     struct stranger *stranger = stranger_at(gate, address);
     /* The process there has spoken first, and waits to be admitted whoever it is. */
-    bool calls = stranger->knocked_ms != 0 && now_ms < stranger->knocked_ms + KNOCK_BACK_PAUSE_MS;
+    bool calls =
+        stranger->requested_ms != 0 && now_ms < stranger->requested_ms + REQUEST_BACK_PAUSE_MS;
 
     if (calls || gossip_is_silent(gate->gossip) || gate_addresses_hold(gate->banned, address))
         return;
     stranger->called = id;
     gate->now_ms = now_ms;
     gate->gossip->effects = effects;
-    knock(gate, stranger);
+    request_table(gate, stranger);
     gate->gossip->effects = NULL;
 }
 
@@ -204,12 +205,13 @@ static void report_twin(const struct gate *gate, const struct address *twin,
                                         .certain = true});
 }
 
-static void on_knock(struct gate *gate, const struct datagram *datagram, const struct address *from)
+static void on_table_request(struct gate *gate, const struct datagram *datagram,
+                             const struct address *from)
 {
     bool same_identity = datagram->from == gate->gossip->config.self_id;
     struct stranger *asked = same_identity ? stranger_with(gate, datagram->sequence) : NULL;
 
-    if (asked != NULL) { /* this node's own knock: it has more than one address */
+    if (asked != NULL) { /* this node's own request: it has more than one address */
         asked->is_self = true;
         return;
     }
@@ -217,12 +219,12 @@ static void on_knock(struct gate *gate, const struct datagram *datagram, const s
     if (same_identity)
         report_twin(gate, from, from, false);
     else if (may_pass(gate, datagram->from, from)) /* it may know another process in our place */
-        (void)knock_paced(gate, from, KNOCK_BACK_PAUSE_MS);
+        (void)request_table_paced(gate, from, REQUEST_BACK_PAUSE_MS);
 }
 
 /* Views */
 
-/* A process with this node's identity has answered a knock. */
+/* A process with this node's identity has answered a table request. */
 static void on_twin(const struct gate *gate, const struct stranger *twin)
 {
     for (unsigned i = 0; i < gate->count; i++) {
@@ -277,7 +279,7 @@ static void refuse(struct gate *gate, struct stranger *stranger, const struct re
                                         .certain = stranger->conflicts >= CONFLICTS_CERTAIN});
     if (member == gate->gossip->self) {
         stranger->twin = record->address;
-        (void)knock_paced(gate, &record->address, KNOCK_PAUSE_MS);
+        (void)request_table_paced(gate, &record->address, REQUEST_PAUSE_MS);
     }
 }
 
@@ -290,7 +292,7 @@ static uint32_t seeds_at(const struct gossip *gossip, const struct address *addr
     return seeds;
 }
 
-/* True: the view is complete. A part behind a gap is ignored; the next knock brings it again. */
+/* True: the view is complete. A part behind a gap is ignored; the next request brings it. */
 static bool view_add(const struct gossip *gossip, struct view *view, const struct datagram *part)
 {
     if (part->low > view->next_id || part->high < view->next_id)
@@ -382,7 +384,8 @@ static void let_in(struct gate *gate, struct stranger *stranger, const struct da
 {
     CLEANUP(buffer_fini) struct buffer held = stranger->held;
     struct reader reader = {.rest = buffer_bytes(&held)};
-    bool fresh = gate->now_ms < stranger->knocked_ms + RETRY_MS; /* else maybe another process's */
+    /* Older datagrams may be those of another process. */
+    bool fresh = gate->now_ms < stranger->requested_ms + RETRY_MS;
 
     stranger->held = (struct buffer){0};
     if (part->low > 0)
@@ -408,11 +411,11 @@ static void on_datagram(struct gate *gate, const struct gossip_event *event)
         if (on_view(gate, asked, &datagram, &event->from))
             let_in(gate, asked, &datagram, *event);
     } else if (datagram.kind == DATAGRAM_DIGEST && datagram.records_count == 0) {
-        on_knock(gate, &datagram, &event->from);
+        on_table_request(gate, &datagram, &event->from);
     } else if (may_pass(gate, datagram.from, &event->from)) {
         pass(gate, event);
     } else {
-        hold(knock_paced(gate, &event->from, KNOCK_PAUSE_MS), event->bytes);
+        hold(request_table_paced(gate, &event->from, REQUEST_PAUSE_MS), event->bytes);
     }
 }
 
@@ -434,7 +437,7 @@ void gate_step(struct gate *gate, const struct gossip_event *event,
     } else {
         for (unsigned i = 0; i < gate->count; i++)
             if (gate->strangers[i]->retry_ms != 0 && gate->strangers[i]->retry_ms <= gate->now_ms)
-                knock(gate, gate->strangers[i]);
+                request_table(gate, gate->strangers[i]);
         pass(gate, event);
     }
     gossip->counters.received = received; /* each once, whether it passes now, later or never */

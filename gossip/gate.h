@@ -3,10 +3,10 @@
  * The gate stands before gossip and keeps a cluster apart from copies of it. A copy has the same
  * name, key and identities, so only one thing shows it: an identity is alive at two addresses.
  *
- * A known member at its known address passes. Any other process is a stranger. The gate *knocks* at
- * a stranger, which answers with its member table, its *view*. Neither side merges anything yet.
- * The gate admits the stranger if no identity is alive in both tables at different addresses.
- * Pure. PROTOCOL.md, "Admission". */
+ * A known member at its known address passes. Any other process is a stranger. The gate sends it a
+ * table request, and it answers with its member table, its *view*. Neither side merges anything
+ * yet. The gate admits the stranger if no identity is alive in both tables at different addresses.
+ * Pure. gossip/README.md has the rules. */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -42,13 +42,13 @@ struct gate;
 struct gate *gate_new(struct gossip *gossip, const struct gate_addresses *banned);
 void gate_free(struct gate *gate);
 
-/* Knocks at a seed now, besides what gossip does by itself. */
+/* Requests a seed's table now, besides what gossip does by itself. */
 void gate_ask_seed(struct gate *gate, const struct address *seed, uint64_t now_ms,
                    const struct gossip_effects *effects);
 /* The id of the admitted process at this address, or this node's own; 0: none has answered. */
 uint64_t gate_answerer(const struct gate *gate, const struct address *address);
-/* Knocks at the address that the member `id` had. Another member that answers there is not admitted
- * for that: it may be a copy. */
+/* Requests the table at the address that the member `id` had. Another member that answers there is
+ * not admitted for that: it may be a copy. */
 void gate_call_member(struct gate *gate, uint64_t id, const struct address *address,
                       uint64_t now_ms, const struct gossip_effects *effects);
 

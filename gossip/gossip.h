@@ -6,7 +6,7 @@
  *
  * Pure: time and datagrams come in events, datagrams and changes leave as effects. Each member
  * spreads one opaque payload, which only its owner changes; gossip does not look into it.
- * PROTOCOL.md, "Gossip". */
+ * gossip/README.md has an overview. */
 #pragma once
 
 #include "proto/base/address.h"

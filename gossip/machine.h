@@ -116,7 +116,7 @@ bool forget_is_stray(const struct gossip *gossip, uint64_t id, enum gossip_state
 void forget_run(struct gossip *gossip);
 
 /* gate.c */
-void gate_knock_at_seed(struct gate *gate, const struct address *seed);
+void gate_request_seed_table(struct gate *gate, const struct address *seed);
 
 /* probe.c */
 void probe_run(struct gossip *gossip);

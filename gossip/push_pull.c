@@ -55,7 +55,7 @@ static void seeds_run(struct gossip *gossip)
         if (!alone && is_members_address(gossip, seed))
             continue;
         if (gossip->gate != NULL)
-            gate_knock_at_seed(gossip->gate, seed);
+            gate_request_seed_table(gossip->gate, seed);
         else
             send_digest(gossip, seed, NULL);
         sent++;

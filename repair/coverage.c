@@ -64,7 +64,7 @@ void coverage_away(struct coverage *coverage)
 
 static void complete(struct coverage *coverage, struct coverage_partition *partition)
 {
-    assert(!coverage->unsettled && !partition->spoiled); /* R-vote */
+    assert(!coverage->unsettled && !partition->spoiled); /* else it may still lack writes */
     set_flag(&partition->recovering, &coverage->recovering, false);
     set_flag(&partition->uncopied, &coverage->uncopied, false);
 }

@@ -2,8 +2,8 @@
  *
  * When each partition of a loop was last compared with each of its other owners, and what follows:
  *
- *   - A partition that has lost data votes again when it was compared with every other owner since
- *     (R-vote). If it has no other owner it never does.
+ *   - A partition that has lost data votes again when it was compared with every other owner since.
+ *     If it has no other owner it never does.
  *   - After the node was away, a partition is stale until it was compared with one other owner.
  *   - A new owner has copied a partition when it has compared it with every other owner, old and
  *     new. Like a vote, that needs comparisons which began after all members announced the epoch.

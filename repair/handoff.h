@@ -3,7 +3,7 @@
  * The flow control of hinted handoff. A fallback sends its hints in batches, as far as the owner's
  * credit and its own budget allow. The owner divides its budget among the fallbacks that are
  * sending, and tells each its share with every ack. Pure; node/background/hint_delivery.c reads,
- * sends and removes the hints. PROTOCOL.md, "Handoff". */
+ * sends and removes the hints. */
 #pragma once
 
 #include "repair/budget.h"

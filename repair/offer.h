@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * R-show: a former owner finds out which of its records all present owners have, so that it can
- * erase them. It offers the sums of a range's parts, and then the items of the parts that differ.
- * PROTOCOL.md, "Exchange", has the bytes. */
+ * A former owner finds out which of its records all present owners have, so that it can erase them.
+ * It offers the sums of a range's parts, and then the items of the parts that differ.
+ * proto/NODE_PROTOCOL.md has the bytes. */
 #pragma once
 
 #include "repair/tree.h"

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leading side of purging: one batch at a time, erasing before stripping. */
+ * The leading side of purging: one batch at a time, dead keys before live ones. */
 #include "proto/base/memory.h"
 #include "repair/purge_private.h"
 
 enum {
     SEARCH_WORK = 32768,      /* entries of the index that are visited for one batch */
     VISITED_PER_RECORD = 512, /* so many cost as much as moving a record (budget.h) */
-    ERASED_PER_RECORD = 32,
+    ERASED_PER_RECORD = 32,   /* so erasing outruns any load that creates dead keys */
     CONFIRM_AGAIN_MS = 250,
     SEARCH_AGAIN_MS = 50,
     HURRIED_PERIODS = 2, /* of an epoch while many keys wait */
@@ -149,7 +149,7 @@ static bool partner_owns(const struct purge *purge, struct tree_owner partner, u
 
 static uint64_t question_epoch(const struct purge *purge)
 {
-    if (purge->step == PURGE_CONFIRM) /* suspects are from before the last k of the former run */
+    if (purge->step == PURGE_CONFIRM) /* these records predate the former run's last k */
         return MAX(purge->first_epoch, (uint64_t)PURGE_FIRST_EPOCH) - PURGE_LAG;
     return purge->step == PURGE_HINTS ? purge->hints_epoch : purge->k;
 }
@@ -243,8 +243,8 @@ static bool is_unanimous(unsigned verdicts)
     return verdicts == 1U << PURGE_YES;
 }
 
-/* Another owner has the same record, or none knows better. Two suspects may be the only copies of
- * an acknowledged write, so a plain no does not outweigh them. */
+/* Another owner has the same record, or none knows better. Two unconfirmed records may be the only
+ * copies of an acknowledged write, so a plain no does not outweigh them. */
 static bool is_confirmed(unsigned verdicts)
 {
     if (verdicts & 1U << PURGE_YES)
@@ -394,7 +394,7 @@ static void begin_purge_batch(struct purge *purge, enum purge_kind kind)
     begin_step(purge, PURGE_COMPARE);
 }
 
-/* Needs no epochs: until it is done, the suspect keys cannot be read here. */
+/* Needs no epochs: until it is done, the unconfirmed keys cannot be read here. */
 static void confirm_records(struct purge *purge)
 {
     struct purge_round *round = &purge->rounds[PURGE_UNCONFIRMED];

@@ -1,21 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Purging: the owners erase a deleted or expired key, or strip a live one, once nothing older of it
- * exists anywhere (R-settle; node/DESIGN.md, "Purging"). One machine for each loop leads the
- * partitions of which the loop is the first owner, and answers the other leaders.
- *
- * All members have announced epoch k + 2, and nothing has changed since k. The leader asks:
- *
- *     held?    all members   where did you hold hints since you entered k, and what is the time?
- *     same?    all owners    which of these records have you had since before k, or not at all?
- *     commit   all owners    purge these
+ * Purging: the owners erase a deleted or expired key, or strip old metadata from a live one, once
+ * nothing older of it exists anywhere. One machine for each loop leads the partitions of which the
+ * loop is the first owner, and answers the other leaders. The leader asks itself like the others.
+ * repair/README.md explains its three steps, and proto/NODE_PROTOCOL.md has the bytes.
  *
  * Any loop may ask two more questions:
  *
- *     confirm  all owners    do you have these suspect records?
- *     hints?   all members   do you hold hints now? If none does, the loop's horizon can advance
- *
- * The leader asks itself like the others. PROTOCOL.md, "Purge", has the bytes. */
+ *     confirm  all owners    do you have these unconfirmed records?
+ *     hints?   all members   do you hold hints now? If none does, the loop's horizon can advance */
 #pragma once
 
 #include "repair/budget.h"
@@ -53,12 +46,12 @@ struct purge_answer {
     /* To be carried out before the answer is sent. */
     uint64_t mark; /* must be stored: keys of records below it may be purged from now on */
     enum purge_kind kind;
-    uint64_t wall_ms; /* siblings that had expired by then are stripped, too */
+    uint64_t wall_ms; /* siblings that had expired by then are removed, too */
     unsigned count;
     struct tree_item items[PURGE_BATCH_MAX];
 };
 
-/* What the others have said about suspect records, or about hints. */
+/* What the others have said about unconfirmed records, or about hints. */
 struct purge_findings {
     const struct tree_item *items; /* first those to keep, then those to drop */
     unsigned kept, dropped;

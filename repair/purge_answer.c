@@ -95,7 +95,7 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
     bool voting = false;
 
     assert(step == PURGE_COMPARE || step == PURGE_COMMIT);
-    assert(purge->epoch->stage == EPOCH_STABLE); /* R-settle */
+    assert(purge->epoch->stage == EPOCH_STABLE); /* nothing is purged while data moves */
     while (reader->rest.size >= PURGE_ITEM_SIZE) {
         struct tree_item item = {.position = reader_u64(reader)};
         enum purge_verdict verdict = PURGE_NO;

@@ -75,12 +75,12 @@ static bool is_partner(const struct agreement *agreement, const struct heard *pe
 /* Counts of the other members. */
 struct tally {
     unsigned members, announced;
-    unsigned elders, elders_here; /* members that joined earlier; those now in this epoch */
-    unsigned staying, heard;      /* all below count only members that stay */
-    unsigned agreed, ready;       /* to this node's changes */
-    unsigned quiet;               /* in this epoch, and wanting nothing */
-    bool told_all, rival;         /* rival: one is in another epoch that is not earlier */
-    bool elder_missing;
+    unsigned established, established_here; /* they joined earlier; those now in this epoch */
+    unsigned staying, heard;                /* all below count only members that stay */
+    unsigned agreed, ready;                 /* to this node's changes */
+    unsigned quiet;                         /* in this epoch, and wanting nothing */
+    bool told_all, rival;                   /* rival: one is in another epoch that is not earlier */
+    bool established_missing;
 };
 
 static void tally_member(const struct agreement *agreement, const struct layout_member *member,
@@ -89,18 +89,18 @@ static void tally_member(const struct agreement *agreement, const struct layout_
     const struct epoch *epoch = agreement->epoch;
     const struct announcement *said = agreement_heard(agreement, member->id);
     bool here = said && said->digest == epoch->digest;
-    bool elder = member->rev < epoch->number;
+    bool established = member->rev < epoch->number;
 
     tally->members++;
     tally->announced += here && said->flags & ANNOUNCES_EPOCH;
-    tally->elders += elder;
-    tally->elders_here += elder && here;
+    tally->established += established;
+    tally->established_here += established && here;
     if (changes_remove(&agreement->wanted, member->id))
         return;
     tally->staying++;
     tally->heard += said != NULL;
     if (!here) {
-        tally->elder_missing |= elder;
+        tally->established_missing |= established;
         tally->rival |= said && said->cluster == epoch->cluster && said->number >= epoch->number;
         return;
     }
@@ -240,8 +240,8 @@ static bool asks_to_leave(const struct agreement *agreement, uint64_t id)
 }
 
 /* All members that this node knows may be gone, above all if its data directory is old. A new
- * member announces an epoch when half of the elders are in it. If this node gives up fewer than
- * half, one of those stays. A member that leaves is no elder there. */
+ * member announces an epoch when half of the established members are in it. If this node gives up
+ * fewer than half, one of those stays. A member that leaves does not count there. */
 static bool believes_new_member(const struct agreement *agreement, uint64_t number)
 {
     const struct loss loss = loss_of(agreement->epoch, &agreement->wanted);
@@ -253,7 +253,7 @@ static bool believes_new_member(const struct agreement *agreement, uint64_t numb
     return number > agreement->epoch->number + 1 || 2 * loss.staying > loss.members + leaving;
 }
 
-static bool is_elder(const struct epoch *epoch, uint64_t id)
+static bool is_established(const struct epoch *epoch, uint64_t id)
 {
     return epoch_has_member(epoch, id) &&
            epoch->from->members[layout_find(epoch->from, id)].rev < epoch->number;
@@ -272,11 +272,11 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
     if (peer->said.number < epoch->number || peer->said.digest == epoch->digest ||
         changes_remove(&agreement->wanted, peer->id))
         return false;
-    /* An elder in another epoch of this number has given up all elders that are in this one. New
-     * members may be in both epochs, and change over to the elder's. */
+    /* An established member in another epoch of this number has given up all established members
+     * that are in this one. New members may be in both epochs, and change over to its epoch. */
     if (peer->said.number == epoch->number) {
-        return is_elder(epoch, peer->id) &&
-               (!named || !agreement->certain || !is_elder(epoch, agreement->self));
+        return is_established(epoch, peer->id) &&
+               (!named || !agreement->certain || !is_established(epoch, agreement->self));
     }
     if (!agreement->certain || epoch_has_member(epoch, peer->id))
         return true;
@@ -360,10 +360,10 @@ static bool is_confirmed(const struct agreement *agreement, const struct tally *
     const struct layout_member *self =
         &epoch->from->members[layout_find(epoch->from, agreement->self)];
 
-    /* A new member: the remaining elders are too few to agree on another epoch of this number. */
+    /* A new member: too few established members remain to agree on a rival epoch. */
     if (self->rev == epoch->number && epoch->number > 1)
-        return tally->elders_here > 0 &&
-               (2 * tally->elders_here >= tally->elders || !tally->elder_missing);
+        return tally->established_here > 0 &&
+               (2 * tally->established_here >= tally->established || !tally->established_missing);
     if (tally->rival)
         return false;
     /* An earlier run may have been one epoch further. If a member wants no change, then that epoch

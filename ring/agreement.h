@@ -6,14 +6,15 @@
  * it.
  *
  * Pure, and without time. The caller carries announcements and fetches what they name. It syncs
- * `epoch` and `wanted` before it sends an announcement. PROTOCOL.md, "Epochs". */
+ * `epoch` and `wanted` before it sends an announcement. ring/README.md has the rules;
+ * `test_agreement COUNT` explores so many random schedules of commands, splits and crashes. */
 #pragma once
 
 #include "ring/epoch.h"
 #include "ring/room.h"
 
 enum announcement_flag {
-    ANNOUNCES_EPOCH = 1 << 0,     /* R-end: all that it began in earlier epochs has ended */
+    ANNOUNCES_EPOCH = 1 << 0,     /* all work that it began in earlier epochs has ended */
     ANNOUNCES_CHANGES = 1 << 1,   /* it agrees to `wanted`, and ignores the members removed there */
     ANNOUNCES_READY = 1 << 2,     /* the epoch may end without changes */
     ANNOUNCES_ALL = 1 << 3,       /* it knows that every member has announced the epoch */

@@ -2,7 +2,7 @@
  *
  * An epoch: who the members are, and which of them own what. All members go through numbered epochs
  * together (agreement.h), so only two neighbouring ones are ever in use. An epoch is immutable, and
- * a function of the one before and of the changes that all agreed on. PROTOCOL.md, "Epochs".
+ * a function of the one before and of the changes that all agreed on. See ring/README.md.
  *
  *     stage      reads ask   writes must hold in
  *     stable     from        from, which is also `to`

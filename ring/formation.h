@@ -9,8 +9,7 @@
  * the message says whose and how. A node that has any layout never acks another as its first, and
  * one that has none makes none beside somebody who serves, or while the caller has a `doubt`.
  *
- * A pure function of what is known: the node calls it whenever a record or its layout changed.
- * PROTOCOL.md, "Member records". */
+ * A pure function of what is known: the node calls it whenever a record or its layout changed. */
 #pragma once
 
 #include "ring/layout.h"

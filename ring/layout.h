@@ -2,8 +2,7 @@
  *
  * A layout: who owns which partition. An explicit, immutable object that is a deterministic
  * function of its member table and of the layout before it, and is named by a digest of everything
- * in it; never a function of liveness. Built once per change, read by every request. PROTOCOL.md,
- * "Layout". */
+ * in it; never a function of liveness. Built once per change, read by every request. */
 #pragma once
 
 #include "proto/base/hash.h"

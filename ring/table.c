@@ -146,7 +146,7 @@ static void keep_an_owner(struct table *table)
 }
 
 /* New members learn the epoch from the older ones, so the last of these leaves an epoch later. */
-static unsigned count_elders(const struct table *table)
+static unsigned count_established(const struct table *table)
 {
     unsigned count = 0;
 
@@ -179,7 +179,7 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
         struct table_row *row = member_row(table, changes->at[i].id);
 
         if (changes->at[i].kind == CHANGE_LEAVE && row && row->goal.leaving &&
-            row->member.weight == 0 && row->to_weight == 0 && count_elders(table) > 1)
+            row->member.weight == 0 && row->to_weight == 0 && count_established(table) > 1)
             give_up(row);
     }
     return table;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * R-show: empties the partitions that this loop no longer owns. A record is erased only when all
+ * Empties the partitions that this loop no longer owns. A record is erased only when all
  * owners have synced it, or a newer version.
  *
  * The first pass over the ring only compares hashes (repair/offer.h), because each later write
@@ -204,7 +204,7 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
         background->env->counters.handover_records++;
     } else if (outcome != STORE_E_UNREADABLE) {
         batch->offer.lacking[index] = true;
-        /* A suspect record is refused at once, so the passes would follow without a pause. */
+        /* An unconfirmed record is refused at once, so passes would follow without a pause. */
         background->handover.wake_ms = background->env->now_ms + RETRY_MS;
     }
     continue_handover(background, batch);
@@ -258,7 +258,7 @@ static void begin_handover_batch(struct background *background, unsigned partiti
     struct handover_batch *batch = mem_alloc(sizeof(*batch) + reads * sizeof(*batch->reads));
     uint64_t bytes = 0;
 
-    assert(cluster_settled(background->cluster)); /* R-show */
+    assert(cluster_settled(background->cluster)); /* else an older write could still arrive */
     batch->number = free_number(handover);
     assert(batch->number < HANDOVER_BATCHES);
     handover->batches[batch->number] = batch;

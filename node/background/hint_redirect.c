@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * R-home: a hint for a node that no longer owns its key, or was removed, becomes a hint for all
- * owners. hint_delivery.c then sends it like any other. */
+ * A hint for a node that no longer owns its key, or was removed, becomes a hint for all owners.
+ * hint_delivery.c then sends it like any other. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
 

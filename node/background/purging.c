@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Drives repair/purge.h: sends its questions, answers those of other leaders, and erases or strips
- * the records on which all have agreed. */
+ * Drives repair/purge.h: sends its questions, answers those of other leaders, and erases the
+ * records on which all have agreed, or strips their old metadata. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
 
@@ -14,7 +14,7 @@ struct asker {
 /* With a whole batch under way, its locks and reads would not fit the processor's cache. */
 enum { STRIPS_TOGETHER = 32 };
 
-/* Records that are being stripped for one question. */
+/* Records that lose their old metadata for one question. */
 struct strip_batch {
     struct strip_batch *next;
     struct asker asker;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Frees the bytes of expired values when purging cannot, because that needs every member. Each loop
- * writes its own records and hints again as if these values had been deleted (DESIGN.md,
- * "Reclaiming expired values"). It sends nothing: the other copies follow as after any write. */
+ * writes its own records and hints again as if these values had been deleted (repair/README.md). It
+ * sends nothing: the other copies follow as after any write. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
 

@@ -2,8 +2,9 @@
  *
  * Shows anti-entropy to operators, and carries their `repair` to all loops of all members.
  *
- * Each loop surveys its partitions and tells its siblings the result in its loop_status. Peers get
- * the sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra message. */
+ * Each loop surveys its partitions and tells the other local loops the result in its loop_status.
+ * Peers get the sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra
+ * message. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
 

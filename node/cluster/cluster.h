@@ -24,7 +24,8 @@ struct cluster {
     const struct env *env;
     struct cluster_member *members; /* sorted by id */
     unsigned member_count;
-    /* R-end: work that carries records holds a reference to the epoch in which it began. */
+    /* Work that carries records holds a reference to the epoch in which it began. The next epoch
+     * is announced only when the last reference is gone and the store is synced. */
     struct epoch *epoch, *previous; /* NULL: none yet; none in this run */
     struct layout *layout;          /* of `epoch`: the one that reads ask */
     bool all_announced;             /* every member has announced `epoch` */
@@ -87,7 +88,7 @@ static inline uint64_t cluster_stamp_number(uint64_t stamp)
     return stamp ? stamp >> 1 : 1;
 }
 
-/* The epoch by whose owners a peer's request is served. NULL: refuse it as stale (R-late). */
+/* The epoch by whose owners a peer's request is served. NULL: refuse it as stale. */
 struct epoch *cluster_epoch_for(const struct cluster *cluster, const struct message *request);
 
 /* Whether every member has ended what it began before the stage or the members last changed. */

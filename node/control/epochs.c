@@ -130,7 +130,7 @@ void control_commit(struct control *control)
     }
     assert(agreement->epoch->number == control->epoch->number + entered);
     control_take_agreed(control);
-    control_persist(control); /* R-sync: before loops and members hear of it */
+    control_persist(control); /* before loops and members hear of it */
     if (entered) {
         log_epoch(control);
         tell_epoch(control);

@@ -84,7 +84,7 @@ void control_stay_out(struct control *control)
             "were deleted after it was made may return\"");
     }
     control_take_agreed(control);
-    /* The stores now look older than the file, so they compare before they vote (R-vote). */
+    /* The stores now look older than the file, so they compare before they vote. */
     control->incarnation += control->layout->owner_count > 1;
     control_persist(control);
     control_stop(control);

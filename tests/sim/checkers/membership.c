@@ -192,7 +192,7 @@ void membership_give_up(struct sim_cluster *cluster, unsigned machine)
     membership_publish(cluster);
 }
 
-/* Only neighbouring epochs are in use, and one number names one epoch among the elders. */
+/* Only neighbouring epochs are in use, and established members agree on what a number names. */
 static void check_entry(struct sim_cluster *cluster, unsigned node, const struct epoch *epoch)
 {
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {

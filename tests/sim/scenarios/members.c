@@ -65,7 +65,7 @@ const struct scenario scenarios_members[] = {
     {"members_lost_while_leaving", .nodes = 4,
      .script = "A drain C; C switching; C wants; D kill; A wants; C burn; D start; A lose C;"
                "members ABD;"},
-    {"members_last_elder_leaves", .nodes = 2, .copies = 1,
+    {"members_last_old_member_leaves", .nodes = 2, .copies = 1,
      .script =
          "C start; wait 500; A drain B; B switching; B wants; A burn; B replace AC; members C;"},
     {"members_queued", .nodes = 5, .loops = 1,

@@ -356,7 +356,7 @@ static void test_a_leaving_member_does_not_vouch_for_a_new_one(void **state)
     let_f_tempt_a(&w);
 }
 
-static void test_giving_up_an_elder_does_not_make_a_minority_half(void **state)
+static void test_giving_up_an_old_member_does_not_make_a_minority_half(void **state)
 {
     CLEANUP(world_fini) struct world w;
 
@@ -370,7 +370,7 @@ static void test_giving_up_an_elder_does_not_make_a_minority_half(void **state)
 }
 
 /* D is in both epochs 2, and E only in A's. */
-static void test_new_members_side_with_the_elder_that_stays(void **state)
+static void test_new_members_side_with_the_old_member_that_stays(void **state)
 {
     CLEANUP(world_fini) struct world w;
 
@@ -535,8 +535,8 @@ int main(int argc, char **argv)
         TEST(test_forced_commands_that_spare_one_member_end_in_its_epoch),
         TEST(test_a_leaving_member_stays_until_all_have_let_it_go),
         TEST(test_a_leaving_member_does_not_vouch_for_a_new_one),
-        TEST(test_giving_up_an_elder_does_not_make_a_minority_half),
-        TEST(test_new_members_side_with_the_elder_that_stays),
+        TEST(test_giving_up_an_old_member_does_not_make_a_minority_half),
+        TEST(test_new_members_side_with_the_old_member_that_stays),
         TEST(test_halves_that_force_each_other_out_stay_apart),
     };
 
