@@ -9,7 +9,7 @@
 void cluster_init(struct cluster *cluster, const struct env *env)
 {
     *cluster = (struct cluster){.env = env, .self_member = -1};
-    formation_expect(env->config.expect, env->config.expect_count, &cluster->expect);
+    formation_expect(env->config.expect.at, env->config.expect.count, &cluster->expect);
 }
 
 /* A neighbouring epoch with the same owners needs no waiting, so requests do not notice the step

@@ -113,8 +113,8 @@ static void log_ignored_settings(struct control *control)
     bool others = false;
     char what[32];
 
-    for (unsigned i = 0; i < config->expect_count && control->layout->version == 1; i++)
-        others = others || layout_find_name(control->layout, config->expect[i]) < 0;
+    for (unsigned i = 0; i < config->expect.count && control->layout->version == 1; i++)
+        others = others || layout_find_name(control->layout, config->expect.at[i]) < 0;
     (void)snprintf(what, sizeof(what), "%s%s%s", others ? ", expect" : "",
                    strcmp(goal->zone, config->zone) != 0 ? ", zone" : "",
                    goal->weight != config->weight && !goal->leaving ? ", weight" : "");
@@ -397,7 +397,7 @@ int control_new(const struct node_config *config, const struct bytes *states,
     node_config_copy(&control->config, config);
     control->prng.state = config->seed;
     control->agreement.self = config->node_id;
-    formation_expect(config->expect, config->expect_count, &control->expect);
+    formation_expect(config->expect.at, config->expect.count, &control->expect);
     cluster_keys_derive(&control->keys, bytes_of_string(control->config.cluster_name),
                         control->config.cluster_key);
     if (!control_load(control, states, ret_error)) {

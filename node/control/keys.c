@@ -64,7 +64,7 @@ static void ask_member(const struct control *control, uint64_t id, const uint32_
 static bool must_wait_for_members(const struct control *control, const uint32_t *ids,
                                   unsigned count)
 {
-    bool joins = control->config.has_seeds && control->config.expect_count == 0;
+    bool joins = control->config.has_seeds && control->config.expect.count == 0;
     struct map_entry entry;
     unsigned cursor = 0;
 

@@ -30,7 +30,7 @@ static void describe_self(const struct control *control, struct member_meta *met
 
     (void)snprintf(meta->name, sizeof(meta->name), "%s", config->name);
     (void)snprintf(meta->zone, sizeof(meta->zone), "%s", config->zone);
-    (void)snprintf(meta->client, sizeof(meta->client), "%s", config->advertise_client);
+    (void)snprintf(meta->client, sizeof(meta->client), "%s", config->client_host_port);
     (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
     meta->weight = config->weight;
     meta->flags = MEMBER_EPOCHS | MEMBER_DATES | MEMBER_ROOM |

@@ -1,13 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/env/config.h"
 
+#include "node/env/settings.h"
 #include "proto/base/memory.h"
-
-enum {
-    SIBLINGS_MAX_DEFAULT = 100,
-    CLIENT_REQUESTS_MAX_DEFAULT = 1024,
-    READ_REPAIR_DEFAULT = 100000,
-};
 
 uint64_t node_config_buckets(const struct node_config *config)
 {
@@ -28,21 +23,14 @@ uint64_t node_config_buckets(const struct node_config *config)
 
 static void set_defaults(struct node_config *config)
 {
-#define DEFAULT(field, value) config->field = config->field ? config->field : (value)
-    DEFAULT(siblings_max, SIBLINGS_MAX_DEFAULT);
-    DEFAULT(value_bytes_max, UINT64_C(1) << 20);
-    DEFAULT(object_bytes_max, UINT64_C(8) << 20);
-    DEFAULT(inflight_bytes_max, UINT64_C(256) << 20);
-    DEFAULT(client_requests_max, CLIENT_REQUESTS_MAX_DEFAULT);
-    DEFAULT(client_bytes_max, UINT64_C(8) << 20);
-    DEFAULT(read_repair_per_million, READ_REPAIR_DEFAULT);
-    DEFAULT(purge_delay_ms, TIMEOUT_MS_MAX);
-    DEFAULT(epoch_ms, EPOCH_MS_DEFAULT);
-    DEFAULT(loops, 1);
-    DEFAULT(loop_port_step, 1);
-#undef DEFAULT
-    if (config->read_repair_per_million == UINT32_MAX)
-        config->read_repair_per_million = 0;
+    const struct store_options store = config->store;
+    const struct setting *setting;
+
+    for (unsigned i = 0; (setting = setting_at(i)); i++) {
+        if (setting_is_number(setting) && setting->min > 0 && setting_number(setting, config) == 0)
+            setting_set_number(setting, config, setting->by_default.number);
+    }
+    config->store = store; /* store_new applies these defaults */
     assert(config->loop < config->loops);
 }
 
@@ -50,8 +38,8 @@ void node_config_copy(struct node_config *config, const struct node_config *from
 {
     assert(from->bucket_count <= NODE_BUCKETS_MAX);
     *config = *from;
-    for (unsigned i = 0; i < config->expect_count; i++)
-        config->expect[i] = mem_string(config->expect[i]);
+    for (unsigned i = 0; i < config->expect.count; i++)
+        config->expect.at[i] = mem_string(config->expect.at[i]);
     if (config->cluster_key)
         config->cluster_key = mem_copy(config->cluster_key, CLUSTER_KEY_SIZE);
     config->buckets = mem_copy(config->buckets, config->bucket_count * sizeof(*config->buckets));
@@ -62,8 +50,8 @@ void node_config_copy(struct node_config *config, const struct node_config *from
 
 void node_config_fini(struct node_config *config)
 {
-    for (unsigned i = 0; i < config->expect_count; i++)
-        mem_free((void *)config->expect[i]);
+    for (unsigned i = 0; i < config->expect.count; i++)
+        mem_free((void *)config->expect.at[i]);
     mem_free((void *)config->cluster_key);
     mem_free((void *)config->buckets);
     mem_free((void *)config->segments);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The settings of a node, and what the driver found at the start. */
+ * The settings of a node, and the facts that the driver found at the start. */
 #pragma once
 
 #include "node/store/store.h"
@@ -8,10 +8,9 @@
 #include "ring/layout.h"
 
 enum {
-    NODE_EXPECT_MAX = LAYOUT_MEMBERS_MAX,
+    CONFIG_LIST_MAX = LAYOUT_MEMBERS_MAX,
     NODE_ADVERTISE_SIZE_MAX = 256,
     NODE_BUCKETS_MAX = 64,
-    EPOCH_MS_DEFAULT = 60000,
 };
 
 /* Advice for a store that lacks a part. It never says to delete the rest: that may be the last
@@ -25,64 +24,72 @@ struct node_bucket {
     struct rpc_options options; /* `set` says which */
 };
 
+struct config_list {
+    unsigned count;
+    const char *at[CONFIG_LIST_MAX];
+    char *origins[CONFIG_LIST_MAX]; /* of each value, for messages; only the daemon sets them */
+};
+
 struct node_config {
-    /* identity */
-    uint64_t node_id; /* from the identity file: never 0 */
-    char name[NODE_NAME_SIZE_MAX + 1];
-    char zone[ZONE_SIZE_MAX + 1];
+    /* The settings. settings.c gives the meaning, the range and the default of each. Only the
+     * daemon reads the paths, the addresses, `seeds` and `admin_host`; "" means none. */
+    char name[NODE_NAME_SIZE_MAX + 1], zone[ZONE_SIZE_MAX + 1];
     uint32_t weight;
-    char commit[24];                                /* that the program was built from */
-    struct address node_address;                    /* links and datagrams reach us here */
-    char advertise_client[NODE_ADVERTISE_SIZE_MAX]; /* "host:port", for clients that route */
-    unsigned loop, loops;    /* which this one is, and how many the node has; loops 0: 1 */
-    uint32_t loop_port_step; /* loop i answers at both ports plus i times this; 0: 1 */
+    char *data_dir;
 
-    /* the cluster: must agree everywhere */
     char cluster_name[CLUSTER_NAME_SIZE_MAX + 1];
-    const uint8_t *cluster_key; /* CLUSTER_KEY_SIZE bytes, or NULL for insecure = true */
-    unsigned partitions;        /* Q */
-    unsigned n_max;
-    unsigned expect_count;
-    const char *expect[NODE_EXPECT_MAX]; /* names, any order */
+    char *cluster_key_file;
+    bool insecure, join;
+    uint32_t partitions, n_max, epoch_ms, purge_delay_ms;
+    struct config_list expect, seeds;
+
+    char *listen_node, *advertise_node, *listen_client, *advertise_client, *listen_admin;
+    char *client_auth_file;
+    struct config_list admin_host;
+    bool client_open, admin_shows_names;
+    bool io_uring; /* the daemon clears it if the system refuses io_uring */
+    uint32_t loops, loop_port_step, connections_max;
+
+    uint32_t siblings_max, client_requests_max, read_repair_chance;
+    uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
+    uint64_t memory_max; /* the daemon replaces 0 by its own limit; to the core, 0 is no limit */
+    uint64_t repair_bytes_per_second;
+    struct store_options store; /* the node fills in the fields that are not settings */
+
+    uint32_t log_level, slow_request_ms, stop_timeout_ms;
+    bool core_dumps;
+
+    unsigned bucket_count;
+    const struct node_bucket *buckets;
+
+    /* The driver derives these from the settings. */
+    unsigned loop;                                  /* the index of this loop */
+    struct address node_address;                    /* links and datagrams reach this node here */
+    char client_host_port[NODE_ADVERTISE_SIZE_MAX]; /* clients that route reach it here */
     bool has_seeds;
-    bool join;               /* it asks to be added to a cluster that has formed */
-    uint32_t purge_delay_ms; /* 0: TIMEOUT_MS_MAX */
-    uint32_t epoch_ms;       /* length of a stable epoch; 0: EPOCH_MS_DEFAULT */
-
-    struct bytes auth_file; /* content of client_auth_file; data NULL: clients need no token */
-
-    /* limits; 0 takes the default */
-    uint32_t siblings_max;            /* 100 */
-    uint64_t value_bytes_max;         /* 1 MiB */
-    uint64_t object_bytes_max;        /* 8 MiB */
-    uint64_t inflight_bytes_max;      /* 256 MiB */
-    uint32_t client_requests_max;     /* 1,024 unanswered per connection */
-    uint64_t client_bytes_max;        /* 8 MiB unanswered per connection */
-    uint64_t memory_max;              /* of index and buffers (buffer_limits.h); 0: no limit */
-    uint32_t read_repair_per_million; /* 100,000; UINT32_MAX: never */
-    uint64_t repair_bytes_per_s;      /* of background work; 0: no limit */
-    uint32_t slow_request_ms;         /* requests that take longer are logged; 0: none */
+    const uint8_t *cluster_key; /* CLUSTER_KEY_SIZE bytes, or NULL for insecure = true */
+    struct bytes auth_file;     /* content of client_auth_file; data NULL: clients need no token */
     struct {
         uint64_t inflight, client, unsynced;
     } chosen; /* these three limits again, if the operator has set them; else 0 */
-    unsigned bucket_count;
-    const struct node_bucket *buckets;
-    struct store_options store; /* store_id and partitions are filled in by the node */
 
-    /* chance: drawn by the driver at this start */
-    uint64_t run;          /* R-actor */
+    /* The driver draws these at random at each start. */
+    uint64_t run;          /* tells the actors of this start from those of all others */
     uint64_t seed;         /* of decisions that need not be secret */
     uint64_t new_store_id; /* used if the store is new */
 
-    /* what the driver found */
-    bool io_uring, aes; /* it uses io_uring; it can open AES records */
-    char boot_id[64];   /* of this machine's boot; "" unknown */
+    /* The driver finds these in the program, on the machine and on the disk. */
+    uint64_t node_id;                                   /* from the identity file; never 0 */
+    char commit[24];                                    /* that the program was built from */
+    bool aes;                                           /* this machine can open AES records */
+    char boot_id[64];                                   /* of this machine's boot; "" if unknown */
     struct bytes cluster_file, format_file, state_file; /* data NULL: there is none */
     unsigned segment_count;
     const struct store_segment *segments;
 };
 
-/* Copies what the configuration points to, but for files, and fills in defaults. */
+/* Also copies `expect`, the key, the buckets and the list of segments. A setting that is 0, and
+ * cannot be, gets its default: a test sets only the fields that it cares about. */
 void node_config_copy(struct node_config *config, const struct node_config *from);
 void node_config_fini(struct node_config *config);
 /* A digest of the buckets' defaults. `status` shows the nodes at which it differs. */

@@ -6,10 +6,10 @@
 void env_init(struct env *env, const struct node_config *config)
 {
     assert(config->node_id != 0);
-    assert(config->expect_count <= NODE_EXPECT_MAX);
+    assert(config->expect.count <= CONFIG_LIST_MAX);
     assert(config->loops <= LOOPS_MAX && config->loop < MAX(config->loops, 1U));
-    *env =
-        (struct env){.prng.state = config->seed, .budget.bytes_per_s = config->repair_bytes_per_s};
+    *env = (struct env){.prng.state = config->seed,
+                        .budget.bytes_per_s = config->repair_bytes_per_second};
     node_config_copy(&env->config, config);
     cluster_keys_derive(&env->keys, bytes_of_string(config->cluster_name), config->cluster_key);
     env->inflight_setting = env->config.inflight_bytes_max;

@@ -301,7 +301,7 @@ static void load_text(const struct loop_status *l, struct buffer *text)
          "Log bytes that the current pass of the scrub has yet to read.", l->scrub_pending_bytes},
         {"shoal_hints_pending", EXPOSITION_GAUGE, "Copies kept for owners that are down.",
          l->hints},
-        {"shoal_hints_pending_bytes", EXPOSITION_GAUGE, "Their size; kept_bytes_max is the limit.",
+        {"shoal_hints_pending_bytes", EXPOSITION_GAUGE, "Their size; hint_bytes_max is the limit.",
          l->hint_bytes},
     };
 

@@ -41,6 +41,6 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome)
                 "hints-refused total=%" PRIu64 " kept_bytes_max=%" PRIu64
                 " reason=\"%s\" hint=\"owners that are down get these "
                 "writes from the other owners when they return\"",
-                replica->env->counters.hints_refused, replica->env->config.store.kept_bytes_max,
+                replica->env->counters.hints_refused, replica->env->config.store.hint_bytes_max,
                 why);
 }

@@ -266,7 +266,7 @@ enum request_next reading_start(struct requests *requests, struct request *reque
             place_add_former_owners(requests->cluster, &request->place);
         options.context = request->has_context ? &request->context : NULL;
         options.ask_all =
-            prng_chance(&requests->env->prng, requests->env->config.read_repair_per_million);
+            prng_chance(&requests->env->prng, requests->env->config.read_repair_chance);
         if (request->hint_for) { /* all that anybody has */
             options.want_full = options.ask_all = true;
             options.n = request->place.list.owner_count;

@@ -95,7 +95,7 @@ static enum request_next fail_store(struct requests *requests, struct request *r
         requests, request, RPC_OVERLOADED, &RPC_RETRY_AFTER(RETRY_SOON_MS, false),
         "this loop holds as much as it may for its disk (unsynced_bytes_max: %" PRIu64
         " bytes), or for owners that are down (kept_bytes_max: %" PRIu64 " bytes); try again later",
-        options->unsynced_bytes_max, options->kept_bytes_max);
+        options->unsynced_bytes_max, options->hint_bytes_max);
 }
 
 static int store_object(struct requests *requests, struct request *request,

@@ -30,8 +30,8 @@ struct store *store_new(const struct store_options *options, const struct store_
     store->options.loops = MAX(options->loops, 1U);
     store->options.segment_bytes = or_default(options->segment_bytes, SEGMENT_SIZE_DEFAULT);
     store->options.unsynced_bytes_max =
-        or_default(options->unsynced_bytes_max, UINT64_C(256) << 20);
-    store->options.kept_bytes_max = or_default(options->kept_bytes_max, UINT64_C(1) << 30);
+        or_default(options->unsynced_bytes_max, STORE_UNSYNCED_BYTES_DEFAULT);
+    store->options.hint_bytes_max = or_default(options->hint_bytes_max, STORE_HINT_BYTES_DEFAULT);
     assert(store->options.segment_bytes >= SEGMENT_SIZE_MIN);
     assert(store->options.segment_bytes <= UINT32_MAX / 2);
     assert(options->partitions > 0);
@@ -485,7 +485,7 @@ int store_room_for(struct store *store, const struct store_record *record)
     hint = store_hints_find(&store->hints, &record->key);
     if (hint)
         former = store_hints_cost(record, hint->size);
-    if (store->hints.bytes - former + store_hints_cost(record, size) <= options->kept_bytes_max)
+    if (store->hints.bytes - former + store_hints_cost(record, size) <= options->hint_bytes_max)
         return 0;
     /* A damaged hint cannot be delivered until it is replaced. */
     if (hint && store_state_find(store, &record->key)->flags & ENTRY_UNREADABLE)

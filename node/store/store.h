@@ -56,7 +56,7 @@ struct store_record {
     struct bytes object; /* encoded */
     uint64_t sequence;   /* of a record that was read; a put ignores it */
     bool essential;      /* put: it frees space later (a tombstone), so it may use the reserve */
-    bool retargeted;     /* a hint of which only the targets change: it may pass kept_bytes_max */
+    bool retargeted;     /* a hint of which only the targets change: it may pass hint_bytes_max */
 };
 
 /* The end of a read that was STORE_E_PENDING. */
@@ -87,10 +87,12 @@ struct store_memory_limits {
     uint64_t buffer;   /* records that compaction holds, and a slice of a checkpoint */
 };
 
+enum { STORE_UNSYNCED_BYTES_DEFAULT = 256 << 20, STORE_HINT_BYTES_DEFAULT = 1 << 30 };
+
 struct store_options {
     uint64_t segment_bytes;      /* 0: SEGMENT_SIZE_DEFAULT */
-    uint64_t unsynced_bytes_max; /* 0: 256 MiB */
-    uint64_t kept_bytes_max;     /* 0: 1 GiB: past it a fallback refuses to stand in */
+    uint64_t unsynced_bytes_max; /* 0: the default */
+    uint64_t hint_bytes_max;     /* past it a fallback refuses new hints; 0: the default */
     struct store_memory_limits memory;
     uint64_t checkpoint_bytes; /* of log that a checkpoint may be behind; 0: see checkpoint.h */
     unsigned partitions;

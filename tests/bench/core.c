@@ -10,6 +10,7 @@
  * `waiting` requests are under way at once. Instructions, of the nodes alone and of one phase:
  *
  *     valgrind --tool=callgrind --toggle-collect=counted_turn bench_core 20000 20000 48 100 put */
+#include "node/env/settings.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc.h"
 #include "tests/sim/world/whole.h"
@@ -408,8 +409,9 @@ static void start(struct bench *bench, unsigned index)
         .cluster_name = "bench",
         .partitions = PARTITIONS,
         .n_max = NODES,
-        .expect_count = NODES,
+        .expect.count = NODES,
         .has_seeds = true,
+        .read_repair_chance = (uint32_t)setting_find("read_repair_chance")->by_default.number,
         .run = index + 1,
         .seed = index + 1,
         .new_store_id = 77 + index,
@@ -420,7 +422,7 @@ static void start(struct bench *bench, unsigned index)
 
     memset(seeds, 0, sizeof(seeds));
     for (unsigned i = 0; i < NODES; i++) {
-        config.expect[i] = names[i];
+        config.expect.at[i] = names[i];
         seeds[i] = address_of(i);
     }
     (void)snprintf(config.name, sizeof(config.name), "%s", names[index]);

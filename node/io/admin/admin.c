@@ -274,7 +274,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     timer_start(admin->loop, &connection->deadline, exchange_s);
 }
 
-int admin_init(struct admin *admin, const struct address *address, const struct config *config,
+int admin_init(struct admin *admin, const struct address *address, const struct node_config *config,
                struct ev_loop *loop, struct admin_source *source)
 {
     *admin = (struct admin){

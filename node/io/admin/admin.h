@@ -51,8 +51,8 @@ struct admin_connection {
 
 struct admin {
     struct ev_loop *loop;
-    struct admin_source *source; /* the caller's */
-    const struct config *config; /* the caller's */
+    struct admin_source *source;      /* the caller's */
+    const struct node_config *config; /* the caller's */
     bool loopback;
     struct listener listener;
     uint64_t accepted;
@@ -61,7 +61,7 @@ struct admin {
 
 /* A negative value: it cannot listen there. */
 MUST_CHECK int admin_init(struct admin *admin, const struct address *address,
-                          const struct config *config, struct ev_loop *loop,
+                          const struct node_config *config, struct ev_loop *loop,
                           struct admin_source *source);
 void admin_start(struct admin *admin);
 void admin_told(struct admin *admin, uint64_t snapshot); /* all up to this one are there */

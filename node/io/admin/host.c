@@ -41,7 +41,7 @@ static bool is_private(const char *name)
     return !strchr(name, '.') || inet_pton(AF_INET, name, &address) == 1;
 }
 
-static bool is_configured(const struct config *config, const char *name)
+static bool is_configured(const struct node_config *config, const char *name)
 {
     const char *const own[] = {config->name,           config->listen_admin,
                                config->listen_node,    config->listen_client,
@@ -60,7 +60,7 @@ static bool is_configured(const struct config *config, const char *name)
     return false;
 }
 
-bool admin_host_allowed(const struct config *config, bool loopback,
+bool admin_host_allowed(const struct node_config *config, bool loopback,
                         const struct http_request *request)
 {
     char name[NET_HOST_SIZE];

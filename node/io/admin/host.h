@@ -13,5 +13,5 @@
 #include "node/io/config/config.h"
 
 /* `loopback`: the port listens on a loopback address. */
-bool admin_host_allowed(const struct config *config, bool loopback,
+bool admin_host_allowed(const struct node_config *config, bool loopback,
                         const struct http_request *request);

@@ -109,19 +109,18 @@ static bool parse_option(const struct bucket_setting *setting, const char *text,
     return false;
 }
 
-static struct node_bucket *find_bucket(struct config *config, const char *name)
+static struct node_bucket *find_bucket(struct node_config *node, const char *name)
 {
-    struct node_bucket *added;
+    struct node_bucket *buckets = (struct node_bucket *)node->buckets, *added;
 
-    for (unsigned i = 0; i < config->bucket_count; i++) {
-        if (strcmp(config->buckets[i].name, name) == 0)
-            return &config->buckets[i];
+    for (unsigned i = 0; i < node->bucket_count; i++) {
+        if (strcmp(buckets[i].name, name) == 0)
+            return &buckets[i];
     }
-    if (config->bucket_count == NODE_BUCKETS_MAX)
+    if (node->bucket_count == NODE_BUCKETS_MAX)
         return NULL;
-    config->buckets =
-        mem_resize(config->buckets, config->bucket_count + 1, sizeof(*config->buckets));
-    added = &config->buckets[config->bucket_count++];
+    node->buckets = buckets = mem_resize(buckets, node->bucket_count + 1, sizeof(*buckets));
+    added = &buckets[node->bucket_count++];
     *added = (struct node_bucket){0};
     rpc_options_default(&added->options);
     (void)snprintf(added->name, sizeof(added->name), "%s", name);
@@ -180,7 +179,7 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
                               "notfound_ok, timeout_ms and ttl_ms are allowed there",
                               source->text, key, section);
     }
-    bucket = find_bucket(config, name);
+    bucket = find_bucket(&config->node, name);
     if (!bucket) {
         return config_invalid(errors, "%s: [%s]: more than %d buckets", source->text, section,
                               NODE_BUCKETS_MAX);

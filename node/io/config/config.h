@@ -8,14 +8,13 @@
  * called shoal (SHOAL_PORT, SHOAL_SERVICE_HOST, ...) are neither used nor mentioned. */
 #pragma once
 
+#include "node/env/settings.h"
 #include "node/io/config/auth_file.h"
 #include "node/node.h"
 
 enum {
-    CONFIG_LIST_MAX = NODE_EXPECT_MAX,
     CONFIG_ERROR_SIZE = 4096, /* a line for each error, as far as there is room */
     CONFIG_ORIGIN_SIZE = 256,
-    CONFIG_SETTINGS_MAX = 64,
     CONFIG_LINE_SIZE_MAX = 190,   /* libinih cuts longer ones silently */
     CONFIG_SECTION_SIZE_MAX = 48, /* this too */
 };
@@ -25,49 +24,15 @@ enum config_outcome { CONFIG_E_INVALID = 1 };
 /* What overrides what. */
 enum config_rank { CONFIG_DEFAULT, CONFIG_FILE, CONFIG_VARIABLE, CONFIG_FLAG };
 
-struct config_list {
-    unsigned count;
-    char *at[CONFIG_LIST_MAX];
-    char *origins[CONFIG_LIST_MAX]; /* of each value, as in struct config_origin; else NULL */
-};
-
 struct config_origin {
     enum config_rank rank;
     char text[CONFIG_ORIGIN_SIZE]; /* "default", "FILE:LINE", "SHOAL_NAME", "--name" */
 };
 
 struct config {
-    char *name, *zone, *data_dir;
-    uint32_t weight;
-    char *cluster_name, *cluster_key_file;
-    bool insecure, join;
-    uint32_t epoch_ms, purge_delay_ms;
-    uint32_t partitions, n_max;
-    uint32_t loops, loop_port_step;
-    struct config_list expect, seed;
-    char *listen_node, *advertise_node, *listen_client, *advertise_client; /* "": none */
-    char *client_auth_file;
-    bool client_open;
-    char *listen_admin; /* "": none */
-    struct config_list admin_host;
-    bool admin_shows_names;
-    uint32_t connections_max;
-    bool io_uring;
-    uint32_t siblings_max, client_requests_max;
-    uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
-    uint64_t memory_max; /* 0: 75 % of what the system allows */
-    uint64_t repair_bytes_per_second;
-    uint64_t segment_bytes, unsynced_bytes_max, kept_bytes_max;
-    uint32_t read_repair_chance; /* per million */
-    uint32_t log_level;          /* enum log_level */
-    bool core_dumps;
-    uint32_t stop_timeout_ms;
-    uint32_t slow_request_ms; /* 0: none is logged */
-    unsigned bucket_count;
-    struct node_bucket *buckets;
-
-    struct config_origin origins[CONFIG_SETTINGS_MAX];
-    struct buffer warnings; /* lines, each ended by '\n' */
+    struct node_config node; /* only the settings are filled in; owns the texts and the buckets */
+    struct config_origin origins[SETTINGS_MAX]; /* in the order of the table */
+    struct buffer warnings;                     /* lines, each ended by '\n' */
 };
 
 /* What the command line asks for, beside settings. */

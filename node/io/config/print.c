@@ -25,41 +25,20 @@ __attribute__((format(printf, 2, 3))) static void print(struct buffer *text, con
     buffer_append(text, line, MIN((size_t)size, sizeof(line) - 1));
 }
 
-static const void *field_of(const struct config *config, const struct setting *setting)
+static void number_text(enum setting_kind kind, uint64_t number, char text[static VALUE_TEXT_SIZE])
 {
-    return (const char *)config + setting->offset;
-}
-
-static void value_text(const struct config *config, const struct setting *setting, char *text)
-{
-    const void *field = field_of(config, setting);
-
-    switch (setting->kind) {
-    case SETTING_SIZE:
-        value_size_text(*(const uint64_t *)field, text);
-        return;
-    case SETTING_DURATION:
-        value_duration_text(*(const uint32_t *)field, text);
-        return;
-    case SETTING_PERCENT:
-        value_percent_text(*(const uint32_t *)field, text);
-        return;
-    case SETTING_NUMBER:
-        (void)snprintf(text, VALUE_TEXT_SIZE, "%" PRIu32, *(const uint32_t *)field);
-        return;
-    case SETTING_BOOLEAN:
-        (void)snprintf(text, VALUE_TEXT_SIZE, "%s", *(const bool *)field ? "true" : "false");
-        return;
-    case SETTING_LEVEL:
-        (void)snprintf(text, VALUE_TEXT_SIZE, "%s", config_level_names[*(const uint32_t *)field]);
-        return;
-    case SETTING_TEXT:
-    case SETTING_HOST_PORT:
-    case SETTING_NAMES:
-    case SETTING_HOST_PORTS:
-        text[0] = '\0';
-        return;
-    }
+    if (kind == SETTING_SIZE)
+        value_size_text(number, text);
+    else if (kind == SETTING_DURATION)
+        value_duration_text(number, text);
+    else if (kind == SETTING_PERCENT)
+        value_percent_text(number, text);
+    else if (kind == SETTING_BOOLEAN)
+        (void)snprintf(text, VALUE_TEXT_SIZE, "%s", number ? "true" : "false");
+    else if (kind == SETTING_LEVEL)
+        (void)snprintf(text, VALUE_TEXT_SIZE, "%s", config_level_names[number]);
+    else
+        (void)snprintf(text, VALUE_TEXT_SIZE, "%" PRIu64, number);
 }
 
 static void print_value(struct buffer *text, const char *key, const char *value, const char *origin)
@@ -73,24 +52,30 @@ static void print_value(struct buffer *text, const char *key, const char *value,
     print(text, "%*s ; %s\n", size < ORIGIN_COLUMN ? (int)(ORIGIN_COLUMN - size) : 0, "", origin);
 }
 
+/* A renamed setting is printed under its first key, because scripts look for that. A line for each
+ * key would set it twice when the output is read as a file. */
 static void print_setting(const struct config *config, unsigned index, struct buffer *text)
 {
     const struct setting *setting = setting_at(index);
-    const char *origin = config->origins[index].text;
+    const void *field = (const char *)&config->node + setting->offset;
+    const char *key = setting_first_key(setting), *origin = config->origins[index].text;
     char value[VALUE_TEXT_SIZE];
 
+    if (strcmp(key, setting->key) != 0)
+        print(text, "; %s is shown under its former name\n", setting->key);
     if (setting_is_list(setting)) {
-        const struct config_list *list = field_of(config, setting);
+        const struct config_list *list = field;
 
         for (unsigned i = 0; i < list->count; i++)
-            print_value(text, setting->key, list->at[i], list->origins[i]);
+            print_value(text, key, list->at[i], list->origins[i]);
         if (list->count == 0)
-            print(text, "; %s is empty\n", setting->key);
-    } else if (setting->kind == SETTING_TEXT || setting->kind == SETTING_HOST_PORT) {
-        print_value(text, setting->key, *(char *const *)field_of(config, setting), origin);
+            print(text, "; %s is empty\n", key);
+    } else if (setting_is_number(setting)) {
+        number_text(setting->kind, setting_number(setting, &config->node), value);
+        print_value(text, key, value, origin);
     } else {
-        value_text(config, setting, value);
-        print_value(text, setting->key, value, origin);
+        print_value(text, key, setting->kind == SETTING_NAME ? field : *(char *const *)field,
+                    origin);
     }
 }
 
@@ -98,11 +83,26 @@ void config_print(const struct config *config, struct buffer *text)
 {
     for (unsigned i = 0; setting_at(i); i++)
         print_setting(config, i, text);
-    for (unsigned i = 0; i < config->bucket_count; i++) {
-        const char *quote = config_quote_for(config->buckets[i].name);
+    for (unsigned i = 0; i < config->node.bucket_count; i++) {
+        const char *quote = config_quote_for(config->node.buckets[i].name);
 
-        print(text, "[bucket %s%s%s]\n", quote, config->buckets[i].name, quote);
-        config_print_bucket(&config->buckets[i], text);
+        print(text, "[bucket %s%s%s]\n", quote, config->node.buckets[i].name, quote);
+        config_print_bucket(&config->node.buckets[i], text);
+    }
+}
+
+static void help_default(const struct setting *setting, struct buffer *text)
+{
+    const uint64_t number = setting->by_default.number;
+    char value[VALUE_TEXT_SIZE];
+
+    if (setting->by_default.text) {
+        print(text, " (%s)", setting->by_default.text);
+    } else if (setting->kind == SETTING_DURATION) {
+        print(text, " (%g s)", (double)number / 1000);
+    } else if (setting_is_number(setting) && setting->kind != SETTING_BOOLEAN) {
+        number_text(setting->kind, number, value);
+        print(text, " (%s)", value);
     }
 }
 
@@ -126,8 +126,7 @@ static void help_setting(const struct setting *setting, struct buffer *text)
     for (char *at = flag; *at; at++)
         *at = *at == '_' ? '-' : *at;
     print(text, "  %-30s %s", flag, help);
-    if (setting->default_text && *setting->default_text && setting->kind != SETTING_BOOLEAN)
-        print(text, " (%s)", setting->default_text);
+    help_default(setting, text);
     print(text, "\n");
 }
 

@@ -235,7 +235,7 @@ static void read_empty(struct config *config, const struct setting *setting, con
     if (setting != setting_find("listen_admin"))
         return;
     config_set(config, setting, "", &(struct source){CONFIG_DEFAULT, name}, errors);
-    if (*config->listen_admin)
+    if (*config->node.listen_admin)
         config_warn(config, name, "it is empty; to close the admin port, set it to off");
 }
 

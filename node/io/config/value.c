@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/config/value.h"
 
+#include "node/env/settings.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 
 #include "proto/base/bytes.h"
 
-enum { VALUE_TEXT_SIZE = 64, PER_MILLION = 1000000 };
+enum { VALUE_TEXT_SIZE = 64 };
 
 /* Each is true for text that is one such value, and nothing else. */
 MUST_CHECK bool value_number(const char *text, uint64_t *ret_number);

@@ -284,7 +284,7 @@ static int check_places(const struct resharding *resharding, char *ret_error)
 static int open_targets(struct resharding *resharding, char *ret_error)
 {
     const struct store_options options = {.segment_bytes = resharding->options->segment_bytes,
-                                          .kept_bytes_max = UINT64_MAX,
+                                          .hint_bytes_max = UINT64_MAX,
                                           .checkpoint_bytes = UINT64_MAX / 2,
                                           .partitions = resharding->options->partitions,
                                           .store_id = resharding->state.store_id};

@@ -79,7 +79,7 @@ static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_erro
                     path, key_error_text(r), place, 2 * CLUSTER_KEY_SIZE);
 }
 
-int sealing_init(struct sealing *sealing, const struct config *config,
+int sealing_init(struct sealing *sealing, const struct node_config *config,
                  char ret_error[static NODE_ERROR_SIZE])
 {
     *sealing = (struct sealing){.cluster_name = bytes_of_string(config->cluster_name)};

@@ -26,7 +26,7 @@ struct sealing {
 };
 
 /* SEALING_E_UNUSABLE. */
-MUST_CHECK int sealing_init(struct sealing *sealing, const struct config *config,
+MUST_CHECK int sealing_init(struct sealing *sealing, const struct node_config *config,
                             char ret_error[static NODE_ERROR_SIZE]);
 
 /* Reads the key file again; the ring is for the caller to put in place, or to drop. One that shares

@@ -130,13 +130,13 @@ static int act(const struct config_arguments *arguments, struct config *config)
     char error[CONFIG_ERROR_SIZE];
     int r;
 
-    if (!config->core_dumps)
+    if (!config->node.core_dumps)
         core_dump_forbid();
     if (arguments->action == ACTION_PRINT_CONFIG)
         return print_config(config);
     if (config_check(config, error) != 0)
         return fail(error);
-    log_start((enum log_level)config->log_level);
+    log_start((enum log_level)config->node.log_level);
     log_warnings(&config->warnings);
     do
         r = run_node(config);

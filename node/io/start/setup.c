@@ -44,13 +44,13 @@ int setup_refuse(char *ret_error, const char *format, ...)
 
 static int read_keys(struct setup *setup, char *ret_error)
 {
-    int r = sealing_init(&setup->sealing, setup->config, ret_error);
+    int r = sealing_init(&setup->sealing, &setup->node, ret_error);
 
     if (r != 0)
         return r;
     setup->sealing.identity = &setup->identity;
     setup->sealing.run = setup->node.run;
-    if (!setup->config->insecure)
+    if (!setup->node.insecure)
         setup->node.cluster_key = setup->sealing.ring.at[0].secret;
     return 0;
 }
@@ -84,53 +84,14 @@ static unsigned raise_descriptors(unsigned connections_max, unsigned *ret_fifth)
     return connections_max;
 }
 
-static void copy_settings(struct setup *setup)
-{
-    const struct config *config = setup->config;
-    struct node_config *node = &setup->node;
-
-    (void)snprintf(node->name, sizeof(node->name), "%s", config->name);
-    (void)snprintf(node->zone, sizeof(node->zone), "%s", config->zone);
-    (void)snprintf(node->cluster_name, sizeof(node->cluster_name), "%s", config->cluster_name);
-    node->weight = config->weight;
-    node->partitions = config->partitions;
-    node->n_max = config->n_max;
-    node->expect_count = config->expect.count;
-    for (unsigned i = 0; i < config->expect.count; i++)
-        node->expect[i] = config->expect.at[i];
-    node->join = config->join;
-    node->purge_delay_ms = config->purge_delay_ms;
-    node->epoch_ms = config->epoch_ms;
-    node->has_seeds = config->seed.count > 0;
-    node->siblings_max = config->siblings_max;
-    node->value_bytes_max = config->value_bytes_max;
-    node->object_bytes_max = config->object_bytes_max;
-    node->inflight_bytes_max = config->inflight_bytes_max;
-    node->client_requests_max = config->client_requests_max;
-    node->client_bytes_max = config->client_bytes_max;
-    setup_memory(setup);
-    node->read_repair_per_million =
-        config->read_repair_chance ? config->read_repair_chance : UINT32_MAX;
-    (void)snprintf(node->commit, sizeof(node->commit), "%s", source_commit);
-    node->repair_bytes_per_s = config->repair_bytes_per_second;
-    node->slow_request_ms = config->slow_request_ms;
-    node->bucket_count = config->bucket_count;
-    node->buckets = config->buckets;
-    node->store.segment_bytes = config->segment_bytes;
-    node->store.unsynced_bytes_max = config->unsynced_bytes_max;
-    node->store.kept_bytes_max = config->kept_bytes_max;
-    node->loops = config->loops;
-    node->loop_port_step = config->loop_port_step;
-}
-
 static int read_tokens(struct setup *setup, char *ret_error)
 {
     int r;
 
-    if (!*setup->config->client_auth_file)
+    if (!*setup->node.client_auth_file)
         return 0;
-    setup->options.control.auth_path = setup->config->client_auth_file;
-    r = auth_file_read(setup->config->client_auth_file, &setup->tokens, ret_error);
+    setup->options.control.auth_path = setup->node.client_auth_file;
+    r = auth_file_read(setup->node.client_auth_file, &setup->tokens, ret_error);
     setup->node.auth_file = buffer_bytes(&setup->tokens);
     return r;
 }
@@ -164,12 +125,12 @@ static void share_limits(struct node_config *node)
 {
     node->inflight_bytes_max /= node->loops;
     node->memory_max /= node->loops;
-    node->repair_bytes_per_s = (node->repair_bytes_per_s + node->loops - 1) / node->loops;
+    node->repair_bytes_per_second = (node->repair_bytes_per_second + node->loops - 1) / node->loops;
     node->store.unsynced_bytes_max /= node->loops;
     node->chosen.inflight /= node->loops;
     node->chosen.unsynced /= node->loops;
     /* To the store 0 is the default; in one byte nothing can be kept. */
-    node->store.kept_bytes_max = MAX(node->store.kept_bytes_max / node->loops, UINT64_C(1));
+    node->store.hint_bytes_max = MAX(node->store.hint_bytes_max / node->loops, UINT64_C(1));
 }
 
 /* What recovery reads must not be lost by a power loss later on. */
@@ -255,8 +216,8 @@ static int check_loops(struct setup *setup, char *ret_error)
                    &(struct reshard_options){
                        .from = loops,
                        .to = setup->node.loops,
-                       .segment_bytes = setup->config->segment_bytes,
-                       .partitions = setup->config->partitions,
+                       .segment_bytes = setup->node.store.segment_bytes,
+                       .partitions = setup->node.partitions,
                        .kept_incarnation = control_kept_incarnation(setup->node.cluster_file)},
                    ret_error);
 }
@@ -291,21 +252,21 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
     return 0;
 }
 
-static int check_file_size_limit(const struct config *config, char *ret_error)
+static int check_file_size_limit(const struct node_config *config, char *ret_error)
 {
     struct rlimit limit;
 
-    if (getrlimit(RLIMIT_FSIZE, &limit) < 0 || limit.rlim_cur >= config->segment_bytes)
+    if (getrlimit(RLIMIT_FSIZE, &limit) < 0 || limit.rlim_cur >= config->store.segment_bytes)
         return 0;
     return setup_refuse(ret_error,
                         "files are limited to %" PRIu64 " bytes, but segment_bytes is %" PRIu64
                         ": raise the file size limit (ulimit -f, LimitFSIZE)",
-                        (uint64_t)limit.rlim_cur, config->segment_bytes);
+                        (uint64_t)limit.rlim_cur, config->store.segment_bytes);
 }
 
 static int open_data(struct setup *setup, char *ret_error)
 {
-    const struct config *config = setup->config;
+    const struct node_config *config = &setup->node;
     int r = check_file_size_limit(config, ret_error);
 
     if (r == 0)
@@ -335,7 +296,7 @@ static struct address loop_address(const struct setup *setup, struct address add
 
 static void set_options(struct setup *setup)
 {
-    const struct config *config = setup->config;
+    const struct node_config *config = &setup->node;
     unsigned fifth;
     const unsigned connections_max = raise_descriptors(config->connections_max, &fifth);
     const unsigned descriptors_max = MAX(fifth / setup->node.loops, 1U);
@@ -346,7 +307,7 @@ static void set_options(struct setup *setup)
             MAX(config->inflight_bytes_max / 2 / setup->node.loops, (uint64_t)UNSENT_BYTES_MIN)};
 
     setup->options.control.stop_timeout_ms = config->stop_timeout_ms;
-    setup->options.control.seeds = &config->seed;
+    setup->options.control.seeds = &config->seeds;
     setup->options.control.data = &setup->data;
     setup->options.control.sealing = &setup->sealing;
     setup->options.count = setup->node.loops;
@@ -358,7 +319,7 @@ static void set_options(struct setup *setup)
                      .client_address = loop_address(setup, setup->client_address, i),
                      .clients = clients,
                      .descriptors_max = descriptors_max,
-                     .segment_bytes = config->segment_bytes,
+                     .segment_bytes = config->store.segment_bytes,
                      .data = &setup->stores[i].data,
                      .sealing = &setup->sealing}};
     }
@@ -391,7 +352,7 @@ static void log_sockets(const struct setup *setup)
                                               : strerror(setup->ring_error));
     } else {
         log_write(LOG_INFO, "network sockets=%s aes=%s",
-                  setup->config->io_uring ? "io_uring" : "plain", aes);
+                  setup->node.io_uring ? "io_uring" : "plain", aes);
     }
 }
 
@@ -404,7 +365,10 @@ int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
         .config = config, .dry_run = dry_run, .data = {.directory = -1, .store = -1, .lock = -1}};
     for (unsigned i = 0; i < LOOPS_MAX; i++)
         setup->stores[i].data = setup->data;
-    copy_settings(setup);
+    setup->node = config->node;
+    setup->node.has_seeds = config->node.seeds.count > 0;
+    setup_memory(setup);
+    (void)snprintf(setup->node.commit, sizeof(setup->node.commit), "%s", source_commit);
     setup->node.aes = noise_has_aes();
     boot_id_read(setup->node.boot_id);
     draw(&setup->node);
@@ -423,7 +387,7 @@ int setup_init(struct setup *setup, const struct config *config,
 
     if (r == 0) {
         set_options(setup); /* first: a store may have many files */
-        if (config->io_uring)
+        if (setup->node.io_uring)
             make_rings(setup);
         r = open_data(setup, ret_error);
     }
@@ -443,8 +407,8 @@ static void log_start_line(const struct setup *setup)
               "listen_client=%s loops=%u data_dir=%s keys=%s pid=%d",
               SHOAL_VERSION, setup->node.name, setup->node.node_id, setup->node.zone,
               setup->node.cluster_name, node_address, client_address, setup->node.loops,
-              setup->config->data_dir, keys, (int)getpid());
-    if (setup->config->insecure) {
+              setup->node.data_dir, keys, (int)getpid());
+    if (setup->node.insecure) {
         log_write(LOG_WARNING, "insecure reason=\"no cluster key: whoever reaches the node port "
                                "can change everything\"");
     }
@@ -453,7 +417,7 @@ static void log_start_line(const struct setup *setup)
 /* Nodes send clients on to each other's client ports. An address that was set for that is meant. */
 static void warn_local_clients(const struct setup *setup)
 {
-    const struct config *config = setup->config;
+    const struct node_config *config = &setup->node;
 
     if (!address_is_loopback(&setup->client_address))
         return;
@@ -475,8 +439,8 @@ static void warn_local_clients(const struct setup *setup)
  * none from serving. A port that was asked for is had, or the node does not start. */
 static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error)
 {
-    const char *listen = setup->config->listen_admin;
-    int r = admin_init(setup->admin, &setup->admin_address, setup->config, loop,
+    const char *listen = setup->node.listen_admin;
+    int r = admin_init(setup->admin, &setup->admin_address, &setup->node, loop,
                        &setup->snapshots.source);
 
     if (r == -EADDRINUSE && config_is_default(setup->config, "listen_admin")) {

@@ -55,7 +55,7 @@ static int resolve(const struct setup *setup, const char *setting, const char *t
 
 static int resolve_node(struct setup *setup, char *ret_error)
 {
-    const struct config *config = setup->config;
+    const struct node_config *config = &setup->node;
     int r = resolve(setup, "listen_node", config->listen_node, &setup->options.control.node_address,
                     ret_error);
 
@@ -78,7 +78,7 @@ static int resolve_node(struct setup *setup, char *ret_error)
 /* The address for clients: as configured, or else derived from the other addresses. */
 static int advertise_client(struct setup *setup, char *ret_error)
 {
-    const struct config *config = setup->config;
+    const struct node_config *config = &setup->node;
     const struct address *listening = &setup->client_address;
     struct address address = setup->node.node_address;
     char host[NET_HOST_SIZE], text[ADDRESS_TEXT_SIZE];
@@ -88,7 +88,7 @@ static int advertise_client(struct setup *setup, char *ret_error)
     if (!*told && !net_is_any(listening))
         told = config->listen_client;
     if (!*told && net_split(config->advertise_node, host, &port)) {
-        (void)snprintf(setup->node.advertise_client, NODE_ADVERTISE_SIZE_MAX,
+        (void)snprintf(setup->node.client_host_port, NODE_ADVERTISE_SIZE_MAX,
                        strchr(host, ':') ? "[%.240s]:%u" : "%.240s:%u", host, listening->port);
         return 0;
     }
@@ -101,13 +101,13 @@ static int advertise_client(struct setup *setup, char *ret_error)
         return setup_refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
                             NODE_ADVERTISE_SIZE_MAX - 1);
     }
-    (void)snprintf(setup->node.advertise_client, NODE_ADVERTISE_SIZE_MAX, "%s", told);
+    (void)snprintf(setup->node.client_host_port, NODE_ADVERTISE_SIZE_MAX, "%s", told);
     return 0;
 }
 
 static int resolve_client(struct setup *setup, char *ret_error)
 {
-    const struct config *config = setup->config;
+    const struct node_config *config = &setup->node;
     int r =
         resolve(setup, "listen_client", config->listen_client, &setup->client_address, ret_error);
 
@@ -126,9 +126,9 @@ static int resolve_client(struct setup *setup, char *ret_error)
 
 static int resolve_admin(struct setup *setup, char *ret_error)
 {
-    if (!*setup->config->listen_admin)
+    if (!*setup->node.listen_admin)
         return 0;
-    return resolve(setup, "listen_admin", setup->config->listen_admin, &setup->admin_address,
+    return resolve(setup, "listen_admin", setup->node.listen_admin, &setup->admin_address,
                    ret_error);
 }
 

@@ -51,7 +51,7 @@ int setup_check_names(const struct config *config, char ret_error[static CONFIG_
     char path[PATH_MAX];
     int r = config_check_names(config, ret_error);
 
-    (void)snprintf(path, sizeof(path), "%s/%s", config->data_dir,
+    (void)snprintf(path, sizeof(path), "%s/%s", config->node.data_dir,
                    data_dir_file_name(NODE_FILE_CLUSTER));
     if (r == 0 || access(path, F_OK) < 0)
         return r;

@@ -24,7 +24,7 @@ static int check_local(const char *setting, const struct address *address, char 
 /* The control knows which settings were fixed when the cluster formed. */
 static int check_data(struct setup *setup, char *ret_error)
 {
-    const struct config *config = setup->config;
+    const struct node_config *config = &setup->node;
     const struct bytes no_states[LOOPS_MAX] = {0};
     struct control *control = NULL;
     bool exists = false;

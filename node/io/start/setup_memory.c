@@ -21,10 +21,11 @@ void setup_memory(struct setup *setup)
     const struct config *config = setup->config;
     struct node_config *node = &setup->node;
 
-    node->memory_max = config->memory_max ? config->memory_max : memory_limit_read() / 4 * 3;
-    node->chosen.inflight = if_chosen(config, "inflight_bytes_max", config->inflight_bytes_max);
-    node->chosen.client = if_chosen(config, "client_bytes_max", config->client_bytes_max);
-    node->chosen.unsynced = if_chosen(config, "unsynced_bytes_max", config->unsynced_bytes_max);
+    if (node->memory_max == 0)
+        node->memory_max = memory_limit_read() / 4 * 3;
+    node->chosen.inflight = if_chosen(config, "inflight_bytes_max", node->inflight_bytes_max);
+    node->chosen.client = if_chosen(config, "client_bytes_max", node->client_bytes_max);
+    node->chosen.unsynced = if_chosen(config, "unsynced_bytes_max", node->store.unsynced_bytes_max);
 }
 
 static void warn_above_share(const char *key, uint64_t chosen, uint64_t share)

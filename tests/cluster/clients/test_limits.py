@@ -84,7 +84,7 @@ def test_what_a_value_may_have_is_taken_by_the_smallest_node(cluster):
 
 
 def test_a_node_that_may_keep_nothing_stands_in_for_nobody(cluster):
-    nodes = cluster.start('abcd', kept_bytes_max=0)
+    nodes = cluster.start('abcd', hint_bytes_max=0)
     nodes[3].kill()
     for number in range(50):
         patiently(nodes[0].call, 'put', BUCKET, f'k{number}', b'v')

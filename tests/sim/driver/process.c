@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * How the process on a simulated machine starts and ends. */
+#include "node/env/settings.h"
 #include "proto/base/memory.h"
 #include "tests/sim/driver/parts.h"
 
@@ -61,10 +62,11 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .weight = 1,
         .node_address = driver_address(machine->host),
         .loops = machine->loops,
+        .loop_port_step = 1,
         .cluster_key = driver_primary_key(driver, machine),
         .partitions = driver->config.partitions,
         .n_max = driver->config.n_max,
-        .expect_count =
+        .expect.count =
             machine->index % DRIVER_NODES < driver->config.nodes ? driver->config.nodes : 0,
         .join = machine->joins,
         .has_seeds = true,
@@ -72,17 +74,18 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .epoch_ms = driver->config.epoch_ms,
         .purge_delay_ms = driver->config.purge_delay_ms,
         .memory_max = machine->memory_max,
-        .repair_bytes_per_s = driver->config.repair_bytes_per_s,
+        .read_repair_chance = (uint32_t)setting_find("read_repair_chance")->by_default.number,
+        .repair_bytes_per_second = driver->config.repair_bytes_per_s,
         .store = {.segment_bytes = driver->config.segment_bytes,
-                  .kept_bytes_max = driver->config.kept_bytes_max},
+                  .hint_bytes_max = driver->config.hint_bytes_max},
         .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
     };
-    for (unsigned i = 0; i < config->expect_count; i++) /* "any order" */
-        config->expect[i] = driver->machines[(i + machine->index) % config->expect_count].name;
+    for (unsigned i = 0; i < config->expect.count; i++) /* "any order" */
+        config->expect.at[i] = driver->machines[(i + machine->index) % config->expect.count].name;
     (void)snprintf(config->name, sizeof(config->name), "%s", machine->name);
     (void)snprintf(config->zone, sizeof(config->zone), "%s",
                    zones[machine->index % DRIVER_NODES % driver->config.zones]);
-    (void)snprintf(config->advertise_client, sizeof(config->advertise_client), "10.0.0.%u:%u",
+    (void)snprintf(config->client_host_port, sizeof(config->client_host_port), "10.0.0.%u:%u",
                    machine->host, DRIVER_PORT);
     (void)snprintf(config->cluster_name, sizeof(config->cluster_name), "%s", driver_cluster_name);
     (void)snprintf(config->boot_id, sizeof(config->boot_id), "%s", machine->boot_id);

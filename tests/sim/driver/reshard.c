@@ -188,7 +188,7 @@ static void write_files(struct resharding *resharding, struct target *target)
 static void copy_all(struct resharding *resharding)
 {
     struct store_options options = {.segment_bytes = resharding->driver->config.segment_bytes,
-                                    .kept_bytes_max = UINT64_MAX,
+                                    .hint_bytes_max = UINT64_MAX,
                                     .checkpoint_bytes = UINT64_MAX / 2,
                                     .partitions = resharding->driver->config.partitions,
                                     .store_id = resharding->state.store_id};

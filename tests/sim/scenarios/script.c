@@ -76,7 +76,7 @@ static bool treat(const struct step *step)
     else if (how == LAG || how == RESUME)
         subject(step)->knobs.loops_lag = how == LAG;
     else if (how == NO_HINTS)
-        step->driver->config.kept_bytes_max = 1;
+        step->driver->config.hint_bytes_max = 1;
     else if (how == FREE)
         subject(step)->knobs.free_bytes = (uint64_t)step->command.number << 10;
     else if (how == STALL)

@@ -143,7 +143,7 @@ static void draw_driver(struct sim_cluster *cluster, struct driver_config *confi
     if (!cluster->options.scripted && prng_chance(&cluster->prng, 800000))
         config->nodes = MAX(config->nodes, config->n_max);
     if (!cluster->options.scripted && prng_chance(&cluster->prng, 200000))
-        config->kept_bytes_max = 2000; /* fallbacks refuse most hints */
+        config->hint_bytes_max = 2000; /* fallbacks refuse most hints */
     if (!cluster->options.scripted)
         config->busy_percent = 50 * (unsigned)prng_below(&cluster->prng, 3);
     if (!cluster->options.scripted && prng_chance(&cluster->prng, 200000))

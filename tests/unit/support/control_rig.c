@@ -130,7 +130,7 @@ void control_rig_start(struct control_rig *rig, unsigned index, uint64_t seeds)
                                  .cluster_name = "rig",
                                  .partitions = 16,
                                  .n_max = rig->n_max ? rig->n_max : 3,
-                                 .expect_count = rig->members,
+                                 .expect.count = rig->members,
                                  .has_seeds = seeds != 0,
                                  .seed = rig->now_ms * CONTROL_RIG_MACHINES_MAX + index,
                                  .cluster_file = buffer_bytes(&machine->file)};
@@ -143,7 +143,7 @@ void control_rig_start(struct control_rig *rig, unsigned index, uint64_t seeds)
         const struct address address = address_of(i);
 
         (void)snprintf(names[i], NAME_SIZE, "n%u", i);
-        config.expect[i] = names[i];
+        config.expect.at[i] = names[i];
         if (seeds & bit_of(i))
             buffer_append(&addresses, &address, sizeof(address));
     }

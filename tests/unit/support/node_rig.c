@@ -530,9 +530,8 @@ void node_rig_start(struct node_rig *rig, unsigned index)
         .cluster_name = "rig",
         .partitions = PARTITIONS,
         .n_max = rig->n_max,
-        .expect_count = machine->alone ? 0 : rig->count,
+        .expect.count = machine->alone ? 0 : rig->count,
         .has_seeds = !machine->alone,
-        .read_repair_per_million = UINT32_MAX,
         .inflight_bytes_max = machine->inflight_bytes_max,
         .slow_request_ms = machine->slow_request_ms,
         .memory_max = machine->memory_max,
@@ -551,14 +550,14 @@ void node_rig_start(struct node_rig *rig, unsigned index)
     struct event space = {
         .kind = EVENT_DISK_SPACE, .free_bytes = SPACE_BYTES, .total_bytes = SPACE_BYTES};
     struct event from_seeds = {.kind = EVENT_SEEDS,
-                               .bytes = bytes_of(seeds, config.expect_count * sizeof(seeds[0]))};
+                               .bytes = bytes_of(seeds, config.expect.count * sizeof(seeds[0]))};
     struct event client = {.kind = EVENT_CLIENT_OPEN, .from = NODE_RIG_CLIENT};
     char error[NODE_ERROR_SIZE];
     int r;
 
     memset(seeds, 0, sizeof(seeds));
     for (unsigned i = 0; i < rig->count; i++) {
-        config.expect[i] = names[i];
+        config.expect.at[i] = names[i];
         seeds[i] = address_of(i);
     }
     (void)snprintf(config.name, sizeof(config.name), "%s", names[index]);

@@ -17,8 +17,7 @@ static inline void env_fixture_init(struct env *env, struct effects *effects)
                                        .cluster_name = "test",
                                        .partitions = PARTITIONS,
                                        .n_max = 3,
-                                       .expect_count = 3,
-                                       .expect = {"a", "b", "d"}};
+                                       .expect = {.count = 3, .at = {"a", "b", "d"}}};
 
     assert_int_equal(hash_start(), 0);
     env_init(env, &config);

@@ -241,7 +241,7 @@ static void test_limits_refuse(void **state)
 
     (void)state;
     rig_init(&rig, SEGMENT);
-    rig.options.kept_bytes_max = 2000;
+    rig.options.hint_bytes_max = 2000;
     rig.options.unsynced_bytes_max = 10000;
     rig_open(&rig);
     assert_put(&rig, STORE_HINT, 1, 1000);

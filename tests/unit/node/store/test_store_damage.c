@@ -528,7 +528,7 @@ static void test_a_damaged_hint_is_replaced_past_the_limit(void **state)
 
     (void)state;
     rig_init(&full, 1 << 20);
-    full.options.kept_bytes_max = 2000;
+    full.options.hint_bytes_max = 2000;
     rig_open(&full);
     assert_int_equal(rig_put(&full, STORE_HINT, 0, 100), 0);
     assert_int_equal(rig_put(&full, STORE_HINT, 0, 3000), STORE_E_FULL);

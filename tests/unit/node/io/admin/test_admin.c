@@ -69,7 +69,7 @@ static int setup(void **state)
     f->body_size = 10;
     f->loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
     config_init(&f->config, "a");
-    assert_int_equal(admin_init(&f->admin, &address, &f->config, f->loop, &f->source), 0);
+    assert_int_equal(admin_init(&f->admin, &address, &f->config.node, f->loop, &f->source), 0);
     admin_start(&f->admin);
     *state = f;
     return 0;

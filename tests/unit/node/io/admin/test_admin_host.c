@@ -21,7 +21,7 @@ static bool allowed(const char *settings, bool loopback, const char *host, const
     assert_int_equal(config_read_text(&config, "file", settings, text), 0);
     (void)snprintf(text, sizeof(text), "GET / HTTP/1.1\r\nHost: %s\r\n%s\r\n\r\n", host, header);
     assert_int_equal(http_parse(bytes_of_string(text), &request, &status), 0);
-    return admin_host_allowed(&config, loopback, &request);
+    return admin_host_allowed(&config.node, loopback, &request);
 }
 
 static void test_addresses_and_private_and_own_names_are_allowed(void **state)

@@ -80,15 +80,15 @@ static void test_flag_over_variable_over_file_over_default(void **state)
 {
     struct fixture *fixture = *state;
 
-    assert_int_equal(fixture->config.siblings_max, 100);
+    assert_int_equal(fixture->config.node.siblings_max, 100);
     assert_int_equal(read_flags(fixture, "--name", "flag"), 0);
     assert_int_equal(read_variable(fixture, "SHOAL_NAME=variable"), 0);
     assert_int_equal(read_variable(fixture, "SHOAL_ZONE=variable"), 0);
     assert_int_equal(read_text(fixture, "name = file\nzone = file\nsiblings_max = 7\n"), 0);
-    assert_string_equal(fixture->config.name, "flag");
-    assert_string_equal(fixture->config.zone, "variable");
-    assert_int_equal(fixture->config.siblings_max, 7);
-    assert_string_equal(fixture->config.cluster_name, "shoal");
+    assert_string_equal(fixture->config.node.name, "flag");
+    assert_string_equal(fixture->config.node.zone, "variable");
+    assert_int_equal(fixture->config.node.siblings_max, 7);
+    assert_string_equal(fixture->config.node.cluster_name, "shoal");
 }
 
 static void test_each_value_shows_its_origin(void **state)
@@ -102,6 +102,22 @@ static void test_each_value_shows_its_origin(void **state)
     assert_printed(fixture, "; SHOAL_ZONE\n");
     assert_printed(fixture, "value_bytes_max = 3 MiB                              ; file:2\n");
     assert_printed(fixture, "n_max = 3                                            ; default\n");
+}
+
+static void test_a_renamed_setting_keeps_its_former_name(void **state)
+{
+    struct fixture *fixture = *state;
+    const uint64_t *max = &fixture->config.node.store.hint_bytes_max;
+
+    assert_int_equal(read_text(fixture, "kept_bytes_max = 1\n"), 0);
+    assert_int_equal(*max, 1);
+    assert_error(fixture, read_text(fixture, "hint_bytes_max = 9\n"), "given before, in file:1");
+    assert_int_equal(read_variable(fixture, "SHOAL_KEPT_BYTES_MAX=2"), 0);
+    assert_int_equal(*max, 2);
+    assert_int_equal(read_flags(fixture, "--kept-bytes-max", "3"), 0);
+    assert_error(fixture, read_flags(fixture, "--hint-bytes-max", "9"), "given before, in --kept");
+    assert_int_equal(read_variable(fixture, "SHOAL_HINT_BYTES_MAX=9"), 0);
+    assert_printed(fixture, "\nkept_bytes_max = 3 B ");
 }
 
 static void test_what_is_printed_can_be_read_again(void **state)
@@ -118,11 +134,11 @@ static void test_what_is_printed_can_be_read_again(void **state)
     buffer_append(&first, "", 1);
     config_init(&again.config, "other");
     assert_int_equal(read_text(&again, (const char *)first.data), 0);
-    for (unsigned i = 0; i < CONFIG_SETTINGS_MAX; i++)
+    for (unsigned i = 0; i < SETTINGS_MAX; i++)
         again.config.origins[i] = fixture->config.origins[i];
     for (unsigned i = 0; i < 2; i++) {
-        mem_free(again.config.seed.origins[i]);
-        again.config.seed.origins[i] = mem_string(fixture->config.seed.origins[i]);
+        mem_free(again.config.node.seeds.origins[i]);
+        again.config.node.seeds.origins[i] = mem_string(fixture->config.node.seeds.origins[i]);
     }
     config_print(&again.config, &second);
     buffer_append(&second, "", 1);
@@ -137,13 +153,13 @@ static void test_lists_take_one_line_a_value_and_are_replaced_whole(void **state
     struct fixture *fixture = *state;
 
     assert_int_equal(read_text(fixture, "seed = a:1\nseed = b:2\nexpect = n1\n"), 0);
-    assert_int_equal(fixture->config.seed.count, 2);
+    assert_int_equal(fixture->config.node.seeds.count, 2);
     assert_int_equal(read_variable(fixture, "SHOAL_SEED=c:3, d:4 e:5"), 0);
-    assert_int_equal(fixture->config.seed.count, 3);
-    assert_string_equal(fixture->config.seed.at[1], "d:4");
+    assert_int_equal(fixture->config.node.seeds.count, 3);
+    assert_string_equal(fixture->config.node.seeds.at[1], "d:4");
     assert_int_equal(read_flags(fixture, "--seed=f:6", NULL), 0);
-    assert_int_equal(fixture->config.seed.count, 1);
-    assert_int_equal(fixture->config.expect.count, 1);
+    assert_int_equal(fixture->config.node.seeds.count, 1);
+    assert_int_equal(fixture->config.node.expect.count, 1);
 }
 
 static void test_unknown_keys_and_flags_are_errors_with_a_suggestion(void **state)
@@ -180,7 +196,7 @@ static void test_unknown_variables_warn_and_kubernetes_is_ignored(void **state)
     for (unsigned i = 0; i < ARRAY_SIZE(injected); i++)
         assert_int_equal(read_variable(fixture, injected[i]), 0);
     assert_int_equal(read_variable(fixture, "SHOAL_LOOP_PORT_STEP=7"), 0); /* looks like them */
-    assert_int_equal(fixture->config.loop_port_step, 7);
+    assert_int_equal(fixture->config.node.loop_port_step, 7);
     assert_int_equal(fixture->config.warnings.size, 0);
     assert_int_equal(read_variable(fixture, "SHOAL_NAMES=x"), 0);
     buffer_append(&fixture->config.warnings, "", 1);
@@ -265,7 +281,7 @@ static void test_all_lines_that_are_wrong_are_told_at_once(void **state)
                         "file:3: neither `key = value`, nor [bucket NAME], nor a comment\n"
                         "file:4: weight = heavy: must be a number from 0 to 1000\n"
                         "file:5: the section's name does not end: [bucket NAME]");
-    assert_string_equal(fixture->config.zone, "b");
+    assert_string_equal(fixture->config.node.zone, "b");
 }
 
 static void test_all_variables_and_flags_that_are_wrong_are_told_at_once(void **state)
@@ -283,7 +299,7 @@ static void test_all_variables_and_flags_that_are_wrong_are_told_at_once(void **
                         "UTF-8 without spaces or \" = , ; #; another is another line\n"
                         "SHOAL_EXPECT: expect = c;: must be 1 to 63 printable characters of "
                         "UTF-8 without spaces or \" = , ; #; another is another line");
-    assert_string_equal(fixture->config.zone, "b");
+    assert_string_equal(fixture->config.node.zone, "b");
     assert_int_equal(
         config_read_flags(&fixture->config, ARRAY_SIZE(arguments), arguments, fixture->error),
         CONFIG_E_INVALID);
@@ -340,7 +356,7 @@ static void test_the_longest_line_arrives_whole(void **state)
     memset(text + 11, 'x', CONFIG_LINE_SIZE_MAX - 11);
     text[CONFIG_LINE_SIZE_MAX] = '\0';
     assert_int_equal(read_text(fixture, text), 0);
-    assert_string_equal(fixture->config.data_dir, text + 11);
+    assert_string_equal(fixture->config.node.data_dir, text + 11);
 }
 
 static void test_comments_and_line_ends_are_skipped(void **state)
@@ -351,8 +367,8 @@ static void test_comments_and_line_ends_are_skipped(void **state)
                                         "zone=b#c"),
                      CONFIG_E_INVALID);
     assert_int_equal(read_text(fixture, "\xef\xbb\xbf; one\r\nzone=b\r\n"), 0);
-    assert_string_equal(fixture->config.name, "a");
-    assert_string_equal(fixture->config.zone, "b");
+    assert_string_equal(fixture->config.node.name, "a");
+    assert_string_equal(fixture->config.node.zone, "b");
 }
 
 static void test_a_comment_may_follow_a_value(void **state)
@@ -366,11 +382,11 @@ static void test_a_comment_may_follow_a_value(void **state)
         "cluster_key_file = # none\nseed = a:1 ## b:2\n[bucket b] # carts\nr = 1 # fast\n",
         0);
     assert_int_equal(read_text(fixture, text), 0);
-    assert_string_equal(fixture->config.name, "a");
-    assert_int_equal(fixture->config.weight, 7);
-    assert_string_equal(fixture->config.data_dir, "/my data#1");
-    assert_string_equal(fixture->config.cluster_key_file, "");
-    assert_string_equal(fixture->config.seed.at[0], "a:1");
+    assert_string_equal(fixture->config.node.name, "a");
+    assert_int_equal(fixture->config.node.weight, 7);
+    assert_string_equal(fixture->config.node.data_dir, "/my data#1");
+    assert_string_equal(fixture->config.node.cluster_key_file, "");
+    assert_string_equal(fixture->config.node.seeds.at[0], "a:1");
     assert_printed(fixture, "[bucket b]\nr = 1\n");
 }
 
@@ -384,17 +400,17 @@ static void test_quotes_mean_the_text_between_them(void **state)
                                "[bucket \"carts\"] ; a comment is no part of the section's name\r\n"
                                "r = '1'\n[ bucket\tcarts ]\nw = 1\n"),
                      0);
-    assert_string_equal(fixture->config.zone, "rack1");
-    assert_string_equal(fixture->config.name, "'n'");
-    assert_string_equal(fixture->config.data_dir, "/a ;b #c");
+    assert_string_equal(fixture->config.node.zone, "rack1");
+    assert_string_equal(fixture->config.node.name, "'n'");
+    assert_string_equal(fixture->config.node.data_dir, "/a ;b #c");
     assert_printed(fixture, "data_dir = \"/a ;b #c\" ");
     assert_printed(fixture, "[bucket carts]\nr = 1\nw = 1\n");
     assert_int_equal(read_variable(fixture, "SHOAL_WEIGHT=\"7\"\r"), 0);
     assert_int_equal(read_variable(fixture, "SHOAL_SEED='a:1, b:2'"), 0);
     assert_int_equal(read_variable(fixture, "SHOAL_EXPECT='a','b'"), 0);
-    assert_int_equal(fixture->config.weight, 7);
-    assert_string_equal(fixture->config.seed.at[1], "b:2");
-    assert_string_equal(fixture->config.expect.at[1], "b");
+    assert_int_equal(fixture->config.node.weight, 7);
+    assert_string_equal(fixture->config.node.seeds.at[1], "b:2");
+    assert_string_equal(fixture->config.node.expect.at[1], "b");
 }
 
 static void test_buckets_keep_what_they_set(void **state)
@@ -405,16 +421,16 @@ static void test_buckets_keep_what_they_set(void **state)
     assert_int_equal(read_text(fixture, "[bucket a b]\nr = all\ndw = 0\nttl_ms = 86400000\n"
                                         "[bucket c]\nsloppy = False\n[bucket  a b ]\nw = 2\n"),
                      0);
-    assert_int_equal(fixture->config.bucket_count, 2);
-    bucket = &fixture->config.buckets[0];
+    assert_int_equal(fixture->config.node.bucket_count, 2);
+    bucket = &fixture->config.node.buckets[0];
     assert_string_equal(bucket->name, "a b");
     assert_int_equal(bucket->options.set,
                      RPC_OPTION_R | RPC_OPTION_W | RPC_OPTION_DW | RPC_OPTION_TTL_MS);
     assert_int_equal(bucket->options.r, RPC_QUORUM_ALL);
     assert_int_equal(bucket->options.w, 2);
     assert_int_equal(bucket->options.ttl_ms, 86400000);
-    assert_int_equal(fixture->config.buckets[1].options.set, RPC_OPTION_SLOPPY);
-    assert_false(fixture->config.buckets[1].options.sloppy);
+    assert_int_equal(fixture->config.node.buckets[1].options.set, RPC_OPTION_SLOPPY);
+    assert_false(fixture->config.node.buckets[1].options.sloppy);
 }
 
 static void test_settings_must_go_together(void **state)
@@ -469,8 +485,8 @@ static void test_actions_are_told_from_settings(void **state)
     assert_string_equal(read.config_file, "FILE");
     assert_int_equal(
         config_read_flags(&fixture->config, ARRAY_SIZE(arguments), arguments, fixture->error), 0);
-    assert_string_equal(fixture->config.name, "--check");
-    assert_true(fixture->config.insecure);
+    assert_string_equal(fixture->config.node.name, "--check");
+    assert_true(fixture->config.node.insecure);
 }
 
 static void test_values_have_one_reading(void **state)
@@ -525,6 +541,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         TEST(test_flag_over_variable_over_file_over_default),
         TEST(test_each_value_shows_its_origin),
+        TEST(test_a_renamed_setting_keeps_its_former_name),
         TEST(test_what_is_printed_can_be_read_again),
         TEST(test_lists_take_one_line_a_value_and_are_replaced_whole),
         TEST(test_unknown_keys_and_flags_are_errors_with_a_suggestion),

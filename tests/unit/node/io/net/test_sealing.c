@@ -18,7 +18,7 @@
 
 struct fixture {
     char path[64];
-    struct config config;
+    struct node_config config;
     struct sealing sealing;
     char error[NODE_ERROR_SIZE];
 };
@@ -49,7 +49,7 @@ static int setup(void **state)
     fd = mkstemp(fixture.path);
     assert_true(fd >= 0);
     (void)close(fd);
-    fixture.config.cluster_name = (char *)"test";
+    (void)snprintf(fixture.config.cluster_name, sizeof(fixture.config.cluster_name), "test");
     fixture.config.cluster_key_file = fixture.path;
     *state = &fixture;
     return 0;

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The table of settings. The defaults, the parsers of the file, the variables and the flags, --help
+ * and --print-config all read it.
+ *
+ * A new setting takes a row in settings.c, a field in struct node_config and a line in
+ * deploy/shoald.conf. A test compares that file with the table. */
+#pragma once
+
+#include "node/env/config.h"
+
+enum { SETTINGS_MAX = 64, PER_MILLION = 1000000 };
+
+/* Each comment gives the type of the field. The numbers come last. */
+enum setting_kind {
+    SETTING_NAME = 1,   /* char[max + 1] */
+    SETTING_PATH,       /* char * */
+    SETTING_HOST_PORT,  /* char *; with `min` 0 it may be empty */
+    SETTING_NAMES,      /* struct config_list */
+    SETTING_HOST_PORTS, /* struct config_list */
+    SETTING_NUMBER,     /* uint32_t */
+    SETTING_SIZE,       /* uint64_t, in bytes */
+    SETTING_DURATION,   /* uint32_t, in milliseconds */
+    SETTING_PERCENT,    /* uint32_t, in parts per million */
+    SETTING_BOOLEAN,    /* bool */
+    SETTING_LEVEL,      /* uint32_t, an enum log_level */
+};
+
+struct setting {
+    const char *key;
+    enum setting_kind kind;
+    size_t offset;     /* in struct node_config */
+    uint64_t min, max; /* of a number, or of a text's size */
+    struct {
+        uint64_t number;
+        const char *text; /* NULL: empty */
+    } by_default;
+    const char *help; /* "=TITLE\n" before it begins a group */
+};
+
+const struct setting *setting_at(unsigned index);    /* NULL: past the last */
+const struct setting *setting_find(const char *key); /* NULL: unknown */
+/* Returns the key under which the setting was introduced. It stays valid after a rename. */
+const char *setting_first_key(const struct setting *setting);
+bool setting_is_list(const struct setting *setting);
+bool setting_is_number(const struct setting *setting);
+
+uint64_t setting_number(const struct setting *setting, const struct node_config *config);
+void setting_set_number(const struct setting *setting, struct node_config *config, uint64_t number);
