@@ -3,7 +3,7 @@ proto_lib = static_library('proto',
   'base/address.c', 'base/bytes.c', 'base/hash.c', 'base/memory.c', 'base/siphash.c',
   'crypto/channel.c', 'crypto/datagram_cipher.c', 'crypto/identity.c', 'crypto/key_ring.c',
   'crypto/noise.c',
-  'model/context_token.c', 'model/object.c', 'model/object_codec.c', 'model/object_reclaim.c',
+  'model/context_token.c', 'model/expiry.c', 'model/object.c', 'model/object_codec.c',
   'model/request_id.c', 'model/version_vector.c',
   'msgpack/read.c', 'msgpack/tree.c', 'msgpack/write.c',
   'wire/auth.c', 'wire/message.c', 'wire/rpc.c', 'wire/rpc_options.c', 'wire/rpc_string_error.c',
@@ -18,8 +18,9 @@ packed_json_dep = declare_dependency(link_with: packed_json_lib,
   dependencies: [proto_dep, dep_jansson])
 unit_tests += {
   'proto/auth': proto_dep, 'proto/bytes': proto_dep, 'proto/context_token': proto_dep,
-  'proto/hash': proto_dep, 'proto/object': proto_dep, 'proto/object_codec': proto_dep,
-  'proto/object_reclaim': proto_dep, 'proto/object_retry': proto_dep, 'proto/request_id': proto_dep,
+  'proto/expiry': proto_dep, 'proto/hash': proto_dep,
+  'proto/object': proto_dep, 'proto/object_codec': proto_dep,
+  'proto/object_retry': proto_dep, 'proto/request_id': proto_dep,
   'proto/version_vector': proto_dep}
 unit_tests += {
   'proto/channel': proto_dep, 'proto/datagram_cipher': proto_dep, 'proto/key_ring': proto_dep,

@@ -92,9 +92,7 @@ static void versions_reserve(struct object *object, unsigned count)
     object->version_capacity = count;
 }
 
-/* A dead id means: superseded under another dot of the same request, which the clock covers. Those
- * too many do their work before they are forgotten. */
-static void apply_dead(struct object *object)
+void object_apply_dead(struct object *object)
 {
     unsigned kept = 0;
 
@@ -190,7 +188,7 @@ void object_join(struct object *object, const struct object *other)
     join_versions(object, other);
     version_vector_join(&object->clock, &other->clock);
     id_set_join(dead_of(object), dead_ids(other));
-    apply_dead(object);
+    object_apply_dead(object);
     object_check(object);
 }
 
@@ -242,7 +240,7 @@ static void supersede(struct object *object, const struct context *context)
     object->version_count = kept;
     id_set_join(dead_of(object), marked_ids(context));
     version_vector_join(&object->clock, &context->clock);
-    apply_dead(object);
+    object_apply_dead(object);
 }
 
 /* Whether the request was done and superseded, or would be once `context` is applied. */
@@ -328,7 +326,7 @@ uint64_t object_stamp(const struct object *object)
 void object_bury(struct object *object, const struct request_id *id)
 {
     id_set_add(dead_of(object), id);
-    apply_dead(object);
+    object_apply_dead(object);
     object_check(object);
 }
 
@@ -393,27 +391,6 @@ unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
             ret_shown[count++] = version;
     }
     return count;
-}
-
-bool object_expire(struct object *object, uint64_t wall_ms)
-{
-    unsigned before = object->version_count;
-    unsigned kept = 0;
-
-    for (unsigned i = 0; i < before; i++) {
-        struct version version = object->versions[i];
-
-        if ((version.flags & VERSION_LWW) || version_visible(&version, wall_ms))
-            object->versions[kept++] = version;
-        else if (version.flags & VERSION_RETRY)
-            id_set_add(dead_of(object), &version.request_id);
-    }
-    if (kept == before) /* nearly always, and every put asks */
-        return false;
-    object->version_count = kept;
-    apply_dead(object);
-    object_check(object);
-    return true;
 }
 
 void object_strip(struct object *object)

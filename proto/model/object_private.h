@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What object.c and object_reclaim.c share. */
+ * What object.c and expiry.c share. */
 #pragma once
 
 #include "proto/model/object.h"
@@ -14,6 +14,10 @@ static inline struct ids dead_ids(const struct object *object)
 {
     return (struct ids){object->dead, object->dead_count};
 }
+
+/* Drops the versions whose id is dead: they were superseded under another dot of the same request.
+ * Only then are the dead ids cut to their limit. */
+void object_apply_dead(struct object *object);
 
 static inline bool version_visible(const struct version *version, uint64_t wall_ms)
 {

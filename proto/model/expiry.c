@@ -1,8 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Takes the bytes of expired values out of one copy of an object. The result is newer than the
- * whole copy, so no join brings them back. */
+ * Expiry of values that were put with `ttl_ms`. Readers stop seeing a value at its `expires_ms`
+ * (version_visible). The functions here later take its bytes out of one copy of the object. The
+ * result is newer than the whole copy, so no join brings them back. */
 #include "proto/model/object_private.h"
+
+bool object_expire(struct object *object, uint64_t wall_ms)
+{
+    unsigned before = object->version_count;
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < before; i++) {
+        struct version version = object->versions[i];
+
+        if ((version.flags & VERSION_LWW) || version_visible(&version, wall_ms))
+            object->versions[kept++] = version;
+        else if (version.flags & VERSION_RETRY)
+            id_set_add(dead_of(object), &version.request_id);
+    }
+    if (kept == before) /* nearly always, and every put asks */
+        return false;
+    object->version_count = kept;
+    object_apply_dead(object);
+    object_check(object);
+    return true;
+}
 
 /* Older nodes take an emptied version and a whole one for equal. With one more dead id the object
  * is newer for them, too, so they store its bytes. The id is a trace that names no write, and it
