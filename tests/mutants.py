@@ -9,10 +9,10 @@ tests/mutants/*.txt: blocks of `key: value` lines, separated by empty lines; `#`
 line. Indentation after the one space that follows the colon counts.
 
     mutant: a fallback counts for pw
-    file: node/requests/put_coordinator.c
+    file: node/requests/write_quorum.c
     from: if (entry->owner)
     to: if (true)
-    fails: put_coordinator
+    fails: write_quorum
 
 `from` must occur exactly once in `file`; repeated `from:` or `to:` lines are joined by newlines,
 an empty `to:` deletes. `fails` is the name of one meson test, which passes on the unchanged tree.

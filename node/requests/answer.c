@@ -210,11 +210,11 @@ static void request_pack_context(struct requests *requests, const struct request
         return;
     }
     context_of(context, object);
-    if (request->method == RPC_GET && request->get.outcome == GET_E_DAMAGED)
+    if (request->method == RPC_GET && request->read_quorum.outcome == READ_E_DAMAGED)
         version_vector_add(&context->clock, DAMAGE_DOT);
     context->epoch = replica_date(requests->replica, NULL);
     if (request->method == RPC_GET)
-        context->epoch = MIN(context->epoch, request->get.date);
+        context->epoch = MIN(context->epoch, request->read_quorum.date);
     pack_bin_head(buffer, context_token_size(context));
     context_token_encode(&requests->env->keys, request->bucket, request->key, context, buffer);
     context_clear(context);
@@ -232,31 +232,31 @@ static void pack_damaged_head(struct buffer *buffer)
 void answer_get(struct requests *requests, struct request *request)
 {
     struct buffer *answer = request_answer_begin(requests, request);
-    const struct get_coordinator *get = &request->get;
+    const struct read_quorum *read = &request->read_quorum;
     bool head = request->options.head;
 
-    assert(get->outcome == GET_OK || (head && get->outcome == GET_E_DAMAGED));
+    assert(read->outcome == READ_OK || (head && read->outcome == READ_E_DAMAGED));
     pack_map(answer, 4U + head + request->options.explain);
-    if (get->outcome == GET_OK)
-        request_pack_values(requests, request, &get->merged, answer);
+    if (read->outcome == READ_OK)
+        request_pack_values(requests, request, &read->merged, answer);
     else
         pack_damaged_head(answer);
     pack_str(answer, "context");
-    request_pack_context(requests, request, &get->merged, answer);
+    request_pack_context(requests, request, &read->merged, answer);
     pack_str(answer, "answers");
     pack_map(answer, 3);
     pack_str(answer, "owners");
-    pack_uint(answer, get->answers.owners);
+    pack_uint(answer, read->answers.owners);
     pack_str(answer, "fallbacks");
-    pack_uint(answer, get->answers.fallbacks);
+    pack_uint(answer, read->answers.fallbacks);
     pack_str(answer, "unknown");
-    pack_uint(answer, get->answers.unknown);
+    pack_uint(answer, read->answers.unknown);
     pack_str(answer, "layout");
     pack_uint(answer, requests->cluster->layout->digest);
     if (request->options.explain)
-        explain_get(requests, request, answer);
+        explain_read(requests, request, answer);
     histogram_add(&requests->env->counters.siblings[0], &histogram_count,
-                  get->merged.version_count);
+                  read->merged.version_count);
     histogram_add(&requests->env->counters.get_bytes, &histogram_bytes, answer->size);
     request_answer(requests, request, answer);
 }
@@ -265,13 +265,13 @@ void answer_get(struct requests *requests, struct request *request)
 static void fail_quorum(struct requests *requests, struct request *request,
                         struct rpc_details *details, const char *lacking)
 {
-    const bool late = request->get.outcome == GET_E_TIMEOUT;
+    const bool late = request->read_quorum.outcome == READ_E_TIMEOUT;
     const bool owners = details->got >= details->needed;
 
-    assert(late || request->get.outcome == GET_E_UNAVAILABLE);
+    assert(late || request->read_quorum.outcome == READ_E_UNAVAILABLE);
     if (owners) {
         details->needed = (int)request->pr;
-        details->got = (int)get_coordinator_owners(&request->get);
+        details->got = (int)read_quorum_owners(&request->read_quorum);
     }
     if (details->got >= details->needed) {
         request_fail(requests, request, RPC_TIMEOUT, details, "the values did not arrive in time%s",
@@ -289,13 +289,13 @@ static void name_catching_up(const struct request *request, struct buffer *ret_w
 {
     const char *before = "; catching up, so that they do not count as owners: ";
 
-    assert(request->get.count == request->place.list.count);
-    for (unsigned i = 0; i < request->get.count; i++) {
-        const struct get_target *target = &request->get.targets[i];
+    assert(request->read_quorum.count == request->place.list.count);
+    for (unsigned i = 0; i < request->read_quorum.count; i++) {
+        const struct read_target *target = &request->read_quorum.targets[i];
         const char *name = place_member(&request->place, i)->name;
 
-        if (!target->owner || target->caught_up || target->state <= GET_ASKED ||
-            target->state == GET_REFUSED)
+        if (!target->owner || target->caught_up || target->state <= READ_ASKED ||
+            target->state == READ_REFUSED)
             continue;
         buffer_append(ret_words, before, strlen(before));
         buffer_append(ret_words, name, strlen(name));
@@ -308,43 +308,43 @@ void answer_get_failed(struct requests *requests, struct request *request)
 {
     CLEANUP(buffer_fini) struct buffer words = {0};
     struct rpc_details details = {.needed = (int)request->r,
-                                  .got = (int)get_coordinator_counted(&request->get),
+                                  .got = (int)read_quorum_counted(&request->read_quorum),
                                   .may_apply = RPC_UNSAID,
                                   .retry_after_ms = RETRY_LATER_MS};
     const struct rpc_details nothing_done = RPC_NOT_APPLIED;
     const char *lacking;
 
-    assert(request->get.answered);
+    assert(request->read_quorum.answered);
     name_catching_up(request, &words);
     lacking = (const char *)words.data;
-    switch (request->get.outcome) {
-    case GET_OK:
+    switch (request->read_quorum.outcome) {
+    case READ_OK:
         assert(false);
         break;
-    case GET_E_UNAVAILABLE:
-    case GET_E_TIMEOUT:
+    case READ_E_UNAVAILABLE:
+    case READ_E_TIMEOUT:
         fail_quorum(requests, request, &details, lacking);
         break;
-    case GET_E_INCOMPLETE:
-        details.got = (int)get_coordinator_owners(&request->get);
+    case READ_E_INCOMPLETE:
+        details.got = (int)read_quorum_owners(&request->read_quorum);
         request_fail(requests, request, RPC_INCOMPLETE, &details,
                      "nothing was found, but fewer than r=%u owners could say so%s", request->r,
                      lacking);
         break;
-    case GET_E_DAMAGED:
+    case READ_E_DAMAGED:
         details.got = 0;
         request_fail(
             requests, request, RPC_INCOMPLETE, &details, "%s",
-            get_coordinator_lost(&request->get)
+            read_quorum_lost(&request->read_quorum)
                 ? "a damaged record may be the last copy of this key; put the key again, or delete "
                   "it"
                 : "a damaged record may be of this key, and no owner that answered has a copy");
         break;
-    case GET_E_STALE:
+    case READ_E_STALE:
         request_fail(requests, request, RPC_STALE, &details,
                      "no owner that can be reached has what the given context covers");
         break;
-    case GET_E_TOO_LARGE:
+    case READ_E_TOO_LARGE:
         request_fail(requests, request, RPC_TOO_LARGE, &nothing_done,
                      "the replicas together have more of this key than an object may hold (4,096 "
                      "siblings or actors); resolve "
@@ -360,7 +360,7 @@ void answer_put(struct requests *requests, struct request *request)
 {
     struct buffer *answer = request_answer_begin(requests, request);
 
-    assert(request->put.outcome == PUT_OK);
+    assert(request->write_quorum.outcome == WRITE_OK);
     pack_map(answer,
              4U + request->options.return_body + request->options.lww + request->options.explain);
     pack_str(answer, "layout");
@@ -370,14 +370,14 @@ void answer_put(struct requests *requests, struct request *request)
     pack_str(answer, "acks");
     pack_map(answer, 3);
     pack_str(answer, "owners");
-    pack_uint(answer, request->put.acks.owners);
+    pack_uint(answer, request->write_quorum.acks.owners);
     pack_str(answer, "fallbacks");
-    pack_uint(answer, request->put.acks.fallbacks);
+    pack_uint(answer, request->write_quorum.acks.fallbacks);
     pack_str(answer, "durable");
-    pack_uint(answer, request->put.acks.durable);
+    pack_uint(answer, request->write_quorum.acks.durable);
     pack_raw(answer, buffer_bytes(&request->body));
     if (request->options.explain)
-        explain_put(requests, request, answer);
+        explain_write(requests, request, answer);
     request_answer(requests, request, answer);
 }
 
@@ -385,22 +385,22 @@ void answer_put_failed(struct requests *requests, struct request *request)
 {
     static const struct {
         const char *option, *who;
-    } lacks[] = {[PUT_LACKS_W] = {"w", "nodes"},
-                 [PUT_LACKS_PW] = {"pw", "owners"},
-                 [PUT_LACKS_DW] = {"dw", "disks"}};
-    const struct put_coordinator *put = &request->put;
-    struct rpc_details details = {.needed = (int)put->needed,
-                                  .got = (int)put->got,
+    } lacks[] = {[WRITE_LACKS_W] = {"w", "nodes"},
+                 [WRITE_LACKS_PW] = {"pw", "owners"},
+                 [WRITE_LACKS_DW] = {"dw", "disks"}};
+    const struct write_quorum *write = &request->write_quorum;
+    struct rpc_details details = {.needed = (int)write->needed,
+                                  .got = (int)write->got,
                                   .may_apply = true,
                                   .retry_after_ms = RETRY_LATER_MS};
-    const bool late = put->outcome == PUT_E_TIMEOUT;
+    const bool late = write->outcome == WRITE_E_TIMEOUT;
 
-    assert(put->outcome != PUT_OK);
-    assert(put->got < put->needed);
+    assert(write->outcome != WRITE_OK);
+    assert(write->got < write->needed);
     request_fail(requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
-                 "%s=%u %s; %s that %s it: %u", lacks[put->lacks].option, put->needed,
-                 late ? "was not met in time" : "cannot be met", lacks[put->lacks].who,
-                 late ? "took" : "can take", put->got);
+                 "%s=%u %s; %s that %s it: %u", lacks[write->lacks].option, write->needed,
+                 late ? "was not met in time" : "cannot be met", lacks[write->lacks].who,
+                 late ? "took" : "can take", write->got);
 }
 
 /* The number of values that a get would show: without expired and deleted versions. */
@@ -431,7 +431,7 @@ void answer_describe_put(struct requests *requests, struct request *request,
     if (request->method == RPC_DELETE && request->options.context.data)
         pack_bin(&request->body, request->options.context);
     else if (request->method == RPC_DELETE && !request->was_applied && !request->options.lww)
-        request_pack_context(requests, request, &request->get.merged, &request->body);
+        request_pack_context(requests, request, &request->read_quorum.merged, &request->body);
     else if (request->method == RPC_PUT && knows)
         request_pack_context(requests, request, object, &request->body);
     else

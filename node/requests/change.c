@@ -157,7 +157,8 @@ void request_change(struct requests *requests, struct request *request,
     if (request->has_context)
         replica_check_evidence(requests->replica, record, object, &request->context.clock);
     if (request->get_started)
-        replica_check_evidence(requests->replica, record, object, &request->get.merged.clock);
+        replica_check_evidence(requests->replica, record, object,
+                               &request->read_quorum.merged.clock);
     if (!request_mints(request) && request->options.context.data) {
         object_delete(object, &request->context);
         return;
@@ -166,8 +167,8 @@ void request_change(struct requests *requests, struct request *request,
     request->was_applied |= request_was_applied(request, object) ||
                             (request->options.retry && record && took_attempt(requests, request));
     if (request->get_started && (request->was_applied || request->options.lww)) {
-        replica_find_news(requests->replica, key, object, &request->get.merged);
-        object_join(object, &request->get.merged);
+        replica_find_news(requests->replica, key, object, &request->read_quorum.merged);
+        object_join(object, &request->read_quorum.merged);
     }
     if (request->was_applied)
         return;

@@ -17,55 +17,55 @@ static const char *failure(const struct requests *requests, const struct request
 }
 
 /* Whether what the target answered with is less than the answer; `merged` is that, encoded. */
-static bool is_behind(const struct get_coordinator *get, const struct get_target *target,
+static bool is_behind(const struct read_quorum *read, const struct read_target *target,
                       struct bytes merged)
 {
-    assert(target->state == GET_MERGED);
+    assert(target->state == READ_MERGED);
     if (target->reply.data)
         return !bytes_equal(target->reply, merged);
-    return target->digest.low != get->digest.low || target->digest.high != get->digest.high;
+    return target->digest.low != read->digest.low || target->digest.high != read->digest.high;
 }
 
-static const char *get_verdict(const struct requests *requests, const struct request *request,
-                               unsigned i, struct bytes merged)
+static const char *read_verdict(const struct requests *requests, const struct request *request,
+                                unsigned i, struct bytes merged)
 {
-    const struct get_target *target = &request->get.targets[i];
+    const struct read_target *target = &request->read_quorum.targets[i];
 
-    assert(i < request->get.count);
-    switch ((enum get_state)target->state) {
-    case GET_UNASKED:
+    assert(i < request->read_quorum.count);
+    switch ((enum read_state)target->state) {
+    case READ_UNASKED:
         return target->down ? "down" : "not_asked";
-    case GET_ASKED:
+    case READ_ASKED:
         return target->down ? "down" : "no_answer";
-    case GET_DIGEST:
-    case GET_FETCHING:
+    case READ_DIGEST:
+    case READ_FETCHING:
         return "behind";
-    case GET_MERGED:
+    case READ_MERGED:
         if (target->owner && !target->caught_up)
             return "catching_up";
-        return is_behind(&request->get, target, merged) ? "behind" : "answered";
-    case GET_ABSENT:
+        return is_behind(&request->read_quorum, target, merged) ? "behind" : "answered";
+    case READ_ABSENT:
         return target->owner && !target->caught_up ? "catching_up" : "absent";
-    case GET_REFUSED:
+    case READ_REFUSED:
         break;
     }
     return target->down ? "down" : failure(requests, request, i, target->outcome == MESSAGE_DONE);
 }
 
-static const char *put_verdict(const struct requests *requests, const struct request *request,
-                               unsigned i)
+static const char *write_verdict(const struct requests *requests, const struct request *request,
+                                 unsigned i)
 {
-    const struct put_target *target = &request->put.targets[i];
+    const struct write_target *target = &request->write_quorum.targets[i];
 
-    assert(i < request->put.count);
-    switch ((enum put_state)target->state) {
-    case PUT_UNASKED:
+    assert(i < request->write_quorum.count);
+    switch ((enum write_state)target->state) {
+    case WRITE_UNASKED:
         return target->down ? "down" : "not_asked";
-    case PUT_ASKED:
+    case WRITE_ASKED:
         return target->down ? "down" : "no_answer";
-    case PUT_ACKED:
+    case WRITE_ACKED:
         return target->durable ? "synced" : "written";
-    case PUT_REFUSED:
+    case WRITE_REFUSED:
         break;
     }
     return target->down ? "down" : failure(requests, request, i, target->outcome == MESSAGE_DONE);
@@ -89,34 +89,34 @@ static void pack_us(uint64_t asked_us, uint64_t answered_us, struct buffer *buff
     pack_uint(buffer, answered_us > asked_us ? answered_us - asked_us : 0);
 }
 
-void explain_get(const struct requests *requests, const struct request *request,
-                 struct buffer *buffer)
+void explain_read(const struct requests *requests, const struct request *request,
+                  struct buffer *buffer)
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
 
     assert(request->get_started);
-    if (request->get.has_merged)
-        object_encode(&request->get.merged, &merged);
+    if (request->read_quorum.has_merged)
+        object_encode(&request->read_quorum.merged, &merged);
     pack_str(buffer, "explain");
-    pack_array(buffer, request->get.count);
-    for (unsigned i = 0; i < request->get.count; i++) {
-        const struct get_target *target = &request->get.targets[i];
+    pack_array(buffer, request->read_quorum.count);
+    for (unsigned i = 0; i < request->read_quorum.count; i++) {
+        const struct read_target *target = &request->read_quorum.targets[i];
 
-        pack_line(request, i, get_verdict(requests, request, i, buffer_bytes(&merged)), buffer);
+        pack_line(request, i, read_verdict(requests, request, i, buffer_bytes(&merged)), buffer);
         pack_us(target->asked_us, target->answered_us, buffer);
     }
 }
 
-void explain_put(const struct requests *requests, const struct request *request,
-                 struct buffer *buffer)
+void explain_write(const struct requests *requests, const struct request *request,
+                   struct buffer *buffer)
 {
     assert(request->options.explain);
     pack_str(buffer, "explain");
-    pack_array(buffer, request->put.count);
-    for (unsigned i = 0; i < request->put.count; i++) {
-        const struct put_target *target = &request->put.targets[i];
+    pack_array(buffer, request->write_quorum.count);
+    for (unsigned i = 0; i < request->write_quorum.count; i++) {
+        const struct write_target *target = &request->write_quorum.targets[i];
 
-        pack_line(request, i, put_verdict(requests, request, i), buffer);
+        pack_line(request, i, write_verdict(requests, request, i), buffer);
         pack_us(target->asked_us, target->answered_us, buffer);
     }
 }
@@ -126,18 +126,20 @@ void explain_text(const struct requests *requests, const struct request *request
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
     bool put = request->put_started;
-    unsigned count = put ? request->put.count : request->get_started ? request->get.count : 0;
+    unsigned count = put                    ? request->write_quorum.count
+                     : request->get_started ? request->read_quorum.count
+                                            : 0;
     char line[NODE_NAME_SIZE_MAX + 64];
 
-    if (!put && request->get_started && request->get.has_merged)
-        object_encode(&request->get.merged, &merged);
+    if (!put && request->get_started && request->read_quorum.has_merged)
+        object_encode(&request->read_quorum.merged, &merged);
     for (unsigned i = 0; i < count; i++) {
-        const char *verdict = put ? put_verdict(requests, request, i)
-                                  : get_verdict(requests, request, i, buffer_bytes(&merged));
-        uint64_t asked_us =
-            put ? request->put.targets[i].asked_us : request->get.targets[i].asked_us;
-        uint64_t answered_us =
-            put ? request->put.targets[i].answered_us : request->get.targets[i].answered_us;
+        const char *verdict = put ? write_verdict(requests, request, i)
+                                  : read_verdict(requests, request, i, buffer_bytes(&merged));
+        uint64_t asked_us = put ? request->write_quorum.targets[i].asked_us
+                                : request->read_quorum.targets[i].asked_us;
+        uint64_t answered_us = put ? request->write_quorum.targets[i].answered_us
+                                   : request->read_quorum.targets[i].answered_us;
         uint64_t until_us = answered_us ? answered_us : requests->env->now_us;
         int size;
 

@@ -67,7 +67,7 @@ static void fix_overwrite(const struct requests *requests, const struct request 
                           struct buffer *token, struct rpc_options *onward)
 {
     if (!onward->overwrite || onward->lww || !request->has_context || request->was_applied ||
-        request->get.outcome != GET_OK)
+        request->read_quorum.outcome != READ_OK)
         return;
     onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
     onward->set |= RPC_OPTION_CONTEXT;

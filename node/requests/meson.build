@@ -5,20 +5,20 @@ requests_lib = static_library('requests',
   'change.c',
   'explain.c',
   'forwarding.c',
-  'get_coordinator.c',
   'lww.c',
   'options.c',
   'overload.c',
-  'put_coordinator.c',
+  'read_quorum.c',
   'read_repair.c',
   'reading.c',
   'request.c',
   'requests.c',
   'slow_log.c',
+  'write_quorum.c',
   'writing.c',
   dependencies: [replica_dep, clients_dep])
 requests_dep = declare_dependency(link_with: requests_lib, dependencies: [replica_dep, clients_dep])
-unit_tests += {'node/requests/get_coordinator': requests_dep}
 unit_tests += {'node/requests/lww': requests_dep}
 unit_tests += {'node/requests/overload': requests_dep}
-unit_tests += {'node/requests/put_coordinator': requests_dep}
+unit_tests += {'node/requests/read_quorum': requests_dep}
+unit_tests += {'node/requests/write_quorum': requests_dep}

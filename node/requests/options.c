@@ -71,18 +71,18 @@ bool options_resolve(struct requests *requests, struct request *request)
 }
 
 /* The other layout may have more or fewer owners, so "quorum" and "all" are resolved anew. */
-void options_for_other_owners(const struct request *request, struct put_options *options)
+void options_for_other_owners(const struct request *request, struct write_options *options)
 {
     int32_t n = __builtin_popcount(request->place.other_owners);
 
     assert(n > 0);
     if (request->options.n != 0)
         n = MIN(rpc_quorum_of(request->options.n, (unsigned)n), n);
-    options->other = (struct put_quorum){
-        .owners = request->place.other_owners,
-        .w = (unsigned)MIN(rpc_quorum_of(request->options.w, (unsigned)n), n),
-        .pw = (unsigned)MIN(rpc_quorum_of(request->options.pw, (unsigned)n), n),
-        .dw = (unsigned)MIN(rpc_quorum_of(request->options.dw, (unsigned)n), n)};
+    options->other =
+        (struct owner_set){.owners = request->place.other_owners,
+                           .w = (unsigned)MIN(rpc_quorum_of(request->options.w, (unsigned)n), n),
+                           .pw = (unsigned)MIN(rpc_quorum_of(request->options.pw, (unsigned)n), n),
+                           .dw = (unsigned)MIN(rpc_quorum_of(request->options.dw, (unsigned)n), n)};
 }
 
 bool options_open_context(struct requests *requests, struct request *request)

@@ -15,9 +15,9 @@ static void renew_hint(struct requests *requests, const struct request *request)
     unsigned owners = request->place.list.owner_count;
 
     assert(request->hint_for != 0);
-    if (get_coordinator_owners(&request->get) < owners - owners / 2)
+    if (read_quorum_owners(&request->read_quorum) < owners - owners / 2)
         return;
-    object_encode(&request->get.merged, &encoded);
+    object_encode(&request->read_quorum.merged, &encoded);
     cluster_stamp(request->place.epoch, &message);
     message.object = buffer_bytes(&encoded);
     replica_serve(requests->replica, 0, &message);
@@ -34,17 +34,17 @@ void read_repair(struct requests *requests, struct request *request)
     unsigned targets[PREFLIST_MAX];
     unsigned count;
 
-    assert(request->get.finished);
-    if (!object_fits(&request->get.merged) ||
+    assert(request->read_quorum.finished);
+    if (!object_fits(&request->read_quorum.merged) ||
         requests->env->request_bytes - request->held > requests->env->config.inflight_bytes_max / 2)
         return;
     if (request->hint_for)
         renew_hint(requests, request);
-    if (!request->get.has_merged)
+    if (!request->read_quorum.has_merged)
         return;
     cluster_stamp(request->place.epoch, &message);
-    message.object = get_coordinator_bytes(&request->get, &encoded);
-    count = get_coordinator_behind(&request->get, message.object, targets);
+    message.object = read_quorum_bytes(&request->read_quorum, &encoded);
+    count = read_quorum_behind(&request->read_quorum, message.object, targets);
     for (unsigned i = 0; i < count; i++) {
         requests->env->counters.repairs++;
         message.id = 0;

@@ -17,7 +17,7 @@ static void read_here(struct requests *requests, struct request *request, unsign
 {
     struct local_read *read = &request->read;
 
-    assert(!read->op.key.key.data || request->get.search == SEARCH_OWNERS_AGAIN);
+    assert(!read->op.key.key.data || request->read_quorum.search == SEARCH_OWNERS_AGAIN);
     read->target = target;
     read->horizon = requests->replica->horizon.epoch;
     read->op.key = replica_key(&request->place, request->bucket, request->key);
@@ -38,7 +38,7 @@ static bool read_there(struct requests *requests, struct request *request, unsig
     assert((int)target != request->place.self);
     if (digest && request->r < request->place.list.owner_count) /* `r: all` checks every copy */
         message.flags |= MESSAGE_ITEM_HASH;
-    if (request->get.options.context)
+    if (request->read_quorum.options.context)
         message.flags |= MESSAGE_HORIZON;
     if (request->options.retry) {
         message.flags |= MESSAGE_REQUEST_ID;
@@ -92,14 +92,14 @@ static bool is_leaver(const struct request *request, unsigned target)
 /* A drained member may leave a moment before this loop hears of it. Once it has left, it has no
  * record. True: decide at half of the timeout. */
 static bool waits_for_leaver(const struct requests *requests, struct request *request,
-                             struct get_event *event)
+                             struct read_event *event)
 {
-    assert(event->kind == GET_FAILED);
+    assert(event->kind == READ_FAILED);
     if (!is_leaver(request, event->target))
         return false;
     if (!epoch_has_member(requests->cluster->epoch,
                           place_member(&request->place, event->target)->id)) {
-        *event = (struct get_event){.kind = GET_REPLY, .target = event->target, .absent = true};
+        *event = (struct read_event){.kind = READ_REPLY, .target = event->target, .absent = true};
         return false;
     }
     request->silent_leavers |= UINT32_C(1) << event->target;
@@ -113,26 +113,26 @@ static bool prepares_delete(const struct request *request)
     const struct rpc_options *options = &request->options;
 
     return options->head && (options->set & RPC_OPTION_NOTFOUND_OK) && !options->notfound_ok &&
-           !request->has_context && get_coordinator_may_delete(&request->get);
+           !request->has_context && read_quorum_may_delete(&request->read_quorum);
 }
 
 /* One step of the machine. Adds the targets that cannot be asked to `failed`, by bit. */
-static enum request_next get_step(struct requests *requests, struct request *request,
-                                  struct get_event *event, uint32_t *failed)
+static enum request_next read_step(struct requests *requests, struct request *request,
+                                   struct read_event *event, uint32_t *failed)
 {
-    struct get_effects effects;
+    struct read_effects effects;
 
-    if (event->kind == GET_HEDGE && requests->hedge_credit < HEDGE_COST)
+    if (event->kind == READ_HEDGE && requests->hedge_credit < HEDGE_COST)
         return REQUEST_WAITS;
-    if (event->kind == GET_FAILED && waits_for_leaver(requests, request, event))
+    if (event->kind == READ_FAILED && waits_for_leaver(requests, request, event))
         return REQUEST_WAITS;
     event->now_us = requests->env->now_us;
     request_charge(requests, request, event->object.size); /* it is kept */
     if (outgrows(requests, request) ||
         request_outgrows_answers(requests, request, request->held - request->charged))
         return fail_outgrown(requests, request);
-    get_coordinator_step(&request->get, event, &effects);
-    if (event->kind == GET_HEDGE && effects.ask_count > 0) {
+    read_quorum_step(&request->read_quorum, event, &effects);
+    if (event->kind == READ_HEDGE && effects.ask_count > 0) {
         requests->hedge_credit -= HEDGE_COST;
         requests->env->counters.hedges++;
     }
@@ -145,37 +145,38 @@ static enum request_next get_step(struct requests *requests, struct request *req
         else if (!read_there(requests, request, target, effects.asks[i].digest))
             *failed |= UINT32_C(1) << target;
     }
-    if (event->kind == GET_START)
+    if (event->kind == READ_START)
         request_arm(requests, request); /* only now is it known whose p95 a hedge waits for */
-    if (effects.answer && request->method != RPC_GET && request->get.outcome != GET_E_TOO_LARGE)
+    if (effects.answer && request->method != RPC_GET &&
+        request->read_quorum.outcome != READ_E_TOO_LARGE)
         return REQUEST_HAS_READ;
-    if (effects.answer && (request->get.outcome == GET_OK || prepares_delete(request)))
+    if (effects.answer && (request->read_quorum.outcome == READ_OK || prepares_delete(request)))
         answer_get(requests, request);
     else if (effects.answer)
         answer_get_failed(requests, request);
-    if (!request->get.finished)
+    if (!request->read_quorum.finished)
         return REQUEST_WAITS;
     read_repair(requests, request);
     return REQUEST_ENDS;
 }
 
 enum request_next reading_step(struct requests *requests, struct request *request,
-                               struct get_event *event)
+                               struct read_event *event)
 {
-    uint32_t failed = event->kind == GET_HALF ? request->silent_leavers : 0;
+    uint32_t failed = event->kind == READ_HALF ? request->silent_leavers : 0;
     enum request_next next;
 
     assert(request->get_started && !request->done);
     if (request->stage != REQUEST_READING)
         return REQUEST_WAITS; /* a late answer to the read before a write */
-    next = get_step(requests, request, event, &failed);
+    next = read_step(requests, request, event, &failed);
     while (failed && next == REQUEST_WAITS) {
-        struct get_event refused = {.kind = GET_FAILED,
-                                    .target = (unsigned)__builtin_ctz(failed),
-                                    .outcome = MESSAGE_NOT_READY};
+        struct read_event refused = {.kind = READ_FAILED,
+                                     .target = (unsigned)__builtin_ctz(failed),
+                                     .outcome = MESSAGE_NOT_READY};
 
         failed &= failed - 1;
-        next = get_step(requests, request, &refused, &failed);
+        next = read_step(requests, request, &refused, &failed);
     }
     return next;
 }
@@ -184,21 +185,21 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
                                    const struct store_record *record)
 {
     const struct store_key *key = &request->read.op.key;
-    struct get_event event = {.kind = GET_REPLY,
-                              .target = request->read.target,
-                              .absent = outcome == STORE_E_ABSENT,
-                              .partial = request->read.partial,
-                              .horizon = request->read.horizon,
-                              .caught_up = replica_votes(requests->replica, key)};
+    struct read_event event = {.kind = READ_REPLY,
+                               .target = request->read.target,
+                               .absent = outcome == STORE_E_ABSENT,
+                               .partial = request->read.partial,
+                               .horizon = request->read.horizon,
+                               .caught_up = replica_votes(requests->replica, key)};
 
     if (request->read.op.marked && !requests->replica->disk_failed) {
         event.absent = event.damaged = true;
     } else if (requests->replica->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
-        event = (struct get_event){.kind = GET_FAILED,
-                                   .damaged = outcome == STORE_E_UNREADABLE,
-                                   .target = request->read.target,
-                                   .outcome = requests->replica->disk_failed ? MESSAGE_DISK_FAILED
-                                                                             : MESSAGE_UNREADABLE};
+        event = (struct read_event){.kind = READ_FAILED,
+                                    .damaged = outcome == STORE_E_UNREADABLE,
+                                    .target = request->read.target,
+                                    .outcome = requests->replica->disk_failed ? MESSAGE_DISK_FAILED
+                                                                              : MESSAGE_UNREADABLE};
     } else if (outcome == 0) {
         event.object = record->object;
         event.date = replica_date(requests->replica, record);
@@ -214,47 +215,47 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                                 const struct message *message)
 {
     const uint64_t age = message->flags >> MESSAGE_AGE_SHIFT & MESSAGE_AGE_MAX;
-    struct get_event event = {.kind = GET_REPLY,
-                              .target = target,
-                              .absent = message->outcome == MESSAGE_ABSENT,
-                              .is_digest = message->flags & MESSAGE_DIGEST,
-                              .is_item_hash = message->flags & MESSAGE_ITEM_HASH,
-                              .caught_up = message->flags & MESSAGE_CAUGHT_UP,
-                              .applied = message->flags & MESSAGE_REQUEST_ID,
-                              .forgotten = message->flags & MESSAGE_FORGOTTEN,
-                              .unpurged = message->flags & MESSAGE_UNPURGED,
-                              .partial = message->flags & MESSAGE_PARTIAL,
-                              .date = age ? request->place.epoch->number + 1 - age : UINT64_MAX,
-                              .horizon = message->epoch,
-                              .object = message->object,
-                              .digest = message->digest};
+    struct read_event event = {.kind = READ_REPLY,
+                               .target = target,
+                               .absent = message->outcome == MESSAGE_ABSENT,
+                               .is_digest = message->flags & MESSAGE_DIGEST,
+                               .is_item_hash = message->flags & MESSAGE_ITEM_HASH,
+                               .caught_up = message->flags & MESSAGE_CAUGHT_UP,
+                               .applied = message->flags & MESSAGE_REQUEST_ID,
+                               .forgotten = message->flags & MESSAGE_FORGOTTEN,
+                               .unpurged = message->flags & MESSAGE_UNPURGED,
+                               .partial = message->flags & MESSAGE_PARTIAL,
+                               .date = age ? request->place.epoch->number + 1 - age : UINT64_MAX,
+                               .horizon = message->epoch,
+                               .object = message->object,
+                               .digest = message->digest};
 
-    assert(target < request->get.count);
+    assert(target < request->read_quorum.count);
     if (message->flags & MESSAGE_MARKED) {
         event.absent = event.damaged = true;
     } else if (message->outcome != MESSAGE_DONE && message->outcome != MESSAGE_ABSENT) {
-        event = (struct get_event){.kind = GET_FAILED,
-                                   .target = target,
-                                   .outcome = message->outcome,
-                                   .damaged = message->flags & MESSAGE_DAMAGED};
+        event = (struct read_event){.kind = READ_FAILED,
+                                    .target = target,
+                                    .outcome = message->outcome,
+                                    .damaged = message->flags & MESSAGE_DAMAGED};
     }
     return reading_step(requests, request, &event);
 }
 
 enum request_next reading_start(struct requests *requests, struct request *request)
 {
-    struct get_options options = {.bucket = request->bucket,
-                                  .key = request->key,
-                                  .tree_key = requests->cluster->layout->parameters.tree_key,
-                                  .position = request->place.position,
-                                  .n = request->n,
-                                  .r = request->r,
-                                  .pr = MIN(request->pr, request->n),
-                                  .sloppy = request->options.sloppy,
-                                  .notfound_ok = request->options.notfound_ok,
-                                  .lww = request->options.lww,
-                                  .wall_ms = requests->env->wall_ms};
-    struct get_event start = {.kind = GET_START};
+    struct read_options options = {.bucket = request->bucket,
+                                   .key = request->key,
+                                   .tree_key = requests->cluster->layout->parameters.tree_key,
+                                   .position = request->place.position,
+                                   .n = request->n,
+                                   .r = request->r,
+                                   .pr = MIN(request->pr, request->n),
+                                   .sloppy = request->options.sloppy,
+                                   .notfound_ok = request->options.notfound_ok,
+                                   .lww = request->options.lww,
+                                   .wall_ms = requests->env->wall_ms};
+    struct read_event start = {.kind = READ_START};
     bool down[PREFLIST_MAX];
     uint32_t costs[PREFLIST_MAX];
 
@@ -290,7 +291,7 @@ enum request_next reading_start(struct requests *requests, struct request *reque
         down[i] = request_target_down(requests, request, i) && !is_leaver(request, i);
         costs[i] = (uint32_t)MIN(cost, (uint64_t)BEHIND_COST - 1) + (behind ? BEHIND_COST : 0);
     }
-    get_coordinator_init(&request->get, &options, &request->place.list, down, costs);
+    read_quorum_init(&request->read_quorum, &options, &request->place.list, down, costs);
     request->stage = REQUEST_READING;
     request->get_started = true;
     return reading_step(requests, request, &start);

@@ -38,11 +38,11 @@ void request_prefetch(const struct request *request, enum rpc_method method)
 
     if (!request)
         return;
-    mem_prefetch(request, offsetof(struct request, get.replies[1]));
+    mem_prefetch(request, offsetof(struct request, read_quorum.replies[1]));
     if (method == RPC_GET)
-        mem_prefetch(request->get.targets, TARGETS * sizeof(struct get_target));
+        mem_prefetch(request->read_quorum.targets, TARGETS * sizeof(struct read_target));
     else
-        mem_prefetch(&request->put, offsetof(struct put_coordinator, targets[TARGETS]));
+        mem_prefetch(&request->write_quorum, offsetof(struct write_quorum, targets[TARGETS]));
     __builtin_prefetch(request->get_calls);
     __builtin_prefetch(request->put_calls);
 }
@@ -169,7 +169,7 @@ static void recycle_buffer(struct buffer *buffer)
 void request_memory_free(struct request *request)
 {
     assert(request->timer.place == 0);
-    get_coordinator_fini(&request->get);
+    read_quorum_fini(&request->read_quorum);
     context_fini(&request->context);
     buffer_fini(&request->block);
     buffer_fini(&request->object);
@@ -195,7 +195,7 @@ static void request_free(struct requests *requests, struct request *request)
         request_memory_free(request);
         return;
     }
-    get_coordinator_clear(&request->get);
+    read_quorum_clear(&request->read_quorum);
     context_clear(&request->context);
     recycle_buffer(&request->block);
     recycle_buffer(&request->object);

@@ -3,9 +3,9 @@
  * One request, from its arrival until nothing is outstanding for it. Only this folder sees it. */
 #pragma once
 
-#include "node/requests/get_coordinator.h"
-#include "node/requests/put_coordinator.h"
+#include "node/requests/read_quorum.h"
 #include "node/requests/requests.h"
+#include "node/requests/write_quorum.h"
 
 /* `retry_after_ms` after an overload, and after a node was lost. */
 enum { RETRY_SOON_MS = 100, RETRY_LATER_MS = 1000 };
@@ -103,8 +103,8 @@ struct request {
     struct buffer block;
     struct buffer object; /* encoded: what the others are sent */
     struct buffer body;   /* packed: "context", and "values" and "timestamp_us" if they are due */
-    struct get_coordinator get;
-    struct put_coordinator put;
+    struct read_quorum read_quorum;
+    struct write_quorum write_quorum;
     struct call *get_calls[PREFLIST_MAX], *put_calls[PREFLIST_MAX]; /* as many as in the list */
     uint64_t forwarded_us[PREFLIST_MAX]; /* those in `forward_tried`; 0: it was not even sent */
 };
@@ -150,7 +150,7 @@ bool request_repeatable(const struct request *request);
 /* options.c. False: the request was answered with an error. */
 void options_apply_defaults(const struct requests *requests, struct request *request);
 MUST_CHECK bool options_resolve(struct requests *requests, struct request *request);
-void options_for_other_owners(const struct request *request, struct put_options *options);
+void options_for_other_owners(const struct request *request, struct write_options *options);
 MUST_CHECK bool options_open_context(struct requests *requests, struct request *request);
 
 /* forwarding.c */
@@ -165,7 +165,7 @@ bool forwarding_finds_owner(const struct requests *requests, const struct reques
 /* reading.c, read_repair.c */
 enum request_next reading_start(struct requests *requests, struct request *request);
 enum request_next reading_step(struct requests *requests, struct request *request,
-                               struct get_event *event);
+                               struct read_event *event);
 enum request_next reading_reply(struct requests *requests, struct request *request, unsigned target,
                                 const struct message *message);
 enum request_next reading_own_copy(struct requests *requests, struct request *request, int outcome,
@@ -178,7 +178,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
 enum request_next writing_own_copy(struct requests *requests, struct request *request, int outcome,
                                    const struct store_record *record);
 enum request_next writing_step(struct requests *requests, struct request *request,
-                               struct put_event *event);
+                               struct write_event *event);
 
 /* change.c */
 void request_name(struct requests *requests, struct request *request); /* sets request->name */
@@ -211,10 +211,10 @@ enum request_next request_refuse(struct requests *requests, struct request *requ
                                  enum message_outcome outcome);
 
 /* explain.c: an entry for the answer's map */
-void explain_get(const struct requests *requests, const struct request *request,
-                 struct buffer *buffer);
-void explain_put(const struct requests *requests, const struct request *request,
-                 struct buffer *buffer);
+void explain_read(const struct requests *requests, const struct request *request,
+                  struct buffer *buffer);
+void explain_write(const struct requests *requests, const struct request *request,
+                   struct buffer *buffer);
 /* The same for the log: name:role:verdict:us of each node that was asked. */
 void explain_text(const struct requests *requests, const struct request *request,
                   struct buffer *text);

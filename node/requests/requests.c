@@ -63,10 +63,10 @@ static void own_write_run(void *owner, struct replica_op *op, int outcome,
 
 static void own_copy_is_there(struct requests *requests, struct request *request, bool failed)
 {
-    struct put_event event = {.kind = failed ? PUT_FAILED : PUT_ACK,
-                              .target = (unsigned)request->place.self,
-                              .durable = request->waits_synced,
-                              .outcome = MESSAGE_DISK_FAILED};
+    struct write_event event = {.kind = failed ? WRITE_FAILED : WRITE_ACK,
+                                .target = (unsigned)request->place.self,
+                                .durable = request->waits_synced,
+                                .outcome = MESSAGE_DISK_FAILED};
 
     assert(request->waits_written != request->waits_synced);
     request_stop_waiting(requests, request);
@@ -195,7 +195,7 @@ void requests_reply(struct requests *requests, const struct call_for *call,
     enum request_next next;
 
     assert(!request->done);
-    __builtin_prefetch(request->method == RPC_GET ? request->get.first_reply.data
+    __builtin_prefetch(request->method == RPC_GET ? request->read_quorum.first_reply.data
                                                   : request->body.data);
     request_prefetch(request->previous, request->method); /* it began next */
     if (call->kind == CALL_FORWARD) {
@@ -205,10 +205,11 @@ void requests_reply(struct requests *requests, const struct call_for *call,
         request->get_calls[call->target] = NULL;
         next = reading_reply(requests, request, call->target, message);
     } else {
-        struct put_event event = {.kind = message->outcome == MESSAGE_DONE ? PUT_ACK : PUT_FAILED,
-                                  .target = call->target,
-                                  .durable = message->flags & MESSAGE_SYNC,
-                                  .outcome = message->outcome};
+        struct write_event event = {.kind =
+                                        message->outcome == MESSAGE_DONE ? WRITE_ACK : WRITE_FAILED,
+                                    .target = call->target,
+                                    .durable = message->flags & MESSAGE_SYNC,
+                                    .outcome = message->outcome};
 
         request->put_calls[call->target] = NULL;
         next = writing_step(requests, request, &event);
@@ -240,10 +241,10 @@ void requests_down(struct requests *requests, const struct call_for *call)
     assert(!request->done);
     if (call->kind == CALL_GET) {
         next = reading_step(requests, request,
-                            &(struct get_event){.kind = GET_DOWN, .target = call->target});
+                            &(struct read_event){.kind = READ_DOWN, .target = call->target});
     } else if (call->kind == CALL_PUT) {
         next = writing_step(requests, request,
-                            &(struct put_event){.kind = PUT_DOWN, .target = call->target});
+                            &(struct write_event){.kind = WRITE_DOWN, .target = call->target});
     } else if (request_repeatable(request)) {
         call_abandon(TAKE(request->forward_call));
         next = forwarding_lost(requests, request);
@@ -284,13 +285,13 @@ static enum request_next fail_late(struct requests *requests, struct request *re
 static enum request_next get_timer(struct requests *requests, struct request *request, bool over,
                                    bool half)
 {
-    struct get_event event = {.kind = over ? GET_DEADLINE : half ? GET_HALF : GET_HEDGE};
+    struct read_event event = {.kind = over ? READ_DEADLINE : half ? READ_HALF : READ_HEDGE};
     bool before_write = request->method != RPC_GET; /* must leave time for the write */
 
     assert(request->get_started);
-    request->hedged |= event.kind == GET_HEDGE;
-    if (event.kind == GET_HALF && before_write)
-        event.kind = GET_DEADLINE;
+    request->hedged |= event.kind == READ_HEDGE;
+    if (event.kind == READ_HALF && before_write)
+        event.kind = READ_DEADLINE;
     request_arm(requests, request);
     return reading_step(requests, request, &event);
 }
@@ -326,7 +327,7 @@ static enum request_next on_request_timer(struct requests *requests, struct requ
     request_arm(requests, request);
     if (request->put_started) {
         return writing_step(requests, request,
-                            &(struct put_event){.kind = over ? PUT_DEADLINE : PUT_HALF});
+                            &(struct write_event){.kind = over ? WRITE_DEADLINE : WRITE_HALF});
     }
     if (over)
         return fail_late(requests, request);

@@ -77,12 +77,12 @@ static struct held_up find_held_up(const struct requests *requests, const struct
     if (!request->begun || request->hop)
         longest.us = requests->env->now_us - request->begun_us;
     consider(&longest, requests->env->config.name, request->write_us,
-             request->put_started ? request->put.targets[request->place.self].asked_us
+             request->put_started ? request->write_quorum.targets[request->place.self].asked_us
                                   : next_forward_us(requests, request, request->write_us));
     for (unsigned i = 0; i < request->place.list.count; i++) {
         const char *name = place_member(&request->place, i)->name;
-        const struct get_target *get = &request->get.targets[i];
-        const struct put_target *put = &request->put.targets[i];
+        const struct read_target *get = &request->read_quorum.targets[i];
+        const struct write_target *put = &request->write_quorum.targets[i];
 
         if (request->get_started)
             consider(&longest, name, get->asked_us, get->answered_us ? get->answered_us : read_us);

@@ -144,9 +144,9 @@ static enum request_next answer_nothing_to_delete(struct requests *requests,
                                                   struct request *request)
 {
     assert(request->method == RPC_DELETE);
-    request->put = (struct put_coordinator){0};
-    request->put.acks.owners = request->get.answers.owners;
-    request->put.acks.fallbacks = request->get.answers.fallbacks;
+    request->write_quorum = (struct write_quorum){0};
+    request->write_quorum.acks.owners = request->read_quorum.answers.owners;
+    request->write_quorum.acks.fallbacks = request->read_quorum.answers.fallbacks;
     answer_put(requests, request);
     return REQUEST_ENDS;
 }
@@ -193,9 +193,9 @@ static enum request_next write_local(struct requests *requests, struct request *
                                      const struct store_record *record)
 {
     struct object *object = &requests->changed;
-    struct put_event start = {.kind = PUT_START};
+    struct write_event start = {.kind = WRITE_START};
     struct actor minted = {0};
-    struct put_options options = {
+    struct write_options options = {
         .w = request->w, .pw = request->pw, .dw = request->dw, .sloppy = request->options.sloppy};
     bool down[PREFLIST_MAX];
     int r;
@@ -226,8 +226,8 @@ static enum request_next write_local(struct requests *requests, struct request *
         down[i] = request_target_down(requests, request, i);
     if (request->place.other_owners)
         options_for_other_owners(request, &options);
-    put_coordinator_init(&request->put, &options, &request->place.list,
-                         (unsigned)request->place.self, down);
+    write_quorum_init(&request->write_quorum, &options, &request->place.list,
+                      (unsigned)request->place.self, down);
     request->put_started = true;
     request_wait_for_disk(requests, request, request->dw > 0);
     return writing_step(requests, request, &start);
@@ -240,7 +240,7 @@ static enum request_next write_over_damage(struct requests *requests, struct req
     request->found_damage = true;
     if (!request->get_started)
         return REQUEST_READS;
-    request->replaces_damage = get_coordinator_lost(&request->get);
+    request->replaces_damage = read_quorum_lost(&request->read_quorum);
     if (request->write_op.marked)
         return write_local(requests, request, NULL);
     if (!request->replaces_damage)
@@ -326,25 +326,25 @@ enum request_next writing_start(struct requests *requests, struct request *reque
 
 enum request_next writing_after_read(struct requests *requests, struct request *request)
 {
-    const struct get_coordinator *get = &request->get;
+    const struct read_quorum *read = &request->read_quorum;
     struct rpc_details details = {.needed = (int)request->r,
-                                  .got = (int)get_coordinator_counted(get),
+                                  .got = (int)read_quorum_counted(read),
                                   .may_apply = false,
                                   .retry_after_ms = RPC_UNSAID};
     bool blind_delete = !request_mints(request) && !request->has_context;
     bool forgotten;
 
-    assert(get->answered);
-    if (blind_delete && get->outcome != GET_OK && !get_coordinator_may_delete(get)) {
+    assert(read->answered);
+    if (blind_delete && read->outcome != READ_OK && !read_quorum_may_delete(read)) {
         return request_fail(requests, request, RPC_INCOMPLETE, &details,
                             "a delete without a context reads first, and fewer than r=%u replicas "
                             "answered",
                             request->r);
     }
-    request->was_applied = get->applied || request_was_applied(request, &get->merged);
+    request->was_applied = read->applied || request_was_applied(request, &read->merged);
     if (request_mints(request) && request->options.retry) {
-        forgotten = get->forgotten ||
-                    (replica_retry_is_late(requests->replica, &request->name) && !get->unpurged) ||
+        forgotten = read->forgotten ||
+                    (replica_retry_is_late(requests->replica, &request->name) && !read->unpurged) ||
                     recent_forgot(requests->replica->recent, &request->options.request_id,
                                   requests->env->now_ms, requests->env->wall_ms);
         if (!request->was_applied && forgotten) { /* and what it put may have been deleted since */
@@ -356,8 +356,8 @@ enum request_next writing_after_read(struct requests *requests, struct request *
         }
     }
     if (blind_delete || request->options.overwrite) {
-        context_of(&request->context, &get->merged);
-        if (blind_delete && get->outcome == GET_E_DAMAGED)
+        context_of(&request->context, &read->merged);
+        if (blind_delete && read->outcome == READ_E_DAMAGED)
             version_vector_add(&request->context.clock, DAMAGE_DOT);
         request->context.epoch = replica_date(requests->replica, NULL);
         request->has_context = true;
@@ -365,8 +365,8 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     return request->reads_for_owner ? REQUEST_FORWARDS : lock_own_copy(requests, request);
 }
 
-static bool put_there(struct requests *requests, struct request *request, unsigned target,
-                      int stands_for)
+static bool write_there(struct requests *requests, struct request *request, unsigned target,
+                        int stands_for)
 {
     struct message message = {.kind = MESSAGE_APPLY,
                               .bucket = request->bucket,
@@ -391,24 +391,24 @@ static bool put_there(struct requests *requests, struct request *request, unsign
 }
 
 /* One step of the machine. Returns the targets that could not be asked, by bit. */
-static uint32_t put_step(struct requests *requests, struct request *request,
-                         struct put_event *event)
+static uint32_t write_step(struct requests *requests, struct request *request,
+                           struct write_event *event)
 {
-    struct put_effects effects;
+    struct write_effects effects;
     uint32_t failed = 0;
 
-    if (request->put.finished)
+    if (request->write_quorum.finished)
         return 0;
     event->now_us = requests->env->now_us;
-    put_coordinator_step(&request->put, event, &effects);
+    write_quorum_step(&request->write_quorum, event, &effects);
     for (unsigned i = 0; i < effects.ask_count; i++) {
         unsigned target = effects.asks[i].target;
 
         requests->env->counters.fallback_writes += effects.asks[i].stands_for >= 0;
-        if (!put_there(requests, request, target, effects.asks[i].stands_for))
+        if (!write_there(requests, request, target, effects.asks[i].stands_for))
             failed |= UINT32_C(1) << target;
     }
-    if (effects.answer && request->put.outcome == PUT_OK)
+    if (effects.answer && request->write_quorum.outcome == WRITE_OK)
         answer_put(requests, request);
     else if (effects.answer)
         answer_put_failed(requests, request);
@@ -416,19 +416,19 @@ static uint32_t put_step(struct requests *requests, struct request *request,
 }
 
 enum request_next writing_step(struct requests *requests, struct request *request,
-                               struct put_event *event)
+                               struct write_event *event)
 {
     uint32_t failed;
 
     assert(request->put_started && !request->done);
-    failed = put_step(requests, request, event);
+    failed = write_step(requests, request, event);
     while (failed) {
-        struct put_event refused = {.kind = PUT_FAILED,
-                                    .target = (unsigned)__builtin_ctz(failed),
-                                    .outcome = MESSAGE_NOT_READY};
+        struct write_event refused = {.kind = WRITE_FAILED,
+                                      .target = (unsigned)__builtin_ctz(failed),
+                                      .outcome = MESSAGE_NOT_READY};
 
         failed &= failed - 1;
-        failed |= put_step(requests, request, &refused);
+        failed |= write_step(requests, request, &refused);
     }
-    return request->put.finished ? REQUEST_ENDS : REQUEST_WAITS;
+    return request->write_quorum.finished ? REQUEST_ENDS : REQUEST_WAITS;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/requests/put_coordinator.h"
+#include "node/requests/write_quorum.h"
 #include "proto/wire/message.h"
 
 #include <setjmp.h>
@@ -10,9 +10,9 @@
 
 /* Three owners and two fallbacks; target 0 coordinates unless said otherwise. */
 struct fixture {
-    struct put_coordinator put;
-    struct put_effects effects;
-    struct put_options options;
+    struct write_quorum put;
+    struct write_effects effects;
+    struct write_options options;
     bool down[PREFLIST_MAX];
 };
 
@@ -20,7 +20,7 @@ static int setup(void **state)
 {
     struct fixture *f = test_calloc(1, sizeof(*f));
 
-    f->options = (struct put_options){.w = 2, .pw = 1, .sloppy = true};
+    f->options = (struct write_options){.w = 2, .pw = 1, .sloppy = true};
     *state = f;
     return 0;
 }
@@ -33,20 +33,20 @@ static int teardown(void **state)
 
 static void step(struct fixture *f, int kind, unsigned target)
 {
-    put_coordinator_step(&f->put,
-                         &(struct put_event){.kind = kind,
-                                             .target = target,
-                                             .durable = f->options.dw > 0,
-                                             .outcome = MESSAGE_NOT_READY},
-                         &f->effects);
+    write_quorum_step(&f->put,
+                      &(struct write_event){.kind = kind,
+                                            .target = target,
+                                            .durable = f->options.dw > 0,
+                                            .outcome = MESSAGE_NOT_READY},
+                      &f->effects);
 }
 
 static void start(struct fixture *f, unsigned self)
 {
     const struct preflist list = {.owner_count = 3, .count = 5, .member = {0, 1, 2, 3, 4}};
 
-    put_coordinator_init(&f->put, &f->options, &list, self, f->down);
-    step(f, PUT_START, 0);
+    write_quorum_init(&f->put, &f->options, &list, self, f->down);
+    step(f, WRITE_START, 0);
 }
 
 static void test_sends_to_all_other_owners_and_answers_at_w(void **state)
@@ -56,14 +56,14 @@ static void test_sends_to_all_other_owners_and_answers_at_w(void **state)
     start(f, 0);
     assert_int_equal(f->effects.ask_count, 2);
     assert_int_equal(f->effects.asks[0].stands_for, -1);
-    step(f, PUT_ACK, 0);
+    step(f, WRITE_ACK, 0);
     assert_false(f->effects.answer);
-    step(f, PUT_ACK, 2);
+    step(f, WRITE_ACK, 2);
     assert_true(f->effects.answer);
-    assert_int_equal(f->put.outcome, PUT_OK);
+    assert_int_equal(f->put.outcome, WRITE_OK);
     assert_int_equal(f->put.acks.owners, 2);
     assert_false(f->put.finished); /* the third still owes an ack */
-    step(f, PUT_ACK, 1);
+    step(f, WRITE_ACK, 1);
     assert_true(f->put.finished);
 }
 
@@ -76,8 +76,8 @@ static void test_a_fallback_stands_in_for_an_owner_that_is_down(void **state)
     assert_int_equal(f->effects.ask_count, 2);
     assert_int_equal(f->effects.asks[1].target, 3);
     assert_int_equal(f->effects.asks[1].stands_for, 2);
-    step(f, PUT_ACK, 0);
-    step(f, PUT_ACK, 3);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_ACK, 3);
     assert_true(f->effects.answer);
     assert_int_equal(f->put.acks.owners, 1);
     assert_int_equal(f->put.acks.fallbacks, 1);
@@ -88,15 +88,15 @@ static void test_a_lost_link_brings_a_stand_in_even_after_the_answer(void **stat
     struct fixture *f = *state;
 
     start(f, 0);
-    step(f, PUT_ACK, 0);
-    step(f, PUT_ACK, 1);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_ACK, 1);
     assert_true(f->put.answered);
-    step(f, PUT_FAILED, 2);
+    step(f, WRITE_FAILED, 2);
     assert_int_equal(f->effects.ask_count, 1);
     assert_int_equal(f->effects.asks[0].target, 3);
-    step(f, PUT_FAILED, 3);
+    step(f, WRITE_FAILED, 3);
     assert_int_equal(f->effects.asks[0].target, 4);
-    step(f, PUT_ACK, 4);
+    step(f, WRITE_ACK, 4);
     assert_true(f->put.finished);
 }
 
@@ -108,7 +108,7 @@ static void test_fallbacks_do_not_count_for_pw(void **state)
     f->options.pw = 2;
     start(f, 0);
     assert_true(f->effects.answer);
-    assert_int_equal(f->put.outcome, PUT_E_UNAVAILABLE);
+    assert_int_equal(f->put.outcome, WRITE_E_UNAVAILABLE);
     assert_int_equal(f->effects.ask_count, 2); /* whoever can still takes it */
 }
 
@@ -120,7 +120,7 @@ static void test_without_sloppy_it_fails_at_once(void **state)
     f->options.sloppy = false;
     start(f, 0);
     assert_true(f->effects.answer);
-    assert_int_equal(f->put.outcome, PUT_E_UNAVAILABLE);
+    assert_int_equal(f->put.outcome, WRITE_E_UNAVAILABLE);
     assert_int_equal(f->effects.ask_count, 0);
 }
 
@@ -130,11 +130,12 @@ static void test_dw_counts_synced_copies_only(void **state)
 
     f->options.dw = 2;
     start(f, 0);
-    step(f, PUT_ACK, 0);
-    put_coordinator_step(
-        &f->put, &(struct put_event){.kind = PUT_ACK, .target = 1, .durable = false}, &f->effects);
+    step(f, WRITE_ACK, 0);
+    write_quorum_step(&f->put,
+                      &(struct write_event){.kind = WRITE_ACK, .target = 1, .durable = false},
+                      &f->effects);
     assert_false(f->put.answered);
-    step(f, PUT_ACK, 2);
+    step(f, WRITE_ACK, 2);
     assert_true(f->put.answered);
     assert_int_equal(f->put.acks.durable, 2);
 }
@@ -148,9 +149,9 @@ static void test_a_fallback_coordinates_when_no_owner_can(void **state)
     start(f, 3);
     assert_int_equal(f->effects.ask_count, 1);
     assert_int_equal(f->effects.asks[0].target, 4);
-    step(f, PUT_ACK, 3);
-    step(f, PUT_ACK, 4);
-    assert_int_equal(f->put.outcome, PUT_OK);
+    step(f, WRITE_ACK, 3);
+    step(f, WRITE_ACK, 4);
+    assert_int_equal(f->put.outcome, WRITE_OK);
     assert_int_equal(f->put.acks.fallbacks, 2);
 }
 
@@ -160,13 +161,13 @@ static void test_a_silent_owner_gets_a_stand_in_at_half_time(void **state)
 
     f->options.w = 3;
     start(f, 0);
-    step(f, PUT_ACK, 0);
-    step(f, PUT_ACK, 1);
-    step(f, PUT_HALF, 0);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_ACK, 1);
+    step(f, WRITE_HALF, 0);
     assert_int_equal(f->effects.ask_count, 1);
     assert_int_equal(f->effects.asks[0].stands_for, 2);
-    step(f, PUT_ACK, 3);
-    assert_int_equal(f->put.outcome, PUT_OK);
+    step(f, WRITE_ACK, 3);
+    assert_int_equal(f->put.outcome, WRITE_OK);
 }
 
 static void test_the_deadline_is_a_timeout(void **state)
@@ -174,10 +175,10 @@ static void test_the_deadline_is_a_timeout(void **state)
     struct fixture *f = *state;
 
     start(f, 0);
-    step(f, PUT_ACK, 0);
-    step(f, PUT_DEADLINE, 0);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_DEADLINE, 0);
     assert_true(f->effects.answer);
-    assert_int_equal(f->put.outcome, PUT_E_TIMEOUT);
+    assert_int_equal(f->put.outcome, WRITE_E_TIMEOUT);
     assert_true(f->put.finished);
 }
 
@@ -188,14 +189,14 @@ static void test_a_stand_in_that_hangs_is_stood_in_for(void **state)
     f->down[2] = true;
     f->options.w = 3;
     start(f, 0);
-    step(f, PUT_ACK, 0);
-    step(f, PUT_ACK, 1);
-    step(f, PUT_DOWN, 3);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_ACK, 1);
+    step(f, WRITE_DOWN, 3);
     assert_int_equal(f->effects.ask_count, 1);
     assert_int_equal(f->effects.asks[0].target, 4);
     assert_int_equal(f->effects.asks[0].stands_for, 2);
-    step(f, PUT_ACK, 4);
-    assert_int_equal(f->put.outcome, PUT_OK);
+    step(f, WRITE_ACK, 4);
+    assert_int_equal(f->put.outcome, WRITE_OK);
     assert_true(f->put.finished); /* it does not wait for what hangs */
 }
 
@@ -205,14 +206,14 @@ static void test_an_owner_and_its_stand_in_are_one_copy(void **state)
 
     f->options.w = f->options.dw = 3;
     start(f, 0);
-    step(f, PUT_ACK, 0);
-    step(f, PUT_DOWN, 1);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_DOWN, 1);
     assert_int_equal(f->effects.asks[0].stands_for, 1);
-    step(f, PUT_ACK, 3);
-    step(f, PUT_ACK, 1); /* which takes the copy over, and the fallback erases it */
+    step(f, WRITE_ACK, 3);
+    step(f, WRITE_ACK, 1); /* which takes the copy over, and the fallback erases it */
     assert_false(f->put.answered);
-    step(f, PUT_ACK, 2);
-    assert_int_equal(f->put.outcome, PUT_OK);
+    step(f, WRITE_ACK, 2);
+    assert_int_equal(f->put.outcome, WRITE_OK);
     assert_int_equal(f->put.acks.owners, 3);
     assert_int_equal(f->put.acks.fallbacks, 0);
     assert_int_equal(f->put.acks.durable, 3);
@@ -225,10 +226,10 @@ static void test_it_fails_at_once_when_no_other_owner_can_be_covered(void **stat
     f->options.w = 3;
     f->down[4] = true;
     start(f, 0);
-    step(f, PUT_DOWN, 1);
-    step(f, PUT_FAILED, 2); /* the only fallback keeps the copy of the first */
+    step(f, WRITE_DOWN, 1);
+    step(f, WRITE_FAILED, 2); /* the only fallback keeps the copy of the first */
     assert_true(f->effects.answer);
-    assert_int_equal(f->put.outcome, PUT_E_UNAVAILABLE);
+    assert_int_equal(f->put.outcome, WRITE_E_UNAVAILABLE);
 }
 
 static void test_a_coordinating_fallback_covers_any_one_owner(void **state)
@@ -238,12 +239,12 @@ static void test_a_coordinating_fallback_covers_any_one_owner(void **state)
     f->options.w = 3;
     f->down[4] = true;
     start(f, 3);
-    step(f, PUT_ACK, 3);
-    step(f, PUT_ACK, 0);
-    step(f, PUT_FAILED, 2);
+    step(f, WRITE_ACK, 3);
+    step(f, WRITE_ACK, 0);
+    step(f, WRITE_FAILED, 2);
     assert_false(f->put.answered); /* its copy is that of the third, once the second has its own */
-    step(f, PUT_ACK, 1);
-    assert_int_equal(f->put.outcome, PUT_OK);
+    step(f, WRITE_ACK, 1);
+    assert_int_equal(f->put.outcome, WRITE_OK);
     assert_int_equal(f->put.acks.owners, 2);
     assert_int_equal(f->put.acks.fallbacks, 1);
 }
@@ -254,8 +255,8 @@ static void test_a_coordinating_fallback_cannot_meet_pw_2(void **state)
 
     f->options.pw = 2;
     start(f, 3);
-    assert_int_equal(f->put.outcome, PUT_E_UNAVAILABLE);
-    assert_int_equal(f->put.lacks, PUT_LACKS_PW);
+    assert_int_equal(f->put.outcome, WRITE_E_UNAVAILABLE);
+    assert_int_equal(f->put.lacks, WRITE_LACKS_PW);
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/requests/get_coordinator.h"
+#include "node/requests/read_quorum.h"
 #include "proto/wire/message.h"
 
 #include <setjmp.h>
@@ -12,10 +12,10 @@ static const uint8_t tree_key[HASH_KEY_SIZE] = {1};
 
 /* Three owners and two fallbacks, an object that they may hold, and the steps of a read. */
 struct fixture {
-    struct get_coordinator get;
-    struct get_effects effects;
+    struct read_quorum get;
+    struct read_effects effects;
     struct preflist list;
-    struct get_options options;
+    struct read_options options;
     bool down[PREFLIST_MAX];
     uint32_t costs[PREFLIST_MAX];
     struct buffer a, b; /* encoded: two concurrent values */
@@ -41,7 +41,7 @@ static int setup(void **state)
     struct fixture *f = test_calloc(1, sizeof(*f));
 
     f->list = (struct preflist){.owner_count = 3, .count = 5, .member = {0, 1, 2, 3, 4}};
-    f->options = (struct get_options){.n = 3, .r = 2, .pr = 1, .sloppy = true};
+    f->options = (struct read_options){.n = 3, .r = 2, .pr = 1, .sloppy = true};
     f->costs[1] = 1;
     f->costs[2] = 2;
     encode_value(&f->a, &f->digest_a, 1, "a");
@@ -54,16 +54,16 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    get_coordinator_fini(&f->get);
+    read_quorum_fini(&f->get);
     buffer_fini(&f->a);
     buffer_fini(&f->b);
     test_free(f);
     return 0;
 }
 
-static void step(struct fixture *f, const struct get_event *event)
+static void step(struct fixture *f, const struct read_event *event)
 {
-    get_coordinator_step(&f->get, event, &f->effects);
+    read_quorum_step(&f->get, event, &f->effects);
 }
 
 static void start(struct fixture *f)
@@ -71,40 +71,40 @@ static void start(struct fixture *f)
     f->options.bucket = bytes_of_string("b");
     f->options.key = bytes_of_string("k");
     f->options.tree_key = tree_key;
-    get_coordinator_init(&f->get, &f->options, &f->list, f->down, f->costs);
-    step(f, &(struct get_event){.kind = GET_START});
+    read_quorum_init(&f->get, &f->options, &f->list, f->down, f->costs);
+    step(f, &(struct read_event){.kind = READ_START});
 }
 
 static void reply(struct fixture *f, unsigned target, const struct buffer *object)
 {
-    step(f, &(struct get_event){.kind = GET_REPLY,
-                                .target = target,
-                                .caught_up = true,
-                                .absent = object == NULL,
-                                .object = object ? buffer_bytes(object) : bytes_of(NULL, 0)});
+    step(f, &(struct read_event){.kind = READ_REPLY,
+                                 .target = target,
+                                 .caught_up = true,
+                                 .absent = object == NULL,
+                                 .object = object ? buffer_bytes(object) : bytes_of(NULL, 0)});
 }
 
 static void reply_digest(struct fixture *f, unsigned target, struct hash128 digest)
 {
-    step(f, &(struct get_event){.kind = GET_REPLY,
-                                .target = target,
-                                .caught_up = true,
-                                .is_digest = true,
-                                .digest = digest});
+    step(f, &(struct read_event){.kind = READ_REPLY,
+                                 .target = target,
+                                 .caught_up = true,
+                                 .is_digest = true,
+                                 .digest = digest});
 }
 
 static void lose(struct fixture *f, unsigned target)
 {
     step(f,
-         &(struct get_event){.kind = GET_FAILED, .target = target, .outcome = MESSAGE_NOT_READY});
+         &(struct read_event){.kind = READ_FAILED, .target = target, .outcome = MESSAGE_NOT_READY});
 }
 
 /* Otherwise a retried put would be acknowledged although no replica has it. */
 static void test_a_request_was_done_only_where_an_object_shows_for_it(void **state)
 {
     struct fixture *f = *state;
-    struct get_event event = {
-        .kind = GET_REPLY, .caught_up = true, .absent = true, .applied = true};
+    struct read_event event = {
+        .kind = READ_REPLY, .caught_up = true, .absent = true, .applied = true};
 
     f->options.want_full = f->options.ask_all = true;
     start(f);
@@ -142,7 +142,7 @@ static void test_counts_an_equal_digest(void **state)
     assert_false(f->effects.answer);
     reply(f, 0, &f->a);
     assert_true(f->effects.answer);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
     assert_int_equal(f->get.answers.owners, 2);
     assert_true(f->get.finished);
 }
@@ -188,7 +188,7 @@ static void test_repairs_whoever_answered_with_less(void **state)
     reply(f, 2, &f->b);
     assert_true(f->get.finished);
     object_encode(&f->get.merged, &merged);
-    assert_int_equal(get_coordinator_behind(&f->get, buffer_bytes(&merged), behind), 3);
+    assert_int_equal(read_quorum_behind(&f->get, buffer_bytes(&merged), behind), 3);
 }
 
 static void test_fetches_what_differs_after_the_answer_too(void **state)
@@ -209,8 +209,7 @@ static void test_fetches_what_differs_after_the_answer_too(void **state)
     assert_false(f->effects.asks[0].digest);
     reply(f, 2, &f->b);
     assert_true(f->get.finished);
-    assert_int_equal(
-        get_coordinator_behind(&f->get, get_coordinator_bytes(&f->get, &merged), behind), 3);
+    assert_int_equal(read_quorum_behind(&f->get, read_quorum_bytes(&f->get, &merged), behind), 3);
 }
 
 /* A tombstone that so many others wrote, from `first` on. */
@@ -242,8 +241,8 @@ static void test_what_is_together_more_than_an_object_is_no_answer(void **state)
         reply(f, 1, &f->b);
         assert_true(f->get.finished);
         assert_false(f->get.has_merged);
-        assert_int_equal(f->get.outcome, early ? GET_OK : GET_E_TOO_LARGE);
-        assert_int_equal(get_coordinator_behind(&f->get, bytes_of(NULL, 0), behind), 0);
+        assert_int_equal(f->get.outcome, early ? READ_OK : READ_E_TOO_LARGE);
+        assert_int_equal(read_quorum_behind(&f->get, bytes_of(NULL, 0), behind), 0);
     }
 }
 
@@ -258,7 +257,7 @@ static void test_asks_a_fallback_for_each_owner_that_is_down(void **state)
     assert_int_equal(f->effects.asks[1].target, 3);
     reply(f, 3, NULL);
     reply(f, 2, &f->a);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
     assert_int_equal(f->get.answers.owners, 1);
     assert_int_equal(f->get.answers.fallbacks, 1);
 }
@@ -274,7 +273,7 @@ static void test_nothing_found_needs_r_owners(void **state)
     for (unsigned i = 4; !f->get.answered && i < 5; i++)
         reply(f, i, NULL);
     assert_true(f->get.answered);
-    assert_int_equal(f->get.outcome, GET_E_INCOMPLETE);
+    assert_int_equal(f->get.outcome, READ_E_INCOMPLETE);
 }
 
 static void test_notfound_ok_is_content_with_fallbacks(void **state)
@@ -286,8 +285,8 @@ static void test_notfound_ok_is_content_with_fallbacks(void **state)
     start(f);
     reply(f, 2, NULL);
     reply(f, 3, NULL);
-    assert_int_equal(f->get.outcome, GET_OK);
-    assert_false(get_coordinator_shows(&f->get));
+    assert_int_equal(f->get.outcome, READ_OK);
+    assert_false(read_quorum_shows(&f->get));
 }
 
 static void test_without_sloppy_no_fallback_is_asked(void **state)
@@ -300,7 +299,7 @@ static void test_without_sloppy_no_fallback_is_asked(void **state)
     assert_int_equal(f->effects.ask_count, 1);
     reply(f, 2, &f->a);
     assert_true(f->get.answered);
-    assert_int_equal(f->get.outcome, GET_E_UNAVAILABLE);
+    assert_int_equal(f->get.outcome, READ_E_UNAVAILABLE);
 }
 
 static void test_a_store_that_is_catching_up_does_not_count(void **state)
@@ -310,12 +309,12 @@ static void test_a_store_that_is_catching_up_does_not_count(void **state)
     start(f);
     reply(f, 0, &f->a);
     step(f,
-         &(struct get_event){.kind = GET_REPLY, .target = 1, .absent = true, .caught_up = false});
+         &(struct read_event){.kind = READ_REPLY, .target = 1, .absent = true, .caught_up = false});
     assert_false(f->get.answered);
     assert_int_equal(f->effects.ask_count, 1);
     assert_int_equal(f->effects.asks[0].target, 2);
     reply(f, 2, &f->a);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
     assert_int_equal(f->get.answers.owners, 2);
     assert_int_equal(f->get.answers.fallbacks, 1); /* it did answer, and was merged */
 }
@@ -334,7 +333,7 @@ static void test_a_context_keeps_it_asking(void **state)
     reply(f, 1, &f->a);
     assert_false(f->get.answered);
     reply(f, 2, &f->b);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
     context_fini(&context);
     object_fini(&b);
 }
@@ -354,7 +353,7 @@ static void test_a_context_is_looked_for_beyond_n(void **state)
     reply(f, 1, &f->a);
     assert_false(f->get.answered);
     reply(f, 2, &f->b);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
     context_fini(&context);
     object_fini(&b);
 }
@@ -372,19 +371,19 @@ static void test_a_context_that_nobody_covers_is_stale_or_purged(void **state)
     for (unsigned i = 0; i < 3; i++)
         reply(f, i, &f->a);
     for (unsigned i = 3; i < f->get.count; i++)
-        get_coordinator_step(&f->get, &(struct get_event){.kind = GET_FAILED, .target = i},
-                             &f->effects);
-    assert_int_equal(f->get.outcome, GET_E_STALE);
+        read_quorum_step(&f->get, &(struct read_event){.kind = READ_FAILED, .target = i},
+                         &f->effects);
+    assert_int_equal(f->get.outcome, READ_E_STALE);
     start(f); /* it was purged, if the fallbacks lack it, and after them the owners still do */
     for (unsigned i = 0; i < f->get.count + 3; i++) {
         assert_false(f->get.answered);
-        step(f, &(struct get_event){.kind = GET_REPLY,
-                                    .target = i % f->get.count,
-                                    .caught_up = i != 3, /* a fallback may be a new member */
-                                    .object = buffer_bytes(&f->a)});
+        step(f, &(struct read_event){.kind = READ_REPLY,
+                                     .target = i % f->get.count,
+                                     .caught_up = i != 3, /* a fallback may be a new member */
+                                     .object = buffer_bytes(&f->a)});
     }
     assert_true(f->get.answered);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
     context_fini(&context);
     object_fini(&b);
 }
@@ -395,10 +394,10 @@ static void test_the_deadline_answers_with_what_is_missing(void **state)
 
     start(f);
     reply(f, 0, &f->a);
-    step(f, &(struct get_event){.kind = GET_DEADLINE});
+    step(f, &(struct read_event){.kind = READ_DEADLINE});
     assert_true(f->effects.answer);
-    assert_int_equal(f->get.outcome, GET_E_TIMEOUT);
-    assert_int_equal(get_coordinator_counted(&f->get), 1);
+    assert_int_equal(f->get.outcome, READ_E_TIMEOUT);
+    assert_int_equal(read_quorum_counted(&f->get), 1);
     assert_true(f->get.finished);
 }
 
@@ -410,11 +409,11 @@ static void test_a_silent_owner_is_waited_for_until_half_time(void **state)
     start(f);
     reply(f, 0, &f->a);
     reply(f, 1, &f->a);
-    step(f, &(struct get_event){.kind = GET_HALF});
+    step(f, &(struct read_event){.kind = READ_HALF});
     assert_int_equal(f->effects.ask_count, 1);
     assert_int_equal(f->effects.asks[0].target, 3);
     reply(f, 3, NULL);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
 }
 
 static void test_an_object_that_hangs_is_fetched_elsewhere(void **state)
@@ -423,14 +422,14 @@ static void test_an_object_that_hangs_is_fetched_elsewhere(void **state)
 
     start(f);
     reply_digest(f, 1, f->digest_a);
-    step(f, &(struct get_event){.kind = GET_DOWN, .target = 0});
+    step(f, &(struct read_event){.kind = READ_DOWN, .target = 0});
     assert_int_equal(f->effects.ask_count, 2);
     assert_int_equal(f->effects.asks[0].target, 1);
     assert_false(f->effects.asks[0].digest);
     assert_int_equal(f->effects.asks[1].target, 2);
     reply(f, 1, &f->a);
     reply_digest(f, 2, f->digest_a);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
     assert_true(f->get.finished); /* it does not wait for what hangs */
 }
 
@@ -439,7 +438,7 @@ static void test_a_hedge_asks_for_the_object_while_it_is_owed(void **state)
     struct fixture *f = *state;
 
     start(f);
-    step(f, &(struct get_event){.kind = GET_HEDGE});
+    step(f, &(struct read_event){.kind = READ_HEDGE});
     assert_int_equal(f->effects.ask_count, 1);
     assert_int_equal(f->effects.asks[0].target, 2);
     assert_false(f->effects.asks[0].digest);
@@ -452,12 +451,12 @@ static void test_slow_owners_may_answer_until_the_deadline(void **state)
     f->list.count = 3; /* there are no fallbacks */
     start(f);
     reply(f, 0, &f->a);
-    step(f, &(struct get_event){.kind = GET_HALF});
+    step(f, &(struct read_event){.kind = READ_HALF});
     assert_int_equal(f->effects.ask_count, 1);
     lose(f, 2);
     assert_false(f->get.answered);
     reply(f, 1, &f->a);
-    assert_int_equal(f->get.outcome, GET_OK);
+    assert_int_equal(f->get.outcome, READ_OK);
 }
 
 static void test_a_fallback_that_lost_its_store_does_not_count(void **state)
@@ -469,7 +468,7 @@ static void test_a_fallback_that_lost_its_store_does_not_count(void **state)
     start(f);
     reply(f, 2, NULL);
     step(f,
-         &(struct get_event){.kind = GET_REPLY, .target = 3, .absent = true, .caught_up = false});
+         &(struct read_event){.kind = READ_REPLY, .target = 3, .absent = true, .caught_up = false});
     assert_false(f->get.answered);
     assert_int_equal(f->effects.ask_count, 1);
     assert_int_equal(f->effects.asks[0].target, 4);
@@ -495,11 +494,11 @@ static void test_what_is_no_object_is_never_believed(void **state)
     f->b.size--;
     reply(f, 0, &f->b);
     reply(f, 1, &f->b); /* the same, once more */
-    assert_int_equal(f->get.targets[0].state, GET_REFUSED);
-    assert_int_equal(f->get.targets[1].state, GET_REFUSED);
+    assert_int_equal(f->get.targets[0].state, READ_REFUSED);
+    assert_int_equal(f->get.targets[1].state, READ_REFUSED);
     assert_false(f->get.has_merged);
     reply(f, 2, &f->a);
-    assert_int_equal(f->get.targets[2].state, GET_MERGED);
+    assert_int_equal(f->get.targets[2].state, READ_MERGED);
     assert_int_equal(f->get.merged.version_count, 1);
 }
 
@@ -520,13 +519,13 @@ static void test_begins_anew_in_the_memory_of_the_last_one(void **state)
     reply(f, 1, &f->b);
     assert_true(f->get.finished);
     assert_int_equal(f->get.merged.version_count, 1);
-    assert_true(bytes_equal(get_coordinator_bytes(&f->get, &encoded), buffer_bytes(&f->b)));
+    assert_true(bytes_equal(read_quorum_bytes(&f->get, &encoded), buffer_bytes(&f->b)));
 }
 
 static void lose_unreadable(struct fixture *f, unsigned target)
 {
-    step(f,
-         &(struct get_event){.kind = GET_FAILED, .target = target, .outcome = MESSAGE_UNREADABLE});
+    step(f, &(struct read_event){
+                .kind = READ_FAILED, .target = target, .outcome = MESSAGE_UNREADABLE});
 }
 
 static void test_repairs_a_damaged_record_from_a_majority_of_all_writes(void **state)
@@ -539,7 +538,7 @@ static void test_repairs_a_damaged_record_from_a_majority_of_all_writes(void **s
     reply(f, 1, &f->a);
     reply(f, 2, &f->a);
     assert_true(f->get.finished);
-    assert_int_equal(get_coordinator_behind(&f->get, buffer_bytes(&f->a), behind), 1);
+    assert_int_equal(read_quorum_behind(&f->get, buffer_bytes(&f->a), behind), 1);
     assert_int_equal(behind[0], 0);
 }
 
@@ -553,7 +552,7 @@ static void test_leaves_a_damaged_record_where_too_few_others_answered(void **st
     lose_unreadable(f, 0);
     reply(f, 1, &f->a);
     assert_true(f->get.finished);
-    assert_int_equal(get_coordinator_behind(&f->get, buffer_bytes(&f->a), behind), 0);
+    assert_int_equal(read_quorum_behind(&f->get, buffer_bytes(&f->a), behind), 0);
 }
 
 int main(void)

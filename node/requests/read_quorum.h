@@ -1,54 +1,55 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Get coordinator: gathers what replicas hold of one key until the request's quorum is met
- * (R-read), then waits for the remaining replies, and names the owners that were behind.
+ * The read quorum: gathers the replicas' copies of one key until `r` nodes have answered, `pr`
+ * caught-up owners among them. It then waits for the remaining replies, and names the owners that
+ * were behind.
  *
  * Pure: the caller feeds one event, sends what `asks` lists, answers when `answered` turns true,
  * repairs and frees when `finished` does. Reads that come before a put or delete use the same
- * machine. PROTOCOL.md, "Get". */
+ * machine. See proto/NODE_PROTOCOL.md. */
 #pragma once
 
 #include "proto/model/object.h"
 #include "ring/layout.h"
 
-enum get_outcome {
-    GET_OK = 0,        /* `merged` is the answer, `shown` says whether it has a value */
-    GET_E_UNAVAILABLE, /* fewer than r (or pr) can answer */
-    GET_E_INCOMPLETE,  /* nothing found, but fewer than r owners said so */
-    GET_E_STALE,       /* no answer covers the given context */
-    GET_E_TOO_LARGE,   /* what replicas hold is together more than an object may be */
-    GET_E_TIMEOUT,
-    GET_E_DAMAGED, /* nothing found, and an owner has a damaged record or a damage marker */
+enum read_outcome {
+    READ_OK = 0,        /* `merged` is the answer, `shown` says whether it has a value */
+    READ_E_UNAVAILABLE, /* fewer than r (or pr) can answer */
+    READ_E_INCOMPLETE,  /* nothing found, but fewer than r owners said so */
+    READ_E_STALE,       /* no answer covers the given context */
+    READ_E_TOO_LARGE,   /* what replicas hold is together more than an object may be */
+    READ_E_TIMEOUT,
+    READ_E_DAMAGED, /* nothing found, and an owner has a damaged record or a damage marker */
 };
 
-enum get_state {
-    GET_UNASKED = 0,
-    GET_ASKED,    /* a digest or the object */
-    GET_DIGEST,   /* answered with a digest that there is nothing to compare with yet */
-    GET_FETCHING, /* its digest differed: the object is on its way */
-    GET_MERGED,   /* its object is part of `merged` (or its digest equals one that is) */
-    GET_ABSENT,   /* it has nothing for the key */
-    GET_REFUSED,  /* believed down, unreadable, stale, overloaded */
+enum read_state {
+    READ_UNASKED = 0,
+    READ_ASKED,    /* a digest or the object */
+    READ_DIGEST,   /* answered with a digest that there is nothing to compare with yet */
+    READ_FETCHING, /* its digest differed: the object is on its way */
+    READ_MERGED,   /* its object is part of `merged` (or its digest equals one that is) */
+    READ_ABSENT,   /* it has nothing for the key */
+    READ_REFUSED,  /* believed down, unreadable, stale, overloaded */
 };
 
-struct get_target {
+struct read_target {
     bool owner;
     bool down;         /* owners: believed down when the read began or since */
     bool slow;         /* owners: silent for half of the time */
     bool caught_up;    /* its reply says so */
     bool had_context;  /* it has received all that the context covers */
-    bool damaged;      /* GET_REFUSED: its record is; GET_ABSENT: it has a damage marker */
+    bool damaged;      /* READ_REFUSED: its record is; READ_ABSENT: it has a damage marker */
     bool digest_asked; /* a digest would do */
     bool is_item_hash; /* `digest.low` is the tree_hash of its object */
-    uint8_t state;     /* enum get_state */
-    uint8_t outcome;   /* GET_REFUSED: enum message_outcome */
+    uint8_t state;     /* enum read_state */
+    uint8_t outcome;   /* READ_REFUSED: enum message_outcome */
     uint32_t cost;     /* owners are asked in this order */
     struct hash128 digest;
-    struct bytes reply; /* GET_MERGED from an object or item hash: one of `replies` */
+    struct bytes reply; /* READ_MERGED from an object or item hash: one of `replies` */
     uint64_t asked_us, answered_us;
 };
 
-struct get_options {
+struct read_options {
     struct bytes bucket, key; /* outlive the coordinator, as the next one does */
     const uint8_t *tree_key;
     uint64_t position; /* on the ring */
@@ -62,7 +63,7 @@ struct get_options {
 };
 
 /* No owner covers the context. Hints may, or purging has removed what it names. */
-enum get_search {
+enum read_search {
     SEARCH_OWNERS,
     SEARCH_FALLBACKS,
     SEARCH_OWNERS_AGAIN, /* a hint may have gone home meanwhile */
@@ -70,12 +71,12 @@ enum get_search {
 };
 
 /* All zeroes before the first init. */
-struct get_coordinator {
-    struct get_options options;
+struct read_quorum {
+    struct read_options options;
     unsigned count, owner_count;
     bool answered, finished;
-    enum get_outcome outcome;
-    enum get_search search;
+    enum read_outcome outcome;
+    enum read_search search;
     bool has_merged; /* someone's object is in `merged`, which is within its limits */
     bool too_large;  /* it would not be: then there is nothing to answer or repair with */
     bool applied;    /* some replica whose object is in `merged` knows the request id asked for */
@@ -93,22 +94,22 @@ struct get_coordinator {
     struct object merged;      /* views into `replies`; grows by what comes after the answer */
     struct buffer first_reply; /* memory of replies[0] */
     struct bytes replies[PREFLIST_MAX + LAYOUT_OWNERS_MAX]; /* copies */
-    struct get_target targets[PREFLIST_MAX]; /* owners first, then fallbacks in order */
+    struct read_target targets[PREFLIST_MAX]; /* owners first, then fallbacks in order */
 };
 
-struct get_event {
+struct read_event {
     enum {
-        GET_START,
-        GET_REPLY,  /* target; object (or digest, or absent) */
-        GET_FAILED, /* target, outcome: it refused or its link broke */
-        GET_DOWN,   /* target: now believed down; it may still answer */
-        GET_HEDGE,  /* ask one more */
-        GET_HALF,   /* half of the time is gone */
-        GET_DEADLINE,
+        READ_START,
+        READ_REPLY,  /* target; object (or digest, or absent) */
+        READ_FAILED, /* target, outcome: it refused or its link broke */
+        READ_DOWN,   /* target: now believed down; it may still answer */
+        READ_HEDGE,  /* ask one more */
+        READ_HALF,   /* half of the time is gone */
+        READ_DEADLINE,
     } kind;
     unsigned target;
     bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, unpurged, partial;
-    bool damaged;        /* as in struct get_target */
+    bool damaged;        /* as in struct read_target */
     struct bytes object; /* REPLY: encoded, borrowed */
     struct hash128 digest;
     uint64_t date;    /* of the object, as above */
@@ -117,7 +118,7 @@ struct get_event {
     uint64_t now_us;
 };
 
-struct get_effects {
+struct read_effects {
     unsigned ask_count;
     struct {
         unsigned target;
@@ -127,29 +128,29 @@ struct get_effects {
 };
 
 /* `down[i]` and `costs[i]` describe target i of the preference list. */
-void get_coordinator_init(struct get_coordinator *get, const struct get_options *options,
-                          const struct preflist *list, const bool *down, const uint32_t *costs);
-void get_coordinator_step(struct get_coordinator *get, const struct get_event *event,
-                          struct get_effects *ret_effects);
+void read_quorum_init(struct read_quorum *read, const struct read_options *options,
+                      const struct preflist *list, const bool *down, const uint32_t *costs);
+void read_quorum_step(struct read_quorum *read, const struct read_event *event,
+                      struct read_effects *ret_effects);
 
 /* How many answers the quorum counts, those of owners among them, and whether the answer shows a
  * value. */
-unsigned get_coordinator_counted(const struct get_coordinator *get);
-unsigned get_coordinator_owners(const struct get_coordinator *get);
-bool get_coordinator_shows(const struct get_coordinator *get);
+unsigned read_quorum_counted(const struct read_quorum *read);
+unsigned read_quorum_owners(const struct read_quorum *read);
+bool read_quorum_shows(const struct read_quorum *read);
 
 /* Every owner has answered, none with a readable copy, and some with damage. */
-bool get_coordinator_lost(const struct get_coordinator *get);
-/* After GET_E_DAMAGED: a delete has read enough to go on. */
-bool get_coordinator_may_delete(const struct get_coordinator *get);
+bool read_quorum_lost(const struct read_quorum *read);
+/* After READ_E_DAMAGED: a delete has read enough to go on. */
+bool read_quorum_may_delete(const struct read_quorum *read);
 
 /* `merged`, encoded: a view, or in `buffer`. Only if there is one. */
-struct bytes get_coordinator_bytes(const struct get_coordinator *get, struct buffer *buffer);
+struct bytes read_quorum_bytes(const struct read_quorum *read, struct buffer *buffer);
 
 /* Fills `ret_targets` with the owners that answered with less than `merged`, or whose record is
  * unreadable; only once finished. `merged_bytes` is merged, encoded. */
-unsigned get_coordinator_behind(const struct get_coordinator *get, struct bytes merged_bytes,
-                                unsigned ret_targets[static PREFLIST_MAX]);
+unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_bytes,
+                            unsigned ret_targets[static PREFLIST_MAX]);
 /* Ends it; keeps some memory for the next init. */
-void get_coordinator_clear(struct get_coordinator *get);
-void get_coordinator_fini(struct get_coordinator *get);
+void read_quorum_clear(struct read_quorum *read);
+void read_quorum_fini(struct read_quorum *read);

@@ -1,0 +1,586 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/requests/read_quorum.h"
+
+#include "proto/base/memory.h"
+#include "proto/wire/message.h"
+#include "repair/tree.h"
+
+enum { REPLY_KEPT_MAX = 4096 }; /* bytes of which the memory is kept */
+
+struct tally {
+    unsigned owners;     /* caught-up owners whose state is known and merged */
+    unsigned fallbacks;  /* stand-ins that answered, at most one for each absent owner */
+    unsigned recovering; /* owners that answered and do not vote */
+    unsigned pending_owners, pending_fallbacks; /* not those that are down or slow */
+    unsigned slow_owners;                       /* they may still answer */
+    unsigned asked_owners;
+    unsigned absent_owners; /* believed down or silent: a fallback may stand in */
+    unsigned asked_fallbacks;
+};
+
+static bool is_answer(const struct read_target *target)
+{
+    return target->state == READ_MERGED || target->state == READ_ABSENT;
+}
+
+static bool is_pending(const struct read_target *target)
+{
+    return target->state == READ_ASKED || target->state == READ_DIGEST ||
+           target->state == READ_FETCHING;
+}
+
+static struct tally tally_of(const struct read_quorum *read)
+{
+    struct tally tally = {0};
+    unsigned answered_fallbacks = 0, unasked_owners = 0;
+
+    for (unsigned i = 0; i < read->count; i++) {
+        const struct read_target *target = &read->targets[i];
+        bool pending = is_pending(target);
+
+        if (target->owner) {
+            bool away = target->down || target->slow || target->state == READ_REFUSED;
+
+            tally.owners += is_answer(target) && target->caught_up;
+            tally.pending_owners += pending && !target->down && !target->slow;
+            tally.slow_owners += pending && !target->down && target->slow;
+            tally.absent_owners += away && !is_answer(target);
+            tally.recovering += is_answer(target) && !target->caught_up;
+            tally.asked_owners += target->state != READ_UNASKED;
+            unasked_owners += target->state == READ_UNASKED && !target->down;
+        } else {
+            /* A fallback that has lost hints does not count. */
+            bool counts = is_answer(target) && target->caught_up;
+
+            answered_fallbacks += counts;
+            tally.pending_fallbacks += pending && !target->down;
+            tally.asked_fallbacks += counts || (pending && !target->down);
+        }
+    }
+    tally.fallbacks = MIN(answered_fallbacks, tally.absent_owners);
+    /* An owner that is catching up stands in for itself, once no better owner is left. */
+    tally.asked_owners -= tally.recovering;
+    if (read->options.sloppy && tally.pending_owners == 0 &&
+        (unasked_owners == 0 || tally.asked_owners >= read->options.n))
+        tally.fallbacks += tally.recovering;
+    return tally;
+}
+
+void read_quorum_init(struct read_quorum *read, const struct read_options *options,
+                      const struct preflist *list, const bool *down, const uint32_t *costs)
+{
+    assert(options->r >= 1 && options->r <= options->n && options->n <= list->owner_count);
+    read_quorum_clear(read);
+    read->options = *options;
+    read->count = list->count;
+    read->owner_count = list->owner_count;
+    for (unsigned i = 0; i < list->count; i++) {
+        read->targets[i] =
+            (struct read_target){.owner = i < list->owner_count, .down = down[i], .cost = costs[i]};
+    }
+}
+
+/* Whether a full object is expected from a replica that is neither down nor slow. */
+static bool object_coming(const struct read_quorum *read)
+{
+    for (unsigned i = 0; i < read->count; i++) {
+        const struct read_target *target = &read->targets[i];
+
+        if (is_pending(target) && !target->digest_asked && !target->down && !target->slow)
+            return true;
+    }
+    return false;
+}
+
+static void add_ask(struct read_quorum *read, unsigned target, bool digest, uint64_t now_us,
+                    struct read_effects *effects)
+{
+    struct read_target *asked = &read->targets[target];
+
+    assert(effects->ask_count < ARRAY_SIZE(effects->asks));
+    if (asked->state == READ_UNASKED)
+        asked->asked_us = now_us;
+    asked->state = asked->state == READ_UNASKED ? READ_ASKED : READ_FETCHING;
+    asked->digest_asked = digest;
+    effects->asks[effects->ask_count].target = target;
+    effects->asks[effects->ask_count++].digest = digest;
+}
+
+/* The first replica sends its object, the others a digest. A replica whose digest differs is asked
+ * again. */
+static void ask_replica(struct read_quorum *read, unsigned target, uint64_t now_us,
+                        struct read_effects *effects)
+{
+    bool again = read->targets[target].state != READ_UNASKED;
+    bool digest = !again && !read->options.want_full && (read->has_merged || object_coming(read));
+
+    add_ask(read, target, digest, now_us, effects);
+}
+
+/* The cheapest owner that may still be asked, or -1. */
+static int next_owner(const struct read_quorum *read)
+{
+    int best = -1;
+
+    for (unsigned i = 0; i < read->owner_count; i++) {
+        const struct read_target *target = &read->targets[i];
+
+        if (target->state != READ_UNASKED || target->down)
+            continue;
+        if (best < 0 || target->cost < read->targets[best].cost)
+            best = (int)i;
+    }
+    return best;
+}
+
+static int next_fallback(const struct read_quorum *read)
+{
+    for (unsigned i = read->owner_count; i < read->count; i++)
+        if (read->targets[i].state == READ_UNASKED && !read->targets[i].down)
+            return (int)i;
+    return -1;
+}
+
+bool read_quorum_shows(const struct read_quorum *read)
+{
+    const struct version *inline_shown[64];
+    const struct version **shown = inline_shown;
+    CLEANUP(mem_freep) const struct version **more = NULL;
+
+    if (read->merged.version_count == 0)
+        return false;
+    if (read->merged.version_count > ARRAY_SIZE(inline_shown)) {
+        more = mem_alloc(read->merged.version_count * sizeof(struct version *));
+        shown = more;
+    }
+    return object_shown(&read->merged, read->options.wall_ms, read->options.lww, shown) > 0;
+}
+
+unsigned read_quorum_counted(const struct read_quorum *read)
+{
+    struct tally tally = tally_of(read);
+
+    return tally.owners + tally.fallbacks;
+}
+
+unsigned read_quorum_owners(const struct read_quorum *read)
+{
+    return tally_of(read).owners;
+}
+
+bool read_quorum_lost(const struct read_quorum *read)
+{
+    for (unsigned i = 0; read->damaged && i < read->owner_count; i++)
+        if (read->targets[i].state != READ_ABSENT && !read->targets[i].damaged)
+            return false;
+    return read->damaged;
+}
+
+bool read_quorum_may_delete(const struct read_quorum *read)
+{
+    return read->outcome == READ_E_DAMAGED &&
+           (read_quorum_lost(read) || read_quorum_owners(read) >= read->options.r);
+}
+
+/* An owner whose horizon is past the context's date lacks a covered write only after a purge. */
+static bool meets_context(const struct read_quorum *read)
+{
+    assert(read->options.context);
+    for (unsigned i = 0; i < read->owner_count; i++)
+        if (is_answer(&read->targets[i]) && read->targets[i].had_context)
+            return true;
+    return read->search == SEARCH_EXHAUSTED ||
+           context_covered(read->options.context, &read->merged);
+}
+
+/* What still keeps the quorum from being met; 0 when it is. */
+static enum read_outcome lacking(const struct read_quorum *read, const struct tally *tally)
+{
+    const struct read_options *options = &read->options;
+
+    if (read->damaged && object_empty(&read->merged))
+        return READ_E_DAMAGED;
+    if (tally->owners + tally->fallbacks < options->r || tally->owners < options->pr)
+        return READ_E_UNAVAILABLE;
+    if (options->context && !meets_context(read))
+        return READ_E_STALE;
+    if (tally->owners < options->r && !options->notfound_ok && !read_quorum_shows(read))
+        return READ_E_INCOMPLETE;
+    return READ_OK;
+}
+
+/* Asks owners, then stand-ins, until enough answers are on their way. False: nobody is left.
+ * `tally` is that of now, `lack` what it lacks. */
+static bool ask_more(struct read_quorum *read, enum read_outcome lack, struct tally tally,
+                     uint64_t now_us, struct read_effects *effects)
+{
+    const struct read_options *options = &read->options;
+    /* What the context covers may be with any owner, and so may a whole copy. */
+    unsigned n = lack == READ_E_STALE || lack == READ_E_DAMAGED ? read->owner_count : options->n;
+    bool asked_now = false;
+
+    assert(!read->answered);
+    for (unsigned round = 0; round <= PREFLIST_MAX; round++) {
+        unsigned coming = tally.owners + tally.fallbacks + tally.pending_owners +
+                          MIN(tally.pending_fallbacks, tally.absent_owners);
+        bool enough = coming >= options->r && tally.owners + tally.pending_owners >= options->pr &&
+                      (tally.pending_owners + tally.pending_fallbacks > 0 || asked_now);
+        int target = -1;
+
+        if (enough)
+            return true;
+        if (tally.asked_owners < n)
+            target = next_owner(read);
+        if (target < 0 && options->sloppy && tally.asked_fallbacks < tally.absent_owners)
+            target = next_fallback(read);
+        if (target < 0)
+            return tally.pending_owners + tally.pending_fallbacks + tally.slow_owners > 0;
+        ask_replica(read, (unsigned)target, now_us, effects);
+        asked_now = true;
+        tally = tally_of(read);
+    }
+    return true;
+}
+
+/* A fallback that is catching up gets no hints back, so its answer is final. */
+static bool all_voted(const struct read_quorum *read, unsigned count)
+{
+    assert(count <= read->count);
+    for (unsigned i = 0; i < count; i++)
+        if (!is_answer(&read->targets[i]) ||
+            (read->targets[i].owner && !read->targets[i].caught_up))
+            return false;
+    return true;
+}
+
+static void search_on(struct read_quorum *read, uint64_t now_us, struct read_effects *effects)
+{
+    assert(read->options.context);
+    assert(read->search != SEARCH_EXHAUSTED);
+    if (read->search == SEARCH_OWNERS && all_voted(read, read->owner_count)) {
+        read->search = read->count > read->owner_count ? SEARCH_FALLBACKS : SEARCH_EXHAUSTED;
+        for (int target; (target = next_fallback(read)) >= 0;)
+            ask_replica(read, (unsigned)target, now_us, effects);
+    }
+    if (!all_voted(read, read->count))
+        return;
+    read->search = read->search == SEARCH_FALLBACKS ? SEARCH_OWNERS_AGAIN : SEARCH_EXHAUSTED;
+    for (unsigned i = 0; read->search == SEARCH_OWNERS_AGAIN && i < read->owner_count; i++)
+        ask_replica(read, i, now_us, effects);
+}
+
+static void conclude(struct read_quorum *read, enum read_outcome outcome,
+                     struct read_effects *effects)
+{
+    assert(!read->answered);
+    read->answered = true;
+    read->outcome = outcome;
+    effects->answer = true;
+    for (unsigned i = 0; i < read->count; i++) {
+        const struct read_target *target = &read->targets[i];
+
+        if (is_answer(target) && target->owner && target->caught_up)
+            read->answers.owners++;
+        else if (is_answer(target))
+            read->answers.fallbacks++;
+        else if (target->owner)
+            read->answers.unknown++;
+    }
+}
+
+/* Whether the object behind the target's digest is part of `merged`. */
+static bool match_digest(const struct read_quorum *read, struct read_target *target)
+{
+    assert(target->state == READ_DIGEST);
+    assert(read->has_merged);
+    if (!target->is_item_hash)
+        return target->digest.low == read->digest.low && target->digest.high == read->digest.high;
+    for (unsigned i = 0; i < read->reply_count; i++) {
+        if (tree_hash(read->options.position, read->replies[i]) == target->digest.low) {
+            target->reply = read->replies[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Decides about digests as soon as there is an object to compare them with. What differs is fetched
+ * after the answer too: it may be newer, and then the others are behind. */
+static void compare_digests(struct read_quorum *read, uint64_t now_us, struct read_effects *effects)
+{
+    for (unsigned i = 0; i < read->count; i++) {
+        struct read_target *target = &read->targets[i];
+
+        if (target->state != READ_DIGEST)
+            continue;
+        if (!read->has_merged && object_coming(read))
+            return;
+        if (read->has_merged && match_digest(read, target))
+            target->state = READ_MERGED;
+        else
+            ask_replica(read, i, now_us, effects);
+    }
+}
+
+/* A copy that lives as long as the coordinator. */
+static struct bytes keep_reply(struct read_quorum *read, struct bytes encoded)
+{
+    struct bytes *kept = &read->replies[read->reply_count];
+
+    assert(read->reply_count < ARRAY_SIZE(read->replies));
+    if (read->reply_count == 0) {
+        buffer_clear(&read->first_reply);
+        buffer_append(&read->first_reply, encoded.data, encoded.size);
+        *kept = buffer_bytes(&read->first_reply);
+    } else {
+        *kept = bytes_of(mem_copy(encoded.data, encoded.size), encoded.size);
+    }
+    read->reply_count++;
+    return *kept;
+}
+
+/* Joins the object to `merged`. False: it cannot be decoded. */
+static bool join(struct read_quorum *read, struct bytes encoded)
+{
+    CLEANUP(object_fini) struct object object = {0};
+
+    if (!read->has_merged)
+        return object_decode(&read->merged, encoded);
+    if (!object_decode(&object, encoded))
+        return false;
+    object_join(&read->merged, &object);
+    return true;
+}
+
+static void renew_digest(struct read_quorum *read)
+{
+    const struct read_options *options = &read->options;
+
+    if (read->digests && read->has_merged)
+        read->digest =
+            object_digest(&read->merged, options->tree_key, options->bucket, options->key);
+}
+
+static void merge(struct read_quorum *read, struct read_target *target, struct bytes encoded)
+{
+    assert(!read->too_large);
+    for (unsigned i = 0; i < read->reply_count; i++) {
+        if (bytes_equal(read->replies[i], encoded)) {
+            target->reply = read->replies[i];
+            target->state = READ_MERGED;
+            return;
+        }
+    }
+    if (read->reply_count == ARRAY_SIZE(read->replies))
+        return;
+    encoded = keep_reply(read, encoded);
+    if (!join(read, encoded)) {
+        read->reply_count--;
+        if (read->reply_count > 0)
+            mem_free((void *)encoded.data);
+        target->state = READ_REFUSED;
+        target->outcome = MESSAGE_UNREADABLE;
+        return;
+    }
+    target->reply = encoded;
+    target->state = READ_MERGED;
+    read->too_large = !object_within_limits(&read->merged);
+    read->has_merged = !read->too_large;
+    renew_digest(read);
+}
+
+static void on_reply(struct read_quorum *read, const struct read_event *event)
+{
+    struct read_target *target = &read->targets[event->target];
+
+    if (!is_pending(target))
+        return;
+    read->partial |= event->partial;
+    /* A sole owner's object counts, as no node knows more. Its "absent" may be a loss. */
+    target->caught_up =
+        event->caught_up || (target->owner && read->owner_count == 1 && !event->absent);
+    target->had_context =
+        read->options.context && event->caught_up && event->horizon > read->options.context->epoch;
+    target->answered_us = event->now_us;
+    if (event->is_digest && !target->digest_asked) {
+        target->state = READ_REFUSED; /* asked again it would only say so again */
+        target->outcome = MESSAGE_UNREADABLE;
+    } else if (event->absent) {
+        target->state = READ_ABSENT;
+        read->forgotten |= event->applied || event->forgotten; /* the key may be purged */
+    } else if (event->is_digest) {
+        target->digest = event->digest;
+        target->state = READ_DIGEST;
+        target->is_item_hash = event->is_item_hash;
+        if (!read->digests && !event->is_item_hash) {
+            read->digests = true;
+            renew_digest(read);
+        }
+    } else {
+        merge(read, target, event->object);
+        read->date = MAX(read->date, event->date);
+        read->applied |= event->applied && target->state == READ_MERGED;
+        read->forgotten |= event->forgotten && target->state == READ_MERGED;
+    }
+    read->unpurged |= event->unpurged && is_answer(target);
+}
+
+static void apply_get_event(struct read_quorum *read, const struct read_event *event,
+                            struct read_effects *effects)
+{
+    struct read_target *target = &read->targets[event->target];
+    int more;
+
+    assert(event->target < read->count);
+    if (event->damaged && target->owner && is_pending(target))
+        read->damaged = target->damaged = true;
+    switch (event->kind) {
+    case READ_START:
+        break;
+    case READ_REPLY:
+        on_reply(read, event);
+        break;
+    case READ_FAILED:
+        if (!is_answer(target)) {
+            target->state = READ_REFUSED;
+            target->outcome = (uint8_t)event->outcome;
+            target->answered_us = event->now_us;
+        }
+        break;
+    case READ_DOWN:
+        target->down = true;
+        break;
+    case READ_HEDGE:
+        more = next_owner(read);
+        if (!read->answered && more >= 0 && tally_of(read).asked_owners < read->options.n) {
+            add_ask(read, (unsigned)more, read->has_merged && !read->options.want_full,
+                    event->now_us, effects); /* the slow replica may be the one with the object */
+        }
+        break;
+    case READ_HALF:
+        for (unsigned i = 0; i < read->owner_count; i++)
+            read->targets[i].slow = is_pending(&read->targets[i]);
+        break;
+    case READ_DEADLINE:
+        for (unsigned i = 0; i < read->count; i++)
+            if (is_pending(&read->targets[i]))
+                read->targets[i].state = READ_REFUSED;
+        break;
+    }
+}
+
+static void ask_everyone(struct read_quorum *read, uint64_t now_us, struct read_effects *effects)
+{
+    assert(effects->ask_count == 0);
+    for (unsigned asked = 0; asked < read->options.n; asked++) {
+        int target = next_owner(read);
+
+        if (target < 0)
+            break;
+        ask_replica(read, (unsigned)target, now_us, effects);
+    }
+}
+
+void read_quorum_step(struct read_quorum *read, const struct read_event *event,
+                      struct read_effects *ret_effects)
+{
+    enum read_outcome lack;
+    bool waiting = true;
+    unsigned pending = 0;
+
+    ret_effects->ask_count = 0;
+    ret_effects->answer = false;
+    assert(!read->finished);
+    if (event->kind == READ_START && read->options.ask_all)
+        ask_everyone(read, event->now_us, ret_effects);
+    apply_get_event(read, event, ret_effects);
+    if (read->too_large) {
+        if (!read->answered)
+            conclude(read, READ_E_TOO_LARGE, ret_effects);
+        read->finished = true;
+        return;
+    }
+    compare_digests(read, event->now_us, ret_effects);
+    if (!read->answered) {
+        struct tally tally = tally_of(read);
+        bool all_in = !read->options.ask_all || tally.pending_owners == 0;
+
+        lack = lacking(read, &tally);
+        if (lack == READ_E_STALE && event->kind != READ_DEADLINE && !read->partial) {
+            search_on(read, event->now_us, ret_effects);
+            tally = tally_of(read);
+            lack = lacking(read, &tally);
+        }
+        if (lack == READ_OK && (all_in || !read->options.want_full)) {
+            conclude(read, READ_OK, ret_effects);
+        } else if (event->kind == READ_DEADLINE) {
+            conclude(read, lack == READ_E_UNAVAILABLE || lack == READ_OK ? READ_E_TIMEOUT : lack,
+                     ret_effects);
+        } else {
+            waiting = ask_more(read, lack, tally, event->now_us, ret_effects);
+            if (!waiting)
+                conclude(read, lack, ret_effects);
+        }
+    }
+    for (unsigned i = 0; i < read->count; i++)
+        pending += is_pending(&read->targets[i]) && !read->targets[i].down;
+    read->finished = read->answered && pending == 0;
+}
+
+struct bytes read_quorum_bytes(const struct read_quorum *read, struct buffer *buffer)
+{
+    assert(read->has_merged);
+    if (read->reply_count == 1)
+        return read->replies[0]; /* equal objects have equal bytes */
+    buffer_clear(buffer);
+    object_encode(&read->merged, buffer);
+    return buffer_bytes(buffer);
+}
+
+unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_bytes,
+                            unsigned ret_targets[static PREFLIST_MAX])
+{
+    /* What replaces a damaged record votes from then on. So it must be merged from N-W+1 owners,
+     * which know every write that a majority took. If no owner has a copy, a hint
+     * will do. */
+    unsigned enough = read->owner_count - read->owner_count / 2;
+    unsigned count = 0;
+
+    assert(read->finished);
+    if (!read->has_merged)
+        return 0;
+    for (unsigned i = 0; i < read->owner_count; i++) {
+        const struct read_target *target = &read->targets[i];
+        bool same = target->reply.data ? bytes_equal(target->reply, merged_bytes)
+                                       : target->digest.low == read->digest.low &&
+                                             target->digest.high == read->digest.high;
+        bool behind = target->state == READ_ABSENT || (target->state == READ_MERGED && !same);
+        bool damaged = target->state == READ_REFUSED && target->outcome == MESSAGE_UNREADABLE;
+
+        if (behind || (damaged && (read_quorum_owners(read) >= enough || read_quorum_lost(read))))
+            ret_targets[count++] = i;
+    }
+    return count;
+}
+
+void read_quorum_clear(struct read_quorum *read)
+{
+    const struct buffer first = read->first_reply;
+    struct object merged = read->merged;
+
+    for (unsigned i = 1; i < read->reply_count; i++)
+        mem_free((void *)read->replies[i].data);
+    memset(read, 0, offsetof(struct read_quorum, replies));
+    object_clear(&merged);
+    read->merged = merged;
+    read->first_reply = first;
+    if (first.capacity > REPLY_KEPT_MAX)
+        buffer_fini(&read->first_reply);
+}
+
+void read_quorum_fini(struct read_quorum *read)
+{
+    read_quorum_clear(read);
+    object_fini(&read->merged);
+    buffer_fini(&read->first_reply);
+}

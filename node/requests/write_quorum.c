@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/requests/write_quorum.h"
+
+#include "proto/wire/message.h"
+
+/* Copies that are there, or that may come: those that w, pw and dw ask for. */
+struct copies {
+    unsigned all, owners, durable;
+    unsigned for_pw; /* of the owners */
+};
+
+/* While a partition moves, few nodes may be left as fallbacks. So an owner outside the other set
+ * stands in for a failed owner in it. Like a hint, its copy stays until all owners have it. */
+static void add_outsiders(const struct write_quorum *write, uint32_t uncovered, bool hoped,
+                          struct copies *copies)
+{
+    unsigned failed = 0, all = 0, durable = 0;
+
+    for (unsigned i = 0; i < write->owner_count; i++) {
+        const struct write_target *target = &write->targets[i];
+        const bool acked = target->state == WRITE_ACKED;
+
+        failed += uncovered >> i & 1 && (target->down || target->outcome != MESSAGE_DONE);
+        if (write->options.other.owners >> i & 1 ||
+            !(acked || (hoped && target->state == WRITE_ASKED)))
+            continue;
+        all++;
+        durable += !acked || target->durable;
+    }
+    copies->all += MIN(failed, all);
+    copies->durable += MIN(failed, durable);
+}
+
+/* An owner is covered by its own copy or by a hint for it. Both together count once, because the
+ * hint is removed on delivery. A coordinating fallback keeps a hint for all owners, and covers any
+ * one of them. With `hoped`, outstanding acks count too. */
+static struct copies count_copies(const struct write_quorum *write, uint32_t owners, bool hoped)
+{
+    const unsigned owner_count = (unsigned)__builtin_popcount(owners);
+    const uint32_t any_owner = UINT32_C(1) << PREFLIST_MAX;
+    uint32_t covered = 0, durably = 0;
+    struct copies copies = {0};
+
+    for (unsigned i = 0; i < write->count; i++) {
+        const struct write_target *target = &write->targets[i];
+        bool acked = target->state == WRITE_ACKED;
+        uint32_t owner = UINT32_C(1) << target->stands_for;
+
+        if (!acked && !(hoped && target->state == WRITE_ASKED))
+            continue;
+        if (target->owner)
+            owner = UINT32_C(1) << i;
+        else if (i == write->self)
+            owner = any_owner;
+        if (!(owner & (owners | any_owner)))
+            continue;
+        covered |= owner;
+        durably |= acked && !target->durable ? 0 : owner;
+        copies.owners += target->owner;
+    }
+    /* An owner that has lost its disk finds every write that it acknowledged at the
+     * write's coordinator, but only if that is an owner. */
+    copies.for_pw = write->self < write->owner_count ? copies.owners : MIN(copies.owners, 1U);
+    copies.all = MIN((unsigned)__builtin_popcount(covered), owner_count);
+    copies.durable = MIN((unsigned)__builtin_popcount(durably), owner_count);
+    if (owners == write->options.other.owners && write->options.sloppy && !(covered & any_owner))
+        add_outsiders(write, owners & ~covered, hoped, &copies);
+    return copies;
+}
+
+void write_quorum_init(struct write_quorum *write, const struct write_options *options,
+                       const struct preflist *list, unsigned self, const bool *down)
+{
+    assert(self < list->count);
+    assert(list->owner_count >= 1 && list->count <= PREFLIST_MAX);
+    memset(write, 0, offsetof(struct write_quorum, targets));
+    write->options = *options;
+    write->count = list->count;
+    write->quorum = (struct owner_set){(UINT32_C(1) << list->owner_count) - 1, options->w,
+                                       options->pw, options->dw};
+    write->owner_count = 32U - __builtin_clz(write->quorum.owners | options->other.owners);
+    write->self = self;
+    for (unsigned i = 0; i < list->count; i++) {
+        write->targets[i] =
+            (struct write_target){.owner = i < write->owner_count, .down = down[i] && i != self};
+    }
+}
+
+static void send_copy(struct write_quorum *write, unsigned target, int stands_for, uint64_t now_us,
+                      struct write_effects *effects)
+{
+    assert(write->targets[target].state == WRITE_UNASKED);
+    write->targets[target].state = WRITE_ASKED;
+    write->targets[target].asked_us = now_us;
+    if (stands_for >= 0) {
+        write->targets[target].stands_for = (uint8_t)stands_for;
+        write->targets[stands_for].stood_in = true;
+    }
+    if (target == write->self)
+        return; /* its write is under way already */
+    effects->asks[effects->ask_count].target = target;
+    effects->asks[effects->ask_count++].stands_for = stands_for;
+}
+
+/* Asks the next fallback to keep a hint for `owner`. If none is left, repair brings the write
+ * later. */
+static void stand_in(struct write_quorum *write, unsigned owner, uint64_t now_us,
+                     struct write_effects *effects)
+{
+    assert(write->targets[owner].owner);
+    if (!write->options.sloppy || write->targets[owner].state == WRITE_ACKED)
+        return;
+    for (unsigned i = write->owner_count; i < write->count; i++) {
+        if (write->targets[i].state != WRITE_UNASKED || write->targets[i].down)
+            continue;
+        send_copy(write, i, (int)owner, now_us, effects);
+        return;
+    }
+}
+
+static void on_start(struct write_quorum *write, uint64_t now_us, struct write_effects *effects)
+{
+    assert(effects->ask_count == 0);
+    if (write->self < write->owner_count) {
+        send_copy(write, write->self, -1, now_us, effects);
+    } else {
+        send_copy(write, write->self, 0, now_us,
+                  effects); /* keeps it for every owner; stands for one */
+    }
+    for (unsigned i = 0; i < write->owner_count; i++) {
+        if (write->targets[i].state != WRITE_UNASKED)
+            continue;
+        if (!write->targets[i].down) {
+            send_copy(write, i, -1, now_us, effects);
+            continue;
+        }
+        write->targets[i].state = WRITE_REFUSED;
+        write->targets[i].outcome = MESSAGE_NOT_READY;
+        if (!write->targets[i].stood_in)
+            stand_in(write, i, now_us, effects);
+    }
+}
+
+static void on_failed(struct write_quorum *write, const struct write_event *event,
+                      struct write_effects *effects)
+{
+    struct write_target *target = &write->targets[event->target];
+    unsigned owner = target->owner ? event->target : target->stands_for;
+
+    assert(owner < write->owner_count);
+    if (target->state != WRITE_ASKED)
+        return;
+    target->state = WRITE_REFUSED;
+    target->outcome = (uint8_t)event->outcome;
+    target->answered_us = event->now_us;
+    if (!target->owner)
+        write->targets[owner].stood_in = false;
+    if (!write->targets[owner].stood_in)
+        stand_in(write, owner, event->now_us, effects);
+}
+
+/* The next fallback takes the copy, be it from an owner or from its stand-in. */
+static void on_down(struct write_quorum *write, unsigned index, uint64_t now_us,
+                    struct write_effects *effects)
+{
+    const struct write_target *target = &write->targets[index];
+
+    assert(target->down);
+    if (target->state != WRITE_ASKED || index == write->self)
+        return;
+    if (!target->owner)
+        stand_in(write, target->stands_for, now_us, effects);
+    else if (!target->stood_in)
+        stand_in(write, index, now_us, effects);
+}
+
+static void apply_put_event(struct write_quorum *write, const struct write_event *event,
+                            struct write_effects *effects)
+{
+    struct write_target *target = &write->targets[event->target];
+
+    assert(event->target < write->count);
+    switch (event->kind) {
+    case WRITE_START:
+        on_start(write, event->now_us, effects);
+        break;
+    case WRITE_ACK:
+        if (target->state == WRITE_ASKED || target->state == WRITE_REFUSED) {
+            target->state = WRITE_ACKED;
+            target->durable = event->durable;
+            target->answered_us = event->now_us;
+        }
+        break;
+    case WRITE_FAILED:
+        on_failed(write, event, effects);
+        break;
+    case WRITE_DOWN:
+        target->down = true;
+        on_down(write, event->target, event->now_us, effects);
+        break;
+    case WRITE_HALF:
+        for (unsigned i = 0; i < write->owner_count; i++)
+            if (write->targets[i].state == WRITE_ASKED && !write->targets[i].stood_in &&
+                i != write->self)
+                stand_in(write, i, event->now_us, effects);
+        break;
+    case WRITE_DEADLINE:
+        for (unsigned i = 0; i < write->count; i++)
+            if (write->targets[i].state == WRITE_ASKED)
+                write->targets[i].state = WRITE_REFUSED;
+        break;
+    }
+}
+
+static bool satisfied(const struct owner_set *options, const struct copies *copies)
+{
+    return copies->all >= options->w && copies->for_pw >= options->pw &&
+           copies->durable >= options->dw;
+}
+
+/* `best` includes outstanding acks. After the deadline there are none. */
+static void name_lack(struct write_quorum *write, const struct owner_set *options,
+                      const struct copies *best)
+{
+    assert(!satisfied(options, best));
+
+    write->lacks = WRITE_LACKS_DW;
+    write->needed = options->dw;
+    write->got = best->durable;
+    if (best->for_pw < options->pw) {
+        write->lacks = WRITE_LACKS_PW;
+        write->needed = options->pw;
+        write->got = best->for_pw;
+    }
+    if (best->all < options->w) {
+        write->lacks = WRITE_LACKS_W;
+        write->needed = options->w;
+        write->got = best->all;
+    }
+}
+
+static bool is_hopeless(struct write_quorum *write, const struct owner_set *quorum)
+{
+    const struct copies best = count_copies(write, quorum->owners, true);
+
+    if (satisfied(quorum, &best))
+        return false;
+    name_lack(write, quorum, &best);
+    return true;
+}
+
+static unsigned owners_without(const struct owner_set *quorum, const struct copies *copies)
+{
+    return (unsigned)__builtin_popcount(quorum->owners) - copies->owners;
+}
+
+/* Whether the client can be told how it ends: w, pw and dw hold in both sets of owners, or cannot
+ * hold in one of them any more. */
+static bool decide(struct write_quorum *write, const struct write_event *event)
+{
+    const struct owner_set *other = &write->options.other;
+    const struct copies now = count_copies(write, write->quorum.owners, false);
+    const struct copies there =
+        other->owners ? count_copies(write, other->owners, false) : (struct copies){0};
+    /* Later reads may ask either set, so the answer reports the weaker one. */
+    const struct copies *told =
+        owners_without(other, &there) > owners_without(&write->quorum, &now) ? &there : &now;
+
+    assert(!write->answered);
+    write->acks.owners = told->owners;
+    write->acks.fallbacks = told->all - told->owners;
+    write->acks.durable = told->durable;
+    write->outcome = WRITE_OK;
+    if (satisfied(&write->quorum, &now) && (!other->owners || satisfied(other, &there)))
+        return true;
+    write->outcome = event->kind == WRITE_DEADLINE ? WRITE_E_TIMEOUT : WRITE_E_UNAVAILABLE;
+    return is_hopeless(write, &write->quorum) || (other->owners && is_hopeless(write, other));
+}
+
+void write_quorum_step(struct write_quorum *write, const struct write_event *event,
+                       struct write_effects *ret_effects)
+{
+    assert(!write->finished);
+    ret_effects->ask_count = 0;
+    ret_effects->answer = false;
+    apply_put_event(write, event, ret_effects);
+    if (!write->answered)
+        write->answered = ret_effects->answer = decide(write, event);
+    write->finished = write->answered;
+    for (unsigned i = 0; i < write->count; i++)
+        if (write->targets[i].state == WRITE_ASKED && !write->targets[i].down)
+            write->finished = false;
+}
