@@ -6,7 +6,9 @@
  *
  * The items are the own records, tombstones too. An unreadable one has the hash of an empty object,
  * so it differs from every whole copy. No sum is on disk: a start adds up the hashes of the
- * checkpoint, and hashes the records that it replays. Private to node/store. */
+ * checkpoint, and hashes the records that it replays. So a checkpoint restores the tree, too. The
+ * sums change with the index, not in replica_write, because recovery and compaction also change the
+ * index. Private to node/store. */
 #pragma once
 
 #include "node/store/index/index.h"
