@@ -16,17 +16,7 @@ void members_fini(struct members *members)
 
 unsigned members_lower_bound(const struct members *members, uint64_t id)
 {
-    unsigned low = 0, high = members->count;
-
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (members->by_id[middle]->is.id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, members->count, members->by_id[i]->is.id < id);
 }
 
 struct member *members_find(const struct members *members, uint64_t id)

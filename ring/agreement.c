@@ -14,17 +14,7 @@ struct heard {
 
 static unsigned lower_bound(const struct agreement *agreement, uint64_t id)
 {
-    unsigned low = 0, high = agreement->heard_count;
-
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (agreement->heard[middle].id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, agreement->heard_count, agreement->heard[i].id < id);
 }
 
 const struct announcement *agreement_heard(const struct agreement *agreement, uint64_t peer)

@@ -19,18 +19,10 @@ static int compare(const struct change *a, const struct change *b)
 /* `ret_index`: where the change is, or belongs. */
 static bool find(const struct changes *changes, const struct change *change, unsigned *ret_index)
 {
-    unsigned low = 0, high = changes->count;
+    const unsigned at = LOWER_BOUND(i, changes->count, compare(&changes->at[i], change) < 0);
 
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (compare(&changes->at[middle], change) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    *ret_index = low;
-    return low < changes->count && compare(&changes->at[low], change) == 0;
+    *ret_index = at;
+    return at < changes->count && compare(&changes->at[at], change) == 0;
 }
 
 static void append_change(struct buffer *buffer, const struct change *change)

@@ -544,18 +544,9 @@ void layout_preflist(const struct layout *layout, unsigned partition, struct pre
 
 int layout_find(const struct layout *layout, uint64_t id)
 {
-    unsigned low = 0;
-    unsigned high = layout->member_count;
+    const unsigned at = LOWER_BOUND(i, layout->member_count, layout->members[i].id < id);
 
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (layout->members[middle].id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low < layout->member_count && layout->members[low].id == id ? (int)low : -1;
+    return at < layout->member_count && layout->members[at].id == id ? (int)at : -1;
 }
 
 int layout_find_name(const struct layout *layout, const char *name)

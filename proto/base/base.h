@@ -2,8 +2,8 @@
  *
  * The few words of C that every file of Shoal uses.
  *
- * Return values: 0 is done; a negative value is a fault (-errno), forwarded unchanged to whoever
- * owns the connection, file or process; a positive value is an outcome, one of the module's own
+ * Return values: 0 is done; a negative value is a fault (-errno), forwarded unchanged to the
+ * owner of the connection, file or process; a positive value is an outcome, one of the module's own
  * `X_E_...`, handled by the direct caller and never forwarded. Memory is budgeted before it is
  * asked for, so mem_alloc never fails (memory.h). Assertions are always on. */
 #pragma once
@@ -35,6 +35,21 @@
 
 /* The struct that embeds `member` at `pointer`. */
 #define CONTAINER_OF(pointer, type, member) ((type *)((char *)(pointer)-offsetof(type, member)))
+
+/* Binary search. Yields the first index `i` below `count` for which the expression `is_before` is
+ * false, or `count`. The expression must be true up to some index and false from there on. */
+#define LOWER_BOUND(i, count, is_before)                                                           \
+    ({                                                                                             \
+        unsigned low_ = 0, high_ = (count);                                                        \
+        while (low_ < high_) {                                                                     \
+            const unsigned i = low_ + (high_ - low_) / 2;                                          \
+            if (is_before)                                                                         \
+                low_ = (i) + 1;                                                                    \
+            else                                                                                   \
+                high_ = (i);                                                                       \
+        }                                                                                          \
+        low_;                                                                                      \
+    })
 
 #define MIN(a, b) ((a) < (b) ? (a) : (b))
 #define MAX(a, b) ((a) > (b) ? (a) : (b))

@@ -80,17 +80,7 @@ static bool is_trace(const struct request_id *id)
 /* Where `id` is, or would be inserted. */
 static unsigned find(struct ids ids, const struct request_id *id)
 {
-    unsigned low = 0, high = ids.count;
-
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (request_id_compare(&ids.at[middle], id) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, ids.count, request_id_compare(&ids.at[i], id) < 0);
 }
 
 /* The traces lie together, and in most lists there is nothing else. */

@@ -53,18 +53,7 @@ void version_vector_copy(struct version_vector *clock, const struct version_vect
 /* Where the actor's entry is, or would be inserted. */
 static unsigned version_vector_find(const struct version_vector *clock, struct actor actor)
 {
-    unsigned low = 0;
-    unsigned high = clock->count;
-
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (actor_compare(clock->at[middle].actor, actor) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, clock->count, actor_compare(clock->at[i].actor, actor) < 0);
 }
 
 static bool version_vector_has(const struct version_vector *clock, unsigned index,

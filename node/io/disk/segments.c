@@ -118,17 +118,7 @@ void segments_init(struct segments *segments, int directory, uint64_t size)
 /* Where the segment is, or belongs. */
 static unsigned position(const struct segments *segments, uint64_t id)
 {
-    unsigned low = 0, high = segments->count;
-
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (segments->at[middle]->id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, segments->count, segments->at[i]->id < id);
 }
 
 static struct segment *add(struct segments *segments, uint64_t id, int fd)

@@ -11,17 +11,9 @@ void store_segments_fini(struct store_segments *segments)
 
 struct segment *store_segments_find(const struct store_segments *segments, uint64_t id)
 {
-    unsigned low = 0, high = segments->count;
+    const unsigned at = LOWER_BOUND(i, segments->count, segments->at[i].id < id);
 
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-
-        if (segments->at[middle].id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low < segments->count && segments->at[low].id == id ? &segments->at[low] : NULL;
+    return at < segments->count && segments->at[at].id == id ? &segments->at[at] : NULL;
 }
 
 struct segment *store_segments_add(struct store_segments *segments, uint64_t id, uint64_t size)

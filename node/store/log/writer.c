@@ -391,26 +391,19 @@ void store_writer_close_segment(struct store_writer *writer)
 static const struct write *find_write(const struct store_writer *writer, uint64_t segment,
                                       uint64_t offset)
 {
-    unsigned low = 0, high = writer->count;
+    unsigned at;
 
-    if (high == 0 || segment < nth(writer, 0)->segment ||
+    if (writer->count == 0 || segment < nth(writer, 0)->segment ||
         (segment == nth(writer, 0)->segment && offset < nth(writer, 0)->offset))
         return NULL; /* most records were synced long ago */
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-        const struct write *write = nth(writer, middle);
-
-        if (write->segment < segment ||
-            (write->segment == segment && write->offset + log_size(write) <= offset))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    if (low == writer->count)
+    at = LOWER_BOUND(i, writer->count,
+                     nth(writer, i)->segment < segment ||
+                         (nth(writer, i)->segment == segment &&
+                          nth(writer, i)->offset + log_size(nth(writer, i)) <= offset));
+    if (at == writer->count || nth(writer, at)->segment != segment ||
+        nth(writer, at)->offset > offset)
         return NULL;
-    return nth(writer, low)->segment == segment && nth(writer, low)->offset <= offset
-               ? nth(writer, low)
-               : NULL;
+    return nth(writer, at);
 }
 
 struct bytes store_writer_find(const struct store_writer *writer, uint64_t segment, uint64_t offset,
