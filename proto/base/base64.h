@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Base64 (RFC 4648, with padding): how the tools write bytes in JSON and take contexts. */
+ * Base64 (RFC 4648, with padding): how the tools write bytes in JSON and take contexts.
+ *
+ * libsodium's codec does not fit. It runs in constant time, and takes more than twice as long to
+ * encode an export. Its decoder refuses unused bits that are not zero, and in version 1.0.18 takes
+ * bytes above 0x7f for digits. */
 #pragma once
 
 #include "proto/base/bytes.h"

@@ -125,7 +125,8 @@ static void test_base64_follows_the_standard(void **state)
                                            {"foob", "Zm9vYg=="},
                                            {"fooba", "Zm9vYmE="},
                                            {"foobar", "Zm9vYmFy"}};
-    static const char *const bad[] = {"Z", "Zg=", "Z===", "====", "Zm=v", "Zm9v\n", "Zm9-"};
+    static const char *const bad[] = {
+        "Z", "Zg=", "Z===", "====", "Zm=v", "Zm9v\n", "Zm9-", "Zm9\xff"};
 
     (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(pairs); i++) {
