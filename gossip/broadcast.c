@@ -14,11 +14,7 @@ static void list_insert(struct broadcast *broadcast, struct broadcast_item *item
 {
     item->sent = sent;
     item->queued = true;
-    item->previous = NULL;
-    item->next = broadcast->first[sent];
-    if (item->next != NULL)
-        item->next->previous = item;
-    broadcast->first[sent] = item;
+    LIST_INSERT_HEAD(&broadcast->by_sent[sent], item, in_list);
     broadcast->count++;
 }
 
@@ -27,13 +23,7 @@ void broadcast_remove(struct broadcast *broadcast, struct broadcast_item *item)
     if (!item->queued)
         return;
     assert(broadcast->count > 0);
-
-    if (item->previous != NULL)
-        item->previous->next = item->next;
-    else
-        broadcast->first[item->sent] = item->next;
-    if (item->next != NULL)
-        item->next->previous = item->previous;
+    LIST_REMOVE(item, in_list);
     item->queued = false;
     broadcast->count--;
 }
@@ -50,8 +40,8 @@ static struct broadcast_item *next_item(const struct broadcast *broadcast)
     if (broadcast->urgent != NULL && broadcast->urgent->queued)
         return broadcast->urgent;
     for (unsigned sent = 0; sent < BROADCAST_SENT_MAX; sent++) {
-        if (broadcast->first[sent] != NULL)
-            return broadcast->first[sent];
+        if (!LIST_EMPTY(&broadcast->by_sent[sent]))
+            return LIST_FIRST(&broadcast->by_sent[sent]);
     }
     return NULL;
 }
@@ -59,20 +49,17 @@ static struct broadcast_item *next_item(const struct broadcast *broadcast)
 void broadcast_fill(struct broadcast *broadcast, unsigned limit,
                     bool (*add)(void *context, struct broadcast_item *item), void *context)
 {
-    struct broadcast_item *taken = NULL; /* apart until the end: nothing rides twice */
-    struct broadcast_item *offered;
+    LIST_HEAD(, broadcast_item) taken = {0}; /* apart until the end: nothing rides twice */
+    struct broadcast_item *item;
 
     assert(limit <= BROADCAST_SENT_MAX);
 
-    while ((offered = next_item(broadcast)) != NULL && add(context, offered)) {
-        broadcast_remove(broadcast, offered);
-        offered->next = taken;
-        taken = offered;
+    while ((item = next_item(broadcast)) != NULL && add(context, item)) {
+        broadcast_remove(broadcast, item);
+        LIST_INSERT_HEAD(&taken, item, in_list);
     }
-    while (taken != NULL) {
-        struct broadcast_item *item = taken;
-
-        taken = item->next;
+    while ((item = LIST_FIRST(&taken)) != NULL) {
+        LIST_REMOVE(item, in_list);
         if (item->sent + 1 < limit)
             list_insert(broadcast, item, item->sent + 1);
     }

@@ -7,17 +7,19 @@
 
 #include "proto/base/base.h"
 
+#include <sys/queue.h>
+
 enum { BROADCAST_SENT_MAX = 32 };
 
 struct broadcast_item {
-    struct broadcast_item *previous, *next;
+    LIST_ENTRY(broadcast_item) in_list;
     unsigned sent;
     bool queued;
 };
 
 struct broadcast {
     struct broadcast_item *urgent; /* set by the owner: goes before all others while queued */
-    struct broadcast_item *first[BROADCAST_SENT_MAX]; /* by times sent; private */
+    LIST_HEAD(, broadcast_item) by_sent[BROADCAST_SENT_MAX]; /* private */
     unsigned count;
 };
 

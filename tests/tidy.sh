@@ -49,7 +49,7 @@ BEGIN {
     # The C library as far as it only computes. Only the folders called io may include more, and of
     # what these headers have beside that, the tool, which is a program, may use streams and getenv.
     pure = "^(assert|ctype|endian|errno|inttypes|limits|math|std(arg|bool|def|int|io|lib)|string" \
-        "|arpa/inet)[.]h$"
+        "|arpa/inet|sys/queue)[.]h$"
     streams = "(v?f?printf|f?puts|f?putc|putchar|perror|v?f?scanf|f?getc|getchar|fgets|getline" \
         "|fread|fwrite|fopen|fclose|fflush|setv?buf|getenv|secure_getenv)"
     programs = "(system|popen|_?exit|_Exit|quick_exit|atexit|setenv|unsetenv|putenv|remove" \
@@ -256,6 +256,7 @@ self_test()
     plant node/io/a.c '#include <ev.h>\n#include "node/node.h"\nx = clock_gettime(0, &now);' ''
     plant proto/a.c '#include <msgpack.h>\n/* malloc(1) and\n time(0) */ mem_free(x); // free(x)' ''
     plant ring/a.c 'x->free(y); z.time(1); say("time(1)"); uptime(2); c = \x27"\x27;' ''
+    plant gossip/a.h '#include <sys/queue.h>' ''
     plant proto/base/memory.c '#include <sys/mman.h>\nfree(x);' ''
     plant proto/client/tool/a.c '#include <stdio.h>\nx = getenv("X"); f = fopen(x, "r"); puts(x);' ''
     plant node/io/a.c '#include <sys/inotify.h>\n#include <ini.h>\nx = getenv("X"); exit(1);' ''

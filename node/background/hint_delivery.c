@@ -258,7 +258,8 @@ void hint_delivery_wake(struct background *background)
 /* A lost ack must not block the sender's window for ever. */
 static void time_out_hints(struct background *background, struct peer *peer)
 {
-    for (struct call *call = peer->bulk.first_call; call; call = call->next) {
+    for (struct call *call = TAILQ_FIRST(&peer->bulk.calls); call;
+         call = TAILQ_NEXT(call, in_lane)) {
         if (background->peers->awake_ms < call->late_awake_ms)
             return; /* the others were sent behind it */
         if (call->kind != CALL_HANDOFF)

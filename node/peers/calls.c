@@ -22,7 +22,7 @@ static struct call *call_new(struct peers *peers)
     assert(peers->calls_open <= peers->call_count);
     if (call) {
         assert(call->kind == CALL_FREE);
-        peers->free_call = call->next;
+        peers->free_call = TAILQ_NEXT(call, in_lane);
         mem_prefetch(peers->free_call, sizeof(*call));
         call->id += UINT64_C(1) << CALL_SLOT_BITS;
     } else {
@@ -85,13 +85,7 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
     call->sent_us = peers->env->now_us;
     call->late_awake_ms = peers->awake_ms + CALL_TIMEOUT_MS +
                           (lane->outstanding_bytes + bytes) / SLOWEST_BYTES_PER_MS;
-    call->next = NULL;
-    call->previous = lane->last_call;
-    if (lane->last_call)
-        lane->last_call->next = call;
-    else
-        lane->first_call = call;
-    lane->last_call = call;
+    TAILQ_INSERT_TAIL(&lane->calls, call, in_lane);
     lane->outstanding++;
     lane->outstanding_bytes += bytes;
     if (is_unawaited(call->kind))
@@ -119,9 +113,8 @@ struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for 
 
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer)
 {
-    uint64_t owed_us = peer->interactive.first_call
-                           ? peers->env->now_us - peer->interactive.first_call->sent_us
-                           : 0;
+    const struct call *oldest = TAILQ_FIRST(&peer->interactive.calls);
+    uint64_t owed_us = oldest ? peers->env->now_us - oldest->sent_us : 0;
 
     return MAX(peer->latency.mean_us, owed_us);
 }
@@ -134,18 +127,12 @@ uint64_t peer_cost(const struct peers *peers, const struct peer *peer)
 void call_end(struct peers *peers, struct call *call)
 {
     struct lane *lane = call->lane;
+    const struct call *next = TAILQ_NEXT(call, in_lane);
 
     assert(call->kind != CALL_FREE);
-    if (call->previous)
-        call->previous->next = call->next;
-    else
-        lane->first_call = call->next;
-    if (call->next)
-        call->next->previous = call->previous;
-    else
-        lane->last_call = call->previous;
-    if (call->next) /* replies mostly come in the order of their calls */
-        mem_prefetch(call->next->next, sizeof(*call));
+    TAILQ_REMOVE(&lane->calls, call, in_lane);
+    if (next) /* replies mostly come in the order of their calls */
+        mem_prefetch(TAILQ_NEXT(next, in_lane), sizeof(*call));
     assert(lane->outstanding > 0);
     assert(lane->outstanding_bytes >= call->bytes);
     lane->outstanding--;
@@ -155,8 +142,7 @@ void call_end(struct peers *peers, struct call *call)
     lane->pinging &= call->kind != CALL_PING;
     call->kind = CALL_FREE;
     call->owner = NULL;
-    call->previous = NULL;
-    call->next = peers->free_call;
+    TAILQ_NEXT(call, in_lane) = peers->free_call;
     peers->free_call = call;
     peers->calls_open--;
 }
@@ -174,7 +160,8 @@ void call_abandon(struct call *call)
 void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kind kind)
 {
     assert(kind == ARRIVAL_LOST || kind == ARRIVAL_DOWN);
-    for (const struct call *call = lane->first_call; call; call = call->next) {
+    for (const struct call *call = TAILQ_FIRST(&lane->calls); call;
+         call = TAILQ_NEXT(call, in_lane)) {
         peers_queue(peers, (struct arrival){
                                .kind = kind, .call_id = call->id, .outcome = MESSAGE_NOT_READY});
     }

@@ -17,7 +17,7 @@ enum {
 
 static void check_silence(struct peers *peers, struct peer *peer)
 {
-    const struct call *oldest = peer->interactive.first_call;
+    const struct call *oldest = TAILQ_FIRST(&peer->interactive.calls);
     uint64_t since_ms =
         oldest ? MAX(oldest->sent_awake_ms, peer->interactive.heard_awake_ms) : peers->awake_ms;
     bool silent = since_ms + SILENCE_MS <= peers->awake_ms;
@@ -44,10 +44,11 @@ static void check_silence(struct peers *peers, struct peer *peer)
 /* A peer that answers other calls may have dropped these. */
 static void check_age(struct peers *peers, const struct lane *lane)
 {
-    assert((lane->first_call == NULL) == (lane->outstanding == 0));
+    assert(TAILQ_EMPTY(&lane->calls) == (lane->outstanding == 0));
     assert(lane->outstanding <= peers->calls_open);
-    for (const struct call *call = lane->first_call;
-         call && call->sent_awake_ms + CALL_AGE_MS <= peers->awake_ms; call = call->next) {
+    for (const struct call *call = TAILQ_FIRST(&lane->calls);
+         call && call->sent_awake_ms + CALL_AGE_MS <= peers->awake_ms;
+         call = TAILQ_NEXT(call, in_lane)) {
         peers_queue(peers, (struct arrival){.kind = ARRIVAL_LOST,
                                             .call_id = call->id,
                                             .outcome = MESSAGE_OVERLOADED});
@@ -71,12 +72,13 @@ static bool bulk_is_stuck(struct peers *peers, struct peer *peer)
     struct lane *bulk = &peer->bulk;
 
     assert(bulk->greeted);
-    if (!bulk->first_call ||
-        peers->awake_ms < MAX(bulk->first_call->late_awake_ms, bulk->heard_awake_ms + SILENCE_MS))
+    if (TAILQ_EMPTY(&bulk->calls) || peers->awake_ms < MAX(TAILQ_FIRST(&bulk->calls)->late_awake_ms,
+                                                           bulk->heard_awake_ms + SILENCE_MS))
         return false;
     (void)lane_ping(peers, bulk, 0);
     (void)lane_ping(peers, &peer->interactive, 0);
-    return bulk->pinging && bulk->last_call->late_awake_ms <= peer->interactive.heard_awake_ms;
+    return bulk->pinging &&
+           TAILQ_LAST(&bulk->calls, call_queue)->late_awake_ms <= peer->interactive.heard_awake_ms;
 }
 
 /* A peer that receives a large copy says nothing until it has all of it, so only the interactive
@@ -86,7 +88,7 @@ static bool bulk_is_stuck(struct peers *peers, struct peer *peer)
 static bool bulk_may_stay(struct peers *peers, struct peer *peer)
 {
     struct lane *bulk = &peer->bulk;
-    const struct call *oldest = bulk->first_call;
+    const struct call *oldest = TAILQ_FIRST(&bulk->calls);
 
     assert(oldest || bulk->outstanding_bytes == 0);
     if (oldest && oldest->late_awake_ms + CALL_AGE_MS <= peers->awake_ms)

@@ -18,6 +18,7 @@ void local_loops_init(struct peers *peers)
                           .loops = peers->env->config.loops,
                           .local = true,
                           .interactive = {.peer = local, .link = LOCAL_LINK | i, .greeted = true}};
+        TAILQ_INIT(&local->interactive.calls);
         link = mem_alloc(sizeof(*link));
         *link = (struct link){.id = local->interactive.link,
                               .lane = &local->interactive,

@@ -10,6 +10,8 @@
 #include "node/cluster/cluster.h"
 #include "proto/wire/remote_clock.h"
 
+#include <sys/queue.h>
+
 /* Plus a loop's number: the link to that sibling. No driver uses such a number. */
 #define LOCAL_LINK (UINT64_C(1) << 63)
 
@@ -39,10 +41,10 @@ struct lane {
     bool down;              /* believed down by this node, until the next byte (R-slow) */
     bool pinging;
     unsigned dial_failures;
-    uint64_t dial_ms, ping_ms;           /* not before */
-    uint64_t incarnation;                /* of the process that said hello */
-    uint64_t heard_awake_ms;             /* of the last byte */
-    struct call *first_call, *last_call; /* oldest first */
+    uint64_t dial_ms, ping_ms;          /* not before */
+    uint64_t incarnation;               /* of the process that said hello */
+    uint64_t heard_awake_ms;            /* of the last byte */
+    TAILQ_HEAD(call_queue, call) calls; /* oldest first */
     unsigned outstanding;
     uint64_t outstanding_bytes;
     uint64_t unawaited_bytes; /* of these: abandoned calls and read repair */
@@ -105,8 +107,8 @@ struct call {
     unsigned target; /* index in the owner's preference list */
     uint64_t bytes;  /* about, of the frame */
     uint64_t sent_awake_ms, sent_us;
-    uint64_t late_awake_ms;       /* on a bulk link: its timeout */
-    struct call *next, *previous; /* of the same lane */
+    uint64_t late_awake_ms;    /* on a bulk link: its timeout */
+    TAILQ_ENTRY(call) in_lane; /* a free call uses only the link to the next one */
 };
 
 enum arrival_kind {

@@ -56,6 +56,8 @@ static struct peer *peer_new(struct peers *peers, uint64_t id, unsigned loop)
     peer->id = id;
     peer->loop = loop;
     peer->interactive.peer = peer->bulk.peer = peer;
+    TAILQ_INIT(&peer->interactive.calls);
+    TAILQ_INIT(&peer->bulk.calls);
     map_set(&peers->table, peer_key(id, loop), peer);
     return peer;
 }

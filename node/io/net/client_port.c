@@ -22,8 +22,8 @@ enum {
 /* Fields are private. */
 struct client_connection {
     struct connection connection;
-    struct stranger stranger; /* in no ring: the client is known */
-    bool surplus;             /* accepted when there were too many already */
+    TAILQ_ENTRY(client_connection) in_strangers; /* while connection.stranger is set */
+    bool surplus;                                /* accepted when there were too many already */
     /* The next `stale_bytes` of its input lay unread through a stall of `stall_ms`. The kernel
      * knows the age of the last message only. */
     size_t stale_bytes;
@@ -35,17 +35,14 @@ static struct client_port *clients_of(struct connection *connection)
     return connection->set->owner;
 }
 
-static void stranger_add(struct client_port *clients, struct stranger *stranger)
+static void stranger_remove(struct connection *connection)
 {
-    *stranger = (struct stranger){clients->strangers.before, &clients->strangers};
-    stranger->before->after = stranger->after->before = stranger;
-}
+    struct client_connection *client =
+        CONTAINER_OF(connection, struct client_connection, connection);
 
-static void stranger_remove(struct stranger *stranger)
-{
-    stranger->before->after = stranger->after;
-    stranger->after->before = stranger->before;
-    *stranger = (struct stranger){stranger, stranger};
+    if (connection->stranger)
+        TAILQ_REMOVE(&clients_of(connection)->strangers, client, in_strangers);
+    connection->stranger = false;
 }
 
 static void refuse_surplus(struct connection *connection, struct bytes message)
@@ -120,7 +117,7 @@ static void on_finished(struct connection *connection)
 
 static void on_ended(struct connection *connection, int error)
 {
-    stranger_remove(&CONTAINER_OF(connection, struct client_connection, connection)->stranger);
+    stranger_remove(connection);
     feed_event(clients_of(connection)->feed, (struct event){.kind = EVENT_CLIENT_CLOSED,
                                                             .from = connection->id,
                                                             .address = connection->address,
@@ -143,12 +140,11 @@ static const struct connection_type client_type = {
  * oldest of them is closed. */
 static void evict_oldest_stranger(struct client_port *clients)
 {
-    struct stranger *oldest = clients->strangers.after;
     struct connection *connection;
 
-    if (oldest == &clients->strangers)
+    if (TAILQ_EMPTY(&clients->strangers))
         return;
-    connection = &CONTAINER_OF(oldest, struct client_connection, stranger)->connection;
+    connection = &TAILQ_FIRST(&clients->strangers)->connection;
     log_write(LOG_WARNING,
               "client-refused code=crowded client=%s reason=\"connections_max (%u) is reached, "
               "and it had shown no token\"",
@@ -177,7 +173,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     connection->stranger = true;
     if (clients->connections.unsent_max < SMALL_SOCKETS_BELOW)
         net_keep_little(fd);
-    stranger_add(clients, &client->stranger);
+    TAILQ_INSERT_TAIL(&clients->strangers, client, in_strangers);
     feed_event(
         clients->feed,
         (struct event){.kind = EVENT_CLIENT_OPEN, .from = connection->id, .address = *address});
@@ -193,7 +189,7 @@ int client_port_init(struct client_port *clients, const struct address *address,
                                     .surplus_max = options->surplus_max,
                                     .suspended_ms = clock_suspended_ms(),
                                     .unsent_bytes_max = options->unsent_bytes_max};
-    clients->strangers = (struct stranger){&clients->strangers, &clients->strangers};
+    TAILQ_INIT(&clients->strangers);
     r = listener_init(&clients->listener, "client", address, batch->loop);
     if (r < 0)
         return r;
@@ -285,8 +281,7 @@ void client_port_known(struct client_port *clients, uint64_t id)
 
     if (!connection)
         return;
-    connection->stranger = false;
-    stranger_remove(&CONTAINER_OF(connection, struct client_connection, connection)->stranger);
+    stranger_remove(connection);
 }
 
 void client_port_close(struct client_port *clients, uint64_t id)

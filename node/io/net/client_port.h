@@ -17,6 +17,8 @@
 #include "node/io/net/connection.h"
 #include "node/io/net/listener.h"
 
+#include <sys/queue.h>
+
 enum { CLIENTS_SURPLUS_MAX = 64 };
 
 struct clients_options {
@@ -25,14 +27,9 @@ struct clients_options {
     uint64_t unsent_bytes_max; /* answers that wait for all clients together; requests begun */
 };
 
-/* Its place among the strangers, who form a ring in the order in which they came. */
-struct stranger {
-    struct stranger *before, *after;
-};
-
 struct client_port {
     struct connections connections;
-    struct stranger strangers; /* the ring's end */
+    TAILQ_HEAD(, client_connection) strangers; /* not yet authorised, oldest first */
     struct listener listener;
     struct feed *feed;
     unsigned connections_max, surplus_max;

@@ -21,8 +21,8 @@ enum packet_kind {
 
 /* The heap's `data`. A packet of a flow is in the heap only while it is the flow's first. */
 struct network_packet {
-    struct network_packet *previous, *next; /* all of the network's packets */
-    struct network_packet *behind;          /* the next of its flow */
+    LIST_ENTRY(network_packet) in_network; /* all of the network's packets */
+    struct network_packet *behind;         /* the next of its flow */
     enum packet_kind kind;
     unsigned from, to;
     network_stream stream;
@@ -54,10 +54,9 @@ void network_init(struct network *network, struct heap *heap, unsigned endpoints
 
 void network_fini(struct network *network)
 {
-    while (network->packets != NULL) {
-        struct network_packet *packet = network->packets;
-
-        network->packets = packet->next;
+    for (struct network_packet *packet = LIST_FIRST(&network->packets), *next; packet;
+         packet = next) {
+        next = LIST_NEXT(packet, in_network);
         mem_free(packet);
     }
     mem_free(network->conditions);
@@ -120,23 +119,15 @@ static struct network_packet *packet_new(struct network *network, enum packet_ki
     if (bytes.size > 0)
         memcpy(packet->bytes, bytes.data, bytes.size);
 
-    packet->next = network->packets;
-    if (packet->next != NULL)
-        packet->next->previous = packet;
-    network->packets = packet;
+    LIST_INSERT_HEAD(&network->packets, packet, in_network);
     return packet;
 }
 
-static void packet_free(struct network *network, struct network_packet *packet)
+static void packet_free(struct network_packet *packet)
 {
     if (packet == NULL)
         return;
-    if (packet->previous != NULL)
-        packet->previous->next = packet->next;
-    else
-        network->packets = packet->next;
-    if (packet->next != NULL)
-        packet->next->previous = packet->previous;
+    LIST_REMOVE(packet, in_network);
     mem_free(packet);
 }
 
@@ -248,7 +239,7 @@ static void flow_advance(struct network *network, struct network_flow *flow)
 }
 
 /* Drops what a side sent and was not delivered. The first packet stays in the heap, disowned. */
-static void flow_drop(struct network *network, struct network_flow *flow)
+static void flow_drop(struct network_flow *flow)
 {
     struct network_packet *packet;
 
@@ -259,7 +250,7 @@ static void flow_drop(struct network *network, struct network_flow *flow)
     while (packet != NULL) {
         struct network_packet *behind = packet->behind;
 
-        packet_free(network, packet);
+        packet_free(packet);
         packet = behind;
     }
     *flow = (struct network_flow){.last_us = flow->last_us};
@@ -341,8 +332,8 @@ void network_break(struct network *network, network_stream stream)
 {
     struct network_stream_state *state = stream_of(network, stream);
 
-    flow_drop(network, &state->flow[0]);
-    flow_drop(network, &state->flow[1]);
+    flow_drop(&state->flow[0]);
+    flow_drop(&state->flow[1]);
     side_break(network, stream, 0);
     side_break(network, stream, 1);
 }
@@ -360,7 +351,7 @@ void network_take_down(struct network *network, unsigned endpoint, enum network_
             if (state->endpoint[side] != endpoint)
                 continue;
             if (how == NETWORK_POWERED_OFF)
-                flow_drop(network, &state->flow[side]);
+                flow_drop(&state->flow[side]);
             else if (state->side[side] == SIDE_OPEN || state->side[side] == SIDE_CONNECTING)
                 flow_send(network, stream, side, PACKET_RESET, (struct bytes){0});
             if (state->side[side] != SIDE_NONE)
@@ -390,7 +381,7 @@ static void packet_stall(struct network *network, struct network_packet *packet)
         flow->tries++;
         return;
     }
-    flow_drop(network, flow);
+    flow_drop(flow);
     side_break(network, packet->stream, packet->side);
     network->delivered = packet; /* disowned: freed by the next delivery */
 }
@@ -487,7 +478,7 @@ void network_deliver(struct network *network, const struct heap_event *event,
 
     assert(network_owns(event));
 
-    packet_free(network, TAKE(network->delivered));
+    packet_free(TAKE(network->delivered));
     *ret_event = (struct network_event){.at = packet->to, .from = packet->from};
     if (packet->kind != PACKET_DATAGRAM) {
         ret_event->stream = packet->stream;

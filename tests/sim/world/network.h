@@ -20,6 +20,8 @@
 #include "proto/base/prng.h"
 #include "tests/sim/world/heap.h"
 
+#include <sys/queue.h>
+
 /* What one direction of one pair does to what is sent now. All zeroes: perfect and instant. */
 struct network_conditions {
     uint32_t loss_per_million;
@@ -89,10 +91,10 @@ struct network {
     enum network_down *down;               /* 0: up */
     struct network_stream_state *streams;  /* [id]; 0 unused */
     uint32_t streams_count, streams_capacity;
-    struct network_packet *packets;   /* every one that exists */
-    struct network_packet *delivered; /* whose bytes the last event borrows */
-    uint64_t *sent_datagrams;         /* by sender; the lost ones included */
-    uint64_t *sent_bytes;             /* by sender: datagram bytes without headers */
+    LIST_HEAD(, network_packet) packets; /* every one that exists */
+    struct network_packet *delivered;    /* whose bytes the last event borrows */
+    uint64_t *sent_datagrams;            /* by sender; the lost ones included */
+    uint64_t *sent_bytes;                /* by sender: datagram bytes without headers */
 };
 
 /* `heap` must outlive the network. All endpoints are up, all pairs as `network_lan`. */
