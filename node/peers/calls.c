@@ -7,7 +7,7 @@
 
 enum {
     PEER_CALLS_MAX = 1 << 16,
-    PEER_BYTES_MAX = 48 << 20,   /* below what a driver takes for one link */
+    PEER_BYTES_MAX = 48 << 20,   /* below a driver's limit for one link */
     REPAIR_BYTES_MAX = 12 << 20, /* read repair leaves room for hints */
     CALL_OVERHEAD = 128,
     CALLS_MAX = 1 << 20,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What two nodes tell each other first on a link, and why they refuse one another. PROTOCOL.md,
- * "Hello". */
+ * What two nodes tell each other first on a link, and why they refuse one another. See
+ * proto/NODE_PROTOCOL.md. */
 #include "node/peers/private.h"
 #include "proto/base/memory.h"
 
@@ -86,7 +86,7 @@ static bool check_number(const char *field, uint64_t mine, uint64_t theirs, char
     return false;
 }
 
-/* The layout's member of this name is another node. */
+/* Refuses a node that has the name of another member. */
 static bool check_name_unique(const struct peers *peers, const struct message *hello, char *ret_why)
 {
     for (unsigned i = 0; peers->cluster->layout && i < peers->cluster->layout->member_count; i++) {
@@ -136,7 +136,7 @@ static bool check_identity(const struct peers *peers, const struct link *link,
     return true;
 }
 
-/* It was started with another number of loops, and gossip has not said so yet. */
+/* Refuses a peer that has restarted with another number of loops, until gossip reports that. */
 static bool check_loop(const struct link *link, const struct message *hello, char *ret_why)
 {
     unsigned loops = MAX(hello->loops, 1U); /* an older version has one, and does not say so */

@@ -41,7 +41,7 @@ static struct lane *find_dialled(const struct peers *peers, const struct event *
     return event->lane % 2 ? &peer->bulk : &peer->interactive;
 }
 
-/* For the log: as the layout has it. */
+/* The peer's name in the layout, for the log. */
 const char *peer_name(const struct peers *peers, const struct peer *peer)
 {
     int at = peers->cluster->layout ? layout_find(peers->cluster->layout, peer->id) : -1;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declares a peer down when it owes an answer and is silent for a second (R-slow), and keeps the
+ * Declares a peer down when it owes an answer and is silent for a second, and keeps the
  * links to all peers dialled. Each node decides this alone and only for its own requests. Gossip
  * declares a node dead for the whole cluster (gossip/suspicion.h). */
 #include "node/peers/private.h"
@@ -10,7 +10,7 @@
 enum {
     TICK_MS = 50,
     SILENCE_MS = 1000,       /* no byte for so long while a request is outstanding: believed down */
-    LINK_SILENCE_MS = 10000, /* then it is dialled again: TCP may wait much longer to repeat */
+    LINK_SILENCE_MS = 10000, /* then redial, since TCP may take much longer to retransmit */
     CALL_AGE_MS = 70000,     /* longer than any request lives */
     ALONE_MS = 3000,         /* longer than links take to come back, and news that others stop */
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The other loops of this node: peers without links, which never fail. A request for a sibling's
+ * The other loops of this node: peers without links, which never fail. A request for another loop's
  * partition hops to it as a message. */
 #include "node/peers/private.h"
 #include "proto/base/memory.h"

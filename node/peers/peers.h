@@ -12,10 +12,10 @@
 
 #include <sys/queue.h>
 
-/* Plus a loop's number: the link to that sibling. No driver uses such a number. */
+/* Plus a loop's number: the link to that local loop. No driver uses such a number. */
 #define LOCAL_LINK (UINT64_C(1) << 63)
 
-/* A call on a bulk link times out so long after the slowest network would have sent it. */
+/* A call on a bulk link times out after 5 s plus its transfer time at 1 Mbit/s. */
 enum { CALL_TIMEOUT_MS = 5000, SLOWEST_BYTES_PER_MS = 128 };
 
 /* A peer's wall clock, compared with this node's. */
@@ -38,7 +38,7 @@ struct lane {
     struct peer *peer;
     uint64_t link;          /* 0: none */
     bool dialling, greeted; /* greeted: the peer's hello fits ours */
-    bool down;              /* believed down by this node, until the next byte (R-slow) */
+    bool down;              /* it was silent while it owed a reply; the next byte clears this */
     bool pinging;
     unsigned dial_failures;
     uint64_t dial_ms, ping_ms;          /* not before */
@@ -51,7 +51,7 @@ struct lane {
     char refusal[256];        /* why either side refused the link; "": neither did */
 };
 
-/* One loop of another node, or a sibling: another loop of this node. */
+/* One loop of another node, or a local loop. */
 struct peer {
     uint64_t id;
     unsigned loop, loops; /* which of the node's loops this is, and how many it has */
@@ -90,10 +90,10 @@ enum call_kind {
     CALL_ABANDONED, /* its owner has given up; its bytes may still be queued */
 };
 
-/* What a call is for, and who is told of its answer. */
+/* What a call is for, and which owner is told of its end. */
 struct call_for {
     enum call_kind kind;
-    void *owner;     /* struct request, struct handoff_item; NULL: nobody */
+    void *owner;     /* struct request, struct handoff_item; NULL: none */
     unsigned target; /* index in the owner's preference list */
 };
 
@@ -172,7 +172,7 @@ struct peer *peer_find(const struct peers *peers, uint64_t id, unsigned loop);
 struct peer *peer_of(const struct peers *peers, uint64_t id);
 /* The node at the other end; 0: the link is gone. */
 uint64_t peers_link_node(const struct peers *peers, uint64_t link);
-/* The sibling that has this partition; NULL: this loop has it. */
+/* The local loop that has this partition; NULL: this loop has it. */
 struct peer *other_loop_for(struct peers *peers, unsigned partition);
 /* The same, but never NULL: a loop can send messages to itself. */
 struct peer *loop_for(struct peers *peers, unsigned partition);
@@ -211,7 +211,7 @@ static inline void peer_set_behind(struct peer *peer, bool behind)
     peer->behind = behind;
 }
 
-/* What its reads took lately, or the age of its oldest call if that is more; 0: not known. */
+/* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */
 struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */

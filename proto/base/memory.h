@@ -20,7 +20,7 @@ enum { MEM_PAGES_ALIGNMENT = 2 << 20 };
 void *mem_pages(size_t size) __attribute__((returns_nonnull, malloc));
 void mem_pages_free(void *pages, size_t size);
 
-/* Whether the system would give so much now: for who can still refuse. */
+/* Whether the system would give so much now. For callers that can still refuse their work. */
 MUST_CHECK bool mem_available(size_t size);
 
 /* What ends the process, when `size` bytes were refused. Silent here, because a library does not

@@ -113,15 +113,15 @@ enum message_flag {
     MESSAGE_REPAIR = 1 << 5,     /* APPLY: read repair, may be shed; PING: compare everything */
     MESSAGE_REQUEST_ID = 1 << 6, /* READ: request_id is asked for too; READ_REPLY: it was applied */
     MESSAGE_HOP = 1 << 7, /* FORWARD, within a node: as if the client had asked the receiver */
-    MESSAGE_FORGOTTEN = 1 << 8, /* READ_REPLY: request_id is too old to say whether it was */
+    MESSAGE_FORGOTTEN = 1 << 8, /* READ_REPLY: request_id is too old to be looked up */
     MESSAGE_BEHIND = 1 << 9, /* EXCHANGED: the sender may lack writes; reads should ask it last */
     MESSAGE_OLDER = 1 << 10, /* HELLO: the receiver runs on an older copy of its data directory */
-    MESSAGE_ITEM_HASH = 1 << 11, /* READ: as digest the item hash will do; READ_REPLY: it is that;
+    MESSAGE_ITEM_HASH = 1 << 11, /* READ, READ_REPLY: the digest may be, or is, the item hash;
                                     APPLY: reply with the item hash after the merge */
     MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
     MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */
-    MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: for good, not by a read error */
+    MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: damage, not a passing read error */
     MESSAGE_MARKED = 1 << 21,    /* READ_REPLY, unreadable: the sender has only a damage marker */
     MESSAGE_GIVE_UP = 1 << 22,   /* PING, with REPAIR: remove damaged records and markers first */
     MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender catches up, or has just done so */
@@ -164,7 +164,7 @@ struct message {
     struct bytes payload;
     struct hash128 digest;
     struct request_id request_id;
-    struct bytes text; /* REFUSED: one sentence */
+    struct bytes text; /* REFUSED: the reason, in one sentence */
     /* HELLO */
     uint32_t version_min, version_max;
     uint64_t features;

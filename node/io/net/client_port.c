@@ -10,8 +10,8 @@
 #include <stdio.h>
 
 enum {
-    /* A client that pipelines large reads and does not take the answers is first read no more,
-     * then, by what was under way already, cut off. */
+    /* The node stops reading from a client that pipelines large reads and leaves the answers
+     * unread. If the answers under way still exceed the limit, it closes the connection. */
     OUTPUT_PAUSE = 1 << 20,
     OUTPUT_MAX = 128 << 20,
     SMALL_SOCKETS_BELOW = 24 << 20, /* of the bound on unread answers */

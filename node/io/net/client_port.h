@@ -23,8 +23,8 @@ enum { CLIENTS_SURPLUS_MAX = 64 };
 
 struct clients_options {
     unsigned connections_max;
-    unsigned surplus_max;      /* beyond it so many are let in to be told so; the rest waits */
-    uint64_t unsent_bytes_max; /* answers that wait for all clients together; requests begun */
+    unsigned surplus_max;      /* so many more are accepted to be refused; others wait */
+    uint64_t unsent_bytes_max; /* for all clients: unread answers, and incomplete requests */
 };
 
 struct client_port {
@@ -38,8 +38,8 @@ struct client_port {
     uint64_t unsent_bytes_max;
 };
 
-/* Binds and listens; accepts from client_port_start on. After a failure client_port_fini is not
- * due. */
+/* Binds and listens; accepts from client_port_start on. After a failure, do not call
+ * client_port_fini. */
 MUST_CHECK int client_port_init(struct client_port *clients, const struct address *address,
                                 const struct clients_options *options, struct batch *batch,
                                 struct feed *feed);
@@ -48,11 +48,12 @@ void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint6
 void client_port_start(struct client_port *clients);
 void client_port_stop(struct client_port *clients); /* accepts no more */
 /* The loop calls this before and after it reads from sockets. After a long gap between two calls
- * the requests that have arrived meanwhile are fed with `waited_ms` (R-deadline). */
+ * the requests that have arrived meanwhile are fed with `waited_ms`, which counts against their
+ * deadlines. */
 void client_port_awake(struct client_port *clients, uint64_t now_ms);
 
 void client_port_send(struct client_port *clients, uint64_t id, struct bytes bytes);
-/* What connection.h says of promises. */
+/* See connection_promise in connection.h. */
 void client_port_promise(struct client_port *clients, uint64_t id, size_t size);
 void client_port_promised(struct client_port *clients, uint64_t id, size_t size);
 /* The client is authorised, and is never closed to make room. */

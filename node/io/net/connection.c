@@ -13,7 +13,7 @@
 
 enum {
     SEAL_SIZE = 256 << 10, /* sealed at a time: more would wait for the socket anyway */
-    CROWDED_PAUSE = 16,    /* times less may be unsent before a connection is read no more */
+    CROWDED_PAUSE = 16,    /* divides output_pause while much output waits */
     SHARE_US = 20000,      /* of a turn, for the messages of one connection, ... */
     CLOCK_MESSAGES = 8,    /* ... looked at when so many more are through */
 };
@@ -78,7 +78,7 @@ static void slot_give(struct connections *set, uint64_t id)
     set->first_free = slot + 1;
 }
 
-/* Reads whenever what arrives could be used. */
+/* Watches the socket only while its input could be used. */
 static void arm(struct connection *connection)
 {
     bool reads = connection->state == CONNECTION_LINGERING ||
@@ -165,8 +165,8 @@ static void check_share(struct connection *connection, unsigned handed, uint64_t
     }
 }
 
-/* Cuts messages off what arrived and hands them on, until nothing is complete or the core has
- * had enough. */
+/* Cuts messages off what arrived and hands them on, until none is complete or the core pauses the
+ * connection. */
 static bool hand_on(struct connection *connection, struct bytes arrived)
 {
     const struct connection_type *type = connection->set->type;

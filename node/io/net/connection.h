@@ -29,16 +29,16 @@ struct connection {
     uint64_t id; /* generation and slot: never 0, never used again */
     int fd;
     enum connection_state state;
-    bool paused;               /* the core wants no more */
-    bool choked;               /* the peer does not take what it asked for */
-    bool reads_on;             /* whatever is unsent: it waits for the peer's answers */
+    bool paused;               /* the core has paused reading */
+    bool choked;               /* reading stops until the peer takes its answers */
+    bool reads_on;             /* never choked, because it waits for the peer's answers */
     bool finished;             /* the peer sends no more, and may still read */
     bool dirty;                /* in the list of those to flush */
     bool resumed;              /* in the list of those with input that is kept back */
     bool late;                 /* in the list of those whose input waits for the next turn */
-    bool stranger;             /* set by the owner: ended before others, for what it keeps */
+    bool stranger;             /* set by the owner: unauthenticated, so it is ended first */
     bool taking;               /* the socket has taken some output since the last sweep */
-    bool stalled;              /* it had not at that sweep, though output was waiting */
+    bool stalled;              /* at that sweep the socket had taken none of its output */
     uint64_t partial_since_ms; /* when the message that is incomplete began; 0: none is */
     uint64_t closing_since_ms;
     struct address address;
@@ -93,16 +93,16 @@ struct connections {
     struct batch *batch;
     void *owner; /* for the type's functions */
     unsigned count;
-    /* Bytes that wait for the peers of all connections, or for the disk. Beyond half of the bound
-     * they are read from only while little waits for them; beyond the bound the one with the most
-     * is ended. */
+    /* Bytes that wait for the peers of all connections, or for the disk. Past half of the bound, a
+     * connection is read only while it has little unsent output. Past the bound, the connection
+     * with the most is ended. */
     size_t unsent, unsent_max; /* unsent_max 0: no bound */
     size_t stalled;            /* of `unsent`, for stalled connections at the last sweep */
     /* One message of more than half of the bound counts beside it, as long as it is being read. */
     uint64_t oversized_id;
     size_t oversized;
-    /* Bytes of messages that are not complete. Beyond the bound the connection is ended that holds
-     * the most for the longest, strangers first. */
+    /* Bytes of messages that are not complete. Past the bound, the connection that has held the
+     * most for longest is ended, strangers first. */
     size_t kept, kept_max; /* kept_max 0: no bound */
     /* While `kept` is high or `intake` low, a large message is read only with a grant of its size.
      */
@@ -133,10 +133,10 @@ struct connection *connection_new(struct connections *set, int fd, const struct 
 struct connection *connection_find(struct connections *set, uint64_t id); /* NULL: ended */
 
 void connection_send(struct connection *connection, struct bytes bytes);
-/* Bytes that will be sent, or will not any more, count as unsent: a turn that reads on meanwhile
- * has no other bound. */
+/* Counts bytes that will be sent later as unsent. Nothing else bounds a turn that keeps reading
+ * meanwhile. */
 void connection_promise(struct connection *connection, size_t size);
-void connection_promised(struct connection *connection, size_t size); /* as many, now or never */
+void connection_promised(struct connection *connection, size_t size); /* takes the promise back */
 void connection_send_frame(struct connection *connection, struct bytes content);
 /* Cuts messages off what arrived and hands them on. Only for a type's on_bytes. */
 void connection_receive(struct connection *connection, struct bytes content);

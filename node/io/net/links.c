@@ -49,7 +49,7 @@ struct link {
     unsigned lane;        /* the same: the core's */
     struct key_ring keys; /* those that the handshake began with; wiped at its end */
     struct channel channel;
-    bool begun;             /* the channel is: an accepted one begins with the first byte */
+    bool begun;             /* the handshake has begun; if accepted, at the first byte */
     uint64_t shaking_since; /* counts handshakes */
     ev_timer timer;         /* of the phase */
     double timer_left_s;    /* after the step that `timer` is set to */
@@ -95,7 +95,7 @@ static void forget_stranger(struct link *link)
     link->connection.stranger = false;
 }
 
-/* Tells the core, once; an accepted link that was never up it has not heard of. */
+/* Tells the core once. The core does not know of an accepted link that was never up. */
 static void end_link(struct link *link, int error, const char *why)
 {
     struct event event = {.kind = EVENT_LINK_DOWN, .bytes = bytes_of_string(why), .error = error};
@@ -110,8 +110,8 @@ static void end_link(struct link *link, int error, const char *why)
         feed_link(link, event);
 }
 
-/* In words, to the log and, where this node dialled, to the core. What the other side is told is on
- * the wire already. */
+/* Gives the reason to the log and, if this node dialled, to the core. The refusal for the other
+ * side has been sent already. */
 static void refuse_handshake(struct link *link, const char *why)
 {
     char address[ADDRESS_TEXT_SIZE];

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The node port's TCP side: links between nodes, dialled and accepted, that carry frames
- * (PROTOCOL.md, "Nodes") inside a sealed channel (proto/crypto/channel.h). The core hears of a link
- * when the channel is open: then both sides have proven who they are. Calls for a link that is gone
- * do nothing. */
+ * (proto/NODE_PROTOCOL.md) inside a sealed channel (proto/crypto/channel.h). The core hears of a
+ * link when the channel is open: then both sides have proven their identities. Calls for a link
+ * that is gone do nothing. */
 #pragma once
 
 #include "node/io/loop/feed.h"
@@ -13,17 +13,17 @@
 
 struct links {
     struct connections connections;
-    unsigned strangers;     /* of these: they came, and have not proven who they are */
+    unsigned strangers;     /* of these: accepted, and not yet authenticated */
     unsigned strangers_max; /* the caller may lower it before links_start, not to 0 */
     struct listener listener;
     struct feed *feed;
     const struct sealing *sealing; /* the caller's */
     struct buffer content;         /* what has just arrived, opened */
     uint64_t shakes;               /* handshakes so far */
-    bool telling;                  /* some link has to tell what was sent */
+    bool telling;                  /* some link owes an EVENT_LINK_SENT */
 };
 
-/* Binds and listens; accepts from links_start on. After a failure links_fini is not due. */
+/* Binds and listens; accepts from links_start on. After a failure, do not call links_fini. */
 MUST_CHECK int links_init(struct links *links, const struct address *address, struct batch *batch,
                           struct feed *feed, const struct sealing *sealing);
 void links_start(struct links *links);
@@ -31,9 +31,9 @@ void links_start(struct links *links);
 /* Feeds EVENT_LINK_UP or EVENT_LINK_DOWN, later or at once. */
 void links_open(struct links *links, uint64_t peer, unsigned lane, const struct address *address);
 void links_send(struct links *links, uint64_t id, struct bytes content);
-/* When what was sent has left, but for a rest, EVENT_LINK_SENT tells so much... */
+/* Asks for an EVENT_LINK_SENT when nearly all of the link's output has left. */
 void links_tell(struct links *links, uint64_t id, uint64_t size);
-/* ... here, after a flush. */
+/* Feeds those events. Call it after a flush. */
 void links_tell_sent(struct links *links);
 void links_prefer_aes(struct links *links, uint64_t id);
 void links_close(struct links *links, uint64_t id); /* after what was sent before */

@@ -40,7 +40,7 @@ static bool accept_one(struct listener *listener)
     }
     if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
         rest(listener, strerror(errno));
-    return false; /* else: nobody there any more */
+    return false; /* otherwise the backlog is empty */
 }
 
 static void on_ready(struct ev_loop *loop, ev_io *watcher, int events)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Messages that have begun: how much of them all connections of a set may keep together, for each
- * may begin one that is large, and never end it; and how long each may take. */
+ * Bounds the memory and the time that incomplete messages take. Each connection of a set could
+ * begin a large message and never end it. */
 #include "node/io/clock.h"
 #include "node/io/log.h"
 #include "node/io/net/connection.h"
@@ -59,7 +59,7 @@ void connection_count_kept(struct connection *connection)
 
         assert(other != NULL);
         if (other->kept == set->kept)
-            return; /* alone it may */
+            return; /* a single connection may exceed the limit */
         log_write(LOG_WARNING,
                   "input-overflow kind=%s kept_bytes=%zu all_bytes=%zu ms=%" PRIu64 " address=%s"
                   " allowed_bytes=%zu reason=\"it does not complete its message, and too many "

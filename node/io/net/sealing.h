@@ -13,7 +13,7 @@
 enum { SEALING_IDS_SIZE = 9 * KEY_RING_MAX + 1 };
 
 enum sealing_outcome {
-    SEALING_E_UNUSABLE = 1, /* *ret_error is a sentence; the keys are those of before */
+    SEALING_E_UNUSABLE = 1, /* *ret_error is a sentence; the keys are unchanged */
     SEALING_E_SAME,         /* nothing changed */
 };
 
@@ -30,7 +30,7 @@ MUST_CHECK int sealing_init(struct sealing *sealing, const struct node_config *c
                             char ret_error[static NODE_ERROR_SIZE]);
 
 /* Reads the key file again; the ring is for the caller to put in place, or to drop. One that shares
- * no key with the ring in use is refused: with it this node could talk to nobody. UNUSABLE or
+ * no key with the ring in use is refused: it would cut this node off from all peers. UNUSABLE or
  * SAME. */
 MUST_CHECK int sealing_reload(const struct sealing *sealing, struct key_ring *ret_ring,
                               char ret_error[static NODE_ERROR_SIZE]);
