@@ -73,6 +73,13 @@ function layer_of(path) {
 }
 function breach(rule) { printf "%s:%d: %s\n", FILENAME, FNR, rule }
 function calls(names) { return code ~ ("(^|[^A-Za-z0-9_.>])" names "[ ]*[(]") }
+# Whether the code compares a method or an operation, or names one. It may make a request of its own.
+function asks_for_method(    rest) {
+    rest = code
+    gsub(/[.]method = RPC_[A-Z_]+/, "", rest)
+    return rest ~ /RPC_(GET|PUT|DELETE)([^A-Z_]|$)|(get|put|delete)_operation/ ||
+        rest ~ /is_(get|put|delete)([^a-z_]|$)|(method|operation) [!=]= |switch [(].*method[)]/
+}
 
 # The line without strings, characters and comments; `comment` carries over to the next.
 function strip(line,    out, end) {
@@ -140,6 +147,8 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
         breach("records change in node/replica/write.c only")
     if (layer ~ /^node/ && layer != "node/cluster" && calls("layout_preflist"))
         breach("owners are found with cluster_place only")
+    if (layer == "node/requests" && FILENAME !~ /\/operations\// && asks_for_method())
+        breach("only node/requests/operations tells the methods apart")
     if (code ~ /(^|[^A-Za-z0-9_])goto[^A-Za-z0-9_]/) breach("goto")
 }'
 
@@ -219,6 +228,11 @@ self_test()
     plant node/replica/a.c '#include "node/peers/private.h"' 'private to its folder'
     plant node/replica/a.c 'r = store_put(s, r, &w);' 'node/replica/write.c only'
     plant node/requests/a.c 'layout_preflist(l, p, &list);' 'cluster_place only'
+    for test in 'r->method != RPC_GET' 'RPC_PUT == m' 'r->method == m' 'o == &put_operation' \
+        'r->operation != o' 'o->is_delete'; do
+        plant node/requests/a.c "x = $test;" 'tells the methods apart'
+    done
+    plant node/requests/a.c 'switch (r->method) {' 'tells the methods apart'
     plant node/a.c '#include "tests/sim/world/heap.h"' 'belongs to the tests'
     plant node/a.c '#include "store.h"' 'not spelled from the root'
     plant node/a.c '#include <ev.h>' 'ev.h outside node/io'
@@ -253,6 +267,8 @@ self_test()
     plant tests/run 'pkil''l shoald' 'ends processes by name'
     plant node/a.c "$(printf '\\n%.0s' {1..600})" 'longer than 600 lines'
     # What looks like a breach and is none.
+    plant node/requests/a.c 'r = (struct rpc_request){.method = RPC_GET}; x = o->writes;' ''
+    plant node/requests/operations/a.c 'x = r->method == RPC_PUT;' ''
     plant node/io/a.c '#include <ev.h>\n#include "node/node.h"\nx = clock_gettime(0, &now);' ''
     plant proto/a.c '#include <msgpack.h>\n/* malloc(1) and\n time(0) */ mem_free(x); // free(x)' ''
     plant ring/a.c 'x->free(y); z.time(1); say("time(1)"); uptime(2); c = \x27"\x27;' ''

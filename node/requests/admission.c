@@ -8,10 +8,10 @@
 
 enum {
     REQUEST_OVERHEAD_BYTES = sizeof(struct request),
-    SELF_REPAIR_MS = 10,     /* at most so often */
-    FORWARDED_TIMES = 2,     /* another node has begun it, so it has more room here */
+    SELF_REPAIR_MS = 10,     /* the least time between two reads that heal damaged keys */
+    FORWARDED_TIMES = 2,     /* forwarded requests get twice the limit: work was spent on them */
     MODEST_BYTES = 64 << 10, /* smaller requests are never queued */
-    MODEST_TIMES = 2,        /* so has a client with fewer than MODEST requests */
+    MODEST_TIMES = 2,        /* clients with fewer than MODEST requests get twice the limit */
     MODEST = 64,
     FORCED_VALUE_SIZE_MAX = 8 << 20, /* the most that value_bytes_max may be */
     ANSWERS_WAIT_MS = 2000, /* for earlier answers to leave; then the driver closes slow readers */
@@ -55,7 +55,7 @@ static enum rpc_error refuse_value(const struct requests *requests, size_t size,
     return RPC_TOO_LARGE;
 }
 
-/* Why a get, put or delete is refused; RPC_OK: it is admitted. */
+/* Why a request is refused; RPC_OK: it is admitted. */
 static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
                                 uint64_t charge, unsigned times, struct why *ret_why)
 {
@@ -86,7 +86,7 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
     }
     if (is_full(requests, charge))
         return refuse_full(requests, ret_why);
-    if (request->method == RPC_PUT && request->value.size > requests->env->config.value_bytes_max &&
+    if (request->value.size > requests->env->config.value_bytes_max &&
         (!request->options.force || request->value.size > FORCED_VALUE_SIZE_MAX))
         return refuse_value(requests, request->value.size, ret_why);
     return RPC_OK;
@@ -100,7 +100,7 @@ static int64_t retry_after_ms(enum rpc_error error)
     return error == RPC_NOT_READY ? RETRY_LATER_MS : -1;
 }
 
-/* The same for a request that hops to a sibling. */
+/* The same for a request that hops to another local loop. */
 static enum rpc_error hop_admission(const struct requests *requests, uint64_t charge,
                                     struct why *ret_why)
 {
@@ -109,7 +109,7 @@ static enum rpc_error hop_admission(const struct requests *requests, uint64_t ch
     return refuse_full(requests, ret_why);
 }
 
-/* The sibling that a client's request is for; NULL: this loop, or nobody yet. */
+/* The local loop that has the request's key. NULL: this loop, or there is no layout yet. */
 static struct peer *hop_target(struct requests *requests, const struct rpc_request *request)
 {
     struct place place;
@@ -123,7 +123,7 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
 
 static bool waits_for_answers(const struct requests *requests, const struct request *request)
 {
-    return requests->env->answers_pile_up && !request->blind &&
+    return requests->env->answers_pile_up && !request->admission.blind &&
            requests->env->now_ms <
                MIN(request->half_ms, request->begun_us / 1000 + ANSWERS_WAIT_MS);
 }
@@ -141,27 +141,26 @@ void requests_begin_queued(struct requests *requests)
 {
     while (requests->first_queued && may_begin_large(requests, requests->first_queued)) {
         struct request *request = requests->first_queued;
-        struct rpc_details details = RPC_MAY_APPLY(request->options.retry);
 
-        assert(request->queued);
+        assert(request->admission.queued);
         request_unqueue(requests, request);
-        if (map_get(&requests->clients->connections, request->client)) {
+        if (map_get(&requests->clients->connections, request->answer.client)) {
             request_begin(requests, request);
             continue;
         }
-        request_fail(requests, request, RPC_TIMEOUT, &details, "its client is gone");
+        request_fail(requests, request, RPC_TIMEOUT, &RPC_NOT_APPLIED, "its client is gone");
         request_release(requests, request);
     }
 }
 
 static void enqueue(struct requests *requests, struct request *request)
 {
-    assert(request->client != 0);
-    request->queued = true;
+    assert(request->answer.client != 0);
+    request->admission.queued = true;
     requests->queued_count++;
-    request->queue_previous = requests->last_queued;
+    request->admission.queue_previous = requests->last_queued;
     if (requests->last_queued)
-        requests->last_queued->queue_next = request;
+        requests->last_queued->admission.queue_next = request;
     else
         requests->first_queued = request;
     requests->last_queued = request;
@@ -171,33 +170,35 @@ static void enqueue(struct requests *requests, struct request *request)
 bool request_outgrows_answers(const struct requests *requests, const struct request *request,
                               uint64_t size)
 {
-    return requests->env->answers_pile_up && request->method == RPC_GET && request->client &&
-           !request->answered && size > (request->first ? 0 : request->expected) + MODEST_BYTES;
+    return requests->env->answers_pile_up && !request_writes(request) && request->answer.client &&
+           !request->answered &&
+           size > (request->admission.first ? 0 : request->admission.expected) + MODEST_BYTES;
 }
 
 /* The first attempt may still wait for the disk, so the second one is a request of its own. */
 bool request_queue_again(struct requests *requests, struct request *first, uint64_t size)
 {
-    struct client *client = map_get(&requests->clients->connections, first->client);
+    struct client *client = map_get(&requests->clients->connections, first->answer.client);
     const struct bytes message = buffer_bytes(&first->block);
     struct rpc_request decoded;
     struct rpc_refusal refusal;
     struct request *request;
 
-    assert(first->method == RPC_GET && !first->answered);
+    assert(!request_writes(first) && !first->answered);
     if (!client || rpc_request_decode(message, &decoded, &refusal) != 0)
         return false;
-    request = request_new(requests, &decoded, message, first->charged);
-    request->client = first->client;
-    request->hop = first->hop;
+    request = request_new(requests, &decoded, message, first->admission.charged);
+    request->answer.client = first->answer.client;
+    request->forwarding.hop = first->forwarding.hop;
     request->begun_us = first->begun_us;
     request->sent_ms = first->sent_ms;
     request->half_ms = first->half_ms;
     request->deadline_ms = first->deadline_ms;
-    request->expected = 2 * size; /* the object, and the answer */
-    client_charge(requests->clients, client, request->charged + request->expected);
+    request->admission.expected = 2 * size; /* the object, and the answer */
+    client_charge(requests->clients, client,
+                  request->admission.charged + request->admission.expected);
     enqueue(requests, request);
-    request->counted = true;
+    request->admission.counted = true;
     request_withdraw(requests, first);
     return true;
 }
@@ -206,21 +207,19 @@ bool request_queue_again(struct requests *requests, struct request *first, uint6
  * makes it try again. */
 static void refuse_late(struct requests *requests, struct request *request)
 {
-    const struct rpc_details details = RPC_NOT_APPLIED;
-
-    assert(!request->begun);
+    assert(!request->admission.begun);
     if (request->forwarded_here) {
         request_refuse(requests, request, MESSAGE_NOT_READY);
     } else {
         request_fail(requests, request, request->options.deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
-                     &details,
+                     &RPC_NOT_APPLIED,
                      "the timeout of this write had passed when the node read it; send it again if "
                      "it is still wanted");
     }
     request_release(requests, request);
 }
 
-/* R-deadline: the time that a write has `waited_ms` unread counts toward its timeout. A late get
+/* The time that a write has `waited_ms` unread counts toward its timeout. A late get
  * does no harm. */
 static void start_request(struct requests *requests, struct request *request, uint32_t timeout_ms,
                           uint64_t waited_ms)
@@ -232,14 +231,14 @@ static void start_request(struct requests *requests, struct request *request, ui
     request->deadline_ms = requests->env->now_ms + timeout_ms;
     if (options->deadline_ms)
         request->deadline_ms = MIN(request->deadline_ms, options->deadline_ms);
-    else if (request->method != RPC_GET)
+    else if (request_writes(request))
         request->deadline_ms -= MIN(waited_ms, (uint64_t)timeout_ms);
     if (request->deadline_ms <= requests->env->now_ms) {
         refuse_late(requests, request);
         return;
     }
     request->half_ms = requests->env->now_ms + MAX(1U, request_remaining_ms(requests, request) / 2);
-    if (request->expected <= MODEST_BYTES || request->first ||
+    if (request->admission.expected <= MODEST_BYTES || request->admission.first ||
         (!requests->first_queued && may_begin_large(requests, request))) {
         request_begin(requests, request);
         return;
@@ -247,13 +246,11 @@ static void start_request(struct requests *requests, struct request *request, ui
     enqueue(requests, request);
 }
 
-static bool is_blind(const struct rpc_request *request)
+/* `options` are the client's own, without the bucket's defaults. */
+static bool is_blind(const struct request *request, const struct rpc_options *options)
 {
-    const struct rpc_options *options = &request->options;
-
-    if (request->method == RPC_GET || options->return_body || options->retry || options->overwrite)
-        return false;
-    return request->method == RPC_PUT || options->lww || options->context.data;
+    return request_writes(request) && !options->return_body && !options->retry &&
+           !request->operation->needs_read(options);
 }
 
 void requests_set_leaving(struct requests *requests, bool leaving)
@@ -289,12 +286,13 @@ void requests_begin(struct requests *requests, struct client *client,
         return;
     }
     request = request_new(requests, decoded, event->bytes, charge);
-    request->client = client->id;
-    request->hop = hop;
-    request->first = !client->measured && client->requests == 0;
-    request->blind = is_blind(decoded);
-    request->expected = MAX(client->expected[request->blind], event->bytes.size);
-    client_charge(requests->clients, client, charge + request->expected);
+    request->answer.client = client->id;
+    request->forwarding.hop = hop;
+    request->admission.first = !client->measured && client->requests == 0;
+    request->admission.blind = is_blind(request, &decoded->options);
+    request->admission.expected =
+        MAX(client->expected[request->admission.blind], event->bytes.size);
+    client_charge(requests->clients, client, charge + request->admission.expected);
     start_request(requests, request, request->options.timeout_ms, event->waited_ms);
 }
 
@@ -315,11 +313,11 @@ void requests_heal(struct requests *requests, struct damaged_key damaged)
     requests->heal_ms = requests->env->now_ms + SELF_REPAIR_MS;
     rpc_options_default(&get.options);
     request = request_new(requests, &get, raw, REQUEST_OVERHEAD_BYTES + raw.size);
-    request->hint_for = damaged.hint_for;
+    request->reading.hint_for = damaged.hint_for;
     start_request(requests, request, TIMEOUT_MS_DEFAULT, 0);
 }
 
-/* A request of a sibling's client. It is answered as if the client were connected here. */
+/* A request of another local loop's client. It is answered as if the client were connected here. */
 static void take_hop(struct requests *requests, uint64_t link, const struct message *message)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
@@ -334,7 +332,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
 
     assert(link & LOCAL_LINK);
     if (r != 0) {
-        assert(false); /* the sibling has decoded the same bytes */
+        assert(false); /* the other loop has decoded the same bytes */
         return;
     }
     error = admission(requests, &decoded, charge, FORWARDED_TIMES, &why);
@@ -347,8 +345,8 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
         return;
     }
     request = request_new(requests, &decoded, message->payload, charge);
-    request->link = link;
-    request->link_call = message->id;
+    request->answer.link = link;
+    request->answer.link_call = message->id;
     start_request(requests, request, message->timeout_ms,
                   requests->env->now_ms - MIN(requests->env->now_ms, message->clock_ms));
 }
@@ -374,8 +372,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     struct why why;
     enum rpc_error error = RPC_NOT_READY;
     int r = rpc_request_decode(message->payload, &decoded, &refusal);
-    bool fits = r == 0 && !decoded.notification &&
-                (decoded.method == RPC_PUT || decoded.method == RPC_DELETE);
+    bool fits = r == 0 && !decoded.notification && rpc_method_is(decoded.method, RPC_WRITES_KEY);
 
     assert(message->kind == MESSAGE_FORWARD);
     if (message->flags & MESSAGE_HOP && link & LOCAL_LINK) {
@@ -395,8 +392,8 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
         return;
     }
     request = request_new(requests, &decoded, message->payload, charge);
-    request->link = link;
-    request->link_call = message->id;
+    request->answer.link = link;
+    request->answer.link_call = message->id;
     request->forwarded_here = true;
     start_request(requests, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)),
                   0);

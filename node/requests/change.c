@@ -1,30 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a put or delete does to the coordinator's copy of its object, and how an attempt finds out
- * that another attempt of the same write was applied (DESIGN.md, "Repeated writes"). */
+ * What operations use to change the coordinator's copy of an object: naming a write, finding out
+ * whether another attempt of it was applied (node/RETRIES.md), and adding a version. */
 #include "node/requests/lww.h"
 #include "node/requests/request.h"
-#include "repair/tree.h"
 
-static bool is_named(const struct request *request)
+bool change_is_named(const struct request *request)
 {
     return request->options.set & RPC_OPTION_REQUEST_ID;
 }
 
-void request_name(struct requests *requests, struct request *request)
+void change_name(struct requests *requests, struct request *request)
 {
-    uint64_t content = UINT64_MAX; /* of a delete */
-
-    assert(request->method != RPC_GET);
-    if (!is_named(request)) {
+    if (!change_is_named(request)) {
         request_draw_id(requests, request);
-        request->name = request->options.request_id;
+        request->writing.name = request->options.request_id;
         return;
     }
-    if (request->method == RPC_PUT) /* no CRC: values that end in their own would all be equal */
-        content = tree_hash(0, request->value);
-    request->name = request_id_derive(&request->options.request_id,
-                                      requests->cluster->layout->parameters.tree_key, content);
+    request->writing.name = request_id_derive(&request->options.request_id,
+                                              requests->cluster->layout->parameters.tree_key,
+                                              request->operation->hash_content(request));
+}
+
+void change_take_read_context(struct requests *requests, struct request *request)
+{
+    context_of(&request->context, &request->read_quorum.merged);
+    request->context.epoch = replica_date(requests->replica, NULL);
+    request->has_context = true;
 }
 
 /* The client read the key after a retry of this name, so it uses the id for a new write. */
@@ -33,17 +35,19 @@ static bool follows_retry(const struct request *request)
     const struct ids seen = {request->context.marked, request->context.marked_count};
 
     assert(!request->options.retry);
-    return request->options.context.data && (ids_attempts(seen, &request->name) & ATTEMPT_RETRY);
+    return request->options.context.data &&
+           (ids_attempts(seen, &request->writing.name) & ATTEMPT_RETRY);
 }
 
-bool request_was_applied(const struct request *request, const struct object *object)
+bool change_was_applied(const struct request *request, const struct object *object)
 {
-    if (!is_named(request))
+    if (!change_is_named(request))
         return false;
     /* Only a retry can overtake a first attempt. Two first attempts are two uses of one id. */
     if (!request->options.retry)
-        return (object_attempts(object, &request->name) & ATTEMPT_RETRY) && !follows_retry(request);
-    return object_attempts(object, &request->name) != 0 ||
+        return (object_attempts(object, &request->writing.name) & ATTEMPT_RETRY) &&
+               !follows_retry(request);
+    return object_attempts(object, &request->writing.name) != 0 ||
            object_has_request(object, &request->options.request_id, NULL); /* by an older node */
 }
 
@@ -51,8 +55,25 @@ bool request_was_applied(const struct request *request, const struct object *obj
 static bool took_attempt(const struct requests *requests, const struct request *request)
 {
     assert(request->options.retry);
-    return replica_took(requests->replica, &request->write_op.key, &request->name) ||
-           replica_took(requests->replica, &request->write_op.key, &request->options.request_id);
+    return replica_took(requests->replica, &request->writing.op.key, &request->writing.name) ||
+           replica_took(requests->replica, &request->writing.op.key, &request->options.request_id);
+}
+
+bool change_find_attempt(struct requests *requests, struct request *request,
+                         struct object_change *change)
+{
+    const struct store_key *key = &request->writing.op.key;
+    struct object *object = change->object;
+
+    /* Another attempt may have arrived since the others were asked. */
+    request->writing.was_applied |=
+        change_was_applied(request, object) ||
+        (request->options.retry && change->record && took_attempt(requests, request));
+    if (request->reading.started && (request->writing.was_applied || request->options.lww)) {
+        replica_find_news(requests->replica, key, object, &request->read_quorum.merged);
+        object_join(object, &request->read_quorum.merged);
+    }
+    return request->writing.was_applied;
 }
 
 /* Attempts that replace different things get different ids. Otherwise two overwrites could each
@@ -74,15 +95,10 @@ static uint16_t variant_of(const struct context *replaced)
 static void mint(struct requests *requests, struct request *request, struct object *object,
                  const struct context *replaced, struct version *version)
 {
-    assert(version->dot.actor.run == requests->replica->run); /* R-actor */
+    assert(version->dot.actor.run == requests->replica->run); /* no other run mints under it */
     /* Once a hint is delivered, only its object still shows that the request was applied. */
-    if (request->options.retry || request->write_op.key.space == STORE_HINT)
+    if (request->options.retry || request->writing.op.key.space == STORE_HINT)
         version->flags |= VERSION_RETRY;
-    if (request->method == RPC_PUT) {
-        version->value = request->value;
-        version->expires_ms =
-            request->options.ttl_ms ? requests->env->wall_ms + request->options.ttl_ms : 0;
-    }
     version->dot.counter = object_next_counter(object, replaced, version->dot.actor);
     /* That fails if the id is used again after its first use was replaced. */
     while (!object_put(object, replaced, version)) {
@@ -92,8 +108,8 @@ static void mint(struct requests *requests, struct request *request, struct obje
     replica_add_news(requests->replica, version);
 }
 
-/* R-lww: the version replaces all that is known of the key (requests->replaced), and gets a higher
- * timestamp. False: a newer write has replaced it already. */
+/* With `lww`, the version replaces all that is known of the key (requests->replaced), and gets a
+ * higher timestamp. False: a newer write has replaced it already. */
 static bool make_last_write(struct requests *requests, const struct request *request,
                             const struct object *object, struct version *version)
 {
@@ -110,70 +126,26 @@ static bool make_last_write(struct requests *requests, const struct request *req
         write.after_us = MAX(write.after_us, lww_us_of_stamp(request->context.stamp));
     write.key_us = lww_us_of_stamp(requests->replaced.stamp);
     version->stamp = lww_stamp_of_us(lww_timestamp_us(&write));
-    version->flags = VERSION_LWW | (request->method == RPC_DELETE ? VERSION_DELETED : 0);
+    version->flags |= VERSION_LWW;
     return version->stamp != 0;
 }
 
-static void put_version(struct requests *requests, struct request *request,
-                        const struct store_record *record, struct object *object,
-                        struct actor *ret_mint)
+void change_add_version(struct requests *requests, struct request *request,
+                        struct object_change *change, struct version *version)
 {
     const struct context *replaced = request->has_context ? &request->context : NULL;
-    struct version version = {.request_id = request->name};
 
-    assert(!request->was_applied);
+    assert(!request->writing.was_applied);
+    version->request_id = request->writing.name;
     if (request->options.lww) {
-        if (!make_last_write(requests, request, object, &version))
+        if (!make_last_write(requests, request, change->object, version))
             return;
         replaced = &requests->replaced;
     }
-    if (is_named(request)) {
-        version.flags |= VERSION_NAMED;
-        request_id_set_variant(&version.request_id, variant_of(replaced));
+    if (change_is_named(request)) {
+        version->flags |= VERSION_NAMED;
+        request_id_set_variant(&version->request_id, variant_of(replaced));
     }
-    version.dot.actor = *ret_mint = replica_actor_for(requests->replica, record);
-    mint(requests, request, object, replaced, &version);
-}
-
-/* A delete without a context leaves its id, so that its other attempts remove nothing newer. */
-static void delete_found(struct request *request, struct object *object)
-{
-    assert(request->method == RPC_DELETE);
-    assert(request->get_started);
-    if (is_named(request) && request->context.clock.count > 0) {
-        context_mark(&request->context, &request->name,
-                     request->options.retry ? ATTEMPT_RETRY : ATTEMPT_FIRST);
-    }
-    object_delete(object, &request->context);
-}
-
-void request_change(struct requests *requests, struct request *request,
-                    const struct store_record *record, struct object *object,
-                    struct actor *ret_mint)
-{
-    const struct store_key *key = &request->write_op.key;
-
-    replica_clear_news(requests->replica);
-    if (request->has_context)
-        replica_check_evidence(requests->replica, record, object, &request->context.clock);
-    if (request->get_started)
-        replica_check_evidence(requests->replica, record, object,
-                               &request->read_quorum.merged.clock);
-    if (!request_mints(request) && request->options.context.data) {
-        object_delete(object, &request->context);
-        return;
-    }
-    /* Another attempt may have arrived since the others were asked. */
-    request->was_applied |= request_was_applied(request, object) ||
-                            (request->options.retry && record && took_attempt(requests, request));
-    if (request->get_started && (request->was_applied || request->options.lww)) {
-        replica_find_news(requests->replica, key, object, &request->read_quorum.merged);
-        object_join(object, &request->read_quorum.merged);
-    }
-    if (request->was_applied)
-        return;
-    if (request_mints(request))
-        put_version(requests, request, record, object, ret_mint);
-    else
-        delete_found(request, object);
+    version->dot.actor = change->minted = replica_actor_for(requests->replica, change->record);
+    mint(requests, request, change->object, replaced, version);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `explain`: each node that a request considered, its role, what became of it, and how long it
- * took. The words are those of PROTOCOL.md, "Answers". */
+ * took. proto/CLIENT_PROTOCOL.md defines the words. */
 #include "node/requests/request.h"
 
 #include <inttypes.h>
@@ -94,7 +94,7 @@ void explain_read(const struct requests *requests, const struct request *request
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
 
-    assert(request->get_started);
+    assert(request->reading.started);
     if (request->read_quorum.has_merged)
         object_encode(&request->read_quorum.merged, &merged);
     pack_str(buffer, "explain");
@@ -125,13 +125,13 @@ void explain_text(const struct requests *requests, const struct request *request
                   struct buffer *text)
 {
     CLEANUP(buffer_fini) struct buffer merged = {0};
-    bool put = request->put_started;
-    unsigned count = put                    ? request->write_quorum.count
-                     : request->get_started ? request->read_quorum.count
-                                            : 0;
+    bool put = request->writing.started;
+    unsigned count = put                        ? request->write_quorum.count
+                     : request->reading.started ? request->read_quorum.count
+                                                : 0;
     char line[NODE_NAME_SIZE_MAX + 64];
 
-    if (!put && request->get_started && request->read_quorum.has_merged)
+    if (!put && request->reading.started && request->read_quorum.has_merged)
         object_encode(&request->read_quorum.merged, &merged);
     for (unsigned i = 0; i < count; i++) {
         const char *verdict = put ? write_verdict(requests, request, i)

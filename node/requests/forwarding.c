@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Forwards a put or delete to an owner, which coordinates it (R-coordinator). If no owner can be
+ * Forwards a write to an owner, which coordinates it. If no owner can be
  * reached, the first live fallback gets it. A fallback that reaches an owner forwards it once more.
  * Otherwise its hint would be delivered at once, it would lose the right to mint, and the clock
  * would grow with every put. */
 #include "node/requests/request.h"
-#include "proto/model/context_token.h"
 
 #include <inttypes.h>
 
@@ -18,7 +17,7 @@ static int best_owner(const struct requests *requests, const struct request *req
 
     for (unsigned i = 0; i < request->place.list.owner_count; i++) {
         const struct peer *peer = request_peer(requests, request, i);
-        bool tried = request->forward_tried & (1U << i);
+        bool tried = request->forwarding.tried & (1U << i);
 
         if (tried || !peer_usable(peer))
             continue;
@@ -36,7 +35,7 @@ static int first_fallback(const struct requests *requests, const struct request 
     if (request->forwarded_here)
         return request->place.self;
     for (unsigned i = request->place.list.owner_count; i < request->place.list.count; i++) {
-        bool tried = request->forward_tried & (1U << i);
+        bool tried = request->forwarding.tried & (1U << i);
 
         if ((int)i == request->place.self ||
             (!tried && peer_usable(request_peer(requests, request, i))))
@@ -45,7 +44,7 @@ static int first_fallback(const struct requests *requests, const struct request 
     return -1;
 }
 
-/* R-deadline: states the request's times on the receiver's clock. A node that does not tell its
+/* States the request's times on the receiver's clock. A node that does not tell its
  * clock is older, and would refuse these options. */
 static void translate_times(const struct request *request, const struct remote_clock *clock,
                             struct rpc_options *onward)
@@ -61,41 +60,26 @@ static void translate_times(const struct request *request, const struct remote_c
     onward->sent_ms = remote_clock_latest(clock, request->sent_ms);
 }
 
-/* R-retry: an overwrite goes on with the context of the read that was done here, so that all its
- * attempts replace the same values. After an incomplete read the owner may see more. */
-static void fix_overwrite(const struct requests *requests, const struct request *request,
-                          struct buffer *token, struct rpc_options *onward)
-{
-    if (!onward->overwrite || onward->lww || !request->has_context || request->was_applied ||
-        request->read_quorum.outcome != READ_OK)
-        return;
-    onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
-    onward->set |= RPC_OPTION_CONTEXT;
-    assert(request->get_started);
-    context_token_encode(&requests->env->keys, request->bucket, request->key, &request->context,
-                         token);
-    onward->context = buffer_bytes(token);
-}
-
 /* The request as it is handed on: with a request id, so that it can be tried again elsewhere. */
 static void encode_for_owner(struct requests *requests, struct request *request, unsigned target,
                              struct buffer *ret_raw)
 {
-    CLEANUP(buffer_fini) struct buffer token = {0};
-    struct rpc_request onward = {.id = request->id,
+    CLEANUP(buffer_fini) struct buffer scratch = {0};
+    struct rpc_request onward = {.id = request->answer.id,
                                  .method = request->method,
                                  .bucket = request->bucket,
                                  .key = request->key,
                                  .value = request->value};
 
-    assert(request->method != RPC_GET);
+    assert(request_writes(request));
     if (request_repeatable(request) && !(request->options.set & RPC_OPTION_REQUEST_ID)) {
         request_draw_id(requests, request);
         request->options.set |= RPC_OPTION_REQUEST_ID;
     }
     onward.options = request->options;
     translate_times(request, &request_peer(requests, request, target)->clock, &onward.options);
-    fix_overwrite(requests, request, &token, &onward.options);
+    if (request->operation->prepare_forward)
+        request->operation->prepare_forward(requests, request, &scratch, &onward.options);
     rpc_request_encode(&onward, ret_raw);
 }
 
@@ -107,40 +91,40 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
     enum rpc_error error = RPC_UNAVAILABLE;
     const char *why = "no node that may coordinate this write can be reached from here";
 
-    assert(!request->put_started);
+    assert(!request->writing.started);
     /* The limits of the other nodes are not known here, but are usually the same. */
-    if (request->refusal == MESSAGE_OVERLOADED) {
+    if (request->forwarding.refusal == MESSAGE_OVERLOADED) {
         return request_fail(requests, request, RPC_OVERLOADED, &details,
                             "the nodes that may coordinate this write have too much under way "
                             "(on this node, inflight_bytes_max allows %" PRIu64
                             " bytes for each loop)",
                             config->inflight_bytes_max);
     }
-    if (request->refusal == MESSAGE_MEMORY_FULL) {
+    if (request->forwarding.refusal == MESSAGE_MEMORY_FULL) {
         return request_fail(requests, request, RPC_MEMORY_FULL, &details,
                             "the nodes that may coordinate this write have no room in memory for "
                             "new keys (on this node, memory_max is %" PRIu64
                             " bytes); add nodes or memory",
                             config->memory_max * config->loops);
     }
-    if (request->refusal == MESSAGE_DISK_FULL) {
+    if (request->forwarding.refusal == MESSAGE_DISK_FULL) {
         error = RPC_DISK_FULL;
         why = "the disks of the nodes that may coordinate this write are nearly full (less than 10 "
               "% is free, or less than their reserve); make room (deletes still work)";
-    } else if (request->refusal == MESSAGE_DISK_FAILED) {
+    } else if (request->forwarding.refusal == MESSAGE_DISK_FAILED) {
         error = RPC_DISK_FAILED;
         why = "the disks of the nodes that may coordinate this write failed";
-    } else if (request->refusal == MESSAGE_UNREADABLE) {
+    } else if (request->forwarding.refusal == MESSAGE_UNREADABLE) {
         why = "the nodes that may coordinate this write cannot read what they have of this key";
     }
     return request_fail(requests, request, error, &details, "%s", why);
 }
 
-/* R-retry: a lost attempt may still be applied. So the next one is marked as a retry, and its
+/* A lost attempt may still be applied. So the next one is marked as a retry, and its
  * errors say `may_apply`. */
 static void mark_repeated(struct request *request)
 {
-    if (!request->forward_lost)
+    if (!request->forwarding.lost)
         return;
     assert(request->options.set & RPC_OPTION_REQUEST_ID);
     request->options.retry = true;
@@ -154,36 +138,53 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
     struct message message = {.kind = MESSAGE_FORWARD,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
-    assert(!request->forward_call);
-    assert(!(request->forward_tried & (1U << target)));
+    assert(!request->forwarding.call);
+    assert(!(request->forwarding.tried & (1U << target)));
     /* The coordinator's own answer, with its counts, should be here in time. */
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)FORWARD_MARGIN_MS);
     request->stage = REQUEST_FORWARDED;
-    request->forward_tried |= 1U << target;
+    request->forwarding.tried |= 1U << target;
     encode_for_owner(requests, request, target, &raw);
     cluster_stamp(request->place.epoch, &message);
     message.payload = buffer_bytes(&raw);
-    request->forward_call =
+    request->forwarding.call =
         peers_call(requests->peers, request_peer(requests, request, target),
                    (struct call_for){CALL_FORWARD, request, target}, &message, (struct after){0});
-    request->forwarded_us[target] = request->forward_call ? requests->env->now_us : 0;
-    requests->env->counters.forwarded += request->forward_call != NULL;
-    return request->forward_call != NULL;
+    request->forwarded_us[target] = request->forwarding.call ? requests->env->now_us : 0;
+    requests->env->counters.forwarded += request->forwarding.call != NULL;
+    return request->forwarding.call != NULL;
 }
 
 /* Overload must not create load: at most two owners are asked, and no fallback. */
 static bool gives_up(const struct request *request)
 {
-    return request->refusal == MESSAGE_OVERLOADED && __builtin_popcount(request->forward_tried) > 1;
+    return request->forwarding.refusal == MESSAGE_OVERLOADED &&
+           __builtin_popcount(request->forwarding.tried) > 1;
 }
 
 /* If all owners are reachable and full, a hint would not help: they could not take it either. */
 static bool all_owners_full(const struct request *request)
 {
     const uint32_t owners = (UINT32_C(1) << request->place.list.owner_count) - 1;
-    bool full = request->refusal == MESSAGE_DISK_FULL || request->refusal == MESSAGE_MEMORY_FULL;
+    bool full = request->forwarding.refusal == MESSAGE_DISK_FULL ||
+                request->forwarding.refusal == MESSAGE_MEMORY_FULL;
 
-    return full && (request->forward_tried & owners) == owners;
+    return full && (request->forwarding.tried & owners) == owners;
+}
+
+/* An owner that is still copying may lack the key's siblings, so it prefers to forward. */
+static bool coordinates(const struct request *request)
+{
+    const struct place *place = &request->place;
+
+    return place_is_own(place) &&
+           (place->self < (int)place->list.owner_count || request->forwarded_here);
+}
+
+enum request_next forwarding_route(struct requests *requests, struct request *request)
+{
+    request_arm(requests, request);
+    return coordinates(request) ? REQUEST_WRITES : REQUEST_FORWARDS;
 }
 
 enum request_next forwarding_start(struct requests *requests, struct request *request)
@@ -194,8 +195,8 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
     mark_repeated(request);
     do {
         target = gives_up(request) ? -1 : best_owner(requests, request);
-        if (target < 0 && request->options.sloppy && request->refusal != MESSAGE_OVERLOADED &&
-            !all_owners_full(request))
+        if (target < 0 && request->options.sloppy &&
+            request->forwarding.refusal != MESSAGE_OVERLOADED && !all_owners_full(request))
             target = first_fallback(requests, request);
         if (target >= 0 && target == request->place.self)
             return REQUEST_WRITES;
@@ -208,14 +209,14 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
 
 enum request_next forwarding_decline(struct requests *requests, struct request *request)
 {
-    assert(request->refusal != MESSAGE_DONE);
+    assert(request->forwarding.refusal != MESSAGE_DONE);
     /* A refusal says that nothing was done. That is not known if this node lost a forward. */
-    if (request->forwarded_here && request->forward_lost)
+    if (request->forwarded_here && request->forwarding.lost)
         return fail_unreachable(requests, request);
     if (request->forwarded_here)
-        return request_refuse(requests, request, request->refusal);
+        return request_refuse(requests, request, request->forwarding.refusal);
     if (request->place.self >= 0) {
-        request->forward_tried |= 1U << request->place.self;
+        request->forwarding.tried |= 1U << request->place.self;
         request->forwarded_us[request->place.self] = 0;
     }
     request->place.self = -1;
@@ -235,14 +236,14 @@ enum request_next forwarding_hop(struct requests *requests, struct request *requ
                               .payload = buffer_bytes(&request->block),
                               .timeout_ms = request_remaining_ms(requests, request)};
 
-    assert(request->hop->local);
+    assert(request->forwarding.hop->local);
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)HOP_MARGIN_MS);
     cluster_stamp(requests->cluster->epoch, &message);
     request->stage = REQUEST_FORWARDED;
-    request->forward_call =
-        peers_call(requests->peers, request->hop, (struct call_for){CALL_FORWARD, request, 0},
-                   &message, (struct after){0});
-    if (!request->forward_call) {
+    request->forwarding.call =
+        peers_call(requests->peers, request->forwarding.hop,
+                   (struct call_for){CALL_FORWARD, request, 0}, &message, (struct after){0});
+    if (!request->forwarding.call) {
         return request_fail(requests, request, RPC_OVERLOADED,
                             &RPC_RETRY_AFTER(RETRY_SOON_MS, request->options.retry),
                             "the loop that has this key has too much under way (" PEER_LIMITS_TEXT
@@ -258,9 +259,9 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     assert(request->stage == REQUEST_FORWARDED);
-    assert(!request->hop || message->outcome == MESSAGE_DONE);
+    assert(!request->forwarding.hop || message->outcome == MESSAGE_DONE);
     if (message->outcome != MESSAGE_DONE || message->payload.size == 0) {
-        request->refusal = message->outcome;
+        request->forwarding.refusal = message->outcome;
         return REQUEST_FORWARDS; /* it did nothing: another may */
     }
     if (request_outgrows_answers(requests, request, message->payload.size) &&
@@ -273,13 +274,11 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
 
 enum request_next forwarding_lost(struct requests *requests, struct request *request)
 {
-    struct rpc_details details = RPC_MAY_APPLY(true);
-
-    assert(!request->forward_call);
-    request->forward_lost = true;
+    assert(!request->forwarding.call);
+    request->forwarding.lost = true;
     if (request_repeatable(request) && requests->env->now_ms < request->deadline_ms)
         return REQUEST_FORWARDS;
-    return request_fail(requests, request, RPC_UNKNOWN, &details,
+    return request_fail(requests, request, RPC_UNKNOWN, &RPC_MAY_APPLY(true),
                         "the owner that coordinates this request was lost before it answered; it "
                         "may have been done");
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Timestamps of last-write-wins writes (R-lww). A timestamp is the coordinator's wall clock, raised
+ * Timestamps of last-write-wins writes. A timestamp is the coordinator's wall clock, raised
  * above the timestamps of its own key if necessary. No state is kept beyond the key, so a wrong
  * clock affects only the keys that were written with it. */
 #pragma once

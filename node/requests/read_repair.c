@@ -8,13 +8,13 @@
 static void renew_hint(struct requests *requests, const struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,
-                              .target = request->hint_for,
+                              .target = request->reading.hint_for,
                               .bucket = request->bucket,
                               .key = request->key};
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     unsigned owners = request->place.list.owner_count;
 
-    assert(request->hint_for != 0);
+    assert(request->reading.hint_for != 0);
     if (read_quorum_owners(&request->read_quorum) < owners - owners / 2)
         return;
     object_encode(&request->read_quorum.merged, &encoded);
@@ -38,7 +38,7 @@ void read_repair(struct requests *requests, struct request *request)
     if (!object_fits(&request->read_quorum.merged) ||
         requests->env->request_bytes - request->held > requests->env->config.inflight_bytes_max / 2)
         return;
-    if (request->hint_for)
+    if (request->reading.hint_for)
         renew_hint(requests, request);
     if (!request->read_quorum.has_merged)
         return;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Carries out the reads that the get coordinator asks for, for a get or before a write. */
+ * Carries out the reads that the read quorum asks for, for a get or before a write. */
 #include "node/requests/request.h"
 
 #include <inttypes.h>
@@ -15,7 +15,7 @@ enum {
 
 static void read_here(struct requests *requests, struct request *request, unsigned target)
 {
-    struct local_read *read = &request->read;
+    struct local_read *read = &request->reading.own;
 
     assert(!read->op.key.key.data || request->read_quorum.search == SEARCH_OWNERS_AGAIN);
     read->target = target;
@@ -42,13 +42,13 @@ static bool read_there(struct requests *requests, struct request *request, unsig
         message.flags |= MESSAGE_HORIZON;
     if (request->options.retry) {
         message.flags |= MESSAGE_REQUEST_ID;
-        message.request_id = request->name;
+        message.request_id = request->writing.name;
     }
     cluster_stamp(request->place.epoch, &message);
-    request->get_calls[target] =
+    request->read_calls[target] =
         peers_call(requests->peers, request_peer(requests, request, target),
                    (struct call_for){CALL_GET, request, target}, &message, (struct after){0});
-    return request->get_calls[target] != NULL;
+    return request->read_calls[target] != NULL;
 }
 
 /* A client's first request begins before its size is known. If it turns out too large for the free
@@ -57,9 +57,10 @@ static bool outgrows(const struct requests *requests, const struct request *requ
 {
     uint64_t max = requests->env->config.inflight_bytes_max;
 
-    return request->method == RPC_GET && requests->env->request_bytes > max &&
+    return !request_writes(request) && requests->env->request_bytes > max &&
            requests->env->request_bytes - request->held > max / 2 &&
-           request->held > request->charged + MAX(request->expected, (uint64_t)LARGE_BYTES);
+           request->held >
+               request->admission.charged + MAX(request->admission.expected, (uint64_t)LARGE_BYTES);
 }
 
 /* Where only its share of memory_max is full, the get waits for room instead. */
@@ -68,9 +69,9 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
     const struct rpc_details details = RPC_RETRY_AFTER(RETRY_SOON_MS, RPC_UNSAID);
     const bool waits = requests->env->answers_pile_up || requests->env->intake_max != UINT64_MAX;
 
-    assert(request->method == RPC_GET);
+    assert(!request_writes(request));
     if (waits && !request->answered &&
-        request_queue_again(requests, request, request->held - request->charged))
+        request_queue_again(requests, request, request->held - request->admission.charged))
         return REQUEST_ENDS;
     if (!request->answered) { /* else it only waits for others, to repair them */
         request_fail(requests, request, RPC_OVERLOADED, &details,
@@ -82,9 +83,10 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
     return REQUEST_ENDS;
 }
 
-static bool is_leaver(const struct request *request, unsigned target)
+static bool is_leaver(const struct request *request, const struct read_options *options,
+                      unsigned target)
 {
-    return request->has_context && request->method == RPC_GET && target >= request->place.writers &&
+    return options->context && target >= request->place.writers &&
            request->place.epoch->goals[request->place.list.member[target]].leaving &&
            place_member(&request->place, target)->weight == 0;
 }
@@ -95,28 +97,26 @@ static bool waits_for_leaver(const struct requests *requests, struct request *re
                              struct read_event *event)
 {
     assert(event->kind == READ_FAILED);
-    if (!is_leaver(request, event->target))
+    if (!is_leaver(request, &request->read_quorum.options, event->target))
         return false;
     if (!epoch_has_member(requests->cluster->epoch,
                           place_member(&request->place, event->target)->id)) {
         *event = (struct read_event){.kind = READ_REPLY, .target = event->target, .absent = true};
         return false;
     }
-    request->silent_leavers |= UINT32_C(1) << event->target;
+    request->reading.silent_leavers |= UINT32_C(1) << event->target;
     return !request->half_told;
 }
 
-/* Client libraries read a context with these options before they delete. That read must succeed
- * for a damaged key, or they could not delete it. */
-static bool prepares_delete(const struct request *request)
+static void fail_too_large(struct requests *requests, struct request *request)
 {
-    const struct rpc_options *options = &request->options;
-
-    return options->head && (options->set & RPC_OPTION_NOTFOUND_OK) && !options->notfound_ok &&
-           !request->has_context && read_quorum_may_delete(&request->read_quorum);
+    request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
+                 "the replicas together have more of this key than an object may hold (4,096 "
+                 "siblings or actors); resolve its siblings: get with r=1, put one value with the "
+                 "context, and again until all can be read");
 }
 
-/* One step of the machine. Adds the targets that cannot be asked to `failed`, by bit. */
+/* One step of the read quorum. Adds the targets that cannot be asked to `failed`, by bit. */
 static enum request_next read_step(struct requests *requests, struct request *request,
                                    struct read_event *event, uint32_t *failed)
 {
@@ -129,7 +129,7 @@ static enum request_next read_step(struct requests *requests, struct request *re
     event->now_us = requests->env->now_us;
     request_charge(requests, request, event->object.size); /* it is kept */
     if (outgrows(requests, request) ||
-        request_outgrows_answers(requests, request, request->held - request->charged))
+        request_outgrows_answers(requests, request, request->held - request->admission.charged))
         return fail_outgrown(requests, request);
     read_quorum_step(&request->read_quorum, event, &effects);
     if (event->kind == READ_HEDGE && effects.ask_count > 0) {
@@ -146,14 +146,13 @@ static enum request_next read_step(struct requests *requests, struct request *re
             *failed |= UINT32_C(1) << target;
     }
     if (event->kind == READ_START)
-        request_arm(requests, request); /* only now is it known whose p95 a hedge waits for */
-    if (effects.answer && request->method != RPC_GET &&
-        request->read_quorum.outcome != READ_E_TOO_LARGE)
+        request_arm(requests, request); /* a hedge waits for the p95 of the peers just asked */
+    if (effects.answer && request->read_quorum.outcome == READ_E_TOO_LARGE)
+        fail_too_large(requests, request);
+    else if (effects.answer && request_writes(request))
         return REQUEST_HAS_READ;
-    if (effects.answer && (request->read_quorum.outcome == READ_OK || prepares_delete(request)))
-        answer_get(requests, request);
     else if (effects.answer)
-        answer_get_failed(requests, request);
+        request->operation->answer_read(requests, request);
     if (!request->read_quorum.finished)
         return REQUEST_WAITS;
     read_repair(requests, request);
@@ -163,10 +162,10 @@ static enum request_next read_step(struct requests *requests, struct request *re
 enum request_next reading_step(struct requests *requests, struct request *request,
                                struct read_event *event)
 {
-    uint32_t failed = event->kind == READ_HALF ? request->silent_leavers : 0;
+    uint32_t failed = event->kind == READ_HALF ? request->reading.silent_leavers : 0;
     enum request_next next;
 
-    assert(request->get_started && !request->done);
+    assert(request->reading.started && !request->done);
     if (request->stage != REQUEST_READING)
         return REQUEST_WAITS; /* a late answer to the read before a write */
     next = read_step(requests, request, event, &failed);
@@ -184,20 +183,20 @@ enum request_next reading_step(struct requests *requests, struct request *reques
 enum request_next reading_own_copy(struct requests *requests, struct request *request, int outcome,
                                    const struct store_record *record)
 {
-    const struct store_key *key = &request->read.op.key;
+    const struct store_key *key = &request->reading.own.op.key;
     struct read_event event = {.kind = READ_REPLY,
-                               .target = request->read.target,
+                               .target = request->reading.own.target,
                                .absent = outcome == STORE_E_ABSENT,
-                               .partial = request->read.partial,
-                               .horizon = request->read.horizon,
+                               .partial = request->reading.own.partial,
+                               .horizon = request->reading.own.horizon,
                                .caught_up = replica_votes(requests->replica, key)};
 
-    if (request->read.op.marked && !requests->replica->disk_failed) {
+    if (request->reading.own.op.marked && !requests->replica->disk_failed) {
         event.absent = event.damaged = true;
     } else if (requests->replica->disk_failed || (outcome != 0 && outcome != STORE_E_ABSENT)) {
         event = (struct read_event){.kind = READ_FAILED,
                                     .damaged = outcome == STORE_E_UNREADABLE,
-                                    .target = request->read.target,
+                                    .target = request->reading.own.target,
                                     .outcome = requests->replica->disk_failed ? MESSAGE_DISK_FAILED
                                                                               : MESSAGE_UNREADABLE};
     } else if (outcome == 0) {
@@ -205,8 +204,8 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
         event.date = replica_date(requests->replica, record);
     }
     if (request->options.retry) {
-        event.applied = replica_took(requests->replica, key, &request->name);
-        event.unpurged = replica_clears_retry(requests->replica, key, &request->name);
+        event.applied = replica_took(requests->replica, key, &request->writing.name);
+        event.unpurged = replica_clears_retry(requests->replica, key, &request->writing.name);
     }
     return reading_step(requests, request, &event);
 }
@@ -242,6 +241,19 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
     return reading_step(requests, request, &event);
 }
 
+enum request_next reading_timer(struct requests *requests, struct request *request, bool over,
+                                bool half)
+{
+    struct read_event event = {.kind = over ? READ_DEADLINE : half ? READ_HALF : READ_HEDGE};
+
+    assert(request->reading.started);
+    request->reading.hedged |= event.kind == READ_HEDGE;
+    if (event.kind == READ_HALF && request_writes(request)) /* it must leave time for the write */
+        event.kind = READ_DEADLINE;
+    request_arm(requests, request);
+    return reading_step(requests, request, &event);
+}
+
 enum request_next reading_start(struct requests *requests, struct request *request)
 {
     struct read_options options = {.bucket = request->bucket,
@@ -259,26 +271,10 @@ enum request_next reading_start(struct requests *requests, struct request *reque
     bool down[PREFLIST_MAX];
     uint32_t costs[PREFLIST_MAX];
 
-    assert(!request->get_started);
+    assert(!request->reading.started);
     requests->hedge_credit =
         MIN(requests->hedge_credit + HEDGE_CREDIT_PER_READ, (uint64_t)HEDGE_CREDIT_MAX);
-    if (request->method == RPC_GET) {
-        if (request->has_context)
-            place_add_former_owners(requests->cluster, &request->place);
-        options.context = request->has_context ? &request->context : NULL;
-        options.ask_all =
-            prng_chance(&requests->env->prng, requests->env->config.read_repair_chance);
-        if (request->hint_for) { /* all that anybody has */
-            options.want_full = options.ask_all = true;
-            options.n = request->place.list.owner_count;
-        }
-    } else {
-        options.want_full = true;
-        options.ask_all = request->options.retry || request->found_damage;
-        if (options.ask_all) /* anyone may have it (R-retry) */
-            options.n = request->place.list.owner_count;
-        options.notfound_ok = request_mints(request);
-    }
+    request->operation->plan_read(requests, request, &options);
     for (unsigned i = 0; i < request->place.list.count; i++) {
         const struct peer *peer = request_peer(requests, request, i);
         uint64_t cost =
@@ -288,11 +284,11 @@ enum request_next reading_start(struct requests *requests, struct request *reque
                            : requests->replica->repair &&
                                  repair_behind(requests->replica->repair, request->place.partition);
 
-        down[i] = request_target_down(requests, request, i) && !is_leaver(request, i);
+        down[i] = request_target_down(requests, request, i) && !is_leaver(request, &options, i);
         costs[i] = (uint32_t)MIN(cost, (uint64_t)BEHIND_COST - 1) + (behind ? BEHIND_COST : 0);
     }
     read_quorum_init(&request->read_quorum, &options, &request->place.list, down, costs);
     request->stage = REQUEST_READING;
-    request->get_started = true;
+    request->reading.started = true;
     return reading_step(requests, request, &start);
 }

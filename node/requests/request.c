@@ -2,11 +2,10 @@
 #include "node/requests/request.h"
 
 #include "proto/base/memory.h"
-#include "proto/model/context_token.h"
 
 enum {
     HEDGE_MS_MIN = 2,
-    LATE_MS = 100,            /* past its deadline a request is looked at this often */
+    LATE_MS = 100,            /* past its deadline, a request is checked this often */
     FREE_REQUESTS_MAX = 2048, /* requests kept for reuse */
     FREE_BUFFER_MAX = 2048,   /* bytes that each of their buffers may keep */
 };
@@ -39,12 +38,12 @@ void request_prefetch(const struct request *request, enum rpc_method method)
     if (!request)
         return;
     mem_prefetch(request, offsetof(struct request, read_quorum.replies[1]));
-    if (method == RPC_GET)
+    if (!rpc_method_is(method, RPC_WRITES_KEY))
         mem_prefetch(request->read_quorum.targets, TARGETS * sizeof(struct read_target));
     else
         mem_prefetch(&request->write_quorum, offsetof(struct write_quorum, targets[TARGETS]));
-    __builtin_prefetch(request->get_calls);
-    __builtin_prefetch(request->put_calls);
+    __builtin_prefetch(request->read_calls);
+    __builtin_prefetch(request->write_calls);
 }
 
 /* `message` is what the request was decoded from. */
@@ -62,12 +61,13 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     } else {
         request = mem_alloc(sizeof(*request));
     }
-    request->id = decoded->id;
+    request->answer.id = decoded->id;
+    request->operation = operation_of(decoded->method);
     request->method = decoded->method;
     request->options = decoded->options;
     own_message(request, decoded, message);
     request->place.self = -1;
-    request->charged = charge;
+    request->admission.charged = charge;
     request->begun_us = requests->env->now_us;
     request_charge(requests, request, charge);
     request->next = requests->first;
@@ -82,19 +82,19 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
 
 void request_unqueue(struct requests *requests, struct request *request)
 {
-    if (!request->queued)
+    if (!request->admission.queued)
         return;
     assert(requests->queued_count > 0);
-    request->queued = false;
+    request->admission.queued = false;
     requests->queued_count--;
-    if (request->queue_previous)
-        request->queue_previous->queue_next = request->queue_next;
+    if (request->admission.queue_previous)
+        request->admission.queue_previous->admission.queue_next = request->admission.queue_next;
     else
-        requests->first_queued = request->queue_next;
-    if (request->queue_next)
-        request->queue_next->queue_previous = request->queue_previous;
+        requests->first_queued = request->admission.queue_next;
+    if (request->admission.queue_next)
+        request->admission.queue_next->admission.queue_previous = request->admission.queue_previous;
     else
-        requests->last_queued = request->queue_previous;
+        requests->last_queued = request->admission.queue_previous;
 }
 
 void request_wait_for_disk(struct requests *requests, struct request *request, bool synced)
@@ -102,19 +102,19 @@ void request_wait_for_disk(struct requests *requests, struct request *request, b
     struct request **first = synced ? &requests->first_synced : &requests->first_written;
     struct request **last = synced ? &requests->last_synced : &requests->last_written;
 
-    assert(!request->waits_written && !request->waits_synced);
+    assert(!request->writing.waits_written && !request->writing.waits_synced);
     if (synced) {
         effects_add(requests->env->effects,
                     &(struct effect){.kind = EFFECT_DISK_SYNC,
-                                     .after = {.write = request->written, .synced = true}},
+                                     .after = {.write = request->writing.written, .synced = true}},
                     bytes_of(NULL, 0));
     }
-    request->waits_synced = synced;
-    request->waits_written = !synced;
-    request->wait_next = NULL;
-    request->wait_previous = *last;
+    request->writing.waits_synced = synced;
+    request->writing.waits_written = !synced;
+    request->writing.wait_next = NULL;
+    request->writing.wait_previous = *last;
     if (*last)
-        (*last)->wait_next = request;
+        (*last)->writing.wait_next = request;
     else
         *first = request;
     *last = request;
@@ -123,21 +123,21 @@ void request_wait_for_disk(struct requests *requests, struct request *request, b
 void request_stop_waiting(struct requests *requests, struct request *request)
 {
     struct request **first =
-        request->waits_synced ? &requests->first_synced : &requests->first_written;
+        request->writing.waits_synced ? &requests->first_synced : &requests->first_written;
     struct request **last =
-        request->waits_synced ? &requests->last_synced : &requests->last_written;
+        request->writing.waits_synced ? &requests->last_synced : &requests->last_written;
 
-    if (!request->waits_synced && !request->waits_written)
+    if (!request->writing.waits_synced && !request->writing.waits_written)
         return;
-    if (request->wait_previous)
-        request->wait_previous->wait_next = request->wait_next;
+    if (request->writing.wait_previous)
+        request->writing.wait_previous->writing.wait_next = request->writing.wait_next;
     else
-        *first = request->wait_next;
-    if (request->wait_next)
-        request->wait_next->wait_previous = request->wait_previous;
+        *first = request->writing.wait_next;
+    if (request->writing.wait_next)
+        request->writing.wait_next->writing.wait_previous = request->writing.wait_previous;
     else
-        *last = request->wait_previous;
-    request->waits_written = request->waits_synced = false;
+        *last = request->writing.wait_previous;
+    request->writing.waits_written = request->writing.waits_synced = false;
 }
 
 void request_charge(struct requests *requests, struct request *request, uint64_t bytes)
@@ -149,13 +149,13 @@ void request_charge(struct requests *requests, struct request *request, uint64_t
 static void abandon_calls(struct request *request)
 {
     for (unsigned i = 0; i < request->place.list.count; i++) {
-        if (request->get_calls[i])
-            call_abandon(TAKE(request->get_calls[i]));
-        if (request->put_calls[i])
-            call_abandon(TAKE(request->put_calls[i]));
+        if (request->read_calls[i])
+            call_abandon(TAKE(request->read_calls[i]));
+        if (request->write_calls[i])
+            call_abandon(TAKE(request->write_calls[i]));
     }
-    if (request->forward_call)
-        call_abandon(TAKE(request->forward_call));
+    if (request->forwarding.call)
+        call_abandon(TAKE(request->forwarding.call));
 }
 
 /* Keeps the buffer for the next request, unless it is large. */
@@ -250,12 +250,12 @@ void request_arm(struct requests *requests, struct request *request)
     uint64_t at_ms = request->half_told ? request->deadline_ms : request->half_ms;
 
     assert(!request->done);
-    if (request->stage == REQUEST_READING && !request->hedged) {
+    if (request->stage == REQUEST_READING && !request->reading.hedged) {
         uint64_t p95_us = 0;
 
         for (unsigned i = 0; i < request->place.list.count; i++)
-            if (request->get_calls[i])
-                p95_us = MAX(p95_us, request->get_calls[i]->lane->peer->latency.p95_us);
+            if (request->read_calls[i])
+                p95_us = MAX(p95_us, request->read_calls[i]->lane->peer->latency.p95_us);
         at_ms = MIN(at_ms, requests->env->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1));
     }
     if (at_ms <= requests->env->now_ms)
@@ -270,15 +270,4 @@ void request_draw_id(struct requests *requests, struct request *request)
     static_assert(sizeof(drawn) == REQUEST_ID_SIZE, "two draws make an id");
     memcpy(request->options.request_id.bytes, drawn, sizeof(drawn));
     request_id_stamp(&request->options.request_id, requests->env->wall_ms);
-}
-
-bool request_mints(const struct request *request)
-{
-    return request->method == RPC_PUT ||
-           (request->options.lww && !context_token_is_empty(request->options.context));
-}
-
-bool request_repeatable(const struct request *request)
-{
-    return request_mints(request) || request->options.context.data;
 }

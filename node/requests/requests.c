@@ -41,7 +41,7 @@ static void own_read_run(void *owner, struct replica_op *op, int outcome,
                          const struct store_record *record)
 {
     struct requests *requests = owner;
-    struct request *request = CONTAINER_OF(op, struct request, read.op);
+    struct request *request = CONTAINER_OF(op, struct request, reading.own.op);
 
     assert(request->busy > 0);
     request->busy--;
@@ -53,7 +53,7 @@ static void own_write_run(void *owner, struct replica_op *op, int outcome,
                           const struct store_record *record)
 {
     struct requests *requests = owner;
-    struct request *request = CONTAINER_OF(op, struct request, write_op);
+    struct request *request = CONTAINER_OF(op, struct request, writing.op);
 
     assert(request->busy > 0);
     request->busy--;
@@ -65,10 +65,10 @@ static void own_copy_is_there(struct requests *requests, struct request *request
 {
     struct write_event event = {.kind = failed ? WRITE_FAILED : WRITE_ACK,
                                 .target = (unsigned)request->place.self,
-                                .durable = request->waits_synced,
+                                .durable = request->writing.waits_synced,
                                 .outcome = MESSAGE_DISK_FAILED};
 
-    assert(request->waits_written != request->waits_synced);
+    assert(request->writing.waits_written != request->writing.waits_synced);
     request_stop_waiting(requests, request);
     advance(requests, request, writing_step(requests, request, &event));
 }
@@ -78,23 +78,14 @@ void requests_durable(struct requests *requests)
     bool failed = requests->replica->disk_failed;
 
     while (requests->first_written &&
-           (failed || requests->first_written->written <= requests->replica->written))
+           (failed || requests->first_written->writing.written <= requests->replica->written))
         own_copy_is_there(requests, requests->first_written, failed);
     while (requests->first_synced &&
-           (failed || requests->first_synced->written <= requests->replica->synced))
+           (failed || requests->first_synced->writing.written <= requests->replica->synced))
         own_copy_is_there(requests, requests->first_synced, failed);
 }
 
 /* --- the beginning --- */
-
-/* An owner that is still copying may lack the key's siblings, so it prefers to forward. */
-static bool coordinates(const struct request *request)
-{
-    const struct place *place = &request->place;
-
-    return place_is_own(place) &&
-           (place->self < (int)place->list.owner_count || request->forwarded_here);
-}
 
 void requests_start_serving(struct requests *requests)
 {
@@ -129,60 +120,50 @@ static bool needs_first_links(const struct requests *requests, const struct requ
     if (now_ms >= requests->linking_until_ms ||
         now_ms + LINKING_CHECK_MS >= (request->begun_us / 1000 + request->half_ms) / 2)
         return false;
-    if (request->method != RPC_GET)
+    if (request_writes(request))
         needed = MAX(request->w, MAX(request->pw, request->dw));
-    if (request->method == RPC_GET || request->options.overwrite || !request_repeatable(request))
+    if (request->options.overwrite || !request_repeatable(request))
         needed = MAX(needed, MAX(request->r, request->pr));
     return lacks_links(requests, request, (1U << request->place.list.owner_count) - 1, needed) ||
-           (request->method != RPC_GET &&
+           (request_writes(request) &&
             lacks_links(requests, request, request->place.other_owners, needed));
 }
 
-/* R-coordinator: a get is coordinated where it arrives, a write at an owner. */
 static enum request_next route(struct requests *requests, struct request *request)
 {
     assert(!request->place.epoch);
     cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), request->bucket,
                   request->key, &request->place);
     for (unsigned i = 0; i < request->place.list.count; i++)
-        request->get_calls[i] = request->put_calls[i] = NULL;
+        request->read_calls[i] = request->write_calls[i] = NULL;
     if (!options_resolve(requests, request))
         return REQUEST_ENDS;
-    request->linking = needs_first_links(requests, request);
-    if (request->linking) {
+    request->admission.linking = needs_first_links(requests, request);
+    if (request->admission.linking) {
         timers_set(&requests->timers, &request->timer, requests->env->now_ms + LINKING_CHECK_MS);
         return REQUEST_WAITS;
     }
-    if (request->method == RPC_GET)
-        return options_open_context(requests, request) ? REQUEST_READS : REQUEST_ENDS;
-    request_arm(requests, request);
-    if (coordinates(request))
-        return REQUEST_WRITES;
-    if (!request->options.overwrite || request->options.lww)
-        return REQUEST_FORWARDS;
-    request->reads_for_owner = true;
-    request_name(requests, request);
-    return REQUEST_READS;
+    return request->operation->start(requests, request);
+}
+
+static uint64_t *counter_of(struct requests *requests, const struct operation *operation)
+{
+    return (uint64_t *)((char *)&requests->env->counters + operation->counter);
 }
 
 void request_begin(struct requests *requests, struct request *request)
 {
-    assert(!request->begun && !request->queued);
-    request->begun = true;
-    requests->expected_bytes += request->expected;
-    if (request->hop) {
+    assert(!request->admission.begun && !request->admission.queued);
+    request->admission.begun = true;
+    requests->expected_bytes += request->admission.expected;
+    if (request->forwarding.hop) {
         advance(requests, request, forwarding_hop(requests, request));
         return;
     }
-    if (request->method == RPC_GET)
-        requests->env->counters.gets += !request->counted;
-    else if (request->method == RPC_PUT)
-        requests->env->counters.puts++;
-    else
-        requests->env->counters.deletes++;
-    request->read.op.owner = request->write_op.owner = requests;
-    request->read.op.run = own_read_run;
-    request->write_op.run = own_write_run;
+    *counter_of(requests, request->operation) += !request->admission.counted;
+    request->reading.own.op.owner = request->writing.op.owner = requests;
+    request->reading.own.op.run = own_read_run;
+    request->writing.op.run = own_write_run;
     advance(requests, request, route(requests, request));
 }
 
@@ -195,14 +176,14 @@ void requests_reply(struct requests *requests, const struct call_for *call,
     enum request_next next;
 
     assert(!request->done);
-    __builtin_prefetch(request->method == RPC_GET ? request->read_quorum.first_reply.data
-                                                  : request->body.data);
+    __builtin_prefetch(request_writes(request) ? request->body.data
+                                               : request->read_quorum.first_reply.data);
     request_prefetch(request->previous, request->method); /* it began next */
     if (call->kind == CALL_FORWARD) {
-        request->forward_call = NULL;
+        request->forwarding.call = NULL;
         next = forwarding_reply(requests, request, message);
     } else if (call->kind == CALL_GET) {
-        request->get_calls[call->target] = NULL;
+        request->read_calls[call->target] = NULL;
         next = reading_reply(requests, request, call->target, message);
     } else {
         struct write_event event = {.kind =
@@ -211,14 +192,13 @@ void requests_reply(struct requests *requests, const struct call_for *call,
                                     .durable = message->flags & MESSAGE_SYNC,
                                     .outcome = message->outcome};
 
-        request->put_calls[call->target] = NULL;
+        request->write_calls[call->target] = NULL;
         next = writing_step(requests, request, &event);
     }
     advance(requests, request, next);
 }
 
-/* For a read or a copy that is the same as a refusal. A lost coordinator may have done the write.
- */
+/* A lost read or copy counts as refused. A lost coordinator may have applied the write. */
 void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome)
 {
     struct request *request = call->owner;
@@ -229,7 +209,7 @@ void requests_failed(struct requests *requests, const struct call_for *call, uns
         requests_reply(requests, call, &(struct message){.outcome = outcome});
         return;
     }
-    request->forward_call = NULL;
+    request->forwarding.call = NULL;
     advance(requests, request, forwarding_lost(requests, request));
 }
 
@@ -246,21 +226,21 @@ void requests_down(struct requests *requests, const struct call_for *call)
         next = writing_step(requests, request,
                             &(struct write_event){.kind = WRITE_DOWN, .target = call->target});
     } else if (request_repeatable(request)) {
-        call_abandon(TAKE(request->forward_call));
+        call_abandon(TAKE(request->forwarding.call));
         next = forwarding_lost(requests, request);
     }
     advance(requests, request, next);
 }
 
-/* --- time (R-deadline) --- */
+/* --- time --- */
 
-/* For a request that no coordinator machine watches. */
+/* For a request that no quorum watches. */
 static enum request_next fail_late(struct requests *requests, struct request *request)
 {
     struct rpc_details details = RPC_NOT_APPLIED;
 
     assert(requests->env->now_ms >= request->deadline_ms);
-    if (request->queued) {
+    if (request->admission.queued) {
         details.retry_after_ms = RETRY_SOON_MS;
         return request_fail(requests, request, RPC_OVERLOADED, &details,
                             "this node has too much under way to begin this in its time "
@@ -272,7 +252,7 @@ static enum request_next fail_late(struct requests *requests, struct request *re
         return request_fail(requests, request, RPC_TIMEOUT, &details,
                             "this node's disk did not answer in time");
     }
-    if (request->method == RPC_GET) {
+    if (!request_writes(request)) {
         return request_fail(requests, request, RPC_TIMEOUT, &details,
                             "the loop that has this key did not answer in time");
     }
@@ -282,26 +262,12 @@ static enum request_next fail_late(struct requests *requests, struct request *re
         "the owner that coordinates this request did not answer in time; it may have been done");
 }
 
-static enum request_next get_timer(struct requests *requests, struct request *request, bool over,
-                                   bool half)
-{
-    struct read_event event = {.kind = over ? READ_DEADLINE : half ? READ_HALF : READ_HEDGE};
-    bool before_write = request->method != RPC_GET; /* must leave time for the write */
-
-    assert(request->get_started);
-    request->hedged |= event.kind == READ_HEDGE;
-    if (event.kind == READ_HALF && before_write)
-        event.kind = READ_DEADLINE;
-    request_arm(requests, request);
-    return reading_step(requests, request, &event);
-}
-
 /* Meanwhile the node may have been paused, or have learned that it was removed. */
 static enum request_next route_again(struct requests *requests, struct request *request, bool over)
 {
     const struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->options.retry);
 
-    assert(request->linking);
+    assert(request->admission.linking);
     if (!over && !requests->cluster->is_out) {
         epoch_free(TAKE(request->place.epoch));
         return route(requests, request);
@@ -319,13 +285,13 @@ static enum request_next on_request_timer(struct requests *requests, struct requ
     bool half = requests->env->now_ms >= request->half_ms && !request->half_told;
 
     assert(!request->done);
-    if (request->linking)
+    if (request->admission.linking)
         return route_again(requests, request, over);
     request->half_told |= half;
     if (request->stage == REQUEST_READING)
-        return get_timer(requests, request, over, half);
+        return reading_timer(requests, request, over, half);
     request_arm(requests, request);
-    if (request->put_started) {
+    if (request->writing.started) {
         return writing_step(requests, request,
                             &(struct write_event){.kind = over ? WRITE_DEADLINE : WRITE_HALF});
     }
@@ -333,7 +299,7 @@ static enum request_next on_request_timer(struct requests *requests, struct requ
         return fail_late(requests, request);
     if (!half || request->stage != REQUEST_WRITING || !forwarding_finds_owner(requests, request))
         return REQUEST_WAITS;
-    request->refusal = MESSAGE_OVERLOADED; /* R-slow: the own disk has not read the record yet */
+    request->forwarding.refusal = MESSAGE_OVERLOADED; /* the own disk has not read the record yet */
     return REQUEST_DECLINES;
 }
 
@@ -361,7 +327,6 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
 
 void requests_fini(struct requests *requests)
 {
-
     while (requests->first) {
         requests->first->answered = true;
         requests->first->busy = 0;

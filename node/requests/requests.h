@@ -4,7 +4,7 @@
  * timers and their queue. Only the files at the top of node/ call it.
  *
  * admission.c lets a request in. requests.c takes it through forwarding.c, reading.c and
- * writing.c, and answer.c answers it. */
+ * writing.c, and answer.c answers it. operations/ holds what is special to each method. */
 #pragma once
 
 #include "node/base/timers.h"

@@ -13,7 +13,7 @@ enum {
 
 static const char *stage_text(const struct request *request)
 {
-    if (request->queued || request->linking || !request->begun)
+    if (request->admission.queued || request->admission.linking || !request->admission.begun)
         return "queued";
     switch (request->stage) {
     case REQUEST_FORWARDED:
@@ -23,7 +23,7 @@ static const char *stage_text(const struct request *request)
     case REQUEST_WRITING:
         break;
     }
-    return request->put_started ? "writing" : "local-write";
+    return request->writing.started ? "writing" : "local-write";
 }
 
 /* The nodes that were asked to coordinate; the last one answered, or was waited for. */
@@ -33,7 +33,7 @@ static void append_coordinators(const struct request *request, struct buffer *te
     for (unsigned i = 0; i < request->place.list.count; i++) {
         const char *name;
 
-        if (!(request->forward_tried & (1U << i)))
+        if (!(request->forwarding.tried & (1U << i)))
             continue;
         name = place_member(&request->place, i)->name;
         if (text->size > 0)
@@ -62,7 +62,7 @@ static uint64_t next_forward_us(const struct requests *requests, const struct re
     uint64_t next_us = requests->env->now_us;
 
     for (unsigned i = 0; i < request->place.list.count; i++)
-        if (request->forward_tried & (1U << i) && request->forwarded_us[i] > after_us)
+        if (request->forwarding.tried & (1U << i) && request->forwarded_us[i] > after_us)
             next_us = MIN(next_us, request->forwarded_us[i]);
     return next_us;
 }
@@ -70,27 +70,29 @@ static uint64_t next_forward_us(const struct requests *requests, const struct re
 /* Nodes are asked in parallel, so the slowest one held the request up. */
 static struct held_up find_held_up(const struct requests *requests, const struct request *request)
 {
-    const uint64_t read_us = request->write_us ? request->write_us : requests->env->now_us;
+    const uint64_t read_us =
+        request->writing.begun_us ? request->writing.begun_us : requests->env->now_us;
     struct held_up longest = {requests->env->config.name, 0};
 
-    assert(!request->put_started || request->place.self >= 0);
-    if (!request->begun || request->hop)
+    assert(!request->writing.started || request->place.self >= 0);
+    if (!request->admission.begun || request->forwarding.hop)
         longest.us = requests->env->now_us - request->begun_us;
-    consider(&longest, requests->env->config.name, request->write_us,
-             request->put_started ? request->write_quorum.targets[request->place.self].asked_us
-                                  : next_forward_us(requests, request, request->write_us));
+    consider(&longest, requests->env->config.name, request->writing.begun_us,
+             request->writing.started
+                 ? request->write_quorum.targets[request->place.self].asked_us
+                 : next_forward_us(requests, request, request->writing.begun_us));
     for (unsigned i = 0; i < request->place.list.count; i++) {
         const char *name = place_member(&request->place, i)->name;
         const struct read_target *get = &request->read_quorum.targets[i];
         const struct write_target *put = &request->write_quorum.targets[i];
 
-        if (request->get_started)
+        if (request->reading.started)
             consider(&longest, name, get->asked_us, get->answered_us ? get->answered_us : read_us);
-        if (request->put_started) {
+        if (request->writing.started) {
             consider(&longest, name, put->asked_us,
                      put->answered_us ? put->answered_us : requests->env->now_us);
         }
-        if (request->forward_tried & (1U << i)) {
+        if (request->forwarding.tried & (1U << i)) {
             consider(&longest, name, request->forwarded_us[i],
                      next_forward_us(requests, request, request->forwarded_us[i]));
         }
@@ -106,9 +108,9 @@ static void log_slow(struct requests *requests, const struct request *request, e
 
     effects_escape(&bucket, request->bucket);
     effects_escape(&key, request->key);
-    if (request->begun && request->stage == REQUEST_FORWARDED)
+    if (request->admission.begun && request->stage == REQUEST_FORWARDED)
         append_coordinators(request, &asked);
-    else if (request->begun)
+    else if (request->admission.begun)
         explain_text(requests, request, &asked);
     effects_log(requests->env->effects, LOG_WARNING,
                 "request-slow method=%s bucket=\"%.*s\" key=\"%.*s\" ms=%" PRIu64
@@ -116,7 +118,7 @@ static void log_slow(struct requests *requests, const struct request *request, e
                 " asked=\"%.*s\" unlogged=%" PRIu64,
                 rpc_method_text(request->method), (int)bucket.size, (const char *)bucket.data,
                 (int)key.size, (const char *)key.data, took_us / 1000, rpc_error_text(code),
-                request->client ? "client" : "peer", stage_text(request), held_up.name,
+                request->answer.client ? "client" : "peer", stage_text(request), held_up.name,
                 held_up.us / 1000, (int)MIN(asked.size, (size_t)ASKED_SIZE_MAX),
                 (const char *)asked.data, requests->slow_unlogged);
 }
@@ -146,15 +148,15 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
     uint64_t slow_us = requests->env->config.slow_request_ms * UINT64_C(1000);
 
     assert(!request->answered);
-    if (request->client) {
+    if (request->answer.client) {
         requests->env->counters.requests[request->method][code]++;
         histogram_add(&requests->env->counters.request_us[metrics_data_method(request->method)],
                       &histogram_time, took_us);
         if (top_wants(&requests->clients->top, requests->env->now_ms, took_us)) {
-            clients_sample(requests->clients, request->client,
+            clients_sample(requests->clients, request->answer.client,
                            (struct top_request){.now_ms = requests->env->now_ms,
                                                 .took_us = took_us,
-                                                .write = request->method != RPC_GET,
+                                                .write = request_writes(request),
                                                 .bucket = request->bucket,
                                                 .key = request->key});
         }

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `delete`: removes the values that its context covers. Without a context it reads first, and
+ * removes what it has found. With `lww` it adds a version without a value instead. */
+#include "node/requests/request.h"
+#include "proto/model/context_token.h"
+
+/* A delete with the empty context changes nothing, not even with `lww`. */
+static bool delete_mints(const struct rpc_options *options)
+{
+    return options->lww && !context_token_is_empty(options->context);
+}
+
+static bool delete_repeatable(const struct rpc_options *options)
+{
+    return delete_mints(options) || options->context.data;
+}
+
+static bool delete_needs_read(const struct rpc_options *options)
+{
+    return delete_mints(options) ? options->retry : !options->context.data;
+}
+
+static uint64_t delete_hash_content(const struct request *request)
+{
+    (void)request;
+    return UINT64_MAX;
+}
+
+static bool delete_after_read(struct requests *requests, struct request *request)
+{
+    const struct read_quorum *read = &request->read_quorum;
+
+    if (delete_mints(&request->options) || request->has_context)
+        return true;
+    if (read->outcome != READ_OK && !read_quorum_may_delete(read)) {
+        const struct rpc_details details = {.needed = (int)request->r,
+                                            .got = (int)read_quorum_counted(read),
+                                            .may_apply = false,
+                                            .retry_after_ms = RPC_UNSAID};
+
+        request_fail(
+            requests, request, RPC_INCOMPLETE, &details,
+            "a delete without a context reads first, and fewer than r=%u replicas answered",
+            request->r);
+        return false;
+    }
+    change_take_read_context(requests, request);
+    if (read->outcome == READ_E_DAMAGED)
+        version_vector_add(&request->context.clock, DAMAGE_DOT);
+    return true;
+}
+
+/* A delete without a context leaves its id, so that its other attempts remove nothing newer. */
+static void delete_found(struct request *request, struct object *object)
+{
+    assert(request->reading.started);
+    if (change_is_named(request) && request->context.clock.count > 0) {
+        context_mark(&request->context, &request->writing.name,
+                     request->options.retry ? ATTEMPT_RETRY : ATTEMPT_FIRST);
+    }
+    object_delete(object, &request->context);
+}
+
+/* A delete that stores nothing reports as its acks the nodes that answered a read. */
+static bool must_read_for_acks(const struct request *request, const struct object *object)
+{
+    return !request->reading.started && object_empty(object) &&
+           context_token_is_empty(request->options.context);
+}
+
+static enum request_next delete_apply(struct requests *requests, struct request *request,
+                                      struct object_change *change)
+{
+    if (must_read_for_acks(request, change->object))
+        return REQUEST_READS;
+    if (delete_mints(&request->options)) {
+        if (!change_find_attempt(requests, request, change))
+            change_add_version(requests, request, change,
+                               &(struct version){.flags = VERSION_DELETED});
+        return REQUEST_WRITES;
+    }
+    if (request->options.context.data)
+        object_delete(change->object, &request->context);
+    else if (!change_find_attempt(requests, request, change))
+        delete_found(request, change->object);
+    if (!request->writing.was_applied || request->options.retry)
+        return REQUEST_WRITES;
+    /* A late first attempt has no client any more. A new delete must not seem to succeed. */
+    return request_fail(
+        requests, request, RPC_BAD_REQUEST, &RPC_MAY_APPLY(true),
+        "a delete with this 'request_id' was applied before; give each write its own id");
+}
+
+/* The answer's context covers what was deleted, and nothing newer. */
+static unsigned delete_describe(struct requests *requests, const struct request *request,
+                                const struct object *object, struct buffer *entries)
+{
+    const struct object *found = &request->read_quorum.merged;
+    bool knows = !request->writing.was_applied && !request->options.lww;
+
+    (void)object;
+    if (request->options.context.data) {
+        pack_str(entries, "context");
+        pack_bin(entries, request->options.context);
+    } else {
+        answer_pack_context(requests, request, knows ? answer_context(requests, found) : NULL,
+                            entries);
+    }
+    return 1;
+}
+
+const struct operation delete_operation = {
+    .counter = offsetof(struct counters, deletes),
+    .start = forwarding_route,
+    .repeatable = delete_repeatable,
+    .needs_read = delete_needs_read,
+    .plan_read = writing_plan_read,
+    .mints = delete_mints,
+    .hash_content = delete_hash_content,
+    .after_read = delete_after_read,
+    .apply = delete_apply,
+    .describe = delete_describe,
+};

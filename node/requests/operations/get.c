@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `get`: reads from a quorum, and answers with the values and their context. */
+#include "node/requests/request.h"
+
+/* A get is coordinated where it arrives. */
+static enum request_next get_start(struct requests *requests, struct request *request)
+{
+    return options_open_context(requests, request) ? REQUEST_READS : REQUEST_ENDS;
+}
+
+static void get_plan_read(struct requests *requests, struct request *request,
+                          struct read_options *options)
+{
+    if (request->has_context) {
+        place_add_former_owners(requests->cluster, &request->place);
+        options->context = &request->context;
+    }
+    options->ask_all = prng_chance(&requests->env->prng, requests->env->config.read_repair_chance);
+    if (request->reading.hint_for) { /* the new hint must have all that any owner has */
+        options->want_full = options->ask_all = true;
+        options->n = request->place.list.owner_count;
+    }
+}
+
+/* The key must not look absent. */
+static void pack_damaged_head(struct buffer *buffer)
+{
+    pack_entry_uint(buffer, "siblings", 1);
+    pack_str(buffer, "sizes");
+    pack_array(buffer, 1);
+    pack_uint(buffer, 0);
+}
+
+static void answer_values(struct requests *requests, struct request *request)
+{
+    struct buffer *answer = answer_begin(requests, request);
+    const struct read_quorum *read = &request->read_quorum;
+    struct context *context = answer_context(requests, &read->merged);
+    bool head = request->options.head;
+
+    assert(read->outcome == READ_OK || (head && read->outcome == READ_E_DAMAGED));
+    pack_map(answer, 4U + head + request->options.explain);
+    if (read->outcome == READ_OK)
+        answer_pack_values(requests, request, &read->merged, answer);
+    else
+        pack_damaged_head(answer);
+    if (context && read->outcome == READ_E_DAMAGED)
+        version_vector_add(&context->clock, DAMAGE_DOT);
+    if (context)
+        context->epoch = MIN(context->epoch, read->date);
+    answer_pack_context(requests, request, context, answer);
+    pack_str(answer, "answers");
+    pack_map(answer, 3);
+    pack_str(answer, "owners");
+    pack_uint(answer, read->answers.owners);
+    pack_str(answer, "fallbacks");
+    pack_uint(answer, read->answers.fallbacks);
+    pack_str(answer, "unknown");
+    pack_uint(answer, read->answers.unknown);
+    pack_str(answer, "layout");
+    pack_uint(answer, requests->cluster->layout->digest);
+    if (request->options.explain)
+        explain_read(requests, request, answer);
+    histogram_add(&requests->env->counters.siblings[0], &histogram_count,
+                  read->merged.version_count);
+    histogram_add(&requests->env->counters.get_bytes, &histogram_bytes, answer->size);
+    request_answer(requests, request, answer);
+}
+
+/* Names what failed: r, else pr, else the fetch of the values behind a digest. */
+static void fail_quorum(struct requests *requests, struct request *request,
+                        struct rpc_details *details, const char *lacking)
+{
+    const bool late = request->read_quorum.outcome == READ_E_TIMEOUT;
+    const bool owners = details->got >= details->needed;
+
+    assert(late || request->read_quorum.outcome == READ_E_UNAVAILABLE);
+    if (owners) {
+        details->needed = (int)request->pr;
+        details->got = (int)read_quorum_owners(&request->read_quorum);
+    }
+    if (details->got >= details->needed) {
+        request_fail(requests, request, RPC_TIMEOUT, details, "the values did not arrive in time%s",
+                     lacking);
+        return;
+    }
+    request_fail(requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, details,
+                 "%s=%d %s; %s that answered: %d%s", owners ? "pr" : "r", details->needed,
+                 late ? "was not met in time" : "cannot be met", owners ? "owners" : "nodes",
+                 details->got, lacking);
+}
+
+/* An operator should not have to guess why nodes that answer are not enough. */
+static void name_catching_up(const struct request *request, struct buffer *ret_words)
+{
+    const char *before = "; catching up, so that they do not count as owners: ";
+
+    assert(request->read_quorum.count == request->place.list.count);
+    for (unsigned i = 0; i < request->read_quorum.count; i++) {
+        const struct read_target *target = &request->read_quorum.targets[i];
+        const char *name = place_member(&request->place, i)->name;
+
+        if (!target->owner || target->caught_up || target->state <= READ_ASKED ||
+            target->state == READ_REFUSED)
+            continue;
+        buffer_append(ret_words, before, strlen(before));
+        buffer_append(ret_words, name, strlen(name));
+        before = ", ";
+    }
+    buffer_append_u8(ret_words, 0);
+}
+
+static void answer_failure(struct requests *requests, struct request *request)
+{
+    CLEANUP(buffer_fini) struct buffer words = {0};
+    struct rpc_details details = {.needed = (int)request->r,
+                                  .got = (int)read_quorum_counted(&request->read_quorum),
+                                  .may_apply = RPC_UNSAID,
+                                  .retry_after_ms = RETRY_LATER_MS};
+    const char *lacking;
+
+    assert(request->read_quorum.answered);
+    name_catching_up(request, &words);
+    lacking = (const char *)words.data;
+    switch (request->read_quorum.outcome) {
+    case READ_OK:
+    case READ_E_TOO_LARGE: /* reading.c answers it */
+        assert(false);
+        break;
+    case READ_E_UNAVAILABLE:
+    case READ_E_TIMEOUT:
+        fail_quorum(requests, request, &details, lacking);
+        break;
+    case READ_E_INCOMPLETE:
+        details.got = (int)read_quorum_owners(&request->read_quorum);
+        request_fail(requests, request, RPC_INCOMPLETE, &details,
+                     "nothing was found, but fewer than r=%u owners could say so%s", request->r,
+                     lacking);
+        break;
+    case READ_E_DAMAGED:
+        details.got = 0;
+        request_fail(
+            requests, request, RPC_INCOMPLETE, &details, "%s",
+            read_quorum_lost(&request->read_quorum)
+                ? "a damaged record may be the last copy of this key; put the key again, or delete "
+                  "it"
+                : "a damaged record may be of this key, and no owner that answered has a copy");
+        break;
+    case READ_E_STALE:
+        request_fail(requests, request, RPC_STALE, &details,
+                     "no owner that can be reached has what the given context covers");
+        break;
+    }
+}
+
+/* Client libraries read a context with these options before they delete. That read must succeed
+ * for a damaged key, or they could not delete it. */
+static bool prepares_delete(const struct request *request)
+{
+    const struct rpc_options *options = &request->options;
+
+    return options->head && (options->set & RPC_OPTION_NOTFOUND_OK) && !options->notfound_ok &&
+           !request->has_context && read_quorum_may_delete(&request->read_quorum);
+}
+
+static void get_answer_read(struct requests *requests, struct request *request)
+{
+    if (request->read_quorum.outcome == READ_OK || prepares_delete(request))
+        answer_values(requests, request);
+    else
+        answer_failure(requests, request);
+}
+
+const struct operation get_operation = {
+    .counter = offsetof(struct counters, gets),
+    .start = get_start,
+    .plan_read = get_plan_read,
+    .answer_read = get_answer_read,
+};

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An operation is a client's method that works on one key. Its file in this folder holds all that
+ * is special to it. The stages in node/requests hold the rest, and call it through this interface.
+ *
+ * To add one, write its file and give it a line in OPERATIONS. Its row in proto/wire/rpc_methods.h
+ * says whether it writes. put.c shows a write that uses the quorums. An operation with a
+ * coordinator of its own needs only the first group of members. */
+#pragma once
+
+#include "node/requests/read_quorum.h"
+#include "node/requests/requests.h"
+
+#define OPERATIONS(X)                                                                              \
+    X(RPC_GET, get_operation)                                                                      \
+    X(RPC_PUT, put_operation)                                                                      \
+    X(RPC_DELETE, delete_operation)
+
+/* What a request does next. Stages do not start each other: they return this to requests.c. */
+enum request_next {
+    REQUEST_WAITS,    /* for a peer, the disk or its timer */
+    REQUEST_READS,    /* reading.c */
+    REQUEST_HAS_READ, /* writing.c: the read before a write is done */
+    REQUEST_WRITES,   /* writing.c: this node coordinates the write */
+    REQUEST_FORWARDS, /* forwarding.c: to the next best coordinator */
+    REQUEST_DECLINES, /* forwarding.c: this node cannot coordinate; `refusal` says why */
+    REQUEST_ENDS,     /* it is answered, and nothing is left to do */
+};
+
+/* The coordinator's copy of a key, while a write changes it. */
+struct object_change {
+    const struct store_record *record; /* NULL: there is none, or it is damaged */
+    struct object *object;             /* decoded from `record` */
+    struct actor minted; /* the actor of the new version; all zeroes: none was added */
+};
+
+struct operation {
+    /* --- for admission, forwarding, deadlines and answers --- */
+
+    size_t counter; /* the offset in struct counters of the field that counts its requests */
+    /* Chooses the first stage, once the key's owners and the quorums are known. */
+    enum request_next (*start)(struct requests *requests, struct request *request);
+    /* Writes: whether a second coordinator may be asked while the first may still apply it. */
+    bool (*repeatable)(const struct rpc_options *options);
+    /* Writes: whether its coordinator must read from a quorum first. */
+    bool (*needs_read)(const struct rpc_options *options);
+    /* Optional: changes the options that an owner is sent. They may point into `scratch`. */
+    void (*prepare_forward)(const struct requests *requests, const struct request *request,
+                            struct buffer *scratch, struct rpc_options *onward);
+
+    /* --- for reading.c --- */
+
+    /* Completes the options of the read quorum. Writes use writing_plan_read. */
+    void (*plan_read)(struct requests *requests, struct request *request,
+                      struct read_options *options);
+    /* Reads: answers the client, also if the read quorum has failed. */
+    void (*answer_read)(struct requests *requests, struct request *request);
+
+    /* --- for writing.c, in the order of their use --- */
+
+    bool needs_space; /* it is refused when the disk is nearly full */
+    /* Whether it adds a version, which its request id names. */
+    bool (*mints)(const struct rpc_options *options);
+    /* Tells apart different writes that a client gave the same request id. */
+    uint64_t (*hash_content)(const struct request *request);
+    /* Uses the result of a read from a quorum. False: it has failed the request. */
+    bool (*after_read)(struct requests *requests, struct request *request);
+    /* Changes the object. REQUEST_WRITES: store it. REQUEST_READS: nothing was changed; call again
+     * after a read from a quorum. REQUEST_ENDS: it has failed the request. */
+    enum request_next (*apply)(struct requests *requests, struct request *request,
+                               struct object_change *change);
+    /* Packs its own entries of the answer's map, given the changed object. Returns how many. */
+    unsigned (*describe)(struct requests *requests, const struct request *request,
+                         const struct object *object, struct buffer *entries);
+};
+
+#define OPERATION_DECLARE(method, name) extern const struct operation name;
+OPERATIONS(OPERATION_DECLARE)
+
+static inline const struct operation *operation_of(enum rpc_method method)
+{
+#define OPERATION_ROW(method, name) [method] = &(name),
+    static const struct operation *const table[RPC_METHOD_END] = {OPERATIONS(OPERATION_ROW)};
+
+    assert(table[method]);
+    return table[method];
+}

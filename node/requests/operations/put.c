@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `put`: adds a value in place of those that its context covers. With `overwrite` it reads first,
+ * and replaces what it has found. */
+#include "node/requests/request.h"
+#include "proto/model/context_token.h"
+#include "repair/tree.h"
+
+/* A node that forwards an overwrite does the read itself: see put_prepare_forward. */
+static enum request_next put_start(struct requests *requests, struct request *request)
+{
+    enum request_next next = forwarding_route(requests, request);
+
+    if (next == REQUEST_WRITES || !request->options.overwrite || request->options.lww)
+        return next;
+    request->writing.reads_for_owner = true;
+    change_name(requests, request);
+    return REQUEST_READS;
+}
+
+static bool always(const struct rpc_options *options)
+{
+    (void)options;
+    return true;
+}
+
+static bool put_needs_read(const struct rpc_options *options)
+{
+    return options->retry || options->overwrite;
+}
+
+/* An overwrite goes on with the context of the read that was done here, so that all its
+ * attempts replace the same values. After an incomplete read the owner may see more. */
+static void put_prepare_forward(const struct requests *requests, const struct request *request,
+                                struct buffer *scratch, struct rpc_options *onward)
+{
+    if (!onward->overwrite || onward->lww || !request->has_context ||
+        request->writing.was_applied || request->read_quorum.outcome != READ_OK)
+        return;
+    onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
+    onward->set |= RPC_OPTION_CONTEXT;
+    assert(request->reading.started);
+    context_token_encode(&requests->env->keys, request->bucket, request->key, &request->context,
+                         scratch);
+    onward->context = buffer_bytes(scratch);
+}
+
+/* Not a CRC: all values that end in their own CRC would be equal. */
+static uint64_t put_hash_content(const struct request *request)
+{
+    return tree_hash(0, request->value);
+}
+
+static bool put_after_read(struct requests *requests, struct request *request)
+{
+    if (request->options.overwrite)
+        change_take_read_context(requests, request);
+    return true;
+}
+
+static enum request_next put_apply(struct requests *requests, struct request *request,
+                                   struct object_change *change)
+{
+    const uint64_t ttl_ms = request->options.ttl_ms;
+    struct version version = {.value = request->value,
+                              .expires_ms = ttl_ms ? requests->env->wall_ms + ttl_ms : 0};
+
+    if (!change_find_attempt(requests, request, change))
+        change_add_version(requests, request, change, &version);
+    return REQUEST_WRITES;
+}
+
+/* The client gets a context only if it knows all that the context covers. A retry may find its
+ * version replaced by others. */
+static unsigned put_describe(struct requests *requests, const struct request *request,
+                             const struct object *object, struct buffer *entries)
+{
+    bool alone = object->version_count == 1 &&
+                 request_id_same_name(&object->versions[0].request_id, &request->writing.name);
+    bool knows = alone || request->options.return_body;
+
+    answer_pack_context(requests, request, knows ? answer_context(requests, object) : NULL,
+                        entries);
+    return 1;
+}
+
+const struct operation put_operation = {
+    .counter = offsetof(struct counters, puts),
+    .start = put_start,
+    .repeatable = always,
+    .needs_read = put_needs_read,
+    .prepare_forward = put_prepare_forward,
+    .plan_read = writing_plan_read,
+    .needs_space = true,
+    .mints = always,
+    .hash_content = put_hash_content,
+    .after_read = put_after_read,
+    .apply = put_apply,
+    .describe = put_describe,
+};

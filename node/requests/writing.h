@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The stage of a request that changes the coordinator's copy and writes it to a quorum. */
+#pragma once
+
+#include "node/requests/operations/operation.h"
+#include "node/requests/write_quorum.h"
+
+/* Stands for the unknown versions of a damaged key, so that a delete has something to cover and
+ * leaves a tombstone. It names no value: no run is 0. */
+#define DAMAGE_DOT ((struct dot){.actor = {.run = 0, .e = 1}, .counter = 1})
+
+struct request_writing {
+    struct replica_op op; /* locks and reads the own copy */
+    uint64_t begun_us;    /* when `op` began; 0: it has not */
+    uint64_t written;     /* the write number of the own copy */
+    uint64_t predecessor; /* the item hash of the object that the write changed; 0: none */
+    struct request *wait_next, *wait_previous;
+    struct request_id name; /* the id under which the write is stored, but for its variant */
+    uint32_t siblings;      /* live versions after the write */
+    uint8_t body_entries;   /* in request->body */
+    bool started;           /* the own copy is changed, and request->write_quorum is valid */
+    bool waits_written, waits_synced; /* it is in that list of struct requests */
+    bool was_applied;                 /* by another attempt: spread what was read, change nothing */
+    bool found_damage;                /* the own copy is damaged, or is a damage marker */
+    bool replaces_damage; /* no owner has a readable copy, so the write starts the key anew */
+    bool reads_for_owner; /* this node only reads; then it forwards the write */
+};
+
+enum request_next writing_start(struct requests *requests, struct request *request);
+void writing_plan_read(struct requests *requests, struct request *request,
+                       struct read_options *options);
+enum request_next writing_after_read(struct requests *requests, struct request *request);
+enum request_next writing_own_copy(struct requests *requests, struct request *request, int outcome,
+                                   const struct store_record *record);
+enum request_next writing_step(struct requests *requests, struct request *request,
+                               struct write_event *event);
+
+/* change.c */
+void change_name(struct requests *requests, struct request *request); /* sets writing.name */
+/* Whether the client or a forwarding node gave the write a request id. */
+bool change_is_named(const struct request *request);
+/* Whether the object shows that another attempt of this write was applied. */
+bool change_was_applied(const struct request *request, const struct object *object);
+/* Makes the write replace all that its read has found. */
+void change_take_read_context(struct requests *requests, struct request *request);
+/* Sets and returns writing.was_applied. Joins the read's result into the object if the write needs
+ * it: to spread another attempt, or to order a last-write-wins write. */
+bool change_find_attempt(struct requests *requests, struct request *request,
+                         struct object_change *change);
+/* Adds `version` in place of what the request's context covers. The caller sets its value, type,
+ * expiry and VERSION_DELETED. */
+void change_add_version(struct requests *requests, struct request *request,
+                        struct object_change *change, struct version *version);
+
+/* explain.c: packs an entry of the answer's map. */
+void explain_write(const struct requests *requests, const struct request *request,
+                   struct buffer *buffer);
