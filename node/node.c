@@ -216,7 +216,7 @@ static inline void settle(struct node *node, bool turn_ends)
     replica_start(&node->replica, turn_ends);
     if (node->replica.damaged.bucket_size > 0)
         requests_heal(&node->requests, replica_take_damaged(&node->replica));
-    if (node->requests.first_queued)
+    if (node->requests.queued_count > 0)
         requests_begin_queued(&node->requests);
     if (node->env.facts_changed && node->replica.store)
         tell_facts(node);

@@ -267,7 +267,7 @@ self_test()
     plant tests/run 'pkil''l shoald' 'ends processes by name'
     plant node/a.c "$(printf '\\n%.0s' {1..600})" 'longer than 600 lines'
     # What looks like a breach and is none.
-    plant node/requests/a.c 'r = (struct rpc_request){.method = RPC_GET}; x = o->writes;' ''
+    plant node/requests/a.c 'r = (struct rpc_request){.method = RPC_GET}; x = o->needs_space;' ''
     plant node/requests/operations/a.c 'x = r->method == RPC_PUT;' ''
     plant node/io/a.c '#include <ev.h>\n#include "node/node.h"\nx = clock_gettime(0, &now);' ''
     plant proto/a.c '#include <msgpack.h>\n/* malloc(1) and\n time(0) */ mem_free(x); // free(x)' ''

@@ -139,9 +139,9 @@ static bool may_begin_large(const struct requests *requests, const struct reques
 
 void requests_begin_queued(struct requests *requests)
 {
-    while (requests->first_queued && may_begin_large(requests, requests->first_queued)) {
-        struct request *request = requests->first_queued;
+    struct request *request;
 
+    while ((request = TAILQ_FIRST(&requests->queued)) && may_begin_large(requests, request)) {
         assert(request->admission.queued);
         request_unqueue(requests, request);
         if (map_get(&requests->clients->connections, request->answer.client)) {
@@ -158,12 +158,7 @@ static void enqueue(struct requests *requests, struct request *request)
     assert(request->answer.client != 0);
     request->admission.queued = true;
     requests->queued_count++;
-    request->admission.queue_previous = requests->last_queued;
-    if (requests->last_queued)
-        requests->last_queued->admission.queue_next = request;
-    else
-        requests->first_queued = request;
-    requests->last_queued = request;
+    TAILQ_INSERT_TAIL(&requests->queued, request, admission.in_queue);
     request_arm(requests, request);
 }
 
@@ -219,8 +214,8 @@ static void refuse_late(struct requests *requests, struct request *request)
     request_release(requests, request);
 }
 
-/* The time that a write has `waited_ms` unread counts toward its timeout. A late get
- * does no harm. */
+/* The time that a write has `waited_ms` unread counts toward its timeout. A late get does no harm.
+ */
 static void start_request(struct requests *requests, struct request *request, uint32_t timeout_ms,
                           uint64_t waited_ms)
 {
@@ -239,7 +234,7 @@ static void start_request(struct requests *requests, struct request *request, ui
     }
     request->half_ms = requests->env->now_ms + MAX(1U, request_remaining_ms(requests, request) / 2);
     if (request->admission.expected <= MODEST_BYTES || request->admission.first ||
-        (!requests->first_queued && may_begin_large(requests, request))) {
+        (TAILQ_EMPTY(&requests->queued) && may_begin_large(requests, request))) {
         request_begin(requests, request);
         return;
     }

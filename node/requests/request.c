@@ -87,20 +87,12 @@ void request_unqueue(struct requests *requests, struct request *request)
     assert(requests->queued_count > 0);
     request->admission.queued = false;
     requests->queued_count--;
-    if (request->admission.queue_previous)
-        request->admission.queue_previous->admission.queue_next = request->admission.queue_next;
-    else
-        requests->first_queued = request->admission.queue_next;
-    if (request->admission.queue_next)
-        request->admission.queue_next->admission.queue_previous = request->admission.queue_previous;
-    else
-        requests->last_queued = request->admission.queue_previous;
+    TAILQ_REMOVE(&requests->queued, request, admission.in_queue);
 }
 
 void request_wait_for_disk(struct requests *requests, struct request *request, bool synced)
 {
-    struct request **first = synced ? &requests->first_synced : &requests->first_written;
-    struct request **last = synced ? &requests->last_synced : &requests->last_written;
+    struct request_queue *queue = synced ? &requests->unsynced : &requests->unwritten;
 
     assert(!request->writing.waits_written && !request->writing.waits_synced);
     if (synced) {
@@ -111,32 +103,15 @@ void request_wait_for_disk(struct requests *requests, struct request *request, b
     }
     request->writing.waits_synced = synced;
     request->writing.waits_written = !synced;
-    request->writing.wait_next = NULL;
-    request->writing.wait_previous = *last;
-    if (*last)
-        (*last)->writing.wait_next = request;
-    else
-        *first = request;
-    *last = request;
+    TAILQ_INSERT_TAIL(queue, request, writing.in_queue);
 }
 
 void request_stop_waiting(struct requests *requests, struct request *request)
 {
-    struct request **first =
-        request->writing.waits_synced ? &requests->first_synced : &requests->first_written;
-    struct request **last =
-        request->writing.waits_synced ? &requests->last_synced : &requests->last_written;
-
-    if (!request->writing.waits_synced && !request->writing.waits_written)
-        return;
-    if (request->writing.wait_previous)
-        request->writing.wait_previous->writing.wait_next = request->writing.wait_next;
-    else
-        *first = request->writing.wait_next;
-    if (request->writing.wait_next)
-        request->writing.wait_next->writing.wait_previous = request->writing.wait_previous;
-    else
-        *last = request->writing.wait_previous;
+    if (request->writing.waits_synced)
+        TAILQ_REMOVE(&requests->unsynced, request, writing.in_queue);
+    else if (request->writing.waits_written)
+        TAILQ_REMOVE(&requests->unwritten, request, writing.in_queue);
     request->writing.waits_written = request->writing.waits_synced = false;
 }
 

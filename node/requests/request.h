@@ -18,7 +18,7 @@ enum request_stage {
 struct request_admission {
     uint64_t charged;  /* bytes that count against its client until it is answered */
     uint64_t expected; /* bytes that it will probably need; they count there too */
-    struct request *queue_next, *queue_previous;
+    TAILQ_ENTRY(request) in_queue;
     bool first; /* a client's first request skips the queue */
     bool blind; /* a write that reads nothing first and returns no values */
     bool queued, begun;

@@ -73,16 +73,22 @@ static void own_copy_is_there(struct requests *requests, struct request *request
     advance(requests, request, writing_step(requests, request, &event));
 }
 
+/* Wakes the requests whose writes the disk has done, up to the write number `done`. */
+static void wake_waiting(struct requests *requests, struct request_queue *queue, uint64_t done,
+                         bool failed)
+{
+    struct request *request;
+
+    while ((request = TAILQ_FIRST(queue)) && (failed || request->writing.written <= done))
+        own_copy_is_there(requests, request, failed);
+}
+
 void requests_durable(struct requests *requests)
 {
     bool failed = requests->replica->disk_failed;
 
-    while (requests->first_written &&
-           (failed || requests->first_written->writing.written <= requests->replica->written))
-        own_copy_is_there(requests, requests->first_written, failed);
-    while (requests->first_synced &&
-           (failed || requests->first_synced->writing.written <= requests->replica->synced))
-        own_copy_is_there(requests, requests->first_synced, failed);
+    wake_waiting(requests, &requests->unwritten, requests->replica->written, failed);
+    wake_waiting(requests, &requests->unsynced, requests->replica->synced, failed);
 }
 
 /* --- the beginning --- */
@@ -321,6 +327,9 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
                                   .peers = replica->peers,
                                   .replica = replica,
                                   .clients = clients};
+    TAILQ_INIT(&requests->queued);
+    TAILQ_INIT(&requests->unwritten);
+    TAILQ_INIT(&requests->unsynced);
     /* Room for all requests of one client, and for some of others. */
     requests->overload.least = replica->env->config.client_requests_max * 5 / 4;
 }

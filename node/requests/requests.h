@@ -12,6 +12,10 @@
 #include "node/replica/replica.h"
 #include "node/requests/overload.h"
 
+#include <sys/queue.h>
+
+TAILQ_HEAD(request_queue, request);
+
 struct requests {
     struct env *env;
     const struct cluster *cluster;
@@ -21,17 +25,17 @@ struct requests {
 
     struct request *first, *free_request; /* both chained by `next` */
     unsigned count, free_count;
-    struct request *first_queued, *last_queued; /* not begun: others must be answered first */
+    struct request_queue queued; /* not begun: others must be answered first */
     unsigned queued_count;
-    struct request *first_written, *last_written; /* wait until the own copy is written */
-    struct request *first_synced, *last_synced;   /* ... or synced */
+    struct request_queue unwritten; /* they wait until the own copy is written */
+    struct request_queue unsynced;  /* they wait until it is synced */
     struct timers timers;
     struct overload overload;
     bool leaving;              /* the node is about to leave the cluster, and admits no more */
     uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
     uint64_t hedge_credit;     /* in thousandths of a request */
     uint64_t linking_until_ms; /* so long after the start, requests wait for first links */
-    uint64_t heal_ms;          /* the next requests_heal not before */
+    uint64_t heal_ms;          /* requests_heal does nothing before this time */
     uint64_t slow_window_ms;   /* in which `slow_lines` lines told of slow requests */
     unsigned slow_lines;
     uint64_t slow_unlogged; /* since the last such line */

@@ -15,12 +15,12 @@ struct request_writing {
     uint64_t begun_us;    /* when `op` began; 0: it has not */
     uint64_t written;     /* the write number of the own copy */
     uint64_t predecessor; /* the item hash of the object that the write changed; 0: none */
-    struct request *wait_next, *wait_previous;
+    TAILQ_ENTRY(request) in_queue;
     struct request_id name; /* the id under which the write is stored, but for its variant */
     uint32_t siblings;      /* live versions after the write */
     uint8_t body_entries;   /* in request->body */
     bool started;           /* the own copy is changed, and request->write_quorum is valid */
-    bool waits_written, waits_synced; /* it is in that list of struct requests */
+    bool waits_written, waits_synced; /* it is in requests->unwritten, or ->unsynced */
     bool was_applied;                 /* by another attempt: spread what was read, change nothing */
     bool found_damage;                /* the own copy is damaged, or is a damage marker */
     bool replaces_damage; /* no owner has a readable copy, so the write starts the key anew */
