@@ -24,19 +24,6 @@ static void exit_loop(struct control_loop *loop, int exit_code)
     loop->ended = true;
 }
 
-static void replace_file(struct control_loop *loop, const struct effect *effect, struct bytes bytes)
-{
-    int r = data_dir_replace(loop->data, (enum node_file)effect->file, bytes);
-
-    if (r == 0)
-        return;
-    /* The following effects depend on this file, so the process must end. */
-    log_write(LOG_ERROR,
-              "file-replace-failed file=%s error=\"%s\" hint=\"is data_dir there, and writable?\"",
-              data_dir_file_name((enum node_file)effect->file), strerror(-r));
-    exit_loop(loop, EXIT_FAILURE);
-}
-
 static void carry_out_for_control(struct control_loop *loop, const struct effect *effect,
                                   struct bytes bytes)
 {
@@ -49,7 +36,8 @@ static void carry_out_for_control(struct control_loop *loop, const struct effect
                      &(struct mail){.kind = MAIL_NOTE, .from = MACHINE_CONTROL, .bytes = bytes});
         return;
     case EFFECT_FILE_REPLACE:
-        replace_file(loop, effect, bytes);
+        if (!loop_replace_file(loop->data, effect, bytes))
+            exit_loop(loop, EXIT_FAILURE); /* the following effects depend on the file */
         return;
     case EFFECT_LOG:
         log_line((enum log_level)effect->to, bytes);

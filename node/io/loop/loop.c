@@ -22,18 +22,24 @@ static const double sweep_s = 0.5, leave_s = 0.3;
 
 /* --- carrying out --- */
 
-static void replace_file(struct loop *loop, const struct effect *effect, struct bytes bytes)
+bool loop_replace_file(struct data_dir *data, const struct effect *effect, struct bytes bytes)
 {
-    int r = data_dir_replace(loop->data, (enum node_file)effect->file, bytes);
+    int r = data_dir_replace(data, (enum node_file)effect->file, bytes);
 
     if (r == 0)
-        return;
+        return true;
     log_write(LOG_ERROR,
               "file-replace-failed file=%s error=\"%s\" hint=\"is data_dir there, and writable?\"",
               data_dir_file_name((enum node_file)effect->file), strerror(-r));
-    if (loop->disk_failed) /* nothing depends on the disk any more, and others are still served */
+    return false;
+}
+
+/* The following effects depend on the file, so a failure ends the process. After the disk has
+ * failed nothing depends on it, and the loop goes on serving. */
+static void replace_or_end(struct loop *loop, const struct effect *effect, struct bytes bytes)
+{
+    if (loop_replace_file(loop->data, effect, bytes) || loop->disk_failed)
         return;
-    /* The following effects depend on this file, so the process must end. */
     loop->exit_code = EXIT_FAILURE;
     loop->ended = true;
 }
@@ -100,7 +106,7 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
         disk_unlink(&loop->disk, effect);
         return;
     case EFFECT_FILE_REPLACE:
-        replace_file(loop, effect, bytes);
+        replace_or_end(loop, effect, bytes);
         return;
     case EFFECT_DISK_FAILED:
         loop->disk_failed = true;

@@ -93,6 +93,10 @@ uint64_t loop_turned_us(const struct loop *loop);
 /* False: a helper thread hangs in the system, so the memory must stay until the process ends. */
 MUST_CHECK bool loop_fini(struct loop *loop);
 
+/* Carries out EFFECT_FILE_REPLACE. Logs a failure, and then returns false. */
+MUST_CHECK bool loop_replace_file(struct data_dir *data, const struct effect *effect,
+                                  struct bytes bytes);
+
 /* A sentence about a part of the driver that could not be made. */
 int loop_failed(char ret_error[static NODE_ERROR_SIZE], const char *what,
                 const struct address *address, int r);
