@@ -4,6 +4,9 @@
 #include "node/env/settings.h"
 #include "proto/base/memory.h"
 
+#include <stdarg.h>
+#include <stdio.h>
+
 uint64_t node_config_buckets(const struct node_config *config)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
@@ -55,4 +58,14 @@ void node_config_fini(struct node_config *config)
     mem_free((void *)config->cluster_key);
     mem_free((void *)config->buckets);
     mem_free((void *)config->segments);
+}
+
+int node_refuse(char ret_error[static NODE_ERROR_SIZE], const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
+    va_end(arguments);
+    return NODE_E_CONFIG;
 }

@@ -96,3 +96,7 @@ void node_config_fini(struct node_config *config);
 uint64_t node_config_buckets(const struct node_config *config);
 
 enum node_outcome { NODE_E_CONFIG = 1 };
+
+/* Formats a sentence for the operator into `ret_error`, and returns NODE_E_CONFIG. */
+__attribute__((format(printf, 2, 3))) int node_refuse(char ret_error[static NODE_ERROR_SIZE],
+                                                      const char *format, ...);

@@ -6,19 +6,8 @@
 #include "proto/base/text_file.h"
 
 #include <fcntl.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-
-__attribute__((format(printf, 2, 3))) static int unusable(char *ret_error, const char *format, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
-    va_end(arguments);
-    return AUTH_FILE_E_UNUSABLE;
-}
 
 static const char *auth_error_text(int outcome)
 {
@@ -52,15 +41,16 @@ int auth_file_read(const char *path, struct buffer *text, char ret_error[static 
     int r = secret_file_read(AT_FDCWD, path, AUTH_FILE_SIZE_MAX, text, inner);
 
     if (r != 0)
-        return unusable(ret_error, "client_auth_file: %.480s", inner);
+        return node_refuse(ret_error, "client_auth_file: %.480s", inner);
     if (text_file_is_utf16(buffer_bytes(text)))
-        return unusable(ret_error, "client_auth_file = %.300s " TEXT_FILE_UTF16, path);
+        return node_refuse(ret_error, "client_auth_file = %.300s " TEXT_FILE_UTF16, path);
     r = auth_decode(buffer_bytes(text), &auth, &line);
     if (r == 0)
         return 0;
     if (line > 0)
         (void)snprintf(place, sizeof(place), ":%u", line);
-    return unusable(ret_error, "client_auth_file = %.300s%s: %s", path, place, auth_error_text(r));
+    return node_refuse(ret_error, "client_auth_file = %.300s%s: %s", path, place,
+                       auth_error_text(r));
 }
 
 int auth_file_make(const struct auth_file_order *order, struct buffer *line, struct buffer *token,
@@ -72,7 +62,7 @@ int auth_file_make(const struct auth_file_order *order, struct buffer *line, str
     bool fits = strlen(order->name) <= AUTH_NAME_SIZE_MAX;
 
     if (!auth_role_of(bytes_of_string(allow), &made.role))
-        return unusable(ret_error, "--allow %.100s: must be read, write or admin", allow);
+        return node_refuse(ret_error, "--allow %.100s: must be read, write or admin", allow);
     (void)snprintf(made.name, sizeof(made.name), "%s", order->name);
     for (unsigned i = 0; i < order->bucket_count; i++) {
         fits = fits && strlen(order->buckets[i]) <= AUTH_PREFIX_SIZE_MAX;
@@ -85,9 +75,9 @@ int auth_file_make(const struct auth_file_order *order, struct buffer *line, str
     if (fits && auth_line(&made, line))
         return 0;
     buffer_clear(token);
-    return unusable(ret_error,
-                    "--make-token %.100s: a name has 1 to 63 printable characters "
-                    "without spaces or \" = , ; # and dots; a bucket's beginning has 1 "
-                    "to 63 without spaces",
-                    order->name);
+    return node_refuse(ret_error,
+                       "--make-token %.100s: a name has 1 to 63 printable characters "
+                       "without spaces or \" = , ; # and dots; a bucket's beginning has 1 "
+                       "to 63 without spaces",
+                       order->name);
 }

@@ -7,9 +7,8 @@
 #include "node/node.h"
 #include "proto/wire/auth.h"
 
-enum auth_file_outcome { AUTH_FILE_E_UNUSABLE = 1 };
-
-/* Appends the file's content, which node_new and EVENT_TOKENS take. UNUSABLE with a sentence. */
+/* Appends the file's content, which node_new and EVENT_TOKENS take. NODE_E_CONFIG with a sentence.
+ */
 MUST_CHECK int auth_file_read(const char *path, struct buffer *text,
                               char ret_error[static NODE_ERROR_SIZE]);
 
@@ -22,6 +21,6 @@ struct auth_file_order {
 };
 
 /* Draws a token: appends the line for client_auth_file, and the token itself, which is nowhere
- * else. UNUSABLE with a sentence. */
+ * else. NODE_E_CONFIG with a sentence. */
 MUST_CHECK int auth_file_make(const struct auth_file_order *order, struct buffer *line,
                               struct buffer *token, char ret_error[static NODE_ERROR_SIZE]);

@@ -13,7 +13,6 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -21,16 +20,6 @@
 #include <unistd.h>
 
 enum { SMALL_FILE_SIZE_MAX = 64 << 20 };
-
-__attribute__((format(printf, 2, 3))) static int unusable(char *ret_error, const char *format, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
-    va_end(arguments);
-    return DATA_DIR_E_UNUSABLE;
-}
 
 const char *data_dir_file_name(enum node_file file)
 {
@@ -89,14 +78,14 @@ static int take_lock(struct data_dir *data, char *ret_error)
 {
     data->lock = openat(data->directory, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (data->lock < 0) {
-        return unusable(ret_error, "%s/lock: %s%s", data->path, strerror(errno),
-                        open_advice(errno, true));
+        return node_refuse(ret_error, "%s/lock: %s%s", data->path, strerror(errno),
+                           open_advice(errno, true));
     }
     if (flock(data->lock, LOCK_EX | LOCK_NB) < 0) {
-        return unusable(ret_error,
-                        "%s is in use by another shoald: stop it, or give this one a "
-                        "data_dir of its own",
-                        data->path);
+        return node_refuse(ret_error,
+                           "%s is in use by another shoald: stop it, or give this one a "
+                           "data_dir of its own",
+                           data->path);
     }
     return 0;
 }
@@ -105,8 +94,8 @@ static int check_switch(const struct data_dir *data, int r, char *ret_error)
 {
     if (r == 0)
         return 0;
-    return unusable(ret_error, "%s: a change of loops cannot be finished: %s%s", data->path,
-                    strerror(-r), r == -ENOENT ? "" : open_advice(-r, true));
+    return node_refuse(ret_error, "%s: a change of loops cannot be finished: %s%s", data->path,
+                       strerror(-r), r == -ENOENT ? "" : open_advice(-r, true));
 }
 
 int data_dir_open(struct data_dir *data, const char *path, bool create,
@@ -117,8 +106,8 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
     *data = (struct data_dir){.path = path, .directory = -1, .store = -1, .lock = -1};
     data->directory = open_directory(AT_FDCWD, path, create);
     if (data->directory < 0) {
-        return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path,
-                        strerror(-data->directory), open_advice(-data->directory, create));
+        return node_refuse(ret_error, "data_dir %s cannot be opened: %s%s", path,
+                           strerror(-data->directory), open_advice(-data->directory, create));
     }
     r = create ? take_lock(data, ret_error) : 0;
     if (create && r == 0)
@@ -127,15 +116,15 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
         return r;
     data->store = open_directory(data->directory, "store", create);
     if (data->store < 0) {
-        return unusable(ret_error, "%s/store cannot be opened: %s%s", path, strerror(-data->store),
-                        open_advice(-data->store, create));
+        return node_refuse(ret_error, "%s/store cannot be opened: %s%s", path,
+                           strerror(-data->store), open_advice(-data->store, create));
     }
     if (create)
         return check_switch(data, store_switch_recover(data->store), ret_error);
     r = take_lock(data, ret_error);
     if (r == 0 && store_switch_unfinished(data->store)) {
-        return unusable(ret_error,
-                        "%s: a change of loops was interrupted: start the node to finish it", path);
+        return node_refuse(
+            ret_error, "%s: a change of loops was interrupted: start the node to finish it", path);
     }
     return r;
 }
@@ -146,11 +135,11 @@ int data_dir_open_fresh(const struct data_dir *data, const char *name, struct da
     *ret_data = (struct data_dir){
         .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
     if (ret_data->directory < 0)
-        return unusable(ret_error, "%s: %s", data->path, strerror(errno));
+        return node_refuse(ret_error, "%s: %s", data->path, strerror(errno));
     ret_data->store = open_directory(data->store, name, true);
     if (ret_data->store < 0) {
-        return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name,
-                        strerror(-ret_data->store));
+        return node_refuse(ret_error, "%s/store/%s cannot be opened: %s", data->path, name,
+                           strerror(-ret_data->store));
     }
     return 0;
 }
@@ -163,11 +152,11 @@ int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loop
     *ret_data = (struct data_dir){
         .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
     if (ret_data->directory < 0)
-        return unusable(ret_error, "%s: %s", data->path, strerror(errno));
+        return node_refuse(ret_error, "%s: %s", data->path, strerror(errno));
     ret_data->store = open_directory(data->store, name.text, loops > 1);
     if (ret_data->store < 0) {
-        return unusable(ret_error, "%s/store/%s cannot be opened: %s", data->path, name.text,
-                        strerror(-ret_data->store));
+        return node_refuse(ret_error, "%s/store/%s cannot be opened: %s", data->path, name.text,
+                           strerror(-ret_data->store));
     }
     return 0;
 }
@@ -227,9 +216,9 @@ int data_dir_read(struct data_dir *data, enum node_file file, struct buffer *buf
     if (fd >= 0)
         (void)close(fd);
     if (r < 0) {
-        return unusable(ret_error, "%s/%s%s cannot be read: %s%s", data->path,
-                        file == NODE_FILE_CLUSTER ? "" : "store/", data_dir_file_name(file),
-                        strerror(-r), open_advice(-r, true));
+        return node_refuse(ret_error, "%s/%s%s cannot be read: %s%s", data->path,
+                           file == NODE_FILE_CLUSTER ? "" : "store/", data_dir_file_name(file),
+                           strerror(-r), open_advice(-r, true));
     }
     return 0;
 }
@@ -324,16 +313,17 @@ int secret_file_read(int directory, const char *path, size_t size_max, struct bu
     int r;
 
     if (fd < 0) {
-        return unusable(ret_error, "%s cannot be opened: %s%s", path, strerror(errno),
-                        secret_remedy(errno));
+        return node_refuse(ret_error, "%s cannot be opened: %s%s", path, strerror(errno),
+                           secret_remedy(errno));
     }
     if (fstat(fd, &status) == 0 && !S_ISDIR(status.st_mode) &&
         !secret_mode_is_safe(status.st_mode, status.st_uid)) {
-        r = unusable(ret_error,
-                     "%s holds a secret and others may open it (mode %03o): " SECRET_MODE_HINT,
-                     path, status.st_mode & 0777U);
+        r = node_refuse(ret_error,
+                        "%s holds a secret and others may open it (mode %03o): " SECRET_MODE_HINT,
+                        path, status.st_mode & 0777U);
     } else if ((r = read_all(fd, size_max, buffer)) < 0) {
-        r = unusable(ret_error, "%s cannot be read: %s%s", path, strerror(-r), secret_remedy(-r));
+        r = node_refuse(ret_error, "%s cannot be read: %s%s", path, strerror(-r),
+                        secret_remedy(-r));
     }
     (void)close(fd);
     return r;
@@ -347,10 +337,10 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
     int r;
 
     if (store_places_used(data->store)) {
-        return unusable(ret_error,
-                        "%s/identity is missing but %s/store holds data of that identity: "
-                        "restore the file, or move the store away to join as a new node",
-                        data->path, data->path);
+        return node_refuse(ret_error,
+                           "%s/identity is missing but %s/store holds data of that identity: "
+                           "restore the file, or move the store away to join as a new node",
+                           data->path, data->path);
     }
     do
         random_fill(secret, sizeof(secret));
@@ -360,7 +350,8 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
     if (r == 0 && fsync(data->directory) < 0)
         r = -errno;
     if (r < 0)
-        return unusable(ret_error, "%s/identity cannot be written: %s", data->path, strerror(-r));
+        return node_refuse(ret_error, "%s/identity cannot be written: %s", data->path,
+                           strerror(-r));
     return 0;
 }
 
@@ -368,14 +359,14 @@ static int decode_identity(const struct data_dir *data, struct bytes text, const
                            struct identity *ret_identity, char *ret_error)
 {
     if (identity_decode(text, ret_identity) != 0) {
-        return unusable(ret_error, "%s/identity is damaged or of another version: restore it",
-                        data->path);
+        return node_refuse(ret_error, "%s/identity is damaged or of another version: restore it",
+                           data->path);
     }
     if (strcmp(ret_identity->name, name) != 0) {
-        return unusable(ret_error,
-                        "%s belongs to the node named '%s', but this one's name is '%s': set "
-                        "name, or give this node a data_dir of its own",
-                        data->path, ret_identity->name, name);
+        return node_refuse(ret_error,
+                           "%s belongs to the node named '%s', but this one's name is '%s': set "
+                           "name, or give this node a data_dir of its own",
+                           data->path, ret_identity->name, name);
     }
     return 0;
 }
@@ -403,7 +394,7 @@ int data_dir_identity(struct data_dir *data, const char *name, struct identity *
         return make_identity(data, name, ret_identity, ret_error);
     protect_identity(data);
     if (secret_file_read(data->directory, "identity", SECRET_FILE_SIZE_MAX, &text, inner) != 0)
-        return unusable(ret_error, "in %.200s: %.250s", data->path, inner);
+        return node_refuse(ret_error, "in %.200s: %.250s", data->path, inner);
     return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
 }
 
@@ -427,8 +418,8 @@ int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
     data->directory = open_directory(AT_FDCWD, path, false);
     r = could_write(data);
     if (r < 0) {
-        return unusable(ret_error, "data_dir %s cannot be opened: %s%s", path, strerror(-r),
-                        open_advice(-r, true));
+        return node_refuse(ret_error, "data_dir %s cannot be opened: %s%s", path, strerror(-r),
+                           open_advice(-r, true));
     }
     if (data->directory < 0)
         return 0;
@@ -438,8 +429,9 @@ int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
         (void)close(fd);
     if (r == 0)
         return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
-    return r == -ENOENT ? 0
-                        : unusable(ret_error, "%s/identity cannot be read: %s", path, strerror(-r));
+    return r == -ENOENT
+               ? 0
+               : node_refuse(ret_error, "%s/identity cannot be read: %s", path, strerror(-r));
 }
 
 void data_dir_close(struct data_dir *data)

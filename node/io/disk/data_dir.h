@@ -14,8 +14,6 @@ struct data_dir {
     int directory, store, lock;
 };
 
-enum data_dir_outcome { DATA_DIR_E_UNUSABLE = 1 };
-
 /* Opens the directory, made if missing, and locks it: a second process is refused. Without
  * `create` nothing is made. */
 MUST_CHECK int data_dir_open(struct data_dir *data, const char *path, bool create,

@@ -21,7 +21,7 @@ int store_parts_missing(const struct data_dir *data, unsigned part,
                    "%.250s/store/loop%u is missing: restore it; if it is lost, make an empty "
                    "directory in its place, and this node starts as catching up",
                    data->path, part);
-    return DATA_DIR_E_UNUSABLE;
+    return NODE_E_CONFIG;
 }
 
 /* 0: not known. The loop that opens the part reports a damaged file. */
@@ -71,7 +71,7 @@ int store_parts_count(const struct data_dir *data, unsigned *ret_count,
                        "%.250s/store mixes files that were written with different numbers of "
                        "loops; " NODE_STORE_LOST,
                        data->path);
-        return DATA_DIR_E_UNUSABLE;
+        return NODE_E_CONFIG;
     }
     *ret_count = MAX(parts.stated ? parts.stated : parts.end, 2U);
     for (unsigned i = 0; i < *ret_count; i++) {

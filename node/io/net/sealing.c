@@ -6,19 +6,8 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-
-__attribute__((format(printf, 2, 3))) static int unusable(char *ret_error, const char *format, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
-    va_end(arguments);
-    return SEALING_E_UNUSABLE;
-}
 
 static const char *key_error_text(int outcome)
 {
@@ -58,7 +47,7 @@ static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_erro
 
     if (r != 0) {
         buffer_fini(&text);
-        return unusable(ret_error, "cluster_key_file: %.480s", inner);
+        return node_refuse(ret_error, "cluster_key_file: %.480s", inner);
     }
     r = key_ring_decode(buffer_bytes(&text), ret_ring, &line);
     if (r != 0 && text_file_is_utf16(buffer_bytes(&text))) {
@@ -72,11 +61,12 @@ static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_erro
     buffer_fini(&text);
     if (r == 0)
         return 0;
-    return unusable(ret_error,
-                    "cluster_key_file = %.200s: %s%s: must hold 32 bytes, or lines of %d "
-                    "hexadecimal digits, as 'shoald --make-key FILE' writes them; copy it from a "
-                    "node that has it",
-                    path, key_error_text(r), place, 2 * CLUSTER_KEY_SIZE);
+    return node_refuse(
+        ret_error,
+        "cluster_key_file = %.200s: %s%s: must hold 32 bytes, or lines of %d "
+        "hexadecimal digits, as 'shoald --make-key FILE' writes them; copy it from a "
+        "node that has it",
+        path, key_error_text(r), place, 2 * CLUSTER_KEY_SIZE);
 }
 
 int sealing_init(struct sealing *sealing, const struct node_config *config,
@@ -123,10 +113,11 @@ int sealing_reload(const struct sealing *sealing, struct key_ring *ret_ring,
     if (is_same(&ring, &sealing->ring)) {
         r = SEALING_E_SAME;
     } else if (!have_common_key(&ring, &sealing->ring)) {
-        r = unusable(ret_error,
-                     "cluster_key_file = %.300s: no key that is in use is in it any more; add the "
-                     "new key beside the old one first, on every node",
-                     sealing->path);
+        r = node_refuse(
+            ret_error,
+            "cluster_key_file = %.300s: no key that is in use is in it any more; add the "
+            "new key beside the old one first, on every node",
+            sealing->path);
     } else {
         *ret_ring = ring;
     }

@@ -12,10 +12,8 @@
 
 enum { SEALING_IDS_SIZE = 9 * KEY_RING_MAX + 1 };
 
-enum sealing_outcome {
-    SEALING_E_UNUSABLE = 1, /* *ret_error is a sentence; the keys are unchanged */
-    SEALING_E_SAME,         /* nothing changed */
-};
+/* After NODE_E_CONFIG, *ret_error is a sentence and the keys are unchanged. */
+enum sealing_outcome { SEALING_E_SAME = NODE_E_CONFIG + 1 /* nothing changed */ };
 
 struct sealing {
     const char *path; /* of the key file, the caller's; NULL: insecure */
@@ -25,13 +23,13 @@ struct sealing {
     struct key_ring ring;
 };
 
-/* SEALING_E_UNUSABLE. */
+/* Returns 0 or NODE_E_CONFIG. */
 MUST_CHECK int sealing_init(struct sealing *sealing, const struct node_config *config,
                             char ret_error[static NODE_ERROR_SIZE]);
 
 /* Reads the key file again; the ring is for the caller to put in place, or to drop. One that shares
- * no key with the ring in use is refused: it would cut this node off from all peers. UNUSABLE or
- * SAME. */
+ * no key with the ring in use is refused: it would cut this node off from all peers. Returns 0,
+ * NODE_E_CONFIG or SEALING_E_SAME. */
 MUST_CHECK int sealing_reload(const struct sealing *sealing, struct key_ring *ret_ring,
                               char ret_error[static NODE_ERROR_SIZE]);
 

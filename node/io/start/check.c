@@ -23,7 +23,7 @@ struct check {
 static int refuse_check(struct check *check, const char *what)
 {
     (void)snprintf(check->error, sizeof(check->error), "%s in %s", what, check->data.path);
-    return DATA_DIR_E_UNUSABLE;
+    return NODE_E_CONFIG;
 }
 
 /* The number in the line "partitions N"; cuts the text there. */
@@ -57,7 +57,7 @@ static int read_format(struct check *check)
     if (!exists)
         return refuse_check(check, "there is no store");
     if (store_file_features((const char *)text.data, check->error))
-        return DATA_DIR_E_UNUSABLE;
+        return NODE_E_CONFIG;
     if (strncmp((const char *)text.data, head, strlen(head)) != 0 ||
         !find_partitions((char *)text.data, &check->options.partitions))
         return refuse_check(check, "store/FORMAT is damaged or of another version of shoald");

@@ -37,7 +37,7 @@ static int reload_keys(struct control_loop *loop, char *ret_error)
     int r = sealing_reload(loop->sealing, &ring, ret_error);
 
     if (r == 0 && !keys_allowed(loop, &ring, ret_error))
-        r = SEALING_E_UNUSABLE;
+        r = NODE_E_CONFIG;
     if (r == 0)
         loop->sealing->ring = ring;
     key_ring_fini(&ring);
@@ -72,7 +72,7 @@ static int reload_tokens(struct control_loop *loop, char *ret_error)
         control_loop_tell(loop, &(struct mail){.kind = MAIL_TOKENS,
                                                .code = EINVAL,
                                                .bytes = bytes_of_string(ret_error)});
-        return AUTH_FILE_E_UNUSABLE;
+        return NODE_E_CONFIG;
     }
     control_loop_tell(loop, &(struct mail){.kind = MAIL_TOKENS, .bytes = buffer_bytes(&text)});
     return 0;

@@ -18,7 +18,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -29,16 +28,6 @@ enum {
     DESCRIPTORS_WANTED = 1 << 20,
     UNSENT_BYTES_MIN = 32 << 20, /* room for two of the largest answers, and their copies */
 };
-
-int setup_refuse(char *ret_error, const char *format, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(ret_error, NODE_ERROR_SIZE, format, arguments);
-    va_end(arguments);
-    return CONFIG_E_INVALID;
-}
 
 /* --- the cluster's keys --- */
 
@@ -144,7 +133,7 @@ static int sync_store(const struct setup_store *store, const struct node_config 
         return 0;
     if (node->loops > 1)
         (void)snprintf(part, sizeof(part), "loop%u/", node->loop);
-    return setup_refuse(
+    return node_refuse(
         ret_error,
         "%s/store/%s%s cannot be opened and synced: %s: let this node's user read and write it; if "
         "it is lost, move the store away, and the node starts as catching up",
@@ -160,10 +149,10 @@ static int remake_state(struct setup_store *store, struct node_config *node, cha
 
     if (!store_reader_knows(store->data.store, store->segments, node->segment_count,
                             file.store_id)) {
-        return setup_refuse(ret_error,
-                            "a file \"state\" in %s/store is empty, and the file \"cluster\" does "
-                            "not know the log beside it; " NODE_STORE_LOST,
-                            store->data.path);
+        return node_refuse(ret_error,
+                           "a file \"state\" in %s/store is empty, and the file \"cluster\" does "
+                           "not know the log beside it; " NODE_STORE_LOST,
+                           store->data.path);
     }
     /* As if the machine had not crashed: then damage is never excused. */
     (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", node->boot_id);
@@ -191,11 +180,11 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
         return r;
     if (read_file(&store->data, NODE_FILE_FORMAT, &store->format, &node->format_file) != 0 ||
         read_file(&store->data, NODE_FILE_STATE, &store->state, &node->state_file) != 0)
-        return setup_refuse(ret_error, "a file in %s cannot be read: see above", setup->data.path);
+        return node_refuse(ret_error, "a file in %s cannot be read: see above", setup->data.path);
     r = segments_list(store->data.store, &store->segments, &node->segment_count);
     if (r < 0) {
-        return setup_refuse(ret_error, "%s/store cannot be listed: %s", setup->data.path,
-                            strerror(-r));
+        return node_refuse(ret_error, "%s/store cannot be listed: %s", setup->data.path,
+                           strerror(-r));
     }
     r = sync_store(store, node, ret_error);
     if (r == 0 && node->state_file.data && node->state_file.size == 0)
@@ -240,9 +229,9 @@ static int set_aside_if_outdated(struct setup *setup, unsigned place, char *ret_
                    control_kept_incarnation(setup->node.cluster_file));
     r = store_place_set_aside(directory, name);
     if (r < 0) {
-        return setup_refuse(ret_error,
-                            "%s/store is an old copy and cannot be set aside: %s; move it away",
-                            part.path, strerror(-r));
+        return node_refuse(ret_error,
+                           "%s/store is an old copy and cannot be set aside: %s; move it away",
+                           part.path, strerror(-r));
     }
     log_write(
         LOG_WARNING,
@@ -258,10 +247,10 @@ static int check_file_size_limit(const struct node_config *config, char *ret_err
 
     if (getrlimit(RLIMIT_FSIZE, &limit) < 0 || limit.rlim_cur >= config->store.segment_bytes)
         return 0;
-    return setup_refuse(ret_error,
-                        "files are limited to %" PRIu64 " bytes, but segment_bytes is %" PRIu64
-                        ": raise the file size limit (ulimit -f, LimitFSIZE)",
-                        (uint64_t)limit.rlim_cur, config->store.segment_bytes);
+    return node_refuse(ret_error,
+                       "files are limited to %" PRIu64 " bytes, but segment_bytes is %" PRIu64
+                       ": raise the file size limit (ulimit -f, LimitFSIZE)",
+                       (uint64_t)limit.rlim_cur, config->store.segment_bytes);
 }
 
 static int open_data(struct setup *setup, char *ret_error)
@@ -277,7 +266,7 @@ static int open_data(struct setup *setup, char *ret_error)
         return r;
     setup->node.node_id = setup->identity.node_id;
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
-        return setup_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
+        return node_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
     for (unsigned place = 0; place < STORE_PLACES && r == 0; place++)
         r = set_aside_if_outdated(setup, place, ret_error);
     if (r == 0)

@@ -58,8 +58,6 @@ MUST_CHECK int setup_dry_run(const struct config *config, char ret_error[static 
 /* What setup_init and setup_dry_run share: addresses, keys and tokens. setup_fini is due. */
 MUST_CHECK int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
                            char ret_error[static NODE_ERROR_SIZE]);
-/* Formats `ret_error`, and returns CONFIG_E_INVALID. */
-__attribute__((format(printf, 2, 3))) int setup_refuse(char *ret_error, const char *format, ...);
 /* A step of setup_begin. Waits up to a minute for each name that does not resolve yet, and for each
  * listening address that the machine does not have yet. */
 MUST_CHECK int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);

@@ -49,8 +49,8 @@ static int resolve(const struct setup *setup, const char *setting, const char *t
     }
     if (found > 0)
         return 0;
-    return setup_refuse(ret_error, "%s = %s: %s", setting, text,
-                        found < 0 ? gai_strerror(found) : "no address");
+    return node_refuse(ret_error, "%s = %s: %s", setting, text,
+                       found < 0 ? gai_strerror(found) : "no address");
 }
 
 static int resolve_node(struct setup *setup, char *ret_error)
@@ -68,11 +68,11 @@ static int resolve_node(struct setup *setup, char *ret_error)
     }
     if (r != 0 || !net_is_any(&setup->node.node_address))
         return r;
-    return setup_refuse(ret_error,
-                        "%s = %s is every address of this machine: set advertise_node to the one "
-                        "under which the other nodes reach it",
-                        *config->advertise_node ? "advertise_node" : "listen_node",
-                        *config->advertise_node ? config->advertise_node : config->listen_node);
+    return node_refuse(ret_error,
+                       "%s = %s is every address of this machine: set advertise_node to the one "
+                       "under which the other nodes reach it",
+                       *config->advertise_node ? "advertise_node" : "listen_node",
+                       *config->advertise_node ? config->advertise_node : config->listen_node);
 }
 
 /* The address for clients: as configured, or else derived from the other addresses. */
@@ -98,8 +98,8 @@ static int advertise_client(struct setup *setup, char *ret_error)
         told = text;
     }
     if (strlen(told) >= NODE_ADVERTISE_SIZE_MAX) {
-        return setup_refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
-                            NODE_ADVERTISE_SIZE_MAX - 1);
+        return node_refuse(ret_error, "advertise_client is too long: %d bytes are allowed",
+                           NODE_ADVERTISE_SIZE_MAX - 1);
     }
     (void)snprintf(setup->node.client_host_port, NODE_ADVERTISE_SIZE_MAX, "%s", told);
     return 0;
@@ -115,7 +115,7 @@ static int resolve_client(struct setup *setup, char *ret_error)
         return r;
     if (!address_is_loopback(&setup->client_address) && !config->client_open &&
         !*config->client_auth_file) {
-        return setup_refuse(
+        return node_refuse(
             ret_error,
             "listen_client = %s can be reached from other machines, and clients are not "
             "authenticated: set client_auth_file, or client_open = true if that is meant",

@@ -73,7 +73,7 @@ static int teardown(void **state)
 
 static void assert_error(struct fixture *fixture, int r, const char *expected)
 {
-    assert_int_equal(r, DATA_DIR_E_UNUSABLE);
+    assert_int_equal(r, NODE_E_CONFIG);
     if (!strstr(fixture->error, expected))
         fail_msg("'%s' is not in: %s", expected, fixture->error);
 }

@@ -140,13 +140,13 @@ static void test_what_is_no_key_file_is_refused_with_its_line(void **state)
     for (unsigned i = 0; i < ARRAY_SIZE(wrong); i++) {
         write_keys(fixture, wrong[i].text);
         assert_int_equal(sealing_init(&fixture->sealing, &fixture->config, fixture->error),
-                         SEALING_E_UNUSABLE);
+                         NODE_E_CONFIG);
         assert_non_null(strstr(fixture->error, wrong[i].words));
         assert_non_null(strstr(fixture->error, fixture->path));
     }
     write_file(fixture, ONE, strlen(ONE), 0444);
     assert_int_equal(sealing_init(&fixture->sealing, &fixture->config, fixture->error),
-                     SEALING_E_UNUSABLE);
+                     NODE_E_CONFIG);
     assert_non_null(strstr(fixture->error, "chmod"));
 }
 
@@ -177,12 +177,12 @@ static void test_a_reload_that_cannot_be_used_changes_nothing(void **state)
     before = fixture->sealing.ring;
     for (unsigned i = 0; i < ARRAY_SIZE(wrong); i++) {
         write_keys(fixture, wrong[i]);
-        assert_int_equal(reload(fixture), SEALING_E_UNUSABLE);
+        assert_int_equal(reload(fixture), NODE_E_CONFIG);
         assert_memory_equal(&fixture->sealing.ring, &before, sizeof(before));
     }
     assert_non_null(strstr(fixture->error, "add the new key beside the old one first"));
     (void)unlink(fixture->path);
-    assert_int_equal(reload(fixture), SEALING_E_UNUSABLE);
+    assert_int_equal(reload(fixture), NODE_E_CONFIG);
     assert_memory_equal(&fixture->sealing.ring, &before, sizeof(before));
 }
 
