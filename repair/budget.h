@@ -13,10 +13,12 @@
 #include "proto/base/bytes.h"
 
 enum budget_limits {
-    BUDGET_RECORDS_MAX = 1024, /* in a batch when idle */
-    BUDGET_RECORD_US = 2,      /* what moving a record is taken to cost the loop, ... */
-    BUDGET_BYTES_PER_US = 300, /* ... and what its bytes add */
-    BUDGET_WHOLE = 1000,       /* shares are thousandths */
+    BUDGET_RECORDS_MAX = 1024,       /* in a batch when idle */
+    BUDGET_RECORD_US = 2,            /* what moving a record is taken to cost the loop, ... */
+    BUDGET_BYTES_PER_US = 300,       /* ... and what its bytes add */
+    BUDGET_SEARCH_WORK = 32768,      /* entries of the index that one batch visits */
+    BUDGET_VISITED_PER_RECORD = 512, /* visiting so many costs as much as moving a record */
+    BUDGET_WHOLE = 1000,             /* shares are thousandths */
 };
 
 /* The numbers are on the wire. */

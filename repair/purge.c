@@ -5,9 +5,7 @@
 #include "repair/purge_private.h"
 
 enum {
-    SEARCH_WORK = 32768,      /* entries of the index that are visited for one batch */
-    VISITED_PER_RECORD = 512, /* so many cost as much as moving a record (budget.h) */
-    ERASED_PER_RECORD = 32,   /* so erasing outruns any load that creates dead keys */
+    ERASED_PER_RECORD = 32, /* so erasing outruns any load that creates dead keys */
     CONFIRM_AGAIN_MS = 250,
     SEARCH_AGAIN_MS = 50,
     HURRIED_PERIODS = 2, /* of an epoch while many keys wait */
@@ -329,7 +327,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
         .cut.sequence = MIN(purge_mark_of(purge, purge->k), purge_delayed(purge).sequence),
         .cut.wall_ms = purge->held_known ? purge->earliest_ms : purge_wall_ms(purge),
         .next = round->next,
-        .work = SEARCH_WORK,
+        .work = BUDGET_SEARCH_WORK,
     };
 
     assert(max > 0 && max <= PURGE_BATCH_MAX);
@@ -345,7 +343,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
         round->running = !search.done || search.last != UINT64_MAX;
     }
     round->next = search.next;
-    return SEARCH_WORK - search.work;
+    return BUDGET_SEARCH_WORK - search.work;
 }
 
 /* The leader books the work of all owners. They lead other partitions in turn. */
@@ -353,11 +351,11 @@ static void book(struct purge *purge, unsigned visited)
 {
     const unsigned owners = purge->layout->owner_count;
     const bool strips = purge->kind == PURGE_STRIP;
-    const unsigned records = visited / VISITED_PER_RECORD +
+    const unsigned records = visited / BUDGET_VISITED_PER_RECORD +
                              (strips ? purge->count * owners : purge->count / ERASED_PER_RECORD);
     uint64_t bytes = 0;
 
-    assert(visited <= SEARCH_WORK);
+    assert(visited <= BUDGET_SEARCH_WORK);
     for (unsigned i = 0; strips && i < purge->count; i++)
         bytes += (uint64_t)purge->items[i].size * owners;
     purge->next_ms =
@@ -463,7 +461,7 @@ static void advance_since(struct purge *purge)
     assert(purge->since_ms != 0);
     purge->oldest_next_ms = purge->now_ms + period_ms(purge);
     if (purge->oldest_ms >= purge->since_ms) {
-        oldest->work = SEARCH_WORK;
+        oldest->work = BUDGET_SEARCH_WORK;
         if (source->find(source->context, oldest, &item, 1) > 0) {
             oldest->next = item.position;
             oldest->done = false;

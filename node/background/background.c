@@ -22,8 +22,8 @@ static void scrub(struct background *background)
     const bool loaded = budget_is_loaded(&background->env->budget);
 
     if (background->env->phase == NODE_SERVING && !background->replica->disk_failed) {
-        (void)store_scrub(background->replica->store, loaded ? SCRUB_LOADED_BYTES : UINT64_MAX,
-                          background->env->effects);
+        store_scrub(background->replica->store, loaded ? SCRUB_LOADED_BYTES : UINT64_MAX,
+                    background->env->effects);
     }
 }
 
@@ -66,7 +66,7 @@ void background_tick(struct background *background, uint64_t gap_ms, uint64_t wo
     hint_delivery_tick(background);
     anti_entropy_tick(background, gap_ms);
     purging_tick(background);
-    reclaiming_wake(background);
+    reclaiming_wake(background); /* begins a search; background_wake only continues one */
     scrub(background);
     repair_status_tick(background);
 }

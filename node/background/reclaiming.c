@@ -7,9 +7,7 @@
 #include "proto/base/memory.h"
 
 enum {
-    SEARCH_WORK = 32768,      /* entries of the index that are visited for one batch */
-    VISITED_PER_RECORD = 512, /* so many cost as much as moving a record (budget.h) */
-    PURGE_EPOCHS_MAX = 5,     /* that a purge takes beside its delay, if nothing hinders it */
+    PURGE_EPOCHS_MAX = 5, /* that a purge takes beside its delay, if nothing hinders it */
 };
 
 struct reclaim_batch {
@@ -89,7 +87,7 @@ void reclaiming_wake(struct background *background)
     struct reclaiming *reclaiming = &background->reclaiming;
     struct env *env = background->env;
     const unsigned records_max = budget_records(&env->budget);
-    unsigned records = 0, work = SEARCH_WORK, pause_ms = 0;
+    unsigned records = 0, work = BUDGET_SEARCH_WORK, pause_ms = 0;
     struct store_record record;
     struct purge_cut cut;
     uint64_t bytes = 0;
@@ -104,11 +102,12 @@ void reclaiming_wake(struct background *background)
         bytes += record.object.size;
     }
     reclaiming->more = records > 0 || work == 0;
-    if (work == SEARCH_WORK)
+    if (work == BUDGET_SEARCH_WORK)
         return;
     if (!disk_is_short(background)) { /* else clients wait for this room */
-        pause_ms = budget_spend_locally(&env->budget, env->now_ms,
-                                        records + (SEARCH_WORK - work) / VISITED_PER_RECORD, bytes);
+        pause_ms = budget_spend_locally(
+            &env->budget, env->now_ms,
+            records + (BUDGET_SEARCH_WORK - work) / BUDGET_VISITED_PER_RECORD, bytes);
     }
     reclaiming->next_ms = env->now_ms + MAX(pause_ms, 1U);
 }
