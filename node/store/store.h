@@ -202,9 +202,8 @@ void store_note_unexpired(struct store *store, const struct store_record *record
 /* Whether a smaller copy of a record, with an object of this size, fits without a stall. */
 bool store_has_room_to_reclaim(const struct store *store, uint64_t size);
 
-/* Lets the scrub read up to `bytes_max` more of the log, unless it rests or waits for the disk.
- * Returns how many bytes it asked for. */
-uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects);
+/* Lets the scrub read up to `bytes_max` more of the log, unless it rests or waits for the disk. */
+void store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects);
 
 /* Every partition was compared with its other owners since keys were last lost, and the result is
  * synced. The store gives up its damaged segments in the background, then clears `lost_keys`. */

@@ -56,7 +56,7 @@ static void end_pass(struct store_scrub *scrub, uint64_t now_ms)
     scrub->passes++;
 }
 
-uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects)
+void store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects)
 {
     struct store_scrub *scrub = &store->scrub;
     struct effect read = {.kind = EFFECT_DISK_READ};
@@ -65,14 +65,14 @@ uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *ef
     if (scrub->begin_ms == 0)
         scrub->begin_ms = store->now_ms + FIRST_MS;
     if (scrub->tag || store->now_ms < scrub->begin_ms)
-        return 0;
+        return;
     if (scrub->last == 0) {
         scrub->last = store->writer.next_segment - 1;
         scrub->begin_ms = store->now_ms;
     }
     if (scrub->end == 0 && !next_segment(store)) {
         end_pass(scrub, store->now_ms);
-        return 0;
+        return;
     }
     scrub->scan.read_size = MIN(bytes_max, (uint64_t)READ_SIZE_MAX);
     store_scan_want(&scrub->scan, &read.offset, &read.size);
@@ -80,7 +80,6 @@ uint64_t store_scrub(struct store *store, uint64_t bytes_max, struct effects *ef
     read.to = scrub->tag = STORE_TAG_OWN | ++store->next_tag;
     effects_add(effects, &read, bytes_of(NULL, 0));
     scrub->pending_bytes -= read.size;
-    return read.size;
 }
 
 static void check_record(struct store *store, struct segment *segment, const struct scan_item *item,

@@ -333,13 +333,21 @@ void rig_settle(struct rig *rig, unsigned turns)
              --turns > 0);
 }
 
+uint64_t rig_scrub_step(struct rig *rig, uint64_t bytes)
+{
+    const unsigned before = rig->effects.count;
+
+    store_scrub(rig->store, bytes, &rig->effects);
+    return rig->effects.count > before ? rig->effects.at[before].size : 0;
+}
+
 void rig_scrub(struct rig *rig, uint64_t bytes)
 {
     struct store_status before, now;
 
     store_status(rig->store, &before);
     do {
-        uint64_t asked = store_scrub(rig->store, bytes, &rig->effects);
+        uint64_t asked = rig_scrub_step(rig, bytes);
 
         assert(asked <= bytes);
         rig_pass(rig, asked > 0 ? 1 : 1000);

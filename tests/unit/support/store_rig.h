@@ -110,6 +110,7 @@ void rig_settle(struct rig *rig, unsigned turns);
 
 /* One whole pass of the scrub, in reads of `bytes`. No turn ends. */
 void rig_scrub(struct rig *rig, uint64_t bytes);
+uint64_t rig_scrub_step(struct rig *rig, uint64_t bytes); /* returns the size of its read, or 0 */
 
 /* As a node that stops cleanly: settles, and the store writes its last checkpoint. */
 void rig_stop(struct rig *rig);

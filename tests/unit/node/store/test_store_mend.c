@@ -323,9 +323,9 @@ static void test_the_scrub_reads_a_whole_log_once_and_rests(void **state)
     assert_int_equal(rig_status(&rig).scrub_pending_bytes, 0);
     assert_false(rig.store->mending);
     rig_pass(&rig, 50000);
-    assert_int_equal(store_scrub(rig.store, 50, &rig.effects), 0);
+    assert_int_equal(rig_scrub_step(&rig, 50), 0);
     rig_pass(&rig, 10000);
-    assert_int_equal(store_scrub(rig.store, 50, &rig.effects), 50);
+    assert_int_equal(rig_scrub_step(&rig, 50), 50);
     assert_int_equal(rig_status(&rig).scrub_pending_bytes, rig_status(&rig).log_bytes - 50);
     assert_whole();
 }
@@ -342,7 +342,7 @@ static void test_refusals_writes_and_compaction_are_no_damage_to_the_scrub(void 
             assert_int_equal(rig_put(&rig, STORE_OWN, (i + n) % KEYS, SIZE), 0);
         for (unsigned pass = 0; pass < 2 && i % 10 == 6; pass++)
             rig_scrub(&rig, SEGMENT);
-        if (store_scrub(rig.store, 500, &rig.effects) == 0)
+        if (rig_scrub_step(&rig, 500) == 0)
             rig_pass(&rig, 60000);
         rig_settle(&rig, 3);
         assert_false(rig.store->mending);
