@@ -162,7 +162,7 @@ bool control_store_is_outdated(struct bytes cluster_file, struct bytes state_fil
     if (!read_cluster(cluster_file, &file) || !state_file.data ||
         store_file_decode(state_file, &state) != 0 || state.layout.size == 0)
         return false;
-    number = state.epoch.size > 0 ? epoch_encoded_number(state.epoch) : 1;
+    number = store_file_epoch_number(&state);
     if (MAX(number, file.store_accepted_in) + OUTDATED_EPOCHS > epoch_encoded_number(file.epoch))
         return false;
     /* With one copy of each key, no other node could refill it. */

@@ -147,7 +147,7 @@ static bool load_state(struct replica *replica, char *ret_error)
     replica->recovered = file.recovered;
     replica->purged_below = file.purged_below;
     replica->outdated_below = file.outdated_below;
-    replica->stored_epoch = file.epoch.size > 0 ? epoch_encoded_number(file.epoch) : 1;
+    replica->stored_epoch = store_file_epoch_number(&file);
     replica->horizon.epoch = file.horizon;
     replica->purge_times.entered_wall_ms = file.entered_wall_ms;
     replica->log_end = file.log_end;

@@ -5,6 +5,7 @@
 
 #include "node/base/small_file.h"
 #include "node/store/store.h"
+#include "ring/epoch.h"
 
 enum { STORE_BOOT_SIZE = 64 };
 #define STORE_STATE_MAGIC        UINT64_C(0x3165746174737331) /* "1sstate1" */
@@ -25,6 +26,12 @@ struct store_file {
     struct bytes epoch;  /* encoded: the last one that the loop confirmed; empty: none */
     char boot_id[STORE_BOOT_SIZE];
 };
+
+/* Versions without epochs stored none. They served in the first one. */
+static inline uint64_t store_file_epoch_number(const struct store_file *file)
+{
+    return file->epoch.size > 0 ? epoch_encoded_number(file->epoch) : 1;
+}
 
 /* A line "features ..." in store/FORMAT names what a later version needs. This version knows none,
  * and must not open such a store. True: there is such a line, and `ret_error` quotes it. */
