@@ -39,11 +39,6 @@ static inline void begin(struct siphash *hash, const uint8_t key[static HASH_KEY
               k0 ^ UINT64_C(0x6c7967656e657261), k1 ^ UINT64_C(0x7465646279746573)}};
 }
 
-void siphash64_init(struct siphash *hash, const uint8_t key[static HASH_KEY_SIZE])
-{
-    begin(hash, key);
-}
-
 void siphash128_init(struct siphash *hash, const uint8_t key[static HASH_KEY_SIZE])
 {
     begin(hash, key);
@@ -100,11 +95,6 @@ static inline uint64_t end64(struct siphash *hash)
     add_end(hash);
     hash->v[2] ^= 0xff;
     return finish(hash);
-}
-
-uint64_t siphash64_end(struct siphash *hash)
-{
-    return end64(hash);
 }
 
 uint64_t siphash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes)

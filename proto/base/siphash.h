@@ -19,8 +19,6 @@ uint64_t siphash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes);
 uint64_t siphash64_pair(const uint8_t key[static HASH_KEY_SIZE], struct bytes first,
                         struct bytes second);
 
-void siphash64_init(struct siphash *hash, const uint8_t key[static HASH_KEY_SIZE]);
 void siphash128_init(struct siphash *hash, const uint8_t key[static HASH_KEY_SIZE]);
 void siphash_add(struct siphash *hash, struct bytes bytes);
-uint64_t siphash64_end(struct siphash *hash);
 struct hash128 siphash128_end(struct siphash *hash);

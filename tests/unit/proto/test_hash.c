@@ -57,21 +57,25 @@ static void test_hashes_match_those_of_libsodium(void **state)
 static void test_pieces_hash_like_the_whole(void **state)
 {
     uint8_t data[24];
+    struct hash128 whole;
 
     (void)state;
     for (unsigned i = 0; i < sizeof(data); i++)
         data[i] = (uint8_t)(i * 7);
+    whole = hash128(counting, bytes_of(data, sizeof(data)));
     for (size_t first = 0; first <= sizeof(data); first++) {
         for (size_t second = 0; second <= sizeof(data) - first; second++) {
             size_t rest = sizeof(data) - first - second;
             struct siphash hash;
+            struct hash128 found;
 
-            siphash64_init(&hash, counting);
+            siphash128_init(&hash, counting);
             siphash_add(&hash, bytes_of(data, first));
             siphash_add(&hash, bytes_of(data + first, second));
             siphash_add(&hash, bytes_of(NULL, 0));
             siphash_add(&hash, bytes_of(data + first + second, rest));
-            assert_true(siphash64_end(&hash) == hash64(counting, bytes_of(data, sizeof(data))));
+            found = siphash128_end(&hash);
+            assert_memory_equal(&found, &whole, sizeof(whole));
         }
     }
 }
