@@ -284,16 +284,12 @@ void checker_object(struct checker *checker, unsigned key, const struct object *
 static void note_owned(struct checker *checker, unsigned key, unsigned machine,
                        const struct object *object)
 {
-    struct ledger *ledger = &checker->ledger;
-
     version_vector_join(&checker->held[key][machine], &object->clock);
     for (unsigned i = 0; i < object->version_count; i++) {
-        const struct dot dot = object->versions[i].dot;
-        const struct value *value = &ledger->values[ledger_dot_find(ledger, key, dot)];
+        struct mint *mint = ledger_mint_find(&checker->ledger, key, object->versions[i].dot);
 
-        for (unsigned k = 0; k < value->mint_count; k++)
-            if (dot_compare(value->mints[k].dot, dot) == 0)
-                value->mints[k].owned |= (uint8_t)(1U << machine);
+        if (mint)
+            mint->owned |= (uint8_t)(1U << machine);
     }
 }
 

@@ -317,6 +317,16 @@ unsigned ledger_dot_find(const struct ledger *ledger, unsigned key, struct dot d
     return ledger->dot_slots == 0 ? 0 : ledger->dots[dot_slot(ledger, key, dot)].value;
 }
 
+struct mint *ledger_mint_find(const struct ledger *ledger, unsigned key, struct dot dot)
+{
+    const struct value *value = &ledger->values[ledger_dot_find(ledger, key, dot)];
+
+    for (unsigned i = 0; i < value->mint_count; i++)
+        if (dot_compare(value->mints[i].dot, dot) == 0)
+            return &value->mints[i];
+    return NULL;
+}
+
 void ledger_add_mint(struct ledger *ledger, unsigned key, unsigned value, const struct mint *mint)
 {
     struct value *owner = &ledger->values[value];

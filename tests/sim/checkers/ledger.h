@@ -159,6 +159,8 @@ unsigned ledger_value_next(const struct ledger *ledger, struct bytes bytes, size
 
 /* The value that a dot names; 0: not known. */
 unsigned ledger_dot_find(const struct ledger *ledger, unsigned key, struct dot dot);
+/* NULL: the dot is unknown. */
+struct mint *ledger_mint_find(const struct ledger *ledger, unsigned key, struct dot dot);
 /* The dot must be new. */
 void ledger_add_mint(struct ledger *ledger, unsigned key, unsigned value, const struct mint *mint);
 unsigned ledger_dots_covered(const struct ledger *ledger, const struct version_vector *clock,

@@ -45,12 +45,12 @@ static bool bury_dots(struct ledger *ledger, unsigned key, const struct object *
     bool any = false;
 
     for (; dot.counter > 0; dot.counter--) {
-        const struct value *value = &ledger->values[ledger_dot_find(ledger, key, dot)];
+        struct mint *mint = ledger_mint_find(ledger, key, dot);
         const bool lives = checker_dot_lives(object, dot);
 
         any |= lives;
-        for (unsigned i = 0; i < value->mint_count && !lives; i++)
-            value->mints[i].purged |= dot_compare(value->mints[i].dot, dot) == 0;
+        if (mint && !lives)
+            mint->purged = true;
     }
     return any;
 }
