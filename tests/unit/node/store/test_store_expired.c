@@ -2,7 +2,7 @@
  *
  * The store finds the records and hints that have expired values, as fast as its room allows. */
 #include "node/store/private.h"
-#include "tests/unit/support/store_rig.h"
+#include "tests/unit/node/store/versions_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,25 +26,6 @@ static int stop(void **state)
     (void)state;
     rig_fini(&rig);
     return 0;
-}
-
-static void put(enum store_space space, unsigned key, unsigned count, struct version *versions)
-{
-    struct dot dot = {{1, 1}, 9};
-    const struct object object = {
-        .clock = {.count = 1, .at = &dot}, .version_count = count, .versions = versions};
-    CLEANUP(buffer_fini) struct buffer bytes = {0};
-    char name[16];
-    struct store_record record = {.key = rig_key(&rig, space, key, name),
-                                  .target_count = space == STORE_HINT};
-    uint64_t write;
-
-    for (unsigned i = 0; i < count; i++)
-        versions[i].dot = (struct dot){dot.actor, i + 1};
-    object_encode(&object, &bytes);
-    record.object = buffer_bytes(&bytes);
-    record.targets[0] = 7;
-    assert_int_equal(store_put(rig.store, &record, &write), 0);
 }
 
 struct found {
@@ -85,7 +66,8 @@ static void reopen(bool clean)
 {
     static const uint8_t large[SEGMENT / 8]; /* a short log gets no checkpoint */
 
-    put(STORE_OWN, 99, 1, &(struct version){.value = bytes_of(large, sizeof(large))});
+    rig_put_versions(&rig, STORE_OWN, 99, 1, 1,
+                     &(struct version){.value = bytes_of(large, sizeof(large))});
     rig_settle(&rig, 10);
     if (clean)
         rig_stop(&rig);
@@ -104,12 +86,15 @@ static void test_the_index_knows_the_expired_records_and_hints(void **state)
     for (unsigned key = 0; key < 20; key += 10) {
         const enum store_space space = key == 0 ? STORE_OWN : STORE_HINT;
 
-        put(space, key, 1, &(struct version){0});
-        put(space, key + 1, 0, NULL);
-        put(space, key + 2, 1, (struct version[]){expires});
-        put(space, key + 3, 2, (struct version[]){expires, {.expires_ms = 0}});
-        put(space, key + 4, 2, (struct version[]){last_write, {.expires_ms = 0}});
-        put(space, key + 5, 1, &(struct version){.expires_ms = NOW_MS + HOUR_MS});
+        rig_put_versions(&rig, space, key, 1, 1, &(struct version){0});
+        rig_put_versions(&rig, space, key + 1, 1, 0, NULL);
+        rig_put_versions(&rig, space, key + 2, 1, 1, (struct version[]){expires});
+        rig_put_versions(&rig, space, key + 3, 1, 2,
+                         (struct version[]){expires, {.expires_ms = 0}});
+        rig_put_versions(&rig, space, key + 4, 1, 2,
+                         (struct version[]){last_write, {.expires_ms = 0}});
+        rig_put_versions(&rig, space, key + 5, 1, 1,
+                         &(struct version){.expires_ms = NOW_MS + HOUR_MS});
     }
     for (unsigned run = 0; run < 3; run++) { /* as written, from the log, from a checkpoint */
         assert_int_equal(expired_by(NOW_MS).count, 0);
@@ -128,7 +113,7 @@ static void test_hints_from_an_older_checkpoint_are_read_once(void **state)
     struct entry *entry;
 
     (void)state;
-    put(STORE_HINT, 0, 1, &(struct version){.expires_ms = NOW_MS + HOUR_MS});
+    rig_put_versions(&rig, STORE_HINT, 0, 1, 1, &(struct version){.expires_ms = NOW_MS + HOUR_MS});
     entry = store_state_find(rig.store, &key);
     entry->flags = ENTRY_HINT;
     entry->due_s = UINT32_MAX;
@@ -149,7 +134,8 @@ static void test_a_short_disk_is_searched_segment_by_segment(void **state)
 
     (void)state;
     for (unsigned key = 0; key < KEYS; key++) {
-        put(STORE_OWN, key, 1,
+        rig_put_versions(
+            &rig, STORE_OWN, key, 1, 1,
             &(struct version){.expires_ms = NOW_MS, .value = bytes_of(value, sizeof(value))});
         rig_settle(&rig, 10);
     }

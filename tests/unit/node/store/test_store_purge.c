@@ -2,7 +2,7 @@
  *
  * The store finds what waits to be purged, and gives back its memory and its space. */
 #include "node/store/private.h"
-#include "tests/unit/support/store_rig.h"
+#include "tests/unit/node/store/versions_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -31,24 +31,6 @@ static int stop(void **state)
 static uint64_t mark(void)
 {
     return store_purge_source(rig.store).mark(rig.store);
-}
-
-/* The first of the `actors` has written all versions. */
-static void put(unsigned key, unsigned actors, unsigned count, struct version *versions)
-{
-    struct dot dots[] = {{{1, 1}, 9}, {{1, 2}, 9}};
-    const struct object object = {
-        .clock = {.count = actors, .at = dots}, .version_count = count, .versions = versions};
-    CLEANUP(buffer_fini) struct buffer bytes = {0};
-    char name[16];
-    struct store_record record = {.key = rig_key(&rig, STORE_OWN, key, name)};
-    uint64_t write;
-
-    for (unsigned i = 0; i < count; i++)
-        versions[i].dot = (struct dot){dots[0].actor, i + 1};
-    object_encode(&object, &bytes);
-    record.object = buffer_bytes(&bytes);
-    assert_int_equal(store_put(rig.store, &record, &write), 0);
 }
 
 static unsigned search(enum purge_kind kind, struct purge_cut cut, bool erase)
@@ -86,15 +68,17 @@ static void test_the_index_knows_what_waits(void **state)
     const uint64_t before = mark();
 
     (void)state;
-    put(0, 1, 1, &(struct version){0});
-    put(1, 2, 1, &(struct version){0});
-    put(2, 2, 1, &(struct version){.value = bytes_of(large, sizeof(large))});
-    put(3, 2, 0, NULL);
-    put(4, 1, 1, &(struct version){.expires_ms = NOW_MS + 1});
-    put(5, 1, 2, (struct version[]){{.expires_ms = NOW_MS + 1}, {.expires_ms = 0}});
-    put(6, 1, 1,
-        &(struct version){.flags = VERSION_LWW | VERSION_DELETED,
-                          .stamp = (uint64_t)HOUR_MS << 16});
+    rig_put_versions(&rig, STORE_OWN, 0, 1, 1, &(struct version){0});
+    rig_put_versions(&rig, STORE_OWN, 1, 2, 1, &(struct version){0});
+    rig_put_versions(&rig, STORE_OWN, 2, 2, 1,
+                     &(struct version){.value = bytes_of(large, sizeof(large))});
+    rig_put_versions(&rig, STORE_OWN, 3, 2, 0, NULL);
+    rig_put_versions(&rig, STORE_OWN, 4, 1, 1, &(struct version){.expires_ms = NOW_MS + 1});
+    rig_put_versions(&rig, STORE_OWN, 5, 1, 2,
+                     (struct version[]){{.expires_ms = NOW_MS + 1}, {.expires_ms = 0}});
+    rig_put_versions(&rig, STORE_OWN, 6, 1, 1,
+                     &(struct version){.flags = VERSION_LWW | VERSION_DELETED,
+                                       .stamp = (uint64_t)HOUR_MS << 16});
     assert_int_equal(search(PURGE_ERASE, (struct purge_cut){before, NOW_MS}, false), 0);
     for (unsigned run = 0; run < 3; run++) { /* as written, from the log, from a checkpoint */
         assert_int_equal(rig_status(&rig).from_checkpoint, run == 2);
@@ -128,7 +112,8 @@ static void test_erased_keys_leave_memory_and_disk(void **state)
 
     (void)state;
     for (unsigned key = 0; key < KEYS; key++)
-        put(key, 1, 1, &(struct version){.expires_ms = key % 4 ? HOUR_MS : NOW_MS});
+        rig_put_versions(&rig, STORE_OWN, key, 1, 1,
+                         &(struct version){.expires_ms = key % 4 ? HOUR_MS : NOW_MS});
     rest(NOW_MS);
     full = store_memory(rig.store);
     assert_int_equal(search(PURGE_ERASE, (struct purge_cut){mark(), NOW_MS}, true), KEYS / 4);
@@ -195,7 +180,8 @@ static unsigned write_batches(unsigned batches_per_sync)
     unsigned buffers = 0;
 
     for (unsigned i = 1; i <= 200; i++) {
-        put(i, 1, 1, &(struct version){.value = bytes_of((uint8_t[8000]){0}, 8000)});
+        rig_put_versions(&rig, STORE_OWN, i, 1, 1,
+                         &(struct version){.value = bytes_of((uint8_t[8000]){0}, 8000)});
         rig_turn(&rig);
         if (i % batches_per_sync == 0)
             rig_sync(&rig);
