@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What all modules of a loop may see: its settings, its identity, and the time of the present
- * event. node/node.c sets these. The modules add effects, count, and book memory and budget. */
+ * The state that all modules of a loop may see: its settings, its identity, and the time of the
+ * present event. node/node.c sets these. The modules add effects, count, and book memory and
+ * budget. */
 #pragma once
 
 #include "node/env/buffer_limits.h"

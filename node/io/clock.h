@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The clocks of the driver; nothing outside node/io reads one. Also the driver's other sources
- * from outside: chance, and the name of this machine's boot. */
+ * The driver's clocks; nothing outside node/io reads one. Also random bytes and the boot id. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -15,8 +14,8 @@ uint64_t clock_suspended_ms(void);
 uint64_t clock_wall_ms(void); /* Unix time */
 uint64_t clock_wall_us(void);
 
-/* Fills `data` from the system; ends the process if the system has no chance to give. */
+/* Fills `data` with random bytes. Ends the process if the system has none. */
 void random_fill(void *data, size_t size);
 
-/* What names this boot of the machine, "" where it is unknown. */
+/* Reads the id of this boot of the machine; "" if it is unknown. */
 void boot_id_read(char ret_boot_id[static BOOT_ID_SIZE]);

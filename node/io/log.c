@@ -15,12 +15,12 @@
 
 enum { LINE_SIZE_MAX = 2048, HEAD_SIZE_MAX = 64, TAIL_SIZE_MAX = 64 };
 
-/* `level` does not change while threads run; the rest is the mutex's. */
+/* `level` does not change while threads run. The mutex protects the rest. */
 static struct {
     pthread_mutex_t mutex;
     enum log_level level;
     struct log_limit limit;
-    uint32_t lost; /* lines that nobody took */
+    uint32_t lost; /* lines that could not be written */
 } the_log = {.mutex = PTHREAD_MUTEX_INITIALIZER, .level = LOG_INFO};
 
 void log_start(enum log_level level)
@@ -43,8 +43,8 @@ static const char *level_text(enum log_level level)
     return "unknown";
 }
 
-/* A log that cannot be written is no reason to stop serving, nor one whose reader is stuck: where
- * there is room for PIPE_BUF bytes, a line does not wait. */
+/* A broken log or a stuck reader must not stop the node. A line is written only if there is room
+ * for PIPE_BUF bytes, so the write does not block. */
 static void write_out(const char *line, size_t size)
 {
     struct pollfd room = {.fd = STDERR_FILENO, .events = POLLOUT};

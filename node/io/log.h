@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The log: one line an event on stderr, `2026-01-31T12:00:00.000Z level event key=value ...`.
- * Only the loop's thread writes.
+ * Any thread may write.
  *
  * Lines of one class are limited, so that no peer can fill a disk. A class is an event's name and
  * its `code`, if it has one. Of events whose name ends in "-refused" one line in ten seconds is

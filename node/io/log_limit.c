@@ -27,7 +27,7 @@ static uint64_t hash(uint64_t hash, const uint8_t *data, size_t size)
     return hash;
 }
 
-/* Of the event's name and, where there is one, its code. */
+/* Hashes the event's name and its code, if it has one. */
 static uint64_t class_name(struct bytes text)
 {
     uint64_t name = hash(UINT64_C(0xcbf29ce484222325), text.data, word_size(text));

@@ -8,13 +8,13 @@
 enum { LOG_CLASSES_MAX = 64, LOG_WINDOW_MS = 10000, LOG_LINES_MAX = 200 };
 
 struct log_class {
-    uint64_t name; /* hash of what lines of the class have in common; 0: unused */
+    uint64_t name; /* hash of the event's name and code; 0: unused */
     uint64_t since_ms;
     uint32_t lines;      /* in this window */
     uint32_t suppressed; /* since the last line that was written */
 };
 
-/* All zeroes is ready. Of more than LOG_CLASSES_MAX classes the oldest is forgotten. */
+/* All zeroes is a valid start. Past LOG_CLASSES_MAX classes the oldest is forgotten. */
 struct log_limit {
     struct log_class classes[LOG_CLASSES_MAX];
 };

@@ -12,7 +12,7 @@
 MUST_CHECK int auth_file_read(const char *path, struct buffer *text,
                               char ret_error[static NODE_ERROR_SIZE]);
 
-/* What `shoald --make-token` is asked for. */
+/* The arguments of `shoald --make-token`. */
 struct auth_file_order {
     const char *name;
     const char *allow; /* NULL: "read" */

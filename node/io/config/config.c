@@ -99,7 +99,7 @@ static bool level_of(const char *text, uint64_t *ret_level)
     return false;
 }
 
-/* Whether the text is a value of the setting; *ret_number is the value of all that are no text. */
+/* Whether the text is a valid value. For a number, *ret_number gets it. */
 static bool parse_setting(const struct setting *setting, const char *text, uint64_t *ret_number)
 {
     bool boolean = false, valid = false;
@@ -211,7 +211,8 @@ static void store(struct config *config, const struct setting *setting, const ch
     }
 }
 
-/* Makes way for a value of this source; outcome 0 with *ret_skip: a higher rank was there. */
+/* Checks that this source may set the value, and clears a list of a lower rank. *ret_skip: a higher
+ * rank has set it. */
 static int make_way(struct config *config, const struct setting *setting, const char *text,
                     const struct source *source, bool *ret_skip, char *ret_error)
 {
@@ -327,7 +328,7 @@ static bool ports_meet(const struct listening *a, const struct listening *b, uns
     return false;
 }
 
-/* Tells the first, as several mostly have one cause. */
+/* Reports only the first clash, because several mostly have one cause. */
 static void check_ports(const struct node_config *config, char *ret_error)
 {
     const struct listening all[] = {{"listen_client", config->listen_client, config->loops},

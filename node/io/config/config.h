@@ -21,7 +21,7 @@ enum {
 
 enum config_outcome { CONFIG_E_INVALID = 1 };
 
-/* What overrides what. */
+/* A later rank overrides an earlier one. */
 enum config_rank { CONFIG_DEFAULT, CONFIG_FILE, CONFIG_VARIABLE, CONFIG_FLAG };
 
 struct config_origin {
@@ -35,7 +35,7 @@ struct config {
     struct buffer warnings;                     /* lines, each ended by '\n' */
 };
 
-/* What the command line asks for, beside settings. */
+/* The actions of the command line. */
 enum config_action {
     ACTION_RUN = 0,
     ACTION_HELP,
@@ -70,10 +70,10 @@ MUST_CHECK int config_read_arguments(struct config_arguments *ret_arguments, int
                                      char *const *arguments,
                                      char ret_error[static CONFIG_ERROR_SIZE]);
 
-/* Whether nobody set this setting. */
+/* Whether the setting was left at its default. */
 bool config_is_default(const struct config *config, const char *key);
 
-/* Whether the settings go together; call it last. Warns of those that others make void. */
+/* Checks that the settings fit together; call it last. Warns of settings that have no effect. */
 MUST_CHECK int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]);
 
 /* Whether the names of nodes, zone and cluster are free of lookalikes (lookalike.h). */
@@ -82,6 +82,6 @@ MUST_CHECK int config_check_names(const struct config *config,
 
 /* Appends each setting with its value and origin, in the form of a configuration file. */
 void config_print(const struct config *config, struct buffer *text);
-/* Appends the flags with what they mean. */
+/* Appends the flags and their meanings. */
 void config_help(struct buffer *text);
 void config_fini(struct config *config);

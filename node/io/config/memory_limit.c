@@ -35,7 +35,7 @@ static void lower(const char *path, uint64_t *limit)
         *limit = MIN(*limit, (uint64_t)number);
 }
 
-/* The group, and every one around it: each limits all that is inside. */
+/* Applies the limits of the group and of all its ancestors. */
 static void lower_upwards(const char *mount, const char *file, char *group, uint64_t *limit)
 {
     char path[2 * PATH_SIZE];

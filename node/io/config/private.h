@@ -23,11 +23,11 @@ int config_set(struct config *config, const struct setting *setting, const char 
 int config_set_bucket(struct config *config, const char *section, const char *key, const char *text,
                       const struct source *source, char *errors);
 
-/* A setting that has no effect, or a variable. */
+/* Warns that a setting or a variable has no effect. */
 void config_warn(struct config *config, const char *what, const char *why);
 
 /* Appends the bucket's lines. */
 void config_print_bucket(const struct node_bucket *bucket, struct buffer *text);
 
-/* Adds a line to the errors that there are, if there is room for it. */
+/* Appends a line to `errors`, if there is room for it. */
 __attribute__((format(printf, 2, 3))) int config_invalid(char *errors, const char *format, ...);

@@ -92,8 +92,8 @@ static size_t size_without_comment(const char *line, size_t size)
     return size;
 }
 
-/* One line for libinih, counted: it calls this once for each. Comments and lines at fault are empty
- * to it, and behind a section's head at fault nothing is read. */
+/* Gives libinih the next line, and counts it. Comments and faulty lines are passed as empty ones.
+ * Nothing is read after a faulty section header. */
 static char *next_line(char *line, int size, void *stream)
 {
     struct file_reader *reader = stream;
@@ -136,7 +136,7 @@ static int unknown_key(char *error, const char *where, const char *what, const c
                           close ? "; did you mean '" : "", close ? close : "", close ? "'?" : "");
 }
 
-/* For libinih: 0 is an error, but what is wrong is noted, and it shall go on. */
+/* libinih's callback. It notes errors itself and never returns 0, so that parsing goes on. */
 static int on_pair(void *user, const char *section, const char *key, const char *value)
 {
     struct file_reader *reader = user;
@@ -173,7 +173,7 @@ int config_read_text(struct config *config, const char *path, const char *text,
 
 /* --- the environment --- */
 
-/* Of names that are no setting's: the tool's, that of the file, and what Kubernetes injects for a
+/* Whether the variable belongs to the tool, names the file, or is one that Kubernetes injects for a
  * service called shoal or shoal-something: SHOAL_SERVICE_HOST, SHOAL_PORT,
  * SHOAL_PORT_7401_TCP_ADDR, SHOAL_CLIENT_SERVICE_PORT, ... */
 static bool is_others(const char *key)
@@ -347,8 +347,8 @@ static int parse_flag(const char *text, struct flag *flag, char *ret_error)
     return 0;
 }
 
-/* Reads the flag at *index and steps over it and its value, or over what may be the value of a flag
- * that there is not. */
+/* Reads the flag at *index, and steps over it and its value. After an unknown flag it also skips
+ * the next word, unless that is a flag. */
 static int next_flag(int count, char *const *arguments, int *index, struct flag *flag,
                      char *ret_error)
 {

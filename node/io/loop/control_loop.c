@@ -48,7 +48,7 @@ static void carry_out_for_control(struct control_loop *loop, const struct effect
             loop->exit_code = CONTROL_LOOP_RESTART;
         return;
     default:
-        assert(false); /* the loops' */
+        assert(false); /* only data loops emit the others */
         return;
     }
 }
@@ -120,7 +120,7 @@ static void take_mail(struct mailbox *mailbox, const struct mail *mail)
         reload_on_request(loop, mail);
     } else if (mail->code != 0) {
         assert(mail->kind == MAIL_ENDED);
-        exit_loop(loop, mail->code); /* it cannot go on: nor can the node without it */
+        exit_loop(loop, mail->code); /* the node cannot run without this loop */
     }
 }
 
@@ -154,7 +154,7 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
 
 /* --- signals --- */
 
-/* Not through the log, which may be at work on this very thread. */
+/* Bypasses the log, which the signal may have interrupted on this thread. */
 static void on_last_signal(int number)
 {
     static const char late[] = "error killed reason=\"it does not end: does its disk hang?\"\n";
@@ -167,8 +167,8 @@ static void on_last_signal(int number)
     _Exit(EXIT_FAILURE);
 }
 
-/* Any thread may hang in the system from now on, this one too: the next signal ends the process all
- * the same, or time does. */
+/* From now on any thread may hang in a system call, this one too. A second signal or a timeout
+ * still ends the process. */
 static void end_by_force(struct control_loop *loop, unsigned seconds)
 {
     ev_signal_stop(loop->ev, &loop->terminate);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The libev driver of a node's control (node/control/control.h), on the process's first thread:
- * gossip's datagrams, the seeds' names, the `cluster` file, signals. Data has no part in it.
+ * gossip's datagrams, the seeds' names, the `cluster` file, signals. It handles no data.
  *
- * SIGTERM and SIGINT stop the node, a second one at once, whatever hangs; SIGHUP reads keys and
- * tokens again. */
+ * SIGTERM and SIGINT stop the node. A second one ends it at once, even if a thread hangs. SIGHUP
+ * reads the keys and the tokens again. */
 #pragma once
 
 #include "node/control/control.h"
@@ -39,7 +39,7 @@ struct control_loop {
     struct effects effects;
     struct event_queue queue;
     bool busy;    /* the core is at work: events queue up */
-    bool stopped; /* the core has */
+    bool stopped; /* the core has stopped */
     bool ended;   /* nothing is carried out any more */
     int exit_code;
     struct datagram datagram;
@@ -49,7 +49,7 @@ struct control_loop {
     ev_signal terminate, interrupt, hangup;
 };
 
-/* For a process that reads its first files: a SIGHUP waits until control_loop_run takes it. */
+/* Blocks SIGHUP while the process reads its first files, until control_loop_run handles it. */
 void control_loop_hold_hangup(bool hold);
 
 /* Binds the socket. LOOP_E_FAILED (loop.h) with a sentence. */
@@ -59,12 +59,12 @@ MUST_CHECK int control_loop_init(struct control_loop *loop,
 
 enum { CONTROL_LOOP_RESTART = 75 }; /* in place of an exit code: start the node again */
 
-/* Runs until the control has stopped, or some loop could not go on; then it has told all loops to
- * end, and returns the process's exit code. */
+/* Runs until the control has stopped or a loop has failed. Then tells all loops to end, and returns
+ * the process's exit code. */
 int control_loop_run(struct control_loop *loop, struct control *control);
 
 void control_loop_tell(struct control_loop *loop, const struct mail *mail); /* all loops */
 
-/* After the threads of the loops have ended. False: a helper thread hangs in the system, so the
- * memory must stay until the process ends. */
+/* Call it after the threads of the loops have ended. False: a helper thread hangs in a system call,
+ * so the memory must stay until the process ends. */
 MUST_CHECK bool control_loop_fini(struct control_loop *loop);

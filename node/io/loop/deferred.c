@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-enum { BYTES_KEPT_MAX = 4 << 20 }; /* an empty list that grew larger is given back */
+enum { BYTES_KEPT_MAX = 4 << 20 }; /* a larger list is freed when it is empty */
 
 static void push(struct deferred_list *list, const struct effect *effect, struct bytes bytes,
                  uint64_t order)
@@ -88,7 +88,7 @@ static unsigned count_ready(const struct deferred_list *list, uint64_t reached)
     return count;
 }
 
-/* Moves what is ready to the end of held->ready; the others move up. */
+/* Moves the ready effects to the end of held->ready, and closes the gaps. */
 static void take_ready(struct deferred *deferred, struct deferred_list *list, uint64_t reached)
 {
     const unsigned count = count_ready(list, reached);

@@ -8,7 +8,7 @@
 
 #include "node/base/effect.h"
 
-/* Private. In the order in which they came. */
+/* Private. The effects are in the order of their arrival. */
 struct deferred_list {
     unsigned count, capacity;
     struct deferred_entry {
@@ -33,21 +33,22 @@ void deferred_shrink(struct deferred *deferred, uint64_t bytes);
 /* Copies the bytes. `effect->after.write` is not 0. */
 void deferred_add(struct deferred *deferred, const struct effect *effect, struct bytes bytes);
 
-/* The next effect whose write has come to pass: borrowed until the next call of deferred_next. */
+/* Returns the next effect whose write is done. It is valid until the next call of deferred_next. */
 MUST_CHECK bool deferred_next(struct deferred *deferred, uint64_t written, uint64_t synced,
                               const struct effect **ret_effect, struct bytes *ret_bytes);
 
 /* True when something waits for a sync of `written` or of a write before it. */
 bool deferred_wants_sync(const struct deferred *deferred, uint64_t written);
 
-/* What the last of the held effects of this kind to this receiver waits for; false: none is. */
+/* Gives the condition of the last held effect of this kind to this receiver. False: there is no
+ * such effect. */
 MUST_CHECK bool deferred_last(const struct deferred *deferred, enum effect_kind kind, uint64_t to,
                               struct after *ret_after);
 
 /* One of the effects that wait, in no order; NULL past the last. */
 const struct effect *held_at(const struct deferred *deferred, unsigned index);
 
-/* Forgets all that waits, but for orders to close a client: they become ready. */
+/* Drops all waiting effects, except those that close a client: they become ready. */
 void deferred_drop(struct deferred *deferred);
 
 uint64_t deferred_count(const struct deferred *deferred);

@@ -3,7 +3,7 @@
 
 #include "proto/base/memory.h"
 
-enum { BYTES_KEPT_MAX = 1 << 20 }; /* an empty queue that grew larger gives them back */
+enum { BYTES_KEPT_MAX = 1 << 20 }; /* a larger buffer is freed when the queue is empty */
 
 static void grow(struct event_queue *queue)
 {

@@ -13,10 +13,10 @@
 
 enum {
     TURN_ROUNDS_MAX = 16,
-    EFFECT_BYTES_KEPT_MAX = 4 << 20, /* a list that grew larger is given back */
-    CLOCK_EVENTS = 64,               /* happen at the same time: reading the clocks costs, too */
-    REST_US = 200,                   /* a shorter wait is none: something was there already */
-    SLOW_TURN_US = 500000,           /* the others have waited for so long: worth a line */
+    EFFECT_BYTES_KEPT_MAX = 4 << 20, /* a larger list is freed after use */
+    CLOCK_EVENTS = 64,               /* the clocks are read once for so many events */
+    REST_US = 200,                   /* shorter waits do not count as idle */
+    SLOW_TURN_US = 500000,           /* slower turns are logged */
 };
 static const double sweep_s = 0.5, leave_s = 0.3;
 
@@ -44,7 +44,7 @@ static void replace_or_end(struct loop *loop, const struct effect *effect, struc
     loop->ended = true;
 }
 
-/* The files are read by the control's thread, for all. */
+/* The control's thread reads the files for all loops. */
 static void reload(struct loop *loop, const struct effect *effect)
 {
     mailbox_post(loop->post->boxes[MACHINE_CONTROL], &(struct mail){.kind = MAIL_RELOAD,
@@ -53,7 +53,7 @@ static void reload(struct loop *loop, const struct effect *effect)
                                                                     .request = effect->offset});
 }
 
-/* Behind the sends to the same client, also those that wait for the disk. */
+/* The close follows all sends to the same client, also those that wait for the disk. */
 static void close_client(struct loop *loop, const struct effect *effect)
 {
     struct effect later = *effect;
@@ -116,7 +116,7 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
         log_line((enum log_level)effect->to, bytes);
         return;
     case EFFECT_DISK_SYNC:
-        return; /* it waited, and that was all */
+        return; /* queuing this effect already requested the sync */
     case EFFECT_RELOAD:
         reload(loop, effect);
         return;
@@ -128,7 +128,7 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
                      &(struct mail){.kind = MAIL_NOTE, .from = loop->machine, .bytes = bytes});
         return;
     case EFFECT_DATAGRAM:
-        break; /* the control's */
+        break; /* only the control emits it */
     }
     assert(false);
 }
@@ -195,8 +195,8 @@ static void step(struct loop *loop, struct event *event)
     carry_out_deferred(loop);
 }
 
-/* Steps on with what came of the last one, and with what was read: all of it, or as far as it is
- * worth while. */
+/* Feeds the events that the last step caused, and those of disk reads. Without `all`, reads may
+ * wait for others to join them. */
 static void work_off_events(struct loop *loop, bool all)
 {
     struct event event;
@@ -239,7 +239,7 @@ static void flush(struct loop *loop)
     batch_send(&loop->batch);
 }
 
-/* True: nothing arises any more. */
+/* Returns true if no events remain. */
 static bool finish_turn(struct loop *loop)
 {
     bool settled = false;
@@ -265,7 +265,7 @@ static void set_wake(struct loop *loop)
     uint64_t wake_ms = node_wake_ms(loop->node);
     uint64_t now;
 
-    /* One that is set too early is set again when it fires. */
+    /* A timer that is set too early is set again when it fires. */
     if (ev_is_active(&loop->wake) && wake_ms >= loop->wake_ms)
         return;
     ev_timer_stop(loop->ev, &loop->wake);
@@ -277,7 +277,7 @@ static void set_wake(struct loop *loop)
                 wake_ms * 1000 > now ? (double)(wake_ms * 1000 - now) / 1e6 : 0.);
 }
 
-/* The core has stopped: clients get the rest of their answers and an end, not a reset. */
+/* After the core has stopped, clients get their remaining answers and an orderly close. */
 static void leave(struct loop *loop)
 {
     if (!loop->leaving) {
@@ -461,7 +461,7 @@ static void take_mail(struct mailbox *mailbox, const struct mail *mail)
         break;
     case MAIL_RELOAD:
     case MAIL_ENDED:
-        assert(false); /* the control's */
+        assert(false); /* only the control gets this mail */
         break;
     }
 }
@@ -507,7 +507,7 @@ static void init_watchers(struct loop *loop)
 {
     ev_prepare_init(&loop->prepare, on_prepare);
     ev_check_init(&loop->check, on_check);
-    ev_set_priority(&loop->check, EV_MAXPRI); /* before what arrived is looked at */
+    ev_set_priority(&loop->check, EV_MAXPRI); /* runs before the callbacks of the sockets */
     ev_idle_init(&loop->again, on_again);
     ev_init(&loop->leave, on_leave);
     ev_init(&loop->wake, on_wake);

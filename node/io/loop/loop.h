@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The libev driver of a data machine: one loop, on a thread of its own, that feeds the core and
- * carries out what it wants (node/base/effect.h).
+ * The libev driver of a data machine. It runs on a thread of its own, feeds events to the core and
+ * carries out its effects (node/base/effect.h).
  *
- * A turn: libev's callbacks feed events, each carried out at once as far as it goes - sends are
- * queued, log writes reach the page cache, reads wait for a few others to join them, what waits for
- * the disk is held. Before the loop waits again the turn ends: EVENT_TURN_END, until nothing more
- * arises; then each connection's output leaves in one write, and a sync is started if one is due.
+ * In one turn, libev's callbacks feed events, and their effects are carried out at once: sends are
+ * queued, log writes reach the page cache, reads are batched, and effects that wait for the disk
+ * are held. Before the loop waits again, it feeds EVENT_TURN_END until no events remain. Then it
+ * sends each connection's output in one write, and starts a sync if one is due.
  *
- * The loop ends when its core has stopped, on MAIL_END, or when a file cannot be replaced;
- * MAIL_ENDED tells the control's thread. */
+ * The loop ends when its core has stopped, on MAIL_END, or when a file cannot be replaced. It then
+ * sends MAIL_ENDED to the control's thread. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"
@@ -35,7 +35,7 @@ struct loop_options {
 
 struct loop;
 
-/* Is called on the loop's thread, on MAIL_OBSERVE: to copy what others want to see. */
+/* Runs on the loop's thread on MAIL_OBSERVE, to copy the state that other threads need. */
 struct loop_observer {
     void (*observe)(struct loop_observer *observer, struct loop *loop);
 };
@@ -66,11 +66,11 @@ struct loop {
     struct client_port clients;
     struct links links;
     struct disk disk;
-    uint64_t now_us, wall_us; /* what events are told */
+    uint64_t now_us, wall_us; /* the time that events carry */
     unsigned clock_events;    /* since these were read */
     uint64_t wake_ms;         /* that `wake` is set to, while it is active */
     uint64_t turn_began_us;   /* 0: the loop has not waited yet */
-    /* When it began to wait; when it last had to. */
+    /* When the loop began to wait, and when it was last idle. */
     uint64_t waited_from_us, rested_us;
     uint64_t turned_us; /* read by other threads: loop_turned_us */
     struct histogram turn_us;
@@ -87,8 +87,8 @@ MUST_CHECK int loop_init(struct loop *loop, const struct loop_options *options,
 
 /* Runs the machine until it has stopped; returns the process's exit code. */
 int loop_run(struct loop *loop, struct node *node);
-/* When its last turn ended, by clock_us; 0: none has. For any thread. A loop that is well has turns
- * many times a second, for its machine's sake (node_wake_ms). */
+/* Returns when the loop's last turn ended, by clock_us; 0 before the first. Any thread may call it.
+ * A healthy loop has many turns a second (node_wake_ms). */
 uint64_t loop_turned_us(const struct loop *loop);
 /* False: a helper thread hangs in the system, so the memory must stay until the process ends. */
 MUST_CHECK bool loop_fini(struct loop *loop);
@@ -97,6 +97,6 @@ MUST_CHECK bool loop_fini(struct loop *loop);
 MUST_CHECK bool loop_replace_file(struct data_dir *data, const struct effect *effect,
                                   struct bytes bytes);
 
-/* A sentence about a part of the driver that could not be made. */
+/* Formats the error of a part of the driver that could not be created. */
 int loop_failed(char ret_error[static NODE_ERROR_SIZE], const char *what,
                 const struct address *address, int r);

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the threads of a node say to each other: notes between its machines
- * (node/base/loop_message.h), and a few orders. Each thread has a mailbox, into which all others
- * post; its loop wakes and takes what has come, in order. A mutex is held for a few instructions,
- * to swap a list: lock-free would save nothing beside the wake-up, of which there is one for all
- * that comes while the loop is busy.
+ * Mail between the threads of a node: notes between its machines (node/base/loop_message.h), and a
+ * few orders. Each thread has a mailbox, into which all others post. Its loop wakes and takes the
+ * mail in order. A mutex is held for a few instructions, to swap a list. A lock-free queue would
+ * save little: the wake-up costs more, and one wake-up serves all mail that arrives during a turn.
  *
  * A mailbox has no limit of its own, because each machine bounds its outstanding calls
  * (node/peers/calls.c). */
@@ -25,7 +24,7 @@ enum mail_kind {
     MAIL_OBSERVE,    /* let the observer look (node/io/loop/loop.h) */
     MAIL_CLOSE_PORT, /* accept no more clients */
     MAIL_END,        /* end at once */
-    MAIL_ENDED,      /* from, code: the thread has, with this exit code */
+    MAIL_ENDED,      /* from, code: the thread has ended with this exit code */
 };
 
 struct mail {

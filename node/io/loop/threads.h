@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The threads of a node: the control's loop on the one that calls, and one for each loop that has
- * data. */
+ * The threads of a node: the control runs on the calling thread, and each data loop on its own. */
 #pragma once
 
 #include "node/io/loop/control_loop.h"
@@ -33,9 +32,9 @@ struct threads {
     struct thread *all[LOOPS_MAX];
 };
 
-/* What else runs on the control's loop. */
+/* Hooks for other work on the control's loop. */
 struct threads_hooks {
-    /* When all is made and nothing runs; not 0 with a sentence: the node does not start. */
+    /* Runs before the threads start. A result other than 0, with a sentence, refuses the start. */
     int (*prepare)(void *context, struct threads *threads, char *ret_error);
     void (*end)(void *context); /* when no thread runs any more; only after `prepare` gave 0 */
     void *context;

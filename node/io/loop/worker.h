@@ -10,7 +10,7 @@
 
 #include <ev.h>
 
-/* Embed it in what the job needs. The worker owns it from worker_add until `done`. */
+/* Embed it in the job's own struct. The worker owns it from worker_add until `done`. */
 struct job {
     struct job *next;
     void (*run)(struct job *job);  /* on the helper thread: touches only the job's own data */
@@ -39,6 +39,6 @@ MUST_CHECK int thread_start(pthread_t *ret_thread, void *(*run)(void *), void *a
 
 MUST_CHECK int worker_start(struct worker *worker, struct ev_loop *loop);
 void worker_add(struct worker *worker, struct job *job);
-/* Lets what is queued finish, within `seconds`; calls `done` for it. False: a call blocks still,
- * so the worker's memory must stay. */
+/* Waits up to `seconds` for the queued jobs, and calls their `done`. False: a call still blocks, so
+ * the worker's memory must stay. */
 MUST_CHECK bool worker_stop(struct worker *worker, unsigned seconds);

@@ -112,7 +112,7 @@ static int fail_check(const char *error)
     return EXIT_FAILURE;
 }
 
-/* The part of one loop, or all there is. */
+/* Checks one loop's part of the store, or the whole store if it has no parts. */
 static int check_part(const struct data_dir *data, unsigned loop, unsigned loops)
 {
     CLEANUP(release_check)

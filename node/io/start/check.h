@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `shoald --check DIR`: reads a stopped node's store and says what is in it. Writes nothing but
+ * `shoald --check DIR`: reads a stopped node's store and reports its contents. Writes nothing but
  * the lock file. */
 #pragma once
 

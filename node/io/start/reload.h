@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Files that may change while the node runs, read again on SIGHUP or when a client asks for it:
- * the cluster's keys and the clients' tokens. What cannot be used changes nothing. */
+ * the cluster's keys and the clients' tokens. An unusable file changes nothing. */
 #pragma once
 
 #include "node/io/loop/control_loop.h"
@@ -9,6 +9,6 @@
 /* Tells the core of the keys that are in use. */
 void reload_feed_keys(struct control_loop *loop);
 
-/* Reads both, tells the loops what changed, logs what came of it. `ret_error`: a sentence, or "" if
- * all is well. */
+/* Reads both files, tells the loops of changes, and logs the result. `ret_error` gets a sentence,
+ * or "" on success. */
 void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SIZE]);

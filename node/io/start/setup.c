@@ -118,11 +118,11 @@ static void share_limits(struct node_config *node)
     node->store.unsynced_bytes_max /= node->loops;
     node->chosen.inflight /= node->loops;
     node->chosen.unsynced /= node->loops;
-    /* To the store 0 is the default; in one byte nothing can be kept. */
+    /* The store takes 0 for the default. No hint fits in one byte. */
     node->store.hint_bytes_max = MAX(node->store.hint_bytes_max / node->loops, UINT64_C(1));
 }
 
-/* What recovery reads must not be lost by a power loss later on. */
+/* Syncs the segments, so that a later power loss cannot take records that recovery has read. */
 static int sync_store(const struct setup_store *store, const struct node_config *node,
                       char *ret_error)
 {
@@ -140,8 +140,8 @@ static int sync_store(const struct setup_store *store, const struct node_config 
         store->data.path, part, name, strerror(-r));
 }
 
-/* With an empty `state` the operator says that the file is lost. Only the store's id can be
- * recovered, so the history counts as lost too (R-vote). */
+/* An empty `state` is how the operator says that the file is lost. Only the store's id can be
+ * recovered, so the history counts as lost too: the node catches up before its answers count. */
 static int remake_state(struct setup_store *store, struct node_config *node, char *ret_error)
 {
     struct store_file file = {.store_id = control_kept_store_id(node->cluster_file, node->node_id),
@@ -403,7 +403,8 @@ static void log_start_line(const struct setup *setup)
     }
 }
 
-/* Nodes send clients on to each other's client ports. An address that was set for that is meant. */
+/* Nodes send clients on to each other's client ports. There is no warning if `advertise_client` is
+ * set. */
 static void warn_local_clients(const struct setup *setup)
 {
     const struct node_config *config = &setup->node;
@@ -424,8 +425,8 @@ static void warn_local_clients(const struct setup *setup)
     }
 }
 
-/* Several nodes of one machine that leave the port at its default cannot all have it: that keeps
- * none from serving. A port that was asked for is had, or the node does not start. */
+/* Several nodes of one machine cannot all have the default port, so a node starts without it. If a
+ * configured port is taken, the node does not start. */
 static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error)
 {
     const char *listen = setup->node.listen_admin;

@@ -12,7 +12,7 @@
 
 enum { HOST_NAME_SIZE = 256 };
 
-/* What lies in the store of one loop. */
+/* The files of one loop's store. */
 struct setup_store {
     struct data_dir data;
     struct buffer format, state; /* files */
@@ -29,7 +29,7 @@ struct setup {
     struct setup_store stores[LOOPS_MAX];
     struct sealing sealing;
     struct address client_address, admin_address; /* port 0: none */
-    struct node_config node;                      /* what all loops have in common */
+    struct node_config node;                      /* common to all loops */
     struct node_config nodes[LOOPS_MAX];
     struct threads_options options;
     int ring_error;      /* errno: why io_uring is wanted and not used */
@@ -55,7 +55,8 @@ MUST_CHECK int setup_init(struct setup *setup, const struct config *config,
  * this neither opens its store nor asks whether its ports are free. */
 MUST_CHECK int setup_dry_run(const struct config *config, char ret_error[static NODE_ERROR_SIZE]);
 
-/* What setup_init and setup_dry_run share: addresses, keys and tokens. setup_fini is due. */
+/* The steps that setup_init and setup_dry_run share: addresses, keys and tokens. Call setup_fini
+ * afterwards. */
 MUST_CHECK int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
                            char ret_error[static NODE_ERROR_SIZE]);
 /* A step of setup_begin. Waits up to a minute for each name that does not resolve yet, and for each
