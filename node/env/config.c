@@ -3,23 +3,25 @@
 
 #include "node/env/settings.h"
 #include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
+/* Members compare this digest. Options after ttl_ms count only where a bucket sets them, so that
+ * a version with a new option still agrees with older versions. */
 uint64_t node_config_buckets(const struct node_config *config)
 {
+    const uint64_t always = rpc_options_per_bucket() & (2 * RPC_OPTION_TTL_MS - 1);
     CLEANUP(buffer_fini) struct buffer text = {0};
 
     for (unsigned i = 0; i < config->bucket_count; i++) {
-        const struct rpc_options *o = &config->buckets[i].options;
-        const int64_t values[] = {o->set, o->n,           o->r,          o->w,
-                                  o->pr,  o->pw,          o->dw,         o->sloppy,
-                                  o->lww, o->notfound_ok, o->timeout_ms, (int64_t)o->ttl_ms};
+        const struct rpc_options *options = &config->buckets[i].options;
 
         buffer_append(&text, config->buckets[i].name, strlen(config->buckets[i].name) + 1);
-        for (size_t v = 0; v < ARRAY_SIZE(values); v++)
-            buffer_append_u64(&text, (uint64_t)values[v]);
+        buffer_append_u64(&text, options->set);
+        for (uint64_t left = always | options->set; left; left &= left - 1)
+            buffer_append_u64(&text, (uint64_t)rpc_option_number(rpc_option_first(left), options));
     }
     return text.size ? digest64(buffer_bytes(&text)) : 0;
 }

@@ -51,8 +51,7 @@ static void translate_times(const struct request *request, const struct remote_c
 {
     assert(request->sent_ms <= request->deadline_ms);
     if (!clock->known) {
-        onward->set &=
-            ~(uint32_t)(RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS | RPC_OPTION_AFTER_US);
+        onward->set &= ~(RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS | RPC_OPTION_AFTER_US);
         return;
     }
     onward->set |= RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS;

@@ -4,6 +4,7 @@
  * the cluster. proto/wire/rpc_options.c has already refused unknown names and wrong types. */
 #include "node/requests/request.h"
 #include "proto/model/context_token.h"
+#include "proto/wire/rpc_options.h"
 
 void options_apply_defaults(const struct requests *requests, struct request *request)
 {
@@ -11,32 +12,18 @@ void options_apply_defaults(const struct requests *requests, struct request *req
 
     for (unsigned i = 0; i < requests->env->config.bucket_count; i++) {
         const struct node_bucket *bucket = &requests->env->config.buckets[i];
-        const struct rpc_options *d = &bucket->options;
-        uint32_t from = d->set & ~options->set;
 
-        if (!bytes_equal(bytes_of_string(bucket->name), request->bucket))
-            continue;
-        options->n = from & RPC_OPTION_N ? d->n : options->n;
-        options->r = from & RPC_OPTION_R ? d->r : options->r;
-        options->w = from & RPC_OPTION_W ? d->w : options->w;
-        options->pr = from & RPC_OPTION_PR ? d->pr : options->pr;
-        options->pw = from & RPC_OPTION_PW ? d->pw : options->pw;
-        options->dw = from & RPC_OPTION_DW ? d->dw : options->dw;
-        options->sloppy = from & RPC_OPTION_SLOPPY ? d->sloppy : options->sloppy;
-        options->lww = from & RPC_OPTION_LWW ? d->lww : options->lww;
-        options->notfound_ok =
-            from & RPC_OPTION_NOTFOUND_OK ? d->notfound_ok : options->notfound_ok;
-        options->timeout_ms = from & RPC_OPTION_TIMEOUT_MS ? d->timeout_ms : options->timeout_ms;
-        options->ttl_ms = from & RPC_OPTION_TTL_MS ? d->ttl_ms : options->ttl_ms;
+        if (bytes_equal(bytes_of_string(bucket->name), request->bucket))
+            rpc_options_copy(options, &bucket->options, bucket->options.set & ~options->set);
     }
 }
 
 /* Checks one of n, r, w, pr, pw, dw. A default is lowered to n. False: the request has failed. */
 static bool resolve_option(struct requests *requests, struct request *request,
-                           enum rpc_option option, const char *name, int32_t value,
-                           unsigned *ret_value)
+                           enum rpc_option option, int32_t value, unsigned *ret_value)
 {
-    int32_t least = name[0] == 'p' || name[0] == 'd' ? 0 : 1;
+    const struct rpc_option_row *row = rpc_option_first(option);
+    int32_t least = (int32_t)row->min;
     int32_t resolved = rpc_quorum_of(value, request->n);
 
     if (!(request->options.set & option))
@@ -45,8 +32,8 @@ static bool resolve_option(struct requests *requests, struct request *request,
         struct rpc_details details = RPC_NOT_APPLIED;
 
         request_fail(requests, request, RPC_BAD_REQUEST, &details,
-                     "`%s` is %d; it must be %d to %u, the number of copies of the key (n)", name,
-                     resolved, least, request->n);
+                     "`%s` is %d; it must be %d to %u, the number of copies of the key (n)",
+                     row->name, resolved, least, request->n);
         return false;
     }
     *ret_value = (unsigned)resolved;
@@ -61,13 +48,13 @@ bool options_resolve(struct requests *requests, struct request *request)
     assert(owners > 0);
     request->n = owners;
     if (options->n != 0 &&
-        !resolve_option(requests, request, RPC_OPTION_N, "n", options->n, &request->n))
+        !resolve_option(requests, request, RPC_OPTION_N, options->n, &request->n))
         return false;
-    return resolve_option(requests, request, RPC_OPTION_R, "r", options->r, &request->r) &&
-           resolve_option(requests, request, RPC_OPTION_W, "w", options->w, &request->w) &&
-           resolve_option(requests, request, RPC_OPTION_PR, "pr", options->pr, &request->pr) &&
-           resolve_option(requests, request, RPC_OPTION_PW, "pw", options->pw, &request->pw) &&
-           resolve_option(requests, request, RPC_OPTION_DW, "dw", options->dw, &request->dw);
+    return resolve_option(requests, request, RPC_OPTION_R, options->r, &request->r) &&
+           resolve_option(requests, request, RPC_OPTION_W, options->w, &request->w) &&
+           resolve_option(requests, request, RPC_OPTION_PR, options->pr, &request->pr) &&
+           resolve_option(requests, request, RPC_OPTION_PW, options->pw, &request->pw) &&
+           resolve_option(requests, request, RPC_OPTION_DW, options->dw, &request->dw);
 }
 
 /* The other layout may have more or fewer owners, so "quorum" and "all" are resolved anew. */

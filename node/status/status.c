@@ -5,6 +5,7 @@
 
 #include "gossip/datagram.h"
 #include "proto/model/context_token.h"
+#include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -63,53 +64,14 @@ static void pack_limits(const struct node *node, struct buffer *buffer)
         pack_entry_uint(buffer, limits[i].name, limits[i].value);
 }
 
-static void pack_quorum(struct buffer *buffer, const char *name, int32_t value)
+/* The options whose bit is in `which`, beginning with the quorums. */
+static void pack_options(const struct rpc_options *options, uint64_t which, struct buffer *buffer)
 {
-    pack_str(buffer, name);
-    if (value == RPC_QUORUM_ONE)
-        pack_str(buffer, "one");
-    else if (value == RPC_QUORUM_MAJORITY)
-        pack_str(buffer, "quorum");
-    else if (value == RPC_QUORUM_ALL)
-        pack_str(buffer, "all");
-    else
-        pack_uint(buffer, (uint64_t)value);
-}
+    const uint64_t quorums = RPC_OPTION_SLOPPY - RPC_OPTION_R; /* the bits from r to dw */
 
-/* The options whose bit is in `which`. */
-static void pack_options(const struct rpc_options *options, uint32_t which, struct buffer *buffer)
-{
-    const struct {
-        uint32_t bit;
-        const char *name;
-        int32_t value;
-    } quorums[] = {{RPC_OPTION_R, "r", options->r},    {RPC_OPTION_W, "w", options->w},
-                   {RPC_OPTION_PR, "pr", options->pr}, {RPC_OPTION_PW, "pw", options->pw},
-                   {RPC_OPTION_DW, "dw", options->dw}, {RPC_OPTION_N, "n", options->n}};
-    const struct {
-        uint32_t bit;
-        const char *name;
-        bool value;
-    } flags[] = {{RPC_OPTION_SLOPPY, "sloppy", options->sloppy},
-                 {RPC_OPTION_LWW, "lww", options->lww},
-                 {RPC_OPTION_NOTFOUND_OK, "notfound_ok", options->notfound_ok}};
-    uint32_t packable = RPC_OPTION_TIMEOUT_MS | RPC_OPTION_TTL_MS;
-
-    for (size_t i = 0; i < ARRAY_SIZE(quorums); i++)
-        packable |= quorums[i].bit;
-    for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
-        packable |= flags[i].bit;
-    pack_map(buffer, (uint32_t)__builtin_popcount(which & packable));
-    for (size_t i = 0; i < ARRAY_SIZE(quorums); i++)
-        if (which & quorums[i].bit)
-            pack_quorum(buffer, quorums[i].name, quorums[i].value);
-    for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
-        if (which & flags[i].bit)
-            pack_entry_bool(buffer, flags[i].name, flags[i].value);
-    if (which & RPC_OPTION_TIMEOUT_MS)
-        pack_entry_uint(buffer, "timeout_ms", options->timeout_ms);
-    if (which & RPC_OPTION_TTL_MS)
-        pack_entry_uint(buffer, "ttl_ms", options->ttl_ms);
+    pack_map(buffer, (uint32_t)__builtin_popcountll(which));
+    rpc_options_encode(options, which & quorums, buffer);
+    rpc_options_encode(options, which & ~quorums, buffer);
 }
 
 static bool may_see(const struct auth_token *token, const struct node_bucket *bucket)
@@ -122,9 +84,8 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
 {
     unsigned visible = 0;
     struct rpc_options options;
-    uint32_t shown = RPC_OPTION_R | RPC_OPTION_W | RPC_OPTION_PR | RPC_OPTION_PW | RPC_OPTION_DW |
-                     RPC_OPTION_SLOPPY | RPC_OPTION_LWW | RPC_OPTION_NOTFOUND_OK |
-                     RPC_OPTION_TIMEOUT_MS;
+    /* The defaults of n and ttl_ms are no values: they mean all owners and no expiry. */
+    const uint64_t shown = rpc_options_per_bucket() & ~(RPC_OPTION_N | RPC_OPTION_TTL_MS);
 
     rpc_options_default(&options);
     pack_str(buffer, "defaults");

@@ -258,8 +258,10 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
         pack_bin(buffer, request->key);
     if (count > 2)
         pack_bin(buffer, request->value);
-    if (options)
-        rpc_options_encode(&request->options, buffer);
+    if (options) {
+        pack_map(buffer, (uint32_t)__builtin_popcountll(request->options.set));
+        rpc_options_encode(&request->options, request->options.set, buffer);
+    }
 }
 
 void rpc_answer_begin(struct buffer *buffer, uint32_t id)

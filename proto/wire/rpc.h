@@ -4,9 +4,8 @@
  * Decoding copies nothing: the views in a request look into its bytes. */
 #pragma once
 
-#include "proto/model/object.h"
 #include "proto/msgpack/write.h"
-#include "proto/wire/rpc_methods.h"
+#include "proto/wire/rpc_option_table.h"
 
 enum {
     RPC_PROTOCOL_VERSION = 1,
@@ -22,62 +21,12 @@ enum {
 /* Quorum options hold a number, or one of these. */
 enum rpc_quorum { RPC_QUORUM_ONE = -1, RPC_QUORUM_MAJORITY = -2, RPC_QUORUM_ALL = -3 };
 
+/* Between those and their words "one", "quorum" and "all". NULL or false: it is no such word. */
+const char *rpc_quorum_word(int32_t value);
+MUST_CHECK bool rpc_quorum_parse(struct bytes word, int32_t *ret_value);
+
 /* The number that a quorum option means for n copies. */
 int32_t rpc_quorum_of(int32_t value, unsigned n);
-
-/* Which options a request names (`set`), by bit. */
-enum rpc_option {
-    RPC_OPTION_N = 1 << 0,
-    RPC_OPTION_R = 1 << 1,
-    RPC_OPTION_W = 1 << 2,
-    RPC_OPTION_PR = 1 << 3,
-    RPC_OPTION_PW = 1 << 4,
-    RPC_OPTION_DW = 1 << 5,
-    RPC_OPTION_SLOPPY = 1 << 6,
-    RPC_OPTION_LWW = 1 << 7,
-    RPC_OPTION_NOTFOUND_OK = 1 << 8,
-    RPC_OPTION_TIMEOUT_MS = 1 << 9,
-    RPC_OPTION_RETURN_BODY = 1 << 10,
-    RPC_OPTION_HEAD = 1 << 11,
-    RPC_OPTION_EXPLAIN = 1 << 12,
-    RPC_OPTION_CONTEXT = 1 << 13,
-    RPC_OPTION_OVERWRITE = 1 << 14,
-    RPC_OPTION_REQUEST_ID = 1 << 15,
-    RPC_OPTION_RETRY = 1 << 16,
-    RPC_OPTION_TTL_MS = 1 << 17,
-    RPC_OPTION_TOKEN = 1 << 18,
-    RPC_OPTION_CLOCK = 1 << 19,
-    RPC_OPTION_DEADLINE_MS = 1 << 20,
-    RPC_OPTION_SENT_MS = 1 << 21,
-    RPC_OPTION_AFTER_US = 1 << 22,
-    RPC_OPTION_STRING_ERRORS = 1 << 23,
-    RPC_OPTION_PREFIX = 1 << 27,
-    RPC_OPTION_CURSOR = 1 << 28,
-    RPC_OPTION_LIMIT = 1 << 29,
-    RPC_OPTION_PLAN = 1 << 24,
-    RPC_OPTION_FORCE = 1 << 25,
-    RPC_OPTION_LOST = 1 << 26,
-};
-
-struct rpc_options {
-    uint32_t set;             /* enum rpc_option: which were named; the rest hold their defaults */
-    int32_t n;                /* 0: the number of owners of the partition */
-    int32_t r, w, pr, pw, dw; /* r, w default to RPC_QUORUM_MAJORITY; pr, pw to 1; dw to 0 */
-    bool sloppy;              /* default true */
-    bool lww, notfound_ok, return_body, head, explain, overwrite, retry;
-    uint32_t timeout_ms;
-    uint32_t limit;              /* list, drop: keys in a page */
-    struct bytes prefix, cursor; /* list, drop */
-    uint64_t ttl_ms;             /* 0: never expires */
-    struct bytes context;        /* data NULL: none (or nil) */
-    struct request_id request_id;
-    struct bytes token;            /* of a client; data NULL: none */
-    bool string_errors;            /* hello: see rpc_with_string_error */
-    bool clock;                    /* ping: answer with the node's monotonic clock */
-    bool plan, force, lost;        /* of the methods that change members */
-    uint64_t deadline_ms, sent_ms; /* on that clock; 0: not told */
-    uint64_t after_us;             /* lww: the timestamp must be higher */
-};
 
 struct rpc_request {
     bool notification; /* to be ignored, whatever it says: nothing else is set */

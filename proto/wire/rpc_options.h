@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The options of a request: one table says their names, types, bounds and methods; PROTOCOL.md,
- * "Options" shows it. Only rpc.c decodes and encodes them. */
+ * Decodes, encodes and copies the options of requests, as rpc_option_table.h describes them. */
 #pragma once
 
 #include "proto/msgpack/read.h"
@@ -23,4 +22,17 @@ bool rpc_reserved(struct bytes name);
  * enum rpc_outcome. */
 MUST_CHECK int rpc_options_decode(struct reader *reader, enum rpc_method method,
                                   struct rpc_options *options, struct rpc_refusal *ret_refusal);
-void rpc_options_encode(const struct rpc_options *options, struct buffer *buffer);
+/* Packs the names and values of the options in `which`, without the head of a map. */
+void rpc_options_encode(const struct rpc_options *options, uint64_t which, struct buffer *buffer);
+/* Copies the values of the options in `which`, and leaves `set` as it is. */
+void rpc_options_copy(struct rpc_options *options, const struct rpc_options *from, uint64_t which);
+
+/* NULL: there is no such option. */
+const struct rpc_option_row *rpc_option_find(struct bytes name);
+/* The bits of the options that a bucket may give a default. */
+uint64_t rpc_options_per_bucket(void);
+
+/* The value of an option of any type but OPTION_BYTES and OPTION_ID. */
+int64_t rpc_option_number(const struct rpc_option_row *option, const struct rpc_options *options);
+void rpc_option_set_number(const struct rpc_option_row *option, struct rpc_options *options,
+                           int64_t number);

@@ -3,110 +3,62 @@
 #include "node/io/config/text.h"
 #include "node/io/config/value.h"
 #include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+enum { LIST_SIZE = 256 };
+
 static const char section_word[] = "bucket";
 
-enum bucket_kind { BUCKET_COUNT, BUCKET_QUORUM, BUCKET_BOOLEAN, BUCKET_TIMEOUT, BUCKET_TTL };
-
-struct bucket_setting {
-    const char *key;
-    enum rpc_option option;
-    enum bucket_kind kind;
-    size_t offset; /* in struct rpc_options */
-    uint32_t min;
-};
-
-#define AT(field) offsetof(struct rpc_options, field)
-
-static const struct bucket_setting table[] = {
-    {"n", RPC_OPTION_N, BUCKET_COUNT, AT(n), 1},
-    {"r", RPC_OPTION_R, BUCKET_QUORUM, AT(r), 1},
-    {"w", RPC_OPTION_W, BUCKET_QUORUM, AT(w), 1},
-    {"pr", RPC_OPTION_PR, BUCKET_QUORUM, AT(pr), 0},
-    {"pw", RPC_OPTION_PW, BUCKET_QUORUM, AT(pw), 0},
-    {"dw", RPC_OPTION_DW, BUCKET_QUORUM, AT(dw), 0},
-    {"sloppy", RPC_OPTION_SLOPPY, BUCKET_BOOLEAN, AT(sloppy), 0},
-    {"lww", RPC_OPTION_LWW, BUCKET_BOOLEAN, AT(lww), 0},
-    {"notfound_ok", RPC_OPTION_NOTFOUND_OK, BUCKET_BOOLEAN, AT(notfound_ok), 0},
-    {"timeout_ms", RPC_OPTION_TIMEOUT_MS, BUCKET_TIMEOUT, AT(timeout_ms), 1},
-    {"ttl_ms", RPC_OPTION_TTL_MS, BUCKET_TTL, AT(ttl_ms), 0},
-};
-
-static const struct {
-    const char *name;
-    enum rpc_quorum value;
-} words[] = {{"one", RPC_QUORUM_ONE}, {"quorum", RPC_QUORUM_MAJORITY}, {"all", RPC_QUORUM_ALL}};
-
-static const char *allowed_values(const struct bucket_setting *setting)
+static uint64_t greatest(const struct rpc_option_row *option)
 {
-    switch (setting->kind) {
-    case BUCKET_COUNT:
-        return "a number from 1 to 7";
-    case BUCKET_QUORUM:
-        return setting->min ? "a number from 1 to 7, one, quorum or all"
-                            : "a number from 0 to 7, one, quorum or all";
-    case BUCKET_BOOLEAN:
+    return option->type == OPTION_COPIES || option->type == OPTION_QUORUM ? LAYOUT_OWNERS_MAX
+                                                                          : option->max;
+}
+
+static const char *allowed_values(const struct rpc_option_row *option, char text[static LIST_SIZE])
+{
+    if (option->type == OPTION_BOOL)
         return "true or false";
-    case BUCKET_TIMEOUT:
-        return "a number from 1 to 60000";
-    case BUCKET_TTL:
+    if (option->bit == RPC_OPTION_TTL_MS)
         return "a number of milliseconds up to 100 years; 0: never expires";
-    }
-    return "";
+    (void)snprintf(text, LIST_SIZE, "a number from %" PRIu64 " to %" PRIu64 "%s", option->min,
+                   greatest(option), option->type == OPTION_QUORUM ? ", one, quorum or all" : "");
+    return text;
 }
 
-static bool parse_count(const char *text, uint64_t min, uint64_t max, int32_t *ret_count)
+static const char *allowed_keys(char text[static LIST_SIZE])
 {
-    uint64_t number;
+    size_t size = 0;
 
-    if (!value_number(text, &number) || number < min || number > max)
-        return false;
-    *ret_count = (int32_t)number;
-    return true;
-}
-
-static bool parse_quorum(const char *text, uint64_t min, int32_t *ret_count)
-{
-    for (unsigned i = 0; i < ARRAY_SIZE(words); i++) {
-        if (strcmp(words[i].name, text) == 0) {
-            *ret_count = words[i].value;
-            return true;
-        }
+    for (uint64_t left = rpc_options_per_bucket(); left; left &= left - 1) {
+        size += (size_t)snprintf(text + size, LIST_SIZE - size, "%s%s",
+                                 size == 0           ? ""
+                                 : left & (left - 1) ? ", "
+                                                     : " and ",
+                                 rpc_option_first(left)->name);
+        assert(size < LIST_SIZE);
     }
-    return parse_count(text, min, LAYOUT_OWNERS_MAX, ret_count);
+    return text;
 }
 
-static bool parse_option(const struct bucket_setting *setting, const char *text,
+static bool parse_option(const struct rpc_option_row *option, const char *text,
                          struct rpc_options *options)
 {
-    void *field = (char *)options + setting->offset;
-    uint64_t number = 0;
-    int32_t count = 0;
-    bool valid = false;
+    void *field = (char *)options + option->offset;
+    uint64_t number;
 
-    switch (setting->kind) {
-    case BUCKET_COUNT:
-        return parse_count(text, setting->min, LAYOUT_OWNERS_MAX, field);
-    case BUCKET_QUORUM:
-        return parse_quorum(text, setting->min, field);
-    case BUCKET_BOOLEAN:
+    if (option->type == OPTION_BOOL)
         return value_boolean(text, field);
-    case BUCKET_TIMEOUT:
-        valid = parse_count(text, setting->min, TIMEOUT_MS_MAX, &count);
-        if (valid)
-            *(uint32_t *)field = (uint32_t)count;
-        return valid;
-    case BUCKET_TTL:
-        valid = value_number(text, &number) && number <= TTL_MS_MAX;
-        if (valid)
-            *(uint64_t *)field = number;
-        return valid;
-    }
-    return false;
+    if (option->type == OPTION_QUORUM && rpc_quorum_parse(bytes_of_string(text), field))
+        return true;
+    if (!value_number(text, &number) || number < option->min || number > greatest(option))
+        return false;
+    rpc_option_set_number(option, options, (int64_t)number);
+    return true;
 }
 
 static struct node_bucket *find_bucket(struct node_config *node, const char *name)
@@ -148,20 +100,11 @@ static const char *section_bucket(const char *section,
     return lookalike_find(ret_name).at ? "this name only looks like a plain one" : NULL;
 }
 
-static const struct bucket_setting *find_setting(const char *key)
-{
-    for (unsigned i = 0; i < ARRAY_SIZE(table); i++) {
-        if (strcmp(table[i].key, key) == 0)
-            return &table[i];
-    }
-    return NULL;
-}
-
 int config_set_bucket(struct config *config, const char *section, const char *key, const char *text,
                       const struct source *source, char *errors)
 {
-    const struct bucket_setting *setting = find_setting(key);
-    char name[CONFIG_SECTION_SIZE_MAX + 1];
+    const struct rpc_option_row *option = rpc_option_find(bytes_of_string(key));
+    char name[CONFIG_SECTION_SIZE_MAX + 1], allowed[LIST_SIZE];
     const char *fault = section_bucket(section, name);
     CLEANUP(mem_freep) char *value = mem_string(text);
     struct node_bucket *bucket;
@@ -173,55 +116,41 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
         return config_invalid(errors, "%s: [%s] %s = %s: %s", source->text, section, key, text,
                               fault);
     }
-    if (!setting) {
-        return config_invalid(errors,
-                              "%s: unknown key '%s' in [%s]: n, r, w, pr, pw, dw, sloppy, lww, "
-                              "notfound_ok, timeout_ms and ttl_ms are allowed there",
-                              source->text, key, section);
+    if (!option || option->scope != RPC_PER_BUCKET) {
+        return config_invalid(errors, "%s: unknown key '%s' in [%s]: %s are allowed there",
+                              source->text, key, section, allowed_keys(allowed));
     }
     bucket = find_bucket(&config->node, name);
     if (!bucket) {
         return config_invalid(errors, "%s: [%s]: more than %d buckets", source->text, section,
                               NODE_BUCKETS_MAX);
     }
-    if (bucket->options.set & (uint32_t)setting->option) {
+    if (bucket->options.set & option->bit) {
         return config_invalid(errors, "%s: [%s] %s = %s: given before; once is allowed",
                               source->text, section, key, text);
     }
-    if (!parse_option(setting, value, &bucket->options)) {
+    if (!parse_option(option, value, &bucket->options)) {
         return config_invalid(errors, "%s: [%s] %s = %s: must be %s", source->text, section, key,
-                              text, allowed_values(setting));
+                              text, allowed_values(option, allowed));
     }
-    bucket->options.set |= (uint32_t)setting->option;
+    bucket->options.set |= option->bit;
     return 0;
-}
-
-static void option_text(const struct bucket_setting *setting, const struct rpc_options *options,
-                        char *text)
-{
-    const void *field = (const char *)options + setting->offset;
-
-    if (setting->kind == BUCKET_BOOLEAN)
-        (void)snprintf(text, VALUE_TEXT_SIZE, "%s", *(const bool *)field ? "true" : "false");
-    else if (setting->kind == BUCKET_TTL)
-        (void)snprintf(text, VALUE_TEXT_SIZE, "%" PRIu64, *(const uint64_t *)field);
-    else
-        (void)snprintf(text, VALUE_TEXT_SIZE, "%" PRId32, *(const int32_t *)field);
-    for (unsigned i = 0; setting->kind == BUCKET_QUORUM && i < ARRAY_SIZE(words); i++) {
-        if (words[i].value == *(const int32_t *)field)
-            (void)snprintf(text, VALUE_TEXT_SIZE, "%s", words[i].name);
-    }
 }
 
 void config_print_bucket(const struct node_bucket *bucket, struct buffer *text)
 {
-    for (unsigned i = 0; i < ARRAY_SIZE(table); i++) {
-        char value[VALUE_TEXT_SIZE];
+    for (uint64_t left = bucket->options.set; left; left &= left - 1) {
+        const struct rpc_option_row *option = rpc_option_first(left);
+        const int64_t number = rpc_option_number(option, &bucket->options);
+        char digits[VALUE_TEXT_SIZE];
+        const char *value = digits;
 
-        if (!(bucket->options.set & (uint32_t)table[i].option))
-            continue;
-        option_text(&table[i], &bucket->options, value);
-        buffer_append(text, table[i].key, strlen(table[i].key));
+        (void)snprintf(digits, sizeof(digits), "%" PRId64, number);
+        if (option->type == OPTION_BOOL)
+            value = number ? "true" : "false";
+        else if (number < 0)
+            value = rpc_quorum_word((int32_t)number);
+        buffer_append(text, option->name, option->name_size);
         buffer_append(text, " = ", 3);
         buffer_append(text, value, strlen(value));
         buffer_append(text, "\n", 1);

@@ -9,8 +9,10 @@
 enum {
     PLACE_BITS = 15,
     COPIES_MAX = RPC_COPIES_MAX,
-    OPTIONS_ALL =
-        ((RPC_OPTION_TTL_MS << 1) - 1) | RPC_OPTION_PLAN | RPC_OPTION_FORCE | RPC_OPTION_LOST,
+    /* The bits of shoal.h that mean the same in struct rpc_options. No other bit passes between the
+     * two masks, so the protocol's options may use the bit of SHOAL_OPTION_NODE_READS too. */
+    OPTIONS_SHARED =
+        (2 * SHOAL_OPTION_TTL_MS - 1) | SHOAL_OPTION_PLAN | SHOAL_OPTION_FORCE | SHOAL_OPTION_LOST,
 };
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
@@ -21,8 +23,9 @@ static_assert((int)SHOAL_OPTION_N == (int)RPC_OPTION_N &&
                   (int)SHOAL_OPTION_LOST == (int)RPC_OPTION_LOST &&
                   (int)SHOAL_OPTION_CONTEXT == (int)RPC_OPTION_CONTEXT,
               "the library's option bits are the protocol's");
+static_assert(!((int)OPTIONS_SHARED & (int)SHOAL_OPTION_NODE_READS), "except this one");
 static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL,
-              "and so are its words");
+              "its quorum words are the protocol's");
 static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE,
               "and its methods");
 static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
@@ -174,7 +177,8 @@ int pending_check(const struct shoal_request *request)
     r = check_sizes(request);
     if (r)
         return r;
-    if ((options->set & ~(uint32_t)(OPTIONS_ALL | SHOAL_OPTION_NODE_READS)) || forgotten(options))
+    if ((options->set & ~(uint32_t)(OPTIONS_SHARED | SHOAL_OPTION_NODE_READS)) ||
+        forgotten(options))
         return SHOAL_E_OPTIONS;
     for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
         if (counts[i] < SHOAL_ALL || counts[i] > COPIES_MAX)
@@ -200,7 +204,7 @@ static struct bytes copy_part(uint8_t **at, struct shoal_bytes part)
 static void copy_options(struct rpc_options *options, const struct shoal_options *from)
 {
     rpc_options_default(options);
-    options->set = from->set & OPTIONS_ALL;
+    options->set = from->set & OPTIONS_SHARED;
     options->n = from->n;
     options->r = from->r;
     options->w = from->w;

@@ -65,7 +65,7 @@ static void take_context(struct pending *pending)
 
     pending->read = READ_NONE;
     options->overwrite = false;
-    options->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
+    options->set &= ~(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
     if (context.size == 0)
         return;
     /* The node refuses a longer one anyway. */

@@ -68,7 +68,7 @@ void timing_set_options(struct client_turn *turn, struct pending *pending, struc
     struct rpc_options *options = &pending->request.options;
 
     pending->clock_waits = 0;
-    options->set &= ~(uint32_t)(RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS | RPC_OPTION_AFTER_US);
+    options->set &= ~(RPC_OPTION_DEADLINE_MS | RPC_OPTION_SENT_MS | RPC_OPTION_AFTER_US);
     if (!link->clock.known)
         return;
     if (remote_clock_due(&link->clock, turn->now_us / 1000))

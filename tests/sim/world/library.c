@@ -166,7 +166,7 @@ void library_submit(struct library *library, const struct rpc_request *from, uin
     uint64_t id;
     int r;
 
-    request.options = (struct shoal_options){.set = o->set,
+    request.options = (struct shoal_options){.set = (uint32_t)o->set,
                                              .n = o->n,
                                              .r = o->r,
                                              .w = o->w,

@@ -114,7 +114,7 @@ static void draw_write(struct workload *workload, const struct workload_client *
 
 static void forget_write_options(struct workload_order *order)
 {
-    order->request.options.set &= ~(uint32_t)RPC_OPTION_REQUEST_ID;
+    order->request.options.set &= ~RPC_OPTION_REQUEST_ID;
     order->retries = false;
 }
 

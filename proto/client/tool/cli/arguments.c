@@ -6,6 +6,7 @@
 #include "proto/client/lib/endpoint.h"
 #include "proto/client/tool/cli/help.h"
 #include "proto/client/tool/formats/lines.h"
+#include "proto/wire/rpc.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -44,18 +45,10 @@ static bool parse_number(const struct flag *flag, const char *text, uint64_t *re
 
 static bool parse_quorum(const struct flag *flag, const char *text, int32_t *ret_quorum)
 {
-    static const struct {
-        const char *name;
-        enum shoal_quorum value;
-    } words[] = {{"one", SHOAL_ONE}, {"quorum", SHOAL_QUORUM}, {"all", SHOAL_ALL}};
     uint64_t number;
 
-    for (unsigned i = 0; i < ARRAY_SIZE(words); i++) {
-        if (strcmp(text, words[i].name) == 0) {
-            *ret_quorum = words[i].value;
-            return true;
-        }
-    }
+    if (rpc_quorum_parse(bytes_of_string(text), ret_quorum))
+        return true;
     if (!parse_number(flag, text, &number))
         return false;
     *ret_quorum = (int32_t)number;

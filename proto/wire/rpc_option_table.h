@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The table of the options of requests; proto/CLIENT_PROTOCOL.md describes them. A row yields a
+ * member of struct rpc_options, its default and its bit. Decoding, encoding, the defaults of
+ * buckets and hello all read the table. To add an option, append a row and use the member. */
+#pragma once
+
+#include "proto/model/object.h"
+#include "proto/wire/rpc_methods.h"
+
+/* The types of options, and the C type of each. */
+enum rpc_option_type {
+    OPTION_COPIES,
+    OPTION_QUORUM, /* a number of copies, or an enum rpc_quorum */
+    OPTION_COUNT,
+    OPTION_TIME,
+    OPTION_BOOL,
+    OPTION_BYTES, /* data NULL: not given, or nil */
+    OPTION_ID,
+};
+#define RPC_MEMBER_COPIES int32_t
+#define RPC_MEMBER_QUORUM int32_t
+#define RPC_MEMBER_COUNT  uint32_t
+#define RPC_MEMBER_TIME   uint64_t
+#define RPC_MEMBER_BOOL   bool
+#define RPC_MEMBER_BYTES  struct bytes
+#define RPC_MEMBER_ID     struct request_id
+
+enum rpc_option_scope { RPC_PER_REQUEST, RPC_PER_BUCKET /* a bucket may give it a default */ };
+
+/* The methods that accept an option are a mask of traits and of single methods. */
+#define RPC_FOR(id)    ((uint64_t)RPC_TRAITS_END << RPC_##id)
+#define RPC_FOR_WRITES (RPC_WRITES_KEY | RPC_FOR(DROP))
+#define RPC_FOR_ALL    UINT64_MAX
+static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and each method");
+
+/* Columns: constant, name, type, default, least and greatest value (of bytes: size), scope,
+ * methods. Keep the order: it gives the bits, which shoal.h and the digest of buckets share. */
+/* clang-format off */
+#define RPC_OPTIONS(X)                                                                             \
+    /* n = 0 stands for the number of owners of the partition. */                                  \
+    X(N, n, COPIES, 0, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_ON_KEY)                                  \
+    X(R, r, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_ON_KEY | RPC_PAGED)    \
+    X(W, w, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITES)            \
+    X(PR, pr, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_ON_KEY)                                \
+    X(PW, pw, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITES)                            \
+    X(DW, dw, QUORUM, 0, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITES)                            \
+    X(SLOPPY, sloppy, BOOL, true, 0, 1, PER_BUCKET, RPC_ON_KEY)                                    \
+    X(LWW, lww, BOOL, false, 0, 1, PER_BUCKET, RPC_ON_KEY)                                         \
+    X(NOTFOUND_OK, notfound_ok, BOOL, false, 0, 1, PER_BUCKET, RPC_FOR(GET))                       \
+    X(TIMEOUT_MS, timeout_ms, COUNT, TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX, PER_BUCKET,            \
+      RPC_FOR_ALL)                                                                                 \
+    X(RETURN_BODY, return_body, BOOL, false, 0, 1, PER_REQUEST, RPC_WRITES_KEY | RPC_FOR(LIST))    \
+    X(HEAD, head, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                    \
+    X(EXPLAIN, explain, BOOL, false, 0, 1, PER_REQUEST, RPC_ON_KEY)                                \
+    X(CONTEXT, context, BYTES, {0}, 1, CONTEXT_TOKEN_SIZE_MAX, PER_REQUEST, RPC_ON_KEY)            \
+    X(OVERWRITE, overwrite, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PUT))                          \
+    X(REQUEST_ID, request_id, ID, {{0}}, 0, 0, PER_REQUEST, RPC_WRITES_KEY)                        \
+    X(RETRY, retry, BOOL, false, 0, 1, PER_REQUEST, RPC_WRITES_KEY)                                \
+    /* A value with ttl_ms = 0 never expires. */                                                   \
+    X(TTL_MS, ttl_ms, TIME, 0, 0, TTL_MS_MAX, PER_BUCKET, RPC_FOR(PUT))                            \
+    X(TOKEN, token, BYTES, {0}, 1, AUTH_TOKEN_SIZE_MAX, PER_REQUEST, RPC_FOR(HELLO))               \
+    /* Asks for the node's monotonic clock. deadline_ms and sent_ms are times on that clock. */    \
+    X(CLOCK, clock, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))                                 \
+    X(DEADLINE_MS, deadline_ms, TIME, 0, 1, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_WRITES)             \
+    X(SENT_MS, sent_ms, TIME, 0, 1, RPC_TIME_MAX, PER_REQUEST, RPC_WRITES_KEY)                     \
+    /* With lww, the write's timestamp must be higher than this. */                                \
+    X(AFTER_US, after_us, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_WRITES_KEY)                   \
+    /* See rpc_with_string_error. */                                                               \
+    X(STRING_ERRORS, string_errors, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(HELLO))                \
+    X(PLAN, plan, BOOL, false, 0, 1, PER_REQUEST, RPC_PLANNED)                                     \
+    X(FORCE, force, BOOL, false, 0, 1, PER_REQUEST, RPC_PLANNED | RPC_FOR(PUT))                    \
+    X(LOST, lost, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(REMOVE) | RPC_FOR(REPAIR))               \
+    X(PREFIX, prefix, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_PAGED)                         \
+    X(CURSOR, cursor, BYTES, {0}, 0, RPC_CURSOR_SIZE_MAX, PER_REQUEST, RPC_PAGED)                  \
+    X(LIMIT, limit, COUNT, RPC_PAGE_KEYS_MAX, 1, RPC_PAGE_KEYS_MAX, PER_REQUEST, RPC_PAGED)
+/* clang-format on */
+
+enum {
+#define X(id, ...) RPC_ROW_##id,
+    RPC_OPTIONS(X)
+#undef X
+        RPC_OPTION_ROWS
+};
+
+/* The bits of `set`. Enums of 64 bits are an extension of gcc and clang. */
+__extension__ enum rpc_option {
+#define X(id, ...) RPC_OPTION_##id = UINT64_C(1) << RPC_ROW_##id,
+    RPC_OPTIONS(X)
+#undef X
+        RPC_OPTIONS_ALL = UINT64_MAX >> (64 - RPC_OPTION_ROWS),
+    RPC_OPTIONS_HIGHEST_BIT = UINT64_C(1) << 63, /* gives the type its width */
+};
+static_assert(sizeof(enum rpc_option) == sizeof(uint64_t) && RPC_OPTION_ROWS <= 64,
+              "the mask holds 64 options");
+
+struct rpc_options {
+    uint64_t set; /* the options that the request names; the others hold their defaults */
+#define X(id, name, type, ...) RPC_MEMBER_##type name;
+    RPC_OPTIONS(X)
+#undef X
+};
+
+struct rpc_option_row {
+    const char *name;
+    size_t name_size;
+    enum rpc_option bit;
+    enum rpc_option_type type;
+    enum rpc_option_scope scope;
+    uint64_t min, max, methods;
+    size_t offset, size; /* of its member in struct rpc_options */
+};
+extern const struct rpc_option_row rpc_option_rows[RPC_OPTION_ROWS];
+
+/* The row of the lowest bit in `bits`. */
+static inline const struct rpc_option_row *rpc_option_first(uint64_t bits)
+{
+    assert(bits & RPC_OPTIONS_ALL);
+    return &rpc_option_rows[__builtin_ctzll(bits)];
+}
