@@ -122,9 +122,10 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
 {
     const struct layout_member *member = &plan->to->members[index];
     const bool known = plan->loads[index].room_bytes < ROOM_UNLIMITED;
+    size_t map;
 
     assert(index < plan->to->member_count);
-    pack_map(buffer, 11);
+    map = pack_map_begin(buffer);
     pack_entry_str(buffer, "name", member->name);
     pack_entry_str(buffer, "zone", member->zone);
     pack_entry_uint(buffer, "weight", member->weight);
@@ -136,6 +137,7 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
     pack_entry_bool(buffer, "full", plan->loads[index].full);
     pack_if_known(buffer, "need_bytes", plan->loads[index].need_bytes, known);
     pack_if_known(buffer, "room_bytes", plan->loads[index].room_bytes, known);
+    pack_map_end(buffer, map);
 }
 
 /* New owners fetch side by side, so the busiest one decides the time. */
@@ -160,8 +162,10 @@ static void pack_estimates(const struct plan *plan, const struct command_sample 
 void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,
                        struct buffer *buffer)
 {
+    size_t map;
+
     assert(!plan->refusal[0]);
-    pack_map(buffer, 11);
+    map = pack_map_begin(buffer);
     pack_entry_uint(buffer, "epoch", epoch);
     pack_entry_uint(buffer, "changes", plan->changes.count);
     pack_entry_uint(buffer, "partitions", plan->partitions);
@@ -175,4 +179,5 @@ void command_pack_plan(const struct plan *plan, const struct command_sample *sam
     pack_array(buffer, plan->to->member_count);
     for (unsigned i = 0; i < plan->to->member_count; i++)
         pack_planned_member(plan, i, buffer);
+    pack_map_end(buffer, map);
 }

@@ -56,19 +56,20 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
 {
     const struct epoch_progress *progress = &node->progress;
     uint64_t now_ms = node->env.now_ms;
+    size_t map;
 
     assert(progress->count <= ARRAY_SIZE(progress->waiting));
     if (progress->number == 0 || node->cluster.is_out) {
         pack_nil(buffer);
         return;
     }
-    pack_map(buffer, 13);
+    map = pack_map_begin(buffer);
     pack_entry_uint(buffer, "number", progress->number);
     pack_entry_str(buffer, "stage", epoch_stage_names[progress->stage]);
     pack_entry_uint(buffer, "age_ms", now_ms - MIN(now_ms, progress->entered_ms));
     pack_entry_bool(buffer, "changing", progress->changing);
     pack_entry_uint(buffer, "copies", progress->copies);
-    pack_moves(node, buffer); /* 3 */
+    pack_moves(node, buffer);
     pack_entry_uint(buffer, "wanted", progress->wanted);
     pack_entry_bool(buffer, "needs_force", progress->needs_force);
     pack_entry_uint(buffer, "held_ms",
@@ -86,4 +87,5 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
         pack_entry_bool(buffer, "full", waiting->full);
         pack_entry_str(buffer, "advice", advice_for(waiting));
     }
+    pack_map_end(buffer, map);
 }

@@ -137,7 +137,8 @@ static const char *own_zone(const struct node *node)
 
 void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer)
 {
-    pack_map(buffer, 15);
+    const size_t map = pack_map_begin(buffer);
+
     pack_entry_str(buffer, "server", "shoal");
     pack_entry_uint(buffer, "clock_ms", node->env.now_ms);
     pack_entry_str(buffer, "version", SHOAL_VERSION);
@@ -156,6 +157,7 @@ void status_pack_hello(const struct node *node, const struct client *client, str
     pack_token(client_token(&node->clients, client), buffer);
     pack_limits(node, buffer);
     pack_defaults(node, client_token(&node->clients, client), buffer);
+    pack_map_end(buffer, map);
 }
 
 static const char *state_of(const struct node *node, uint64_t id)
@@ -319,10 +321,11 @@ static void pack_member(const struct node *node, const struct loop_status *sum,
     const struct peer *peer = peer_of(&node->peers, member->id);
     const struct cluster_member *self = cluster_find(&node->cluster, node->env.config.node_id);
     char address[ADDRESS_TEXT_SIZE] = "";
+    size_t map;
 
     if (member->address.port != 0)
         address_text(&member->address, address);
-    pack_map(buffer, 23);
+    map = pack_map_begin(buffer);
     pack_entry_uint(buffer, "id", member->id);
     pack_entry_str(buffer, "name", meta->name);
     pack_entry_str(buffer, "version", meta->version);
@@ -336,13 +339,14 @@ static void pack_member(const struct node *node, const struct loop_status *sum,
     pack_entry_uint(buffer, "incarnation", member->incarnation);
     pack_entry_bool(buffer, "routed_around", routed_around(node, sum, member->id));
     pack_entry_uint(buffer, "latency_us", peer ? peer_latency_us(&node->peers, peer) : 0);
-    pack_wall(peer_wall(peer), buffer); /* 2 */
+    pack_wall(peer_wall(peer), buffer);
     pack_entry_uint(buffer, "layout", meta->layout_digest);
     pack_entry_bool(buffer, "catching_up", meta->flags & MEMBER_CATCHING_UP);
-    repair_status_pack_member(&node->background, member->id, buffer); /* 3 */
+    repair_status_pack_member(&node->background, member->id, buffer);
     pack_differs(self && member->has_meta ? member_differs(&self->meta, meta) : 0, buffer);
     status_pack_keys(meta->key_ids, meta->key_count, buffer);
     pack_entry_str(buffer, "refusal", peer ? peer->interactive.refusal : "");
+    pack_map_end(buffer, map);
 }
 
 /* A member of the layout that gossip has not shown since this node started. */
@@ -485,10 +489,11 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     const struct auth_token *token = client ? client_token(&node->clients, client) : NULL;
     char waiting[NODE_ERROR_SIZE];
     struct loop_status sum;
+    size_t map;
 
     loops_sum(node, &sum);
     observe_waiting(node, waiting);
-    pack_map(buffer, 44);
+    map = pack_map_begin(buffer);
     pack_entry_str(buffer, "node", node->env.config.name);
     pack_entry_str(buffer, "zone", own_zone(node));
     pack_entry_uint(buffer, "id", node->env.config.node_id);
@@ -507,7 +512,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
                     digest64(bytes_of(&node->env.store_id, sizeof(node->env.store_id))));
     pack_entry_bool(buffer, "insecure", node->env.config.cluster_key == NULL);
     pack_entry_text(buffer, "tokens_error", node->clients.tokens_error);
-    pack_store(&sum, buffer); /* 7 */
+    pack_store(&sum, buffer);
     damaged_keys_pack(node, &sum, client, buffer);
     pack_entry_text(buffer, "catching_up", sum.catching_up);
     pack_entry_uint(buffer, "partitions_degraded", sum.copies.partitions_degraded);
@@ -529,4 +534,5 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_members(node, &sum, buffer);
     pack_limits(node, buffer);
     pack_defaults(node, token, buffer);
+    pack_map_end(buffer, map);
 }

@@ -116,6 +116,32 @@ void pack_map(struct buffer *buffer, uint32_t count)
         put(buffer, 0xdf, count, 4);
 }
 
+size_t pack_map_begin(const struct buffer *buffer)
+{
+    return buffer->size;
+}
+
+void pack_map_end(struct buffer *buffer, size_t begin)
+{
+    static const struct scan_limits any = {SCAN_DEPTH_MAX, UINT32_MAX, UINT64_MAX};
+    const size_t end = buffer->size;
+    uint8_t head[PACK_HEAD_SIZE_MAX];
+    uint32_t values = 0;
+    size_t size;
+
+    for (size_t at = begin; at < end; at += size, values++) {
+        const int r = message_size(bytes_of(buffer->data + at, end - at), &any, &size, NULL);
+
+        assert(r == 0);
+    }
+    assert(values % 2 == 0);
+    pack_map(buffer, values / 2); /* then the head moves in front of the entries */
+    size = buffer->size - end;
+    memcpy(head, buffer->data + end, size);
+    memmove(buffer->data + begin + size, buffer->data + begin, end - begin);
+    memcpy(buffer->data + begin, head, size);
+}
+
 void pack_raw(struct buffer *buffer, struct bytes packed)
 {
     buffer_append(buffer, packed.data, packed.size);

@@ -24,6 +24,10 @@ static inline void pack_str(struct buffer *buffer, const char *value)
 void pack_text(struct buffer *buffer, const char *value);
 void pack_array(struct buffer *buffer, uint32_t count);
 void pack_map(struct buffer *buffer, uint32_t count);
+/* For long maps: pass what pack_map_begin returns to pack_map_end, which counts the entries that
+ * were packed in between. That reads them again, so the answers to gets and puts use pack_map. */
+size_t pack_map_begin(const struct buffer *buffer);
+void pack_map_end(struct buffer *buffer, size_t begin);
 void pack_raw(struct buffer *buffer, struct bytes packed); /* values that are packed already */
 
 /* A key of a map, and its value. */

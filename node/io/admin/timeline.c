@@ -54,8 +54,9 @@ void timeline_pack(const struct timeline *timeline, uint64_t now_ms, struct buff
         const uint64_t at = timeline->count - back;
         const struct timeline_point *from = &timeline->points[(at - 1) % TIMELINE_POINTS];
         const struct timeline_point *to = &timeline->points[at % TIMELINE_POINTS];
+        size_t map;
 
-        pack_map(packed, 11);
+        map = pack_map_begin(packed);
         pack_entry_uint(packed, "age_ms", now_ms - to->at_ms);
         pack_entry_uint(packed, "ms", to->at_ms - from->at_ms);
         pack_entry_uint(packed, "gets", to->gets.count - from->gets.count);
@@ -67,5 +68,6 @@ void timeline_pack(const struct timeline *timeline, uint64_t now_ms, struct buff
         pack_entry_uint(packed, "get_p99_us", percentile(&from->gets.us, &to->gets.us, 99));
         pack_entry_uint(packed, "write_p50_us", percentile(&from->writes.us, &to->writes.us, 50));
         pack_entry_uint(packed, "write_p99_us", percentile(&from->writes.us, &to->writes.us, 99));
+        pack_map_end(packed, map);
     }
 }

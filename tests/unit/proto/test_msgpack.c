@@ -339,10 +339,34 @@ static void test_limits_leave_room_for_what_is_allowed(void **state)
     assert_int_equal(scan_request.depth_max, 8);
 }
 
+static void test_a_counted_map_has_the_bytes_of_an_announced_one(void **state)
+{
+    (void)state;
+    for (uint32_t count = 0; count < 20; count++) {
+        CLEANUP(buffer_fini) struct buffer entries = {0}, announced = {0}, counted = {0};
+        size_t map;
+
+        for (uint32_t i = 0; i < count; i++) {
+            pack_uint(&entries, i);
+            pack_map(&entries, 1);
+            pack_entry_str(&entries, "nested", "value");
+        }
+        pack_nil(&announced);
+        pack_map(&announced, count);
+        pack_raw(&announced, buffer_bytes(&entries));
+        pack_nil(&counted);
+        map = pack_map_begin(&counted);
+        pack_raw(&counted, buffer_bytes(&entries));
+        pack_map_end(&counted, map);
+        assert_true(bytes_equal(buffer_bytes(&counted), buffer_bytes(&announced)));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_writers_take_the_shortest_form),
+        cmocka_unit_test(test_a_counted_map_has_the_bytes_of_an_announced_one),
         cmocka_unit_test(test_finds_the_end_of_every_type),
         cmocka_unit_test(test_reads_what_scanning_finds),
         cmocka_unit_test(test_reads_values_in_any_form),
