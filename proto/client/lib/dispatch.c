@@ -274,27 +274,33 @@ static bool may_repeat(const struct client_turn *turn, const struct pending *pen
            turn->now_us < pending->deadline_us;
 }
 
-/* Errors that may be the node's own trouble: it cannot write, or it cannot reach the others.
- * `overloaded` is not among them, because overload must not create load. */
-static bool cannot_write(enum rpc_error error)
-{
-    return error == RPC_DISK_FULL || error == RPC_DISK_FAILED || error == RPC_MEMORY_FULL ||
-           error == RPC_CLOCK;
-}
-
-static bool cannot_serve(enum rpc_error error)
-{
-    return error == RPC_UNAVAILABLE || error == RPC_INCOMPLETE || error == RPC_STALE ||
-           error == RPC_REFUSED;
-}
+/* What libshoal does about each error. An error without a row is final. So is `overloaded`, because
+ * overload must not create load. tests/cluster/clients/client_repeats.txt has examples. */
+static const struct {
+    enum { FINAL, AFTER_PAUSE, ELSEWHERE } repeat;
+    enum { SHUN_NOT, SHUN_WRITES, SHUN_ALL } shun; /* which requests avoid the node for a while */
+} error_rules[RPC_ERROR_COUNT] = {
+    [RPC_NOT_READY] = {AFTER_PAUSE, SHUN_ALL},
+    [RPC_UNKNOWN] = {AFTER_PAUSE, SHUN_NOT},
+    /* The node cannot write. */
+    [RPC_DISK_FULL] = {ELSEWHERE, SHUN_WRITES},
+    [RPC_DISK_FAILED] = {ELSEWHERE, SHUN_WRITES},
+    [RPC_MEMORY_FULL] = {ELSEWHERE, SHUN_WRITES},
+    [RPC_CLOCK] = {ELSEWHERE, SHUN_WRITES},
+    /* The node may be cut off from the others. */
+    [RPC_UNAVAILABLE] = {ELSEWHERE, SHUN_ALL},
+    [RPC_INCOMPLETE] = {ELSEWHERE, SHUN_ALL},
+    [RPC_STALE] = {ELSEWHERE, SHUN_ALL},
+    [RPC_REFUSED] = {ELSEWHERE, SHUN_ALL},
+    /* The node runs an older version. */
+    [RPC_UNKNOWN_METHOD] = {ELSEWHERE, SHUN_NOT},
+};
 
 static void shun(struct endpoint *endpoint, enum rpc_error error, uint64_t now_us)
 {
-    const bool wholly = cannot_serve(error) || error == RPC_NOT_READY;
-
-    if (wholly)
+    if (error_rules[error].shun == SHUN_ALL)
         endpoint->shunned_us[false] = now_us + CLIENT_SHUN_US;
-    if (wholly || cannot_write(error))
+    if (error_rules[error].shun != SHUN_NOT)
         endpoint->shunned_us[true] = now_us + CLIENT_SHUN_US;
 }
 
@@ -321,12 +327,11 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
     shun(&turn->client->endpoints.at[index], error, turn->now_us);
     if (!may_repeat(turn, pending))
         return false;
-    if (error == RPC_NOT_READY || error == RPC_UNKNOWN) {
+    if (error_rules[error].repeat == AFTER_PAUSE) {
         repeat(turn, pending, index, false);
         return true;
     }
-    if (!(cannot_write(error) || cannot_serve(error) || error == RPC_UNKNOWN_METHOD) ||
-        pending->refusal_count == PENDING_REFUSALS_MAX)
+    if (error_rules[error].repeat == FINAL || pending->refusal_count == PENDING_REFUSALS_MAX)
         return false;
     pending->refused_by[pending->refusal_count++] = (int)index;
     pending->refusal_final_us =
