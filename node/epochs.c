@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A loop's part in the step from one epoch to the next. It enters the epoch that the control tells
- * it, and reports when the control may announce it (R-end) and when data has moved. */
+ * it, and reports when data has moved, and when the control may announce the epoch: only after
+ * the requests that began in earlier epochs have ended. */
 #include "node/machine.h"
 
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The modules of one loop, put together. Only the files at the top of node/ and node/status see
- * this; each module sees only those below it (DESIGN.md, "Modules"). */
+ * this; each module sees only those below it (node/DESIGN.md, "Modules"). */
 #pragma once
 
 #include "node/background/background.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The data machine of one loop: coordinators, replica and store for the partitions p with p modulo
- * `loops` equal to `loop`. It hands other requests to the sibling that has their partition. The
+ * `loops` equal to `loop`. It hands other requests to the local loop that has their partition. The
  * control (node/control/control.h) tells it the members and the epoch. Pure; driven by node/io and
  * by tests/sim through node/base/effect.h.
  *

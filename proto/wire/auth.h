@@ -2,9 +2,9 @@
  *
  * Who may do what as a client: the tokens of client_auth_file.
  *
- * A token is a name, a dot and 64 hexadecimal digits, all of them drawn by whoever makes it. The
- * file does not hold it but its digest, so that reading the file lets nobody in; a digest without
- * salt will do for 256 random bits. Each line that is not empty and does not begin with '#' is
+ * A token is a name, a dot and 64 hexadecimal digits, drawn at random. The file holds only its
+ * digest, so that reading the file lets nobody in; a digest without salt is enough for 256 random
+ * bits. Each line that is not empty and does not begin with '#' is
  *
  *     NAME read|write|admin DIGEST [PREFIX...]
  *
@@ -37,7 +37,7 @@ enum {
 enum auth_role { AUTH_READ = 1, AUTH_WRITE, AUTH_ADMIN };
 
 enum auth_outcome {
-    AUTH_E_MALFORMED = 1, /* a line that is none */
+    AUTH_E_MALFORMED = 1, /* a line is not in this form */
     AUTH_E_PRESENT,       /* a name or a digest for the second time */
     AUTH_E_FULL,          /* more than AUTH_TOKENS_MAX */
     AUTH_E_EMPTY,         /* no token: nobody could do anything */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Bounds on the monotonic clock at the other end of a connection. With them a sender states a
- * deadline in the receiver's own time, so no two clocks need to agree (R-deadline). */
+ * deadline in the receiver's own time, so no two clocks need to agree. */
 #pragma once
 
 #include "proto/base/base.h"

@@ -24,7 +24,7 @@ static const struct {
     [RPC_TAKES_KEY] = {2, "bucket, key"},       [RPC_TAKES_VALUE] = {3, "bucket, key, value"},
 };
 
-/* Nobody may use these for something else meanwhile: clients could not tell. */
+/* Names of future methods and options. Clients could not tell if they meant something else. */
 static const char *const reserved[] = {"scan", "if_absent", "if_match", "auth"};
 
 static const char *const error_texts[] = {[RPC_OK] = "ok",

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What clients say and hear: MessagePack-RPC requests, answers, errors. PROTOCOL.md, "Clients".
+ * The requests, answers and errors of clients, as MessagePack-RPC (proto/CLIENT_PROTOCOL.md).
  * Decoding copies nothing: the views in a request look into its bytes. */
 #pragma once
 
