@@ -37,7 +37,7 @@ static void put_prepare_forward(const struct requests *requests, const struct re
     if (!onward->overwrite || onward->lww || !request->has_context ||
         request->writing.was_applied || request->read_quorum.outcome != READ_OK)
         return;
-    onward->set &= ~(uint32_t)(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
+    onward->set &= ~(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
     onward->set |= RPC_OPTION_CONTEXT;
     assert(request->reading.started);
     context_token_encode(&requests->env->keys, request->bucket, request->key, &request->context,
