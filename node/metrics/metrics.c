@@ -100,10 +100,11 @@ static void durations_text(const struct counters *counters, struct buffer *text)
     for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
         const struct exposition_label label = {"method", rpc_method_text(method)};
 
-        if (rpc_method_is(method, RPC_ON_KEY))
+        if (rpc_method_is(method, RPC_ON_KEY)) {
             exposition_histogram(text, name, &label,
                                  &counters->request_us[metrics_data_method(method)],
                                  &histogram_time);
+        }
     }
 }
 
