@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Folders add to `unit_tests` where they make their library: unit_tests += {'proto/version_vector': proto_dep}.
+# Folders add to `unit_tests` where they make their library: unit_tests += {'FOLDER/NAME': DEPENDENCY}.
 subdir('bench')
 subdir('cluster')
 if not dep_cmocka.found()

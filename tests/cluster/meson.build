@@ -33,6 +33,7 @@ cluster_tests = {
   'kill': 'kill -9 loses nothing acknowledged',
   'local_cluster': 'the local cluster grows and shrinks',
   'loops': 'loops share a node and answer as one',
+  'manual': 'the manual is whole and its examples work',
   'memory': 'a node keeps to memory_max',
   'node_client': 'the Node.js client keeps the rules',
   'members': 'copies, strays and differing members are noticed',
