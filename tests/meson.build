@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-# Folders add to `unit_tests` where they make their library: unit_tests += {'FOLDER/NAME': DEPENDENCY}.
+# The simulator and the rigs share the simulated disk.
+sim_disk_lib = static_library('sim_disk', 'sim/world/disk.c', include_directories: root,
+  dependencies: store_dep, build_by_default: false)
+subdir('unit/support')
 subdir('bench')
 subdir('cluster')
 if not dep_cmocka.found()
@@ -7,11 +10,8 @@ if not dep_cmocka.found()
 endif
 subdir('sim')
 subdir('fuzz')
-exposition_check_lib = static_library('exposition_check', 'unit/node/metrics/exposition_check.c', include_directories: root,
-  dependencies: proto_dep)
-exposition_check_dep = declare_dependency(link_with: exposition_check_lib)
-unit_tests += {'node/io/admin/admin': [io_dep, node_dep, exposition_check_dep], 'node/metrics/exposition': [metrics_dep, exposition_check_dep],
-  'node/metrics': [node_rig_dep, exposition_check_dep]}
+subdir('unit')
+
 fs = import('fs')
 foreach path, dep : unit_tests
   name = fs.name(path)

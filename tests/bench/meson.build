@@ -2,8 +2,8 @@
 # Without the test suite these are built on request, so that `ninja install` does not wait for them.
 bench = {'include_directories': root, 'build_by_default': dep_cmocka.found()}
 bench_ring = executable('bench_ring', 'ring.c', dependencies: ring_dep, kwargs: bench)
-bench_core = executable('bench_core', 'core.c', '../sim/world/whole.c', dependencies: node_dep, kwargs: bench)
-bench_agree = executable('bench_agree', 'agree.c', '../unit/support/control_rig.c', dependencies: node_dep, kwargs: bench)
+bench_core = executable('bench_core', 'core.c', dependencies: node_rig_dep, kwargs: bench)
+bench_agree = executable('bench_agree', 'agree.c', dependencies: control_rig_dep, kwargs: bench)
 bench_open = executable('bench_open', 'open.c', dependencies: [io_dep, node_dep], kwargs: bench)
 # What tests/bench/run compares shoald with.
 executable('floor', 'floor.c', 'floor_answer.c', 'floor_log.c', 'floor_scan.c', 'floor_sync.c',

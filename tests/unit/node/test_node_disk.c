@@ -23,7 +23,7 @@ static void test_a_node_that_is_stopped_while_it_opens_answers_peers(void **stat
     f->rig.machines[1].reads_stall = true;
     node_rig_start(&f->rig, 1);
     node_rig_run(&f->rig, 4000);
-    assert_true(f->rig.machines[1].held != NULL); /* it is still reading */
+    assert_false(STAILQ_EMPTY(&f->rig.machines[1].held)); /* it is still reading */
     node_rig_feed(&f->rig, 1, &stop);
     set_quorum(f, RPC_OPTION_R, RPC_QUORUM_ALL);
     get = node_rig_get(&f->rig, 0, key, &f->options);
@@ -195,7 +195,7 @@ static void test_what_finds_room_when_the_turn_ends_begins_in_it(void **state)
         rpc_request_encode(&get, &raw);
         event.bytes = buffer_bytes(&raw);
         if (get.id == NODE_RIG_ANSWERS - 2)
-            whole_step(&machine->whole, &event, &machine->effects); /* it takes all room */
+            node_rig_step(&f->rig, 0, &event); /* it takes all room */
         else
             node_rig_feed(&f->rig, 0, &event);
     }

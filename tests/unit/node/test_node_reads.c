@@ -233,17 +233,6 @@ static void test_writes_of_one_key_change_its_record_one_after_the_other(void **
     assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "k", NULL)), 4);
 }
 
-/* Steps a machine, whose turn goes on, or ends with the event. */
-static void step(struct fixture *f, struct event *event)
-{
-    struct node_rig_machine *machine = &f->rig.machines[0];
-
-    event->now_ms = f->rig.now_ms;
-    event->now_us = f->rig.now_ms * 1000;
-    event->wall_ms = node_rig_wall_ms(&f->rig);
-    whole_step(&machine->whole, event, &machine->effects);
-}
-
 /* Puts of one key that come in one turn, the last of them under this number. */
 static void put_together(struct fixture *f, const char *key, struct bytes value, uint32_t count,
                          uint32_t last)
@@ -258,7 +247,7 @@ static void put_together(struct fixture *f, const char *key, struct bytes value,
         buffer_clear(&raw);
         rpc_request_encode(&put, &raw);
         event.bytes = buffer_bytes(&raw);
-        step(f, &event);
+        node_rig_step(&f->rig, 0, &event);
     }
 }
 
@@ -321,7 +310,7 @@ static void test_writes_of_a_large_record_leave_the_turn_to_others(void **state)
     memset(value.data, 'v', VALUE);
     put_together(f, "k", bytes_of(value.data, VALUE), COUNT, LAST - 1);
     put_together(f, "other", text("comes last"), 1, LAST);
-    step(f, &turn_end);
+    node_rig_step(&f->rig, 0, &turn_end);
     for (unsigned i = 0; i < effects->count; i++) {
         struct bytes bytes = effect_bytes(effects, &effects->at[i]);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A few whole nodes for unit tests, driven purely through node_step: links, datagrams and clients
- * in memory, a simulated disk each, a virtual clock. Nothing is random and nothing fails by itself;
- * the test says what stalls, freezes or is cut.
+ * A few whole nodes for unit tests and bench_core. Links, datagrams and clients are in memory, the
+ * disks and the clock are simulated. Unlike in the simulator, nothing is random, takes time or
+ * fails by itself: the test says what stalls, freezes or is cut. Set NODE_RIG_LOG to see the logs.
  *
  *     node_rig_init(&rig, 3, 2);
  *     node_rig_form(&rig);
@@ -14,7 +14,9 @@
 
 #include "proto/wire/message.h"
 #include "tests/sim/world/disk.h"
-#include "tests/sim/world/whole.h"
+#include "tests/unit/support/whole.h"
+
+#include <sys/queue.h>
 
 enum {
     NODE_RIG_NODES = 4,
@@ -24,17 +26,23 @@ enum {
     NODE_RIG_CLIENT = 1, /* every node has one client, by this number */
 };
 
-struct node_rig_item; /* something on its way */
-struct node_rig_held;
+/* An event on its way, or an effect that waits for the disk. It owns `event.bytes`. */
+struct node_rig_item {
+    struct event event;
+    struct effect effect;
+    uint64_t at_ms; /* when the event is due, or since when the effect waits */
+    STAILQ_ENTRY(node_rig_item) next;
+};
+STAILQ_HEAD(node_rig_queue, node_rig_item);
 
 struct node_rig_machine {
     struct node *node; /* NULL: not running */
     struct whole whole;
     struct disk disk;
     struct effects effects;
-    uint64_t written, synced, emitted;
-    struct node_rig_item *inbox, **inbox_end;
-    struct node_rig_held *held; /* effects that wait for the disk, writes and reads under way */
+    uint64_t written;
+    struct node_rig_queue inbox;
+    struct node_rig_queue held; /* effects that wait for the disk, writes and reads under way */
     bool alone;                 /* configured without `expect` and seeds */
     unsigned wipes;             /* a new store gets another id after each */
     bool frozen;                /* the process stands still; what arrives waits */
@@ -71,11 +79,11 @@ struct node_rig {
     struct node_rig_link {
         unsigned ends[2]; /* [0] dialled */
         bool up[2];
-        uint64_t peer;                                      /* whom the dialler meant */
-        unsigned lane;                                      /* of the dialler */
-        uint64_t dial_ms;                                   /* dialling since; 0: no more */
-        struct node_rig_item *waiting[2], **waiting_end[2]; /* towards ends[i] */
-        uint64_t busy_until_ms[2];                          /* with what was sent there before */
+        uint64_t peer;                    /* whom the dialler meant */
+        unsigned lane;                    /* of the dialler */
+        uint64_t dial_ms;                 /* dialling since; 0: no more */
+        struct node_rig_queue waiting[2]; /* towards ends[i] */
+        uint64_t busy_until_ms[2];        /* with what was sent there before */
     } links[NODE_RIG_LINKS];
     unsigned link_count;
     struct node_rig_answer answers[NODE_RIG_ANSWERS];
@@ -86,7 +94,9 @@ struct node_rig {
     /* If set: false swallows the frame. */
     bool (*filter)(void *context, unsigned from, unsigned to, const struct message *message);
     void *filter_context;
-    const char *auth_file; /* for the configuration of all; NULL: none */
+    const char *auth_file;                         /* for the configuration of all; NULL: none */
+    void (*configure)(struct node_config *config); /* if set, it has the last word at each start */
+    void (*answered)(struct node_rig *rig, struct bytes answer); /* node_rig_take, by default */
 };
 
 void node_rig_init(struct node_rig *rig, unsigned count, unsigned n_max);
@@ -107,7 +117,16 @@ static inline uint64_t node_rig_wall_ms(const struct node_rig *rig)
 }
 /* After a change of frozen, stalls or cuts: lets happen what was held back. */
 void node_rig_release(struct node_rig *rig);
+/* Gives the event a turn of its own, and runs all that follows from it in this instant. */
 void node_rig_feed(struct node_rig *rig, unsigned machine, struct event *event);
+/* Only steps the node: its turn goes on, and the effects stay in `effects`. */
+void node_rig_step(struct node_rig *rig, unsigned index, struct event *event);
+
+/* For a caller that makes its own turns. node_rig_deliver adds to the inbox. After the caller has
+ * stepped the node through the inbox, node_rig_flush empties it and carries out all effects at
+ * once. The caller reports `written` to the node. */
+void node_rig_deliver(struct node_rig *rig, unsigned machine, const struct event *event);
+void node_rig_flush(struct node_rig *rig, unsigned index);
 
 /* A key whose preference list begins with these machines (indexes; count of them), named after
  * `salt`. */
@@ -131,7 +150,7 @@ uint32_t node_rig_ask(struct node_rig *rig, unsigned machine, enum rpc_method me
                       const struct rpc_options *options);
 uint32_t node_rig_status(struct node_rig *rig, unsigned machine);
 
-/* For the rig itself: keeps what a node answers a client. */
+/* Keeps a node's answer for the functions below. */
 void node_rig_take(struct node_rig *rig, struct bytes bytes);
 
 /* "" : a result; else the error's code; NULL: no answer yet. */

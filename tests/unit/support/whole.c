@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "tests/sim/world/whole.h"
+#include "tests/unit/support/whole.h"
 
 #include "proto/base/memory.h"
 
 int whole_new(const struct node_config *config, struct whole *ret_whole,
               char ret_error[static NODE_ERROR_SIZE])
 {
-    struct whole whole = {.loop = config->loop};
-    int r =
-        config->loop == 0 ? control_new(config, &config->state_file, &whole.control, ret_error) : 0;
+    struct whole whole = {0};
+    int r = control_new(config, &config->state_file, &whole.control, ret_error);
 
     if (r == 0)
         r = node_new(config, &whole.node, ret_error);
@@ -35,27 +34,24 @@ static void step_machine(struct whole *whole, unsigned machine, const struct eve
         node_step(whole->node, event, effects);
 }
 
-/* Hands on what the effects from `first` on tell one of these two machines. */
+/* Delivers the notes among the effects from `first` on. */
 static void hand_on(struct whole *whole, struct event *event, unsigned first,
                     struct effects *effects)
 {
     for (unsigned i = first; i < effects->count; i++) {
         struct effect *effect = &effects->at[i];
         unsigned to = (unsigned)effect->to;
-        bool here =
-            to == MACHINE_CONTROL ? whole->control != NULL : to == MACHINE_LOOP + whole->loop;
         CLEANUP(mem_freep) uint8_t *copy = NULL;
         struct bytes bytes = effect_bytes(effects, effect), rest;
         struct note note;
 
-        if (effect->kind != EFFECT_TELL || !here)
+        if (effect->kind != EFFECT_TELL)
             continue;
-        effect->kind = EFFECT_DISK_SYNC; /* which waits for nothing: it is done with */
         copy = mem_copy(bytes.data, bytes.size);
         event->kind = EVENT_TOLD;
         note_read(bytes, &note, &rest);
-        event->from = to == MACHINE_CONTROL || note.kind == NOTE_FRAME ? MACHINE_LOOP + whole->loop
-                                                                       : MACHINE_CONTROL;
+        event->from =
+            to == MACHINE_CONTROL || note.kind == NOTE_FRAME ? MACHINE_LOOP : MACHINE_CONTROL;
         event->bytes = bytes_of(copy, bytes.size);
         step_machine(whole, to, event, effects);
     }
@@ -80,8 +76,7 @@ void whole_step(struct whole *whole, const struct event *event, struct effects *
     case EVENT_START:
     case EVENT_KEYS:
     case EVENT_TICK:
-        if (whole->control)
-            control_step(whole->control, event, effects);
+        control_step(whole->control, event, effects);
         node_step(whole->node, event, effects);
         break;
     default:
@@ -93,7 +88,5 @@ void whole_step(struct whole *whole, const struct event *event, struct effects *
 
 uint64_t whole_wake_ms(const struct whole *whole)
 {
-    uint64_t wake_ms = node_wake_ms(whole->node);
-
-    return whole->control ? MIN(wake_ms, control_wake_ms(whole->control)) : wake_ms;
+    return MIN(node_wake_ms(whole->node), control_wake_ms(whole->control));
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The machines of a node that share one driver in the simulators: the control and the first loop,
- * or another loop alone. What the two tell each other arrives within the step; what is for other
- * loops stays among the effects. */
+ * A node's control and its only loop, stepped as one. Their notes to each other arrive within the
+ * step. */
 #pragma once
 
 #include "node/base/loop_message.h"
@@ -10,15 +9,13 @@
 #include "node/node.h"
 
 struct whole {
-    struct control *control; /* NULL: with another loop */
-    struct node *node;       /* NULL: none runs */
-    unsigned loop;
+    struct control *control;
+    struct node *node; /* NULL: none runs */
 };
 
-/* As node_new; `config->loop` says which. */
+/* As node_new. */
 MUST_CHECK int whole_new(const struct node_config *config, struct whole *ret_whole,
                          char ret_error[static NODE_ERROR_SIZE]);
 void whole_free(struct whole *whole);
-/* EVENT_TOLD: `peer` says for which machine. */
 void whole_step(struct whole *whole, const struct event *event, struct effects *effects);
 uint64_t whole_wake_ms(const struct whole *whole);

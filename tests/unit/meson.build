@@ -1,0 +1,32 @@
+# SPDX-License-Identifier: Apache-2.0
+# `unit_tests` maps a test's path, without `test_` and `.c`, to its dependencies. Each folder adds
+# its own where it makes its library. The tests that need a rig are added here.
+exposition_check_dep = declare_dependency(link_with: static_library('exposition_check',
+  'node/metrics/exposition_check.c', include_directories: root, dependencies: proto_dep))
+
+unit_tests += {
+  'node/io/admin/admin': [io_dep, node_dep, exposition_check_dep],
+  'node/metrics': [node_rig_dep, exposition_check_dep],
+  'node/metrics/exposition': [metrics_dep, exposition_check_dep],
+  'proto/causality': history_dep,
+  'sim/sim_checker': checker_dep,
+  'sim/sim_network': sim_dep,
+}
+foreach name : [
+  'empty_context', 'item_hashes', 'lanes', 'last_copy', 'listing', 'loops', 'node', 'node_auth',
+  'node_damage', 'node_disk', 'node_expiry', 'node_forming', 'node_keys', 'node_memory',
+  'node_moves', 'node_reads', 'node_repair', 'node_retry', 'node_room', 'repair_status',
+  'split_retry', 'store_files']
+  unit_tests += {'node/' + name: node_rig_dep}
+endforeach
+foreach name : ['control_copies', 'control_epochs', 'control_founding', 'control_restores']
+  unit_tests += {'node/control/' + name: control_rig_dep}
+endforeach
+foreach name : ['crc32c', 'store_index', 'store_log']
+  unit_tests += {'node/store/' + name: store_dep}
+endforeach
+foreach name : [
+  'store', 'store_checkpoint', 'store_crash', 'store_damage', 'store_expired', 'store_mend',
+  'store_purge', 'store_size', 'store_space']
+  unit_tests += {'node/store/' + name: store_rig_dep}
+endforeach
