@@ -169,6 +169,21 @@ check_files()
     done
 }
 
+# Reads paths. A label is a capital R, a hyphen and a lower-case word.
+check_labels()
+{
+    { xargs -r grep -nHIE '\bR-[a-z]' || true; } |
+        sed -E 's/^([^:]*:[0-9]+):.*/\1: cites a label; state the rule instead/'
+}
+
+# Reads paths.
+check_folders()
+{
+    sed -nE 's,/[^/]*[.](c|h|py|js)$,,p' | sort | uniq -c | awk '
+        { most = $2 ~ /^tests(\/|$)/ ? 40 : 27 }
+        $1 > most { print $2 ":1: more than " most " source files in one folder" }'
+}
+
 # Prints the breaches in the tree at $1.
 check()
 {
@@ -183,6 +198,8 @@ check()
         -o -name node_modules -o -name '*.egg-info' -o -name .mypy_cache \) \
         -prune -o -type f -print | sed 's|^\./||' | sort)
     check_files <<<"$files"
+    check_labels <<<"$files"
+    check_folders <<<"$files"
     grep -E '\.[ch]$' <<<"$files" | xargs -r awk "$rules"
 }
 
@@ -199,6 +216,23 @@ plant()
     fi
     failed=$((failed + 1))
     printf 'in %s: %s\n  expected: %s\n  found: %s\n' "$1" "$2" "${3:-nothing}" "${found:-nothing}"
+}
+
+# crowd FOLDER MOST: the folder may hold so many source files, and not one more.
+crowd()
+{
+    local tree file fits over
+    tree=$(mktemp -d "$scratch/XXXXXX")
+    mkdir -p "$tree/$1/below"
+    for file in a.h a.py a.js $(seq -f %g.c 4 "$2") notes.txt below/a.c; do
+        echo '/* SPDX-License-Identifier: Apache-2.0 */' >"$tree/$1/$file"
+    done
+    fits=$(check "$tree" || true)
+    cp "$tree/$1/a.h" "$tree/$1/b.h"
+    over=$(check "$tree" || true)
+    [[ -z $fits && $over == "$1:1: more than $2 source files in one folder" ]] && return
+    failed=$((failed + 1))
+    printf 'in %s\n  with %s files: %s\n  with one more: %s\n' "$1" "$2" "$fits" "$over"
 }
 
 self_test()
@@ -266,9 +300,16 @@ self_test()
     plant extra '' 'top level is fixed'
     plant tests/run 'pkil''l shoald' 'ends processes by name'
     plant node/a.c "$(printf '\\n%.0s' {1..600})" 'longer than 600 lines'
+    for file in node/a.c node/a.md node/a.json tests/mutants/a.txt; do
+        plant "$file" '/* (R-''sync) */' 'cites a label'
+    done
+    crowd node/io 27
+    crowd tests 40
+    crowd tests/unit 40
     # What looks like a breach and is none.
     plant node/requests/a.c 'r = (struct rpc_request){.method = RPC_GET}; x = o->needs_space;' ''
     plant node/requests/operations/a.c 'x = r->method == RPC_PUT;' ''
+    plant node/a.c '/* R-1, R-W, XOR-ed */' ''
     plant node/io/a.c '#include <ev.h>\n#include "node/node.h"\nx = clock_gettime(0, &now);' ''
     plant proto/a.c '#include <msgpack.h>\n/* malloc(1) and\n time(0) */ mem_free(x); // free(x)' ''
     plant ring/a.c 'x->free(y); z.time(1); say("time(1)"); uptime(2); c = \x27"\x27;' ''
