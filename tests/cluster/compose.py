@@ -209,11 +209,7 @@ def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(compo
 
 
 def test_a_seventh_container_joins_and_leaves_under_load(composed):
-<<<<<<< HEAD
-    """The commands are those of deploy/MEMBERS.md."""
-=======
     """The commands are those of deploy/INSTALL.md."""
->>>>>>> a4a8d15 (deploy: split the operator's manual and the store's page by topic)
     seventh = Container(7)
     composed.start_writers()
     composed.compose('--profile', 'grow', 'up', '-d', 'node7')

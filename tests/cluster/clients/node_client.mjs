@@ -3,7 +3,7 @@
 import dns from 'node:dns';
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { Client } from '../../proto/client/node/lib/client.js';
+import { Client } from '../../../proto/client/node/lib/client.js';
 
 // Names come from the file that test_client_faults.py writes.
 dns.lookup = (name, _, done) => {

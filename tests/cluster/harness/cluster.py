@@ -549,7 +549,8 @@ def run(tests):
         sys.exit('set SHOALD and SHOAL to the executables')
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
     wanted = [name if name.startswith('test_') else f'test_{name}' for name in sys.argv[1:]]
-    chosen = [test for name, test in tests.items() if name in wanted or (
+    functions = {name: test for name, test in tests.items() if callable(test)}  # not imported modules
+    chosen = [test for name, test in functions.items() if name in wanted or (
         name.startswith('test_') and not wanted and not (QUICK and hasattr(test, 'slow')))]
     assert chosen, f'no such test: {wanted}'
     results = [_run_one(test) for test in chosen]
