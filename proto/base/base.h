@@ -42,7 +42,7 @@
     ({                                                                                             \
         unsigned low_ = 0, high_ = (count);                                                        \
         while (low_ < high_) {                                                                     \
-            const unsigned i = low_ + (high_ - low_) / 2;                                          \
+            const unsigned i = low_ + (high_ - low_) / 2; /* NOLINT(bugprone-macro-parentheses) */ \
             if (is_before)                                                                         \
                 low_ = (i) + 1;                                                                    \
             else                                                                                   \
