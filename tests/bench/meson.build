@@ -13,7 +13,7 @@ if not dep_cmocka.found()
   subdir_done()
 endif
 
-test('ring_bars', bench_ring, args: '--quick', suite: 'unit', timeout: 120)
+test('ring_bars', bench_ring, args: '--quick', suite: ['unit', 'slow'], timeout: 120)
 test('bench_agree_runs', bench_agree, args: '24', suite: 'unit', timeout: 120)
 test('bench_core_runs', bench_core, args: ['96', '96', '48'], suite: 'unit')
 test('bench_open_runs', find_program('sh'), suite: 'unit', args: ['-c',

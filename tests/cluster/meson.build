@@ -61,13 +61,18 @@ cluster_tests = {
 # Compiled by its test, against the library as it is installed; here so that it is linted.
 executable('libshoal_user', 'clients/libshoal_user.c', link_with: libshoal, build_by_default: false,
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
-# Longer ones, which `tests/run --quick` leaves out.
+# `tests/run --quick` runs these, and leaves out the suite `slow`.
+quick_tests = ['admin', 'auth', 'client_repeats', 'config', 'damage', 'founding', 'kill', 'limits',
+  'listing', 'manual', 'members', 'protocol', 'purge', 'python_client', 'released', 'requests',
+  'restores', 'tool', 'wipe']
+# These need the machine for themselves.
 soak_tests = {
   'overload': 'ten times too much load is refused early',
   'soak': 'half a minute of trouble passes',
 }
 foreach file, claim : cluster_tests
-  test(claim, find_program('run'), args: file, suite: 'cluster',
+  test(claim, find_program('run'), args: file,
+    suite: file in quick_tests ? 'cluster' : ['cluster', 'slow'],
     depends: [shoald, shoal, faults, libshoal, libshoal_a], timeout: 120,
     workdir: meson.current_source_dir(),
     env: {'SHOALD': shoald.full_path(), 'SHOAL': shoal.full_path(), 'FAULTS': faults.full_path(),
