@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/recent_requests.h"
 
+#include "proto/base/hash.h"
 #include "proto/base/memory.h"
-#include "proto/base/siphash.h"
 
 enum { PLACE_BITS = 17, PLACES = 1 << PLACE_BITS, NEWEST_MAX = 32 };
 
@@ -39,7 +39,7 @@ static uint64_t mark_of(const struct recent *recent, uint64_t position, const st
 
     memcpy(bytes, &position, sizeof(position));
     memcpy(bytes + sizeof(position), id->bytes, REQUEST_ID_SIZE);
-    mark = siphash64(recent->key, bytes_of(bytes, sizeof(bytes)));
+    mark = hash64(recent->key, bytes_of(bytes, sizeof(bytes)));
     return mark ? mark : 1;
 }
 

@@ -61,11 +61,6 @@ void cluster_keys_replace(struct cluster_keys *keys, struct bytes cluster_name,
         derive_context(&keys->contexts[i], cluster_name, secrets.data + i * CLUSTER_KEY_SIZE);
 }
 
-uint64_t hash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes)
-{
-    return siphash64(key, bytes);
-}
-
 struct hash128 hash128(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes)
 {
     struct siphash hash;
@@ -82,10 +77,4 @@ uint64_t digest64(struct bytes bytes)
 
     assert(r == 0);
     return bytes_load64(out);
-}
-
-uint64_t ring_position(const uint8_t seed[static HASH_KEY_SIZE], struct bytes bucket,
-                       struct bytes key)
-{
-    return siphash64_pair(seed, bucket, key);
 }

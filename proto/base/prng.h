@@ -11,13 +11,17 @@ struct prng {
     uint64_t state; /* any value is a good seed */
 };
 
-static inline uint64_t prng_next(struct prng *prng)
+/* The finaliser of SplitMix64: every bit of the input moves every bit of the output. */
+static inline uint64_t prng_mix(uint64_t z)
 {
-    uint64_t z = (prng->state += UINT64_C(0x9e3779b97f4a7c15));
-
     z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
     z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
     return z ^ (z >> 31);
+}
+
+static inline uint64_t prng_next(struct prng *prng)
+{
+    return prng_mix(prng->state += UINT64_C(0x9e3779b97f4a7c15));
 }
 
 /* Uniform in [0, bound) up to a bias of bound / 2^64; `bound` > 0. */

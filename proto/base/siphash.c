@@ -97,7 +97,7 @@ static inline uint64_t end64(struct siphash *hash)
     return finish(hash);
 }
 
-uint64_t siphash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes)
+uint64_t hash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes)
 {
     struct siphash hash;
 
@@ -106,17 +106,17 @@ uint64_t siphash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes)
     return end64(&hash);
 }
 
-uint64_t siphash64_pair(const uint8_t key[static HASH_KEY_SIZE], struct bytes first,
-                        struct bytes second)
+uint64_t ring_position(const uint8_t seed[static HASH_KEY_SIZE], struct bytes bucket,
+                       struct bytes key)
 {
     struct siphash hash;
 
-    assert(first.size <= UINT8_MAX);
-    begin(&hash, key);
-    hash.tail = first.size;
+    assert(bucket.size <= UINT8_MAX);
+    begin(&hash, seed);
+    hash.tail = bucket.size;
     hash.size = 1;
-    add(&hash, first);
-    add(&hash, second);
+    add(&hash, bucket);
+    add(&hash, key);
     return end64(&hash);
 }
 

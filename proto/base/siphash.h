@@ -2,7 +2,8 @@
  *
  * SipHash-2-4 (Aumasson and Bernstein, 2012) with 64 and with 128 bits, over bytes given piece by
  * piece. Own code where libsodium has the function: what is hashed here is short, dozens of times
- * for each request, and libsodium takes three times as long for it. The tests compare the two. */
+ * for each request, and libsodium takes three times as long for it. The tests compare the two.
+ * hash.h declares the functions that take all bytes at once. */
 #pragma once
 
 #include "proto/base/hash.h"
@@ -13,11 +14,6 @@ struct siphash {
     uint64_t tail; /* the last bytes, fewer than 8, little-endian */
     uint64_t size; /* of all bytes */
 };
-
-uint64_t siphash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes); /* all at once */
-/* Hashes one byte with the size of `first`, then `first`, then `second`. */
-uint64_t siphash64_pair(const uint8_t key[static HASH_KEY_SIZE], struct bytes first,
-                        struct bytes second);
 
 void siphash128_init(struct siphash *hash, const uint8_t key[static HASH_KEY_SIZE]);
 void siphash_add(struct siphash *hash, struct bytes bytes);

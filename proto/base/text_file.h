@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Byte order marks, which editors on Windows put before the text of a file. */
+ * The lines of text files, and the byte order marks that editors on Windows put before them. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -12,6 +12,16 @@ static inline struct bytes text_file_without_bom(struct bytes text)
     if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0)
         return bytes_of(text.data + 3, text.size - 3);
     return text;
+}
+
+/* Takes the next line off, without its newline. The last line may lack one. */
+static inline struct bytes text_file_next_line(struct bytes *rest)
+{
+    const uint8_t *end = rest->size ? memchr(rest->data, '\n', rest->size) : NULL;
+    const struct bytes line = bytes_of(rest->data, end ? (size_t)(end - rest->data) : rest->size);
+
+    *rest = end ? bytes_of(end + 1, rest->size - line.size - 1) : bytes_of(NULL, 0);
+    return line;
 }
 
 static inline bool text_file_is_utf16(struct bytes text)

@@ -15,7 +15,7 @@ enum {
 
 enum refusal { REFUSAL_UNREADABLE = 1 };
 
-enum record_outcome { RECORD_E_MORE = 1, RECORD_E_FAILED };
+enum { RECORD_E_MORE = CHANNEL_E_FAILED + 1 };
 
 struct key_ids {
     unsigned count;
@@ -216,14 +216,10 @@ static int record_next(struct channel *channel, struct bytes *rest, struct bytes
     if (rest->size <= CHANNEL_HEAD_SIZE)
         return RECORD_E_MORE;
     size = (size_t)rest->data[0] << 8 | rest->data[1];
-    if (size == 0) {
-        (void)fail_with_empty_record(channel, rest->data[CHANNEL_HEAD_SIZE]);
-        return RECORD_E_FAILED;
-    }
-    if (!channel_is_open(channel) && size > CHANNEL_SHAKE_SIZE_MAX) {
-        (void)fail(channel, "what the peer sends is no handshake");
-        return RECORD_E_FAILED;
-    }
+    if (size == 0)
+        return fail_with_empty_record(channel, rest->data[CHANNEL_HEAD_SIZE]);
+    if (!channel_is_open(channel) && size > CHANNEL_SHAKE_SIZE_MAX)
+        return fail(channel, "what the peer sends is no handshake");
     if (size > rest->size - CHANNEL_HEAD_SIZE)
         return RECORD_E_MORE;
     *ret_record = bytes_of(rest->data + CHANNEL_HEAD_SIZE, size);
@@ -298,10 +294,10 @@ int channel_receive(struct channel *channel, struct bytes arrived, struct buffer
         r = record_next(channel, &rest, &record);
         if (r == RECORD_E_MORE)
             keep(channel, rest);
-        else if (r == 0 && take_record(channel, record, plaintext, wire) != 0)
-            r = RECORD_E_FAILED;
+        else if (r == 0)
+            r = take_record(channel, record, plaintext, wire);
     }
-    return r == RECORD_E_FAILED ? CHANNEL_E_FAILED : 0;
+    return r == RECORD_E_MORE ? 0 : r;
 }
 
 bool channel_is_open(const struct channel *channel)

@@ -17,8 +17,7 @@ static struct associated associated_of(const struct seal *seal, const uint8_t *h
     struct associated associated;
 
     memcpy(associated.data, header, SEAL_HEADER_SIZE);
-    for (unsigned i = 0; i < 8; i++)
-        associated.data[SEAL_HEADER_SIZE + i] = (uint8_t)(seal->cluster >> (8 * i));
+    bytes_store64(associated.data + SEAL_HEADER_SIZE, seal->cluster);
     return associated;
 }
 

@@ -2,11 +2,12 @@
 #include "proto/crypto/identity.h"
 
 #include "proto/base/hash.h"
+#include "proto/base/text_file.h"
 
 #include <sodium.h>
 
 static const char head_label[] = "shoal identity 1\nname = ";
-static const char secret_label[] = "\nsecret = ";
+static const char secret_label[] = "secret = ";
 static const char check_label[] = "check = ";
 
 static bool derive(struct identity *identity)
@@ -60,11 +61,9 @@ static void append_string(struct buffer *buffer, const char *string)
 
 static void append_check(struct buffer *buffer)
 {
-    uint64_t check = digest64(buffer_bytes(buffer));
     uint8_t bytes[8];
 
-    for (unsigned i = 0; i < sizeof(bytes); i++)
-        bytes[i] = (uint8_t)(check >> (56 - 8 * i));
+    bytes_store_big64(bytes, digest64(buffer_bytes(buffer)));
     append_string(buffer, check_label);
     hex_append(buffer, bytes_of(bytes, sizeof(bytes)));
     append_string(buffer, "\n");
@@ -76,6 +75,7 @@ void identity_encode(const struct identity *identity, struct buffer *buffer)
 
     append_string(&text, head_label);
     append_string(&text, identity->name);
+    append_string(&text, "\n");
     append_string(&text, secret_label);
     hex_append(&text, bytes_of(identity->secret_key, IDENTITY_KEY_SIZE));
     append_string(&text, "\n");
@@ -90,14 +90,6 @@ static bool skip(struct reader *reader, const char *string)
     return bytes_equal(reader_bytes(reader, strlen(string)), bytes_of_string(string));
 }
 
-static struct bytes line_rest(struct reader *reader)
-{
-    const uint8_t *end =
-        reader->rest.size ? memchr(reader->rest.data, '\n', reader->rest.size) : NULL;
-
-    return reader_bytes(reader, end ? (size_t)(end - reader->rest.data) : SIZE_MAX);
-}
-
 /* Everything is there, and encodes to the same bytes: so no second reading of it exists. */
 int identity_decode(struct bytes text, struct identity *ret_identity)
 {
@@ -109,11 +101,11 @@ int identity_decode(struct bytes text, struct identity *ret_identity)
 
     if (!skip(&reader, head_label))
         return IDENTITY_E_INVALID;
-    name = line_rest(&reader);
+    name = text_file_next_line(&reader.rest);
     if (name.size == 0 || name.size > IDENTITY_NAME_SIZE_MAX || !skip(&reader, secret_label))
         return IDENTITY_E_INVALID;
     memcpy(identity.name, name.data, name.size);
-    secret = line_rest(&reader);
+    secret = text_file_next_line(&reader.rest);
     if (!hex_decode(secret, identity.secret_key, IDENTITY_KEY_SIZE) || !derive(&identity))
         return IDENTITY_E_INVALID;
     identity_encode(&identity, &again);

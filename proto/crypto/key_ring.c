@@ -28,14 +28,12 @@ static void key_init(struct ring_key *key, const uint8_t *secret)
 {
     static const struct bytes nothing;
     uint8_t id[KEY_RING_DERIVED_SIZE];
-    struct reader reader;
 
     memcpy(key->secret, secret, CLUSTER_KEY_SIZE);
     derive(secret, "shoal link", nothing, key->link_psk);
     derive(secret, "shoal datagram", nothing, key->datagram_key);
     derive(secret, "shoal key id", nothing, id);
-    reader = (struct reader){.rest = bytes_of(id, sizeof(id))};
-    key->id = reader_u32(&reader);
+    key->id = bytes_load32(id);
     sodium_memzero(id, sizeof(id));
 }
 
@@ -125,19 +123,7 @@ void key_ring_encode(const struct key_ring *ring, struct buffer *text)
 
 static bool is_blank(uint8_t byte)
 {
-    return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n';
-}
-
-/* The next line without its end, and without blanks behind it. */
-static struct bytes next_line(struct reader *reader)
-{
-    const uint8_t *end = memchr(reader->rest.data, '\n', reader->rest.size);
-    struct bytes line =
-        reader_bytes(reader, end ? (size_t)(end - reader->rest.data) + 1 : reader->rest.size);
-
-    while (line.size > 0 && is_blank(line.data[line.size - 1]))
-        line.size--;
-    return line;
+    return byte == ' ' || byte == '\t' || byte == '\r';
 }
 
 static int add_line(struct key_ring *ring, struct bytes line)
@@ -145,6 +131,8 @@ static int add_line(struct key_ring *ring, struct bytes line)
     uint8_t secret[CLUSTER_KEY_SIZE];
     int r = KEY_RING_E_MALFORMED;
 
+    while (line.size > 0 && is_blank(line.data[line.size - 1]))
+        line.size--;
     if (line.size == 0 || line.data[0] == '#')
         return 0;
     if (hex_decode(line, secret, sizeof(secret)))
@@ -165,13 +153,13 @@ static bool is_raw(struct bytes text)
 
 static int decode_lines(struct key_ring *ring, struct bytes text, unsigned *ret_line)
 {
-    struct reader reader = {.rest = text_file_without_bom(text)};
+    struct bytes rest = text_file_without_bom(text);
 
     *ret_line = 0;
     if (is_raw(text))
         return key_ring_add(ring, text.data);
-    while (reader.rest.size > 0) {
-        int r = add_line(ring, next_line(&reader));
+    while (rest.size > 0) {
+        int r = add_line(ring, text_file_next_line(&rest));
 
         ++*ret_line;
         if (r != 0)

@@ -268,27 +268,25 @@ static size_t tag_size(const struct noise *noise)
     return noise->cipher.keyed ? NOISE_TAG_SIZE : 0;
 }
 
+/* The words that are the same for the writer and the reader of a message. */
+static int mix_word(struct noise *noise, enum word word)
+{
+    if (word == WORD_PSK)
+        mix_psk(noise);
+    return word == WORD_EE || word == WORD_ES || word == WORD_SE ? mix_shared(noise, word) : 0;
+}
+
 static int write_word(struct noise *noise, enum word word, struct buffer *message)
 {
-    switch (word) {
-    case WORD_E:
+    if (word == WORD_E) {
         buffer_append(message, noise->ephemeral_public, NOISE_KEY_SIZE);
         mix_ephemeral(noise, noise->ephemeral_public);
         return 0;
-    case WORD_S:
-        assert(noise->has_static);
-        return write_mixed(noise, bytes_of(noise->static_public, NOISE_KEY_SIZE), message);
-    case WORD_EE:
-    case WORD_ES:
-    case WORD_SE:
-        return mix_shared(noise, word);
-    case WORD_PSK:
-        mix_psk(noise);
-        return 0;
-    case WORD_END:
-        break;
     }
-    return 0;
+    if (word != WORD_S)
+        return mix_word(noise, word);
+    assert(noise->has_static);
+    return write_mixed(noise, bytes_of(noise->static_public, NOISE_KEY_SIZE), message);
 }
 
 static int read_ephemeral(struct noise *noise, struct reader *reader)
@@ -316,22 +314,9 @@ static int read_static(struct noise *noise, struct reader *reader)
 
 static int read_word(struct noise *noise, enum word word, struct reader *reader)
 {
-    switch (word) {
-    case WORD_E:
+    if (word == WORD_E)
         return read_ephemeral(noise, reader);
-    case WORD_S:
-        return read_static(noise, reader);
-    case WORD_EE:
-    case WORD_ES:
-    case WORD_SE:
-        return mix_shared(noise, word);
-    case WORD_PSK:
-        mix_psk(noise);
-        return 0;
-    case WORD_END:
-        break;
-    }
-    return 0;
+    return word == WORD_S ? read_static(noise, reader) : mix_word(noise, word);
 }
 
 static const uint8_t *words_of(const struct noise *noise)

@@ -2,7 +2,6 @@
 #include "proto/model/request_id.h"
 
 #include "proto/base/memory.h"
-#include "proto/base/siphash.h"
 
 enum { NAME_AT = 6, VARIANT_AT = 14, TRACE_MARKER = 0xd5 /* in byte 1, after a 0 */ };
 
@@ -31,7 +30,7 @@ struct request_id request_id_derive(const struct request_id *id,
     bytes_store64(input + REQUEST_ID_SIZE, content);
     memcpy(derived.bytes, id->bytes, NAME_AT);
     bytes_store64(derived.bytes + NAME_AT,
-                  siphash64(key, bytes_of(input, sizeof(input))) | 1); /* no id is all zeroes */
+                  hash64(key, bytes_of(input, sizeof(input))) | 1); /* no id is all zeroes */
     return derived;
 }
 

@@ -90,17 +90,6 @@ bool version_vector_descends(const struct version_vector *clock, const struct ve
     return true;
 }
 
-bool version_vector_equal(const struct version_vector *a, const struct version_vector *b)
-{
-    if (a->count != b->count)
-        return false;
-    for (unsigned i = 0; i < a->count; i++) {
-        if (dot_compare(a->at[i], b->at[i]) != 0)
-            return false;
-    }
-    return true;
-}
-
 void version_vector_add(struct version_vector *clock, struct dot dot)
 {
     unsigned index = version_vector_find(clock, dot.actor);
@@ -153,27 +142,10 @@ void version_vector_join(struct version_vector *clock, const struct version_vect
         const struct dot *entry = &other->at[theirs - 1];
         int order = mine == 0 ? -1 : actor_compare(clock->at[mine - 1].actor, entry->actor);
 
-        if (order > 0 && mine > 0) {
-            clock->at[--to] = clock->at[--mine];
-            continue;
-        }
-        if (order < 0)
-            clock->at[--to] = *entry;
-        else
-            clock->at[--to] = clock->at[--mine];
-        theirs--;
+        clock->at[--to] = order < 0 ? *entry : clock->at[--mine];
+        theirs -= order <= 0;
     }
     assert(to == mine);
-}
-
-void version_vector_remove(struct version_vector *clock, struct actor actor)
-{
-    unsigned index = version_vector_find(clock, actor);
-
-    if (!version_vector_has(clock, index, actor))
-        return;
-    clock->count--;
-    memmove(clock->at + index, clock->at + index + 1, (clock->count - index) * sizeof(*clock->at));
 }
 
 void version_vector_encode(const struct version_vector *clock, struct buffer *buffer)

@@ -10,7 +10,7 @@
 
 #include "proto/base/bytes.h"
 
-enum { VERSION_VECTOR_ENTRIES_MAX = 4096, ACTOR_SIZE = 12, DOT_SIZE = 20 };
+enum { VERSION_VECTOR_ENTRIES_MAX = 4096, DOT_SIZE = 20 };
 
 /* Decoding refuses more, so that counting on from what a peer sent never wraps. */
 #define VERSION_VECTOR_COUNTER_MAX UINT64_C(0x7fffffffffffffff)
@@ -41,12 +41,10 @@ uint64_t version_vector_counter(const struct version_vector *clock,
                                 struct actor actor); /* 0: not in it */
 bool version_vector_covers(const struct version_vector *clock, struct dot dot);
 bool version_vector_descends(const struct version_vector *clock,
-                             const struct version_vector *other); /* >= everywhere */
-bool version_vector_equal(const struct version_vector *a, const struct version_vector *b);
+                             const struct version_vector *other);      /* >= everywhere */
 void version_vector_add(struct version_vector *clock, struct dot dot); /* counter = max of both */
 void version_vector_join(struct version_vector *clock,
                          const struct version_vector *other); /* least upper bound */
-void version_vector_remove(struct version_vector *clock, struct actor actor); /* for a purge */
 
 /* count u16, then per entry run u64, e u32, counter u64, little-endian. Encoding asserts
  * VERSION_VECTOR_ENTRIES_MAX. Decoding replaces `clock`, in its memory; it refuses what is not

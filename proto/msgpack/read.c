@@ -183,24 +183,12 @@ bool packed_whole(struct bytes bytes, const struct scan_limits *limits)
     return message_size(bytes, limits, &size, NULL) == 0 && size == bytes.size;
 }
 
-bool packed_split(struct bytes array, const struct scan_limits *limits, unsigned count_min,
-                  unsigned count_max, struct bytes *ret_elements)
+bool packed_take(struct reader *reader, const struct scan_limits *limits, struct bytes *ret_value)
 {
-    struct reader reader = {.rest = array};
-    struct packed head;
     size_t size;
-    int r;
 
-    if (!packed_whole(array, limits) || !packed_next(&reader, &head) || head.type != PACKED_ARRAY ||
-        head.number < count_min || head.number > count_max)
+    if (message_size(reader->rest, limits, &size, NULL) != 0)
         return false;
-    for (unsigned i = 0; i < count_max; i++)
-        ret_elements[i] = bytes_of(NULL, 0);
-    for (uint64_t i = 0; i < head.number; i++) {
-        r = message_size(reader.rest, limits, &size, NULL);
-        assert(r == 0); /* part of what was accepted */
-        ret_elements[i] = reader_bytes(&reader, size);
-    }
-    assert(reader.rest.size == 0);
+    *ret_value = reader_bytes(reader, size);
     return true;
 }

@@ -82,10 +82,9 @@ void packed_float_to_uint(struct packed *value);
 /* Whether the bytes are exactly one value, within the limits. */
 MUST_CHECK bool packed_whole(struct bytes bytes, const struct scan_limits *limits);
 
-/* Splits one array that is within `limits` into its packed elements: views. False: not exactly
- * one array, or not `count_min` to `count_max` elements. */
-MUST_CHECK bool packed_split(struct bytes array, const struct scan_limits *limits,
-                             unsigned count_min, unsigned count_max, struct bytes *ret_elements);
+/* Takes the next value with all that is in it, still packed: a view. */
+MUST_CHECK bool packed_take(struct reader *reader, const struct scan_limits *limits,
+                            struct bytes *ret_value);
 
 /* "a map", "a string", ...: for messages to people. */
 const char *packed_type_text(enum packed_type type);

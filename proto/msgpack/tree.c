@@ -35,9 +35,9 @@ void unpacked_fini(struct unpacked *unpacked)
 
 bool unpack_bytes(const msgpack_object *object, struct bytes *ret_bytes)
 {
-    if (object->type == MSGPACK_OBJECT_BIN)
+    if (object && object->type == MSGPACK_OBJECT_BIN)
         *ret_bytes = bytes_of(object->via.bin.ptr, object->via.bin.size);
-    else if (object->type == MSGPACK_OBJECT_STR)
+    else if (object && object->type == MSGPACK_OBJECT_STR)
         *ret_bytes = bytes_of(object->via.str.ptr, object->via.str.size);
     else
         return false;
@@ -46,7 +46,7 @@ bool unpack_bytes(const msgpack_object *object, struct bytes *ret_bytes)
 
 bool unpack_uint(const msgpack_object *object, uint64_t max, uint64_t *ret_value)
 {
-    if (object->type != MSGPACK_OBJECT_POSITIVE_INTEGER || object->via.u64 > max)
+    if (!object || object->type != MSGPACK_OBJECT_POSITIVE_INTEGER || object->via.u64 > max)
         return false;
     *ret_value = object->via.u64;
     return true;
@@ -57,7 +57,7 @@ const msgpack_object *unpack_find(const msgpack_object *map, const char *key)
     const struct bytes wanted = bytes_of_string(key);
     struct bytes found;
 
-    if (map->type != MSGPACK_OBJECT_MAP)
+    if (!map || map->type != MSGPACK_OBJECT_MAP)
         return NULL;
     for (uint32_t i = 0; i < map->via.map.size; i++) {
         if (unpack_bytes(&map->via.map.ptr[i].key, &found) && bytes_equal(found, wanted))

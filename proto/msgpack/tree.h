@@ -24,6 +24,8 @@ MUST_CHECK bool unpack(struct unpacked *unpacked, struct bytes bytes,
 MUST_CHECK bool unpack_part(struct unpacked *unpacked, struct bytes bytes);
 void unpacked_fini(struct unpacked *unpacked);
 
+/* The three functions below take NULL for a value that is missing, so their calls can be nested. */
+
 /* A bin or a str: nobody tells them apart. False: neither. */
 MUST_CHECK bool unpack_bytes(const msgpack_object *object, struct bytes *ret_bytes);
 /* An integer that is not negative and at most `max`. */

@@ -25,19 +25,14 @@ static void put(struct buffer *buffer, unsigned first, uint64_t number, unsigned
     buffer->size = (size_t)(at - buffer->data);
 }
 
-static void put_byte(struct buffer *buffer, unsigned byte)
-{
-    buffer_append_u8(buffer, (uint8_t)byte);
-}
-
 void pack_nil(struct buffer *buffer)
 {
-    put_byte(buffer, 0xc0);
+    buffer_append_u8(buffer, 0xc0);
 }
 
 void pack_bool(struct buffer *buffer, bool value)
 {
-    put_byte(buffer, value ? 0xc3 : 0xc2);
+    buffer_append_u8(buffer, value ? 0xc3 : 0xc2);
 }
 
 void pack_uint(struct buffer *buffer, uint64_t value)
@@ -51,7 +46,7 @@ void pack_int(struct buffer *buffer, int64_t value)
     if (value >= 0)
         pack_uint(buffer, (uint64_t)value);
     else if (value >= -32)
-        put_byte(buffer, (uint8_t)value);
+        buffer_append_u8(buffer, (uint8_t)value);
     else if (value >= INT8_MIN)
         put(buffer, 0xd0, (uint64_t)value, 1);
     else if (value >= INT16_MIN)
@@ -78,7 +73,7 @@ void pack_str_bytes(struct buffer *buffer, struct bytes value)
 {
     assert(value.size <= UINT32_MAX);
     if (value.size <= 0x1f)
-        put_byte(buffer, 0xa0 | (unsigned)value.size);
+        buffer_append_u8(buffer, (uint8_t)(0xa0 | value.size));
     else if (value.size <= UINT8_MAX)
         put(buffer, 0xd9, value.size, 1);
     else if (value.size <= UINT16_MAX)
@@ -99,7 +94,7 @@ void pack_text(struct buffer *buffer, const char *value)
 void pack_array(struct buffer *buffer, uint32_t count)
 {
     if (count <= 0x0f)
-        put_byte(buffer, 0x90 | count);
+        buffer_append_u8(buffer, (uint8_t)(0x90 | count));
     else if (count <= UINT16_MAX)
         put(buffer, 0xdc, count, 2);
     else
@@ -109,7 +104,7 @@ void pack_array(struct buffer *buffer, uint32_t count)
 void pack_map(struct buffer *buffer, uint32_t count)
 {
     if (count <= 0x0f)
-        put_byte(buffer, 0x80 | count);
+        buffer_append_u8(buffer, (uint8_t)(0x80 | count));
     else if (count <= UINT16_MAX)
         put(buffer, 0xde, count, 2);
     else

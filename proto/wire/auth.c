@@ -121,17 +121,6 @@ bool auth_line(const struct auth_token *token, struct buffer *text)
     return true;
 }
 
-/* Takes the next line off, without its end. */
-static struct bytes next_line(struct bytes *rest)
-{
-    const uint8_t *end = memchr(rest->data, '\n', rest->size);
-    struct bytes line = bytes_of(rest->data, end ? (size_t)(end - rest->data) : rest->size);
-    size_t used = line.size + (end ? 1 : 0);
-
-    *rest = bytes_of(rest->data + used, rest->size - used);
-    return line;
-}
-
 /* How many words the line has; WORDS_MAX + 1: too many. */
 static unsigned split(struct bytes line, struct bytes *words)
 {
@@ -216,7 +205,8 @@ int auth_decode(struct bytes text, struct auth *ret_auth, unsigned *ret_line)
     *ret_line = 0;
     while (text.size > 0) {
         const bool ended = memchr(text.data, '\n', text.size);
-        struct bytes line = text_file_without_bom(next_line(&text)); /* files get concatenated */
+        struct bytes line =
+            text_file_without_bom(text_file_next_line(&text)); /* files get concatenated */
         unsigned count = split(line, words);
         struct auth_token token;
 

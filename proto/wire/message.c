@@ -95,14 +95,9 @@ static_assert(!(MESSAGE_FEATURES_OF_REQUESTS & MESSAGE_FEATURE_AES), "that bit i
 static_assert(sizeof(enum message_kind) == sizeof(uint32_t), "the kind is read as a number");
 static_assert(sizeof(struct request_id) == 16 && sizeof(struct hash128) == 16, "16 bytes each");
 
-static const void *const_field_of(const struct message *message, unsigned field)
+static const void *field_of(const struct message *message, unsigned field)
 {
     return (const char *)message + fields[field].offset;
-}
-
-static void *field_of(struct message *message, unsigned field)
-{
-    return (char *)message + fields[field].offset;
 }
 
 /* Text goes into logs and terminals, where it must not forge lines. */
@@ -144,7 +139,7 @@ static ALWAYS_INLINE bool consistent(enum message_kind kind, const struct messag
 /* A field that is zero or empty is left out, unless it is required. */
 static ALWAYS_INLINE bool field_is_set(const struct message *message, unsigned field)
 {
-    const void *at = const_field_of(message, field);
+    const void *at = field_of(message, field);
     const struct hash128 *hash = at;
 
     switch (fields[field].type) {
@@ -170,7 +165,7 @@ enum { FIELD_SIZE_MAX = 24 };
 static ALWAYS_INLINE size_t field_size_max(const struct message *message, unsigned field)
 {
     const enum field_type type = fields[field].type;
-    const struct bytes *view = const_field_of(message, field);
+    const struct bytes *view = field_of(message, field);
 
     return FIELD_SIZE_MAX +
            (type == FIELD_BYTES || type == FIELD_LINE || type == FIELD_LINES ? view->size : 0);
@@ -181,7 +176,7 @@ static ALWAYS_INLINE uint8_t *encode_field(const struct message *message, unsign
                                            uint8_t *to)
 {
     const struct field_rule *rule = &fields[field];
-    const void *at = const_field_of(message, field);
+    const void *at = field_of(message, field);
     const struct bytes *bytes = at;
     uint64_t number;
 
@@ -282,7 +277,7 @@ static ALWAYS_INLINE bool decode_field(struct reader *reader, unsigned field,
                                        struct message *message)
 {
     const struct field_rule *rule = &fields[field];
-    void *at = field_of(message, field);
+    void *at = (char *)message + rule->offset;
     struct bytes *view = at;
     uint64_t number;
 
@@ -305,13 +300,10 @@ static ALWAYS_INLINE bool decode_field(struct reader *reader, unsigned field,
 static bool skip_value(struct reader *reader)
 {
     struct scan_limits limits = scan_frame;
-    size_t size;
+    struct bytes value;
 
     limits.depth_max--; /* it lies in a map */
-    if (message_size(reader->rest, &limits, &size, NULL) != 0)
-        return false;
-    (void)reader_bytes(reader, size);
-    return true;
+    return packed_take(reader, &limits, &value);
 }
 
 /* Reads the fields in `wanted`, in any order, and skips others. Returns `present` with the fields

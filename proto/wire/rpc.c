@@ -128,16 +128,6 @@ static int decode_name(struct reader *reader, const char *what, size_t size_max,
     return 0;
 }
 
-static int decode_packed(struct reader *reader, struct bytes *ret_value)
-{
-    size_t size;
-
-    if (message_size(reader->rest, &scan_request, &size, NULL) != 0)
-        return RPC_E_GARBAGE;
-    *ret_value = reader_bytes(reader, size);
-    return 0;
-}
-
 static bool skip_nil(struct reader *reader)
 {
     struct reader behind = *reader;
@@ -156,7 +146,7 @@ static int decode_parameters(struct reader *reader, enum rpc_parameters paramete
     int r = 0;
 
     if (parameters == RPC_TAKES_PACKED)
-        return decode_packed(reader, &ret_request->value);
+        return packed_take(reader, &scan_request, &ret_request->value) ? 0 : RPC_E_GARBAGE;
     if (parameters == RPC_TAKES_BUCKET_OR_NIL && skip_nil(reader))
         return 0;
     if (count > 0)
@@ -277,22 +267,14 @@ static void encode_details(struct buffer *buffer, const struct rpc_details *deta
 {
     pack_map(buffer, (uint32_t)((details->needed >= 0) + (details->got >= 0) +
                                 (details->may_apply >= 0) + (details->retry_after_ms >= 0)));
-    if (details->needed >= 0) {
-        pack_str(buffer, "needed");
-        pack_uint(buffer, (uint64_t)details->needed);
-    }
-    if (details->got >= 0) {
-        pack_str(buffer, "got");
-        pack_uint(buffer, (uint64_t)details->got);
-    }
-    if (details->may_apply >= 0) {
-        pack_str(buffer, "may_apply");
-        pack_bool(buffer, details->may_apply > 0);
-    }
-    if (details->retry_after_ms >= 0) {
-        pack_str(buffer, "retry_after_ms");
-        pack_uint(buffer, (uint64_t)details->retry_after_ms);
-    }
+    if (details->needed >= 0)
+        pack_entry_uint(buffer, "needed", (uint64_t)details->needed);
+    if (details->got >= 0)
+        pack_entry_uint(buffer, "got", (uint64_t)details->got);
+    if (details->may_apply >= 0)
+        pack_entry_bool(buffer, "may_apply", details->may_apply > 0);
+    if (details->retry_after_ms >= 0)
+        pack_entry_uint(buffer, "retry_after_ms", (uint64_t)details->retry_after_ms);
 }
 
 /* Up to the details, which are packed next, and then nil. */
@@ -323,12 +305,9 @@ void rpc_unauthorized_encode(struct buffer *buffer, uint32_t id, const char *mes
 {
     error_begin(buffer, id, RPC_UNAUTHORIZED, message);
     pack_map(buffer, 1 + (may_apply >= 0) + (cluster_id != NULL));
-    pack_str(buffer, "needs");
-    pack_str(buffer, needs);
-    if (may_apply >= 0) {
-        pack_str(buffer, "may_apply");
-        pack_bool(buffer, may_apply > 0);
-    }
+    pack_entry_str(buffer, "needs", needs);
+    if (may_apply >= 0)
+        pack_entry_bool(buffer, "may_apply", may_apply > 0);
     if (cluster_id) {
         pack_str(buffer, "cluster_id");
         if (cluster_id[0])
@@ -339,74 +318,38 @@ void rpc_unauthorized_encode(struct buffer *buffer, uint32_t id, const char *mes
     pack_nil(buffer);
 }
 
-/* The content of a packed bin or str. */
-static bool only_bytes(struct bytes packed, struct bytes *ret_bytes)
-{
-    struct reader reader = {.rest = packed};
-
-    return packed_bytes(&reader, ret_bytes);
-}
-
-static bool only_uint(struct bytes packed, uint64_t max, uint64_t *ret_value)
-{
-    struct reader reader = {.rest = packed};
-
-    return packed_uint(&reader, max, ret_value);
-}
-
-/* [1, id, nil, result], as nearly all answers are: then the result is what is left. */
-static bool decode_done(struct bytes bytes, struct rpc_response *ret_response)
-{
-    struct reader reader = {.rest = bytes};
-    struct packed value;
-    uint64_t type, id;
-
-    if (!packed_whole(bytes, &scan_answer))
-        return false;
-    if (!packed_next(&reader, &value) || value.type != PACKED_ARRAY || value.number != 4 ||
-        !packed_any_uint(&reader, TYPE_NOTIFICATION, &type) || type != TYPE_RESPONSE ||
-        !packed_any_uint(&reader, UINT32_MAX, &id) || !packed_next(&reader, &value) ||
-        value.type != PACKED_NIL)
-        return false;
-    *ret_response = (struct rpc_response){.id = (uint32_t)id, .result = reader.rest};
-    return true;
-}
-
 int rpc_response_decode(struct bytes bytes, struct rpc_response *ret_response)
 {
-    struct bytes parts[4], error[4];
-    struct rpc_response response = {0};
+    struct reader reader = {.rest = bytes};
+    struct rpc_response response;
+    struct packed root, error;
     uint64_t type, id;
 
-    if (decode_done(bytes, ret_response))
-        return 0;
-    if (!packed_split(bytes, &scan_answer, 4, 4, parts) ||
-        !only_uint(parts[0], TYPE_NOTIFICATION, &type) || type != TYPE_RESPONSE ||
-        !only_uint(parts[1], UINT32_MAX, &id))
+    if (!packed_whole(bytes, &scan_answer) || !packed_next(&reader, &root) ||
+        root.type != PACKED_ARRAY || root.number != 4 ||
+        !packed_uint(&reader, TYPE_NOTIFICATION, &type) || type != TYPE_RESPONSE ||
+        !packed_uint(&reader, UINT32_MAX, &id) || !packed_next(&reader, &error))
         return RPC_E_GARBAGE;
-    response.id = (uint32_t)id;
-    /* Later versions may add to an error. */
-    if (!packed_split(parts[2], &scan_answer, 3, ARRAY_SIZE(error), error) ||
-        !only_bytes(error[0], &response.code) || !only_bytes(error[1], &response.message))
+    response = (struct rpc_response){
+        .id = (uint32_t)id, .failed = error.type != PACKED_NIL, .result = reader.rest};
+    /* Later versions may add a fourth element to an error. */
+    if (response.failed &&
+        (error.type != PACKED_ARRAY || error.number < 3 || error.number > 4 ||
+         !packed_bytes(&reader, &response.code) || !packed_bytes(&reader, &response.message) ||
+         !packed_take(&reader, &scan_answer, &response.result)))
         return RPC_E_GARBAGE;
-    response.failed = true;
-    response.result = error[2];
     *ret_response = response;
     return 0;
 }
 
 enum rpc_error rpc_answer_code(struct bytes answer)
 {
-    /* An array of four, the type, then an id of this size by its first byte. */
-    size_t id_size = answer.size < 3          ? 0
-                     : answer.data[2] <= 0x7f ? 1
-                     : answer.data[2] == 0xcc ? 2
-                     : answer.data[2] == 0xcd ? 3
-                     : answer.data[2] == 0xce ? 5
-                                              : 0;
+    struct reader reader = {.rest = answer};
     struct rpc_response response;
+    uint64_t id;
 
-    if (id_size > 0 && answer.size > 2 + id_size && answer.data[2 + id_size] == 0xc0)
+    (void)reader_u16(&reader); /* the head of an array of four, and the type */
+    if (packed_uint(&reader, UINT32_MAX, &id) && reader_u8(&reader) == 0xc0)
         return RPC_OK;
     if (rpc_response_decode(answer, &response) != 0 || !response.failed)
         return RPC_OK;

@@ -144,7 +144,7 @@ static void carry_out(struct world *world)
         }
     }
     must(world->effects.count < WAKES_MAX);
-    client_effects_clear(&world->effects);
+    world->effects.count = 0;
 }
 
 static void pass_time(struct world *world, uint64_t us)

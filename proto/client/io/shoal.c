@@ -254,7 +254,7 @@ static void carry_out_all(struct shoal *shoal)
 
         carry_out(shoal, &effect);
     }
-    client_effects_clear(&shoal->effects);
+    shoal->effects.count = 0;
 }
 
 int shoal_submit(struct shoal *shoal, const struct shoal_request *request, uint64_t *ret_id)

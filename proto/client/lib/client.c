@@ -434,11 +434,6 @@ unsigned client_under_way(const struct client *client)
     return client->pending.used - client->pending.done.count;
 }
 
-void client_effects_clear(struct client_effects *effects)
-{
-    effects->count = 0;
-}
-
 void client_effects_fini(struct client_effects *effects)
 {
     mem_free(effects->at);

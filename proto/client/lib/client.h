@@ -130,5 +130,4 @@ void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now
 bool client_take(struct client *client, uint64_t id, struct shoal_reply *ret_reply);
 unsigned client_under_way(const struct client *client); /* without those that are done */
 
-void client_effects_clear(struct client_effects *effects); /* keeps the memory */
 void client_effects_fini(struct client_effects *effects);

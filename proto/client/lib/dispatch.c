@@ -135,11 +135,9 @@ static void finish(struct client_turn *turn, struct pending *pending)
     pending_move(&turn->client->pending, pending, PENDING_DONE);
 }
 
-static void fail(struct client_turn *turn, struct pending *pending, int index, const char *code,
-                 const char *format, ...) __attribute__((format(printf, 5, 6)));
-
-static void fail(struct client_turn *turn, struct pending *pending, int index, const char *code,
-                 const char *format, ...)
+__attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
+                                                       struct pending *pending, int index,
+                                                       const char *code, const char *format, ...)
 {
     const char *node = index < 0 ? "" : turn->client->endpoints.at[index].address;
     char sentence[SENTENCE_SIZE];
@@ -229,14 +227,13 @@ static void await_another(struct client_turn *turn, struct pending *pending)
 void dispatch_waiting(struct client_turn *turn)
 {
     struct pending_table *table = &turn->client->pending;
-    struct pending *pending = pending_at(table, table->waiting.first);
+    struct pending *pending;
 
-    while (pending) {
+    while ((pending = pending_at(table, table->waiting.first))) {
         struct link *link;
 
         if (turn->now_us >= pending->deadline_us) {
             dispatch_expired(turn, pending);
-            pending = pending_at(table, table->waiting.first);
             continue;
         }
         link = pick_link(turn, pending);
@@ -246,7 +243,6 @@ void dispatch_waiting(struct client_turn *turn)
             await_another(turn, pending);
         else
             break;
-        pending = pending_at(table, table->waiting.first);
     }
     if (!pending)
         return;

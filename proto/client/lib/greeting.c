@@ -155,17 +155,13 @@ bool greeting_bucket_is_lww(const struct link *link, struct bytes bucket)
 static void note_hello(const struct client_turn *turn, struct link *link,
                        const msgpack_object *hello)
 {
-    const msgpack_object *defaults = unpack_find(hello, "defaults");
-    const msgpack_object *client = unpack_find(hello, "client");
-    const msgpack_object *allow = client ? unpack_find(client, "allow") : NULL;
-    const msgpack_object *clock = unpack_find(hello, "clock_ms");
+    const msgpack_object *allow = unpack_find(unpack_find(hello, "client"), "allow");
     struct bytes role;
     uint64_t clock_ms;
 
-    note_lww_buckets(link, defaults ? unpack_find(defaults, "buckets") : NULL);
-    link->read_only =
-        allow && unpack_bytes(allow, &role) && bytes_equal(role, bytes_of_string("read"));
-    if (clock && unpack_uint(clock, RPC_TIME_MAX, &clock_ms))
+    note_lww_buckets(link, unpack_find(unpack_find(hello, "defaults"), "buckets"));
+    link->read_only = unpack_bytes(allow, &role) && bytes_equal(role, bytes_of_string("read"));
+    if (unpack_uint(unpack_find(hello, "clock_ms"), RPC_TIME_MAX, &clock_ms))
         remote_clock_sample(&link->clock, clock_ms, link->since_us / 1000, turn->now_us / 1000);
 }
 
@@ -192,12 +188,11 @@ static bool take_hello(struct client_turn *turn, struct link *link,
 static bool take_layout(struct client_turn *turn, struct link *link,
                         const struct rpc_response *response, const msgpack_object *layout)
 {
-    const msgpack_object *told = unpack_find(layout, "digest");
     uint64_t digest;
 
     if (response->failed)
         return refuse_as_told(link, response);
-    if (!told || !unpack_uint(told, UINT64_MAX, &digest))
+    if (!unpack_uint(unpack_find(layout, "digest"), UINT64_MAX, &digest))
         return refuse(link, "told a malformed layout");
     return verify_digest(turn, link, digest);
 }

@@ -14,13 +14,9 @@ struct wanted {
 
 static bool read_whole(struct reader *reader, struct packed *ret_value)
 {
-    struct reader whole;
-    size_t size;
+    struct reader whole = {0};
 
-    if (message_size(reader->rest, &scan_answer, &size, NULL) != 0)
-        return false;
-    whole = (struct reader){.rest = reader_bytes(reader, size)};
-    if (!packed_next(&whole, ret_value))
+    if (!packed_take(reader, &scan_answer, &whole.rest) || !packed_next(&whole, ret_value))
         return false;
     if (ret_value->type == PACKED_ARRAY)
         ret_value->bytes = whole.rest;

@@ -3,12 +3,12 @@
 
 #include "proto/base/memory.h"
 #include "proto/client/lib/reply.h"
+#include "proto/msgpack/read.h"
 
 #include <errno.h>
 
 enum {
     PLACE_BITS = 15,
-    COPIES_MAX = RPC_COPIES_MAX,
     /* The bits of shoal.h that mean the same in struct rpc_options. No other bit passes between the
      * two masks, so the protocol's options may use the bit of SHOAL_OPTION_NODE_READS too. */
     OPTIONS_SHARED =
@@ -132,12 +132,8 @@ static bool view_valid(struct shoal_bytes view)
 static bool parameter_valid(const struct shoal_request *request)
 {
     const struct bytes packed = bytes_of(request->value.data, request->value.size);
-    size_t size;
 
-    if (!takes(request, RPC_TAKES_PACKED))
-        return true;
-    return packed.size > 0 && message_size(packed, &scan_request, &size, NULL) == 0 &&
-           size == packed.size;
+    return !takes(request, RPC_TAKES_PACKED) || packed_whole(packed, &scan_request);
 }
 
 static int check_sizes(const struct shoal_request *request)
@@ -181,7 +177,7 @@ int pending_check(const struct shoal_request *request)
         forgotten(options))
         return SHOAL_E_OPTIONS;
     for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
-        if (counts[i] < SHOAL_ALL || counts[i] > COPIES_MAX)
+        if (counts[i] < SHOAL_ALL || counts[i] > RPC_COPIES_MAX)
             return SHOAL_E_OPTIONS;
     }
     if (options->n < 0 || options->timeout_ms > SHOAL_TIMEOUT_MS_MAX)
@@ -193,12 +189,7 @@ int pending_check(const struct shoal_request *request)
 
 static struct bytes copy_part(uint8_t **at, struct shoal_bytes part)
 {
-    const struct bytes copy = bytes_of(*at, part.size);
-
-    if (part.size)
-        memcpy(*at, part.data, part.size);
-    *at += part.size;
-    return copy;
+    return bytes_place(at, bytes_of(part.data, part.size));
 }
 
 static void copy_options(struct rpc_options *options, const struct shoal_options *from)
@@ -233,8 +224,6 @@ static void copy_request(struct pending *pending, const struct shoal_request *fr
     struct rpc_request *request = &pending->request;
     uint8_t *at;
 
-    pending->size =
-        from->bucket.size + from->key.size + from->value.size + from->options.context.size;
     pending->once = from->once;
     pending->memory = mem_alloc(pending->size);
     at = pending->memory;

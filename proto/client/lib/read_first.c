@@ -75,12 +75,6 @@ static void take_context(struct pending *pending)
     options->set |= RPC_OPTION_CONTEXT;
 }
 
-static void pack_number(struct buffer *buffer, const char *key, uint64_t value)
-{
-    pack_str(buffer, key);
-    pack_uint(buffer, value);
-}
-
 /* An older node gave no context, as the key never had a value: answers the delete as it would. */
 static void answer_nothing_to_delete(struct pending *pending, uint64_t layout)
 {
@@ -91,13 +85,13 @@ static void answer_nothing_to_delete(struct pending *pending, uint64_t layout)
     char node[SHOAL_NODE_SIZE];
 
     pack_map(&result, 4U + body + explain);
-    pack_number(&result, "layout", layout);
-    pack_number(&result, "siblings", 0);
+    pack_entry_uint(&result, "layout", layout);
+    pack_entry_uint(&result, "siblings", 0);
     pack_str(&result, "acks");
     pack_map(&result, 3);
-    pack_number(&result, "owners", (uint64_t)MAX(pending->reply.counts.owners, 0));
-    pack_number(&result, "fallbacks", (uint64_t)MAX(pending->reply.counts.fallbacks, 0));
-    pack_number(&result, "durable", 0);
+    pack_entry_uint(&result, "owners", (uint64_t)MAX(pending->reply.counts.owners, 0));
+    pack_entry_uint(&result, "fallbacks", (uint64_t)MAX(pending->reply.counts.fallbacks, 0));
+    pack_entry_uint(&result, "durable", 0);
     pack_str(&result, "context");
     pack_nil(&result);
     if (body) {

@@ -29,10 +29,9 @@ void shoal_reply_fini(struct shoal_reply *reply)
 
 static int find_count(const msgpack_object *map, const char *key)
 {
-    const msgpack_object *found = unpack_find(map, key);
     uint64_t value;
 
-    return found && unpack_uint(found, INT32_MAX, &value) ? (int)value : -1;
+    return unpack_uint(unpack_find(map, key), INT32_MAX, &value) ? (int)value : -1;
 }
 
 static void fill_counts(struct shoal_reply *reply, const msgpack_object *map)
@@ -48,14 +47,13 @@ static void fill_counts(struct shoal_reply *reply, const msgpack_object *map)
 static void fill_details(struct shoal_reply *reply, const msgpack_object *details)
 {
     const msgpack_object *may_apply = unpack_find(details, "may_apply");
-    const msgpack_object *retry = unpack_find(details, "retry_after_ms");
     uint64_t retry_after_ms;
 
     reply->needed = find_count(details, "needed");
     reply->got = find_count(details, "got");
     if (may_apply && may_apply->type == MSGPACK_OBJECT_BOOLEAN)
         reply->may_apply = may_apply->via.boolean;
-    if (retry && unpack_uint(retry, INT64_MAX, &retry_after_ms))
+    if (unpack_uint(unpack_find(details, "retry_after_ms"), INT64_MAX, &retry_after_ms))
         reply->retry_after_ms = (int64_t)retry_after_ms;
 }
 
@@ -88,12 +86,9 @@ static const msgpack_object *find_array(const msgpack_object *map, const char *k
 
 static struct bytes find_text(const msgpack_object *map, const char *key)
 {
-    const msgpack_object *found = unpack_find(map, key);
-    struct bytes text = {0};
+    struct bytes text;
 
-    if (found && !unpack_bytes(found, &text))
-        text = bytes_of(NULL, 0);
-    return text;
+    return unpack_bytes(unpack_find(map, key), &text) ? text : bytes_of(NULL, 0);
 }
 
 /* A value, or with `head` its size in place of it. */
@@ -172,7 +167,6 @@ static void fill_explanations(struct shoal_reply *reply, const struct parts *par
 {
     for (unsigned i = 0; i < parts->explanation_count; i++) {
         const msgpack_object *map = &parts->explains->via.array.ptr[i];
-        const msgpack_object *us = unpack_find(map, "us");
         const char *texts[ARRAY_SIZE(explained)];
         uint64_t value;
 
@@ -184,17 +178,16 @@ static void fill_explanations(struct shoal_reply *reply, const struct parts *par
             .node = texts[0],
             .role = texts[1],
             .verdict = texts[2],
-            .us = us && unpack_uint(us, INT64_MAX, &value) ? (int64_t)value : -1};
+            .us = unpack_uint(unpack_find(map, "us"), INT64_MAX, &value) ? (int64_t)value : -1};
     }
 }
 
 static void fill_result(struct shoal_reply *reply, struct bytes bytes, const msgpack_object *result)
 {
-    const msgpack_object *context = unpack_find(result, "context");
     const msgpack_object *answers = unpack_find(result, "answers");
-    struct bytes encoded;
+    const struct bytes encoded = find_text(result, "context");
 
-    if (context && unpack_bytes(context, &encoded) && encoded.size > 0)
+    if (encoded.size > 0)
         reply->context = copied(reply, bytes, encoded);
     reply->siblings = find_count(result, "siblings");
     fill_counts(reply, answers ? answers : unpack_find(result, "acks"));
@@ -219,9 +212,7 @@ static char *take_memory(struct shoal_reply *reply, const struct parts *parts, s
         reply->values = (struct shoal_bytes *)(void *)memory;
     if (parts->explanation_count)
         reply->explanations = (struct shoal_explanation *)(void *)(memory + views_size);
-    if (result.size)
-        memcpy(at, result.data, result.size);
-    reply->result = (struct shoal_bytes){at, result.size};
+    reply->result = (struct shoal_bytes){bytes_place(&at, result).data, result.size};
     reply->message = text;
     text = copy_printable(text, message);
     reply->node = text;
@@ -243,10 +234,9 @@ static void fill_failure(struct shoal_reply *reply, const struct rpc_response *r
 
 static uint64_t find_note(const msgpack_object *map, const char *key, uint64_t max)
 {
-    const msgpack_object *found = unpack_find(map, key);
     uint64_t value;
 
-    return found && unpack_uint(found, max, &value) ? value : 0;
+    return unpack_uint(unpack_find(map, key), max, &value) ? value : 0;
 }
 
 struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_response *response,

@@ -13,30 +13,16 @@ void route_fini(struct route *route)
     *route = (struct route){0};
 }
 
-static bool find_uint(const msgpack_object *map, const char *key, uint64_t max, uint64_t *ret_value)
-{
-    const msgpack_object *found = unpack_find(map, key);
-
-    return found && unpack_uint(found, max, ret_value);
-}
-
-static bool find_bytes(const msgpack_object *map, const char *key, struct bytes *ret_bytes)
-{
-    const msgpack_object *found = unpack_find(map, key);
-
-    return found && unpack_bytes(found, ret_bytes);
-}
-
 static bool decode_numbers(struct route *route, const msgpack_object *map)
 {
     uint64_t partitions, owner_count;
     struct bytes seed;
 
-    if (!find_uint(map, "version", UINT64_MAX, &route->version) ||
-        !find_uint(map, "digest", UINT64_MAX, &route->digest) ||
-        !find_uint(map, "partitions", ROUTE_PARTITIONS_MAX, &partitions) ||
-        !find_uint(map, "owner_count", ROUTE_OWNERS_MAX, &owner_count) ||
-        !find_bytes(map, "seed", &seed))
+    if (!unpack_uint(unpack_find(map, "version"), UINT64_MAX, &route->version) ||
+        !unpack_uint(unpack_find(map, "digest"), UINT64_MAX, &route->digest) ||
+        !unpack_uint(unpack_find(map, "partitions"), ROUTE_PARTITIONS_MAX, &partitions) ||
+        !unpack_uint(unpack_find(map, "owner_count"), ROUTE_OWNERS_MAX, &owner_count) ||
+        !unpack_bytes(unpack_find(map, "seed"), &seed))
         return false;
     if (partitions == 0 || (partitions & (partitions - 1)) || owner_count == 0 ||
         seed.size != sizeof(route->ring_seed))
@@ -91,7 +77,7 @@ static bool decode_nodes(struct route *route, const msgpack_object_array *member
 {
     for (unsigned i = 0; i < members->size; i++) {
         const msgpack_object_array *ports;
-        struct bytes address = {0};
+        struct bytes address;
 
         if (!find_ports(&members->ptr[i], &ports))
             return false;
@@ -99,7 +85,8 @@ static bool decode_nodes(struct route *route, const msgpack_object_array *member
             ports = NULL; /* it hands what is for its other loops on */
         ret_loops[i] = (struct loops){route->node_count, ports ? ports->size : 1};
         route->node_count += ret_loops[i].count;
-        (void)find_bytes(&members->ptr[i], "address", &address);
+        if (!unpack_bytes(unpack_find(&members->ptr[i], "address"), &address))
+            address = bytes_of(NULL, 0);
         route->nodes = mem_resize(route->nodes, route->node_count, sizeof(*route->nodes));
         for (unsigned loop = 0; loop < ret_loops[i].count; loop++) {
             struct route_node *node = &route->nodes[ret_loops[i].first + loop];
@@ -117,7 +104,8 @@ static bool decode_owners(struct route *route, const msgpack_object *map, const 
     const size_t count = (size_t)route->partitions * route->owner_count;
     struct bytes packed;
 
-    if (!find_bytes(map, "owners", &packed) || packed.size != count * sizeof(uint16_t))
+    if (!unpack_bytes(unpack_find(map, "owners"), &packed) ||
+        packed.size != count * sizeof(uint16_t))
         return false;
     route->owners = mem_alloc(packed.size);
     for (size_t i = 0; i < count; i++) {

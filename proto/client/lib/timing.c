@@ -39,7 +39,7 @@ void timing_answer(struct client_turn *turn, struct link *link, const struct rpc
         unpack_part(&unpacked, response->result) ? unpack_find(&unpacked.root, "clock_ms") : NULL;
     uint64_t clock_ms;
 
-    if (link->clock_asked_us && told && unpack_uint(told, RPC_TIME_MAX, &clock_ms))
+    if (link->clock_asked_us && unpack_uint(told, RPC_TIME_MAX, &clock_ms))
         remote_clock_sample(&link->clock, clock_ms, link->clock_asked_us / 1000,
                             turn->now_us / 1000);
     link->clock_asked_us = 0;

@@ -125,7 +125,7 @@ static void carry_out(struct library *library)
                       output);
         client_sent(&library->client, effect.link, output.size, now_us(library));
     }
-    client_effects_clear(&library->effects);
+    library->effects.count = 0;
 }
 
 static void arm(struct library *library)

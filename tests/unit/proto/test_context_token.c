@@ -57,7 +57,8 @@ static int opened(const struct fixture *fixture, struct bytes token)
     int r = context_token_decode(&fixture->keys, fixture->bucket, fixture->key, token, &context);
 
     if (r == 0) {
-        assert_true(version_vector_equal(&context.clock, &fixture->context.clock));
+        assert_true(version_vector_descends(&context.clock, &fixture->context.clock));
+        assert_true(version_vector_descends(&fixture->context.clock, &context.clock));
         assert_int_equal(context.marked_count, fixture->context.marked_count);
     } else {
         assert_null(context.clock.at);

@@ -70,22 +70,6 @@ static void test_adding_an_older_dot_changes_nothing(void **state)
     assert_int_equal(actor_compare(clock.at[0].actor, actor_a), 0);
 }
 
-static void test_removing_forgets_one_actor_only(void **state)
-{
-    CLEANUP(version_vector_fini) struct version_vector clock = {0};
-
-    (void)state;
-    version_vector_add(&clock, dot(actor_a, 1));
-    version_vector_add(&clock, dot(actor_b, 2));
-    version_vector_add(&clock, dot(actor_c, 3));
-    version_vector_remove(&clock, actor_b);
-    version_vector_remove(&clock, actor_b);
-    assert_int_equal(clock.count, 2);
-    assert_int_equal(version_vector_counter(&clock, actor_a), 1);
-    assert_int_equal(version_vector_counter(&clock, actor_b), 0);
-    assert_int_equal(version_vector_counter(&clock, actor_c), 3);
-}
-
 static void test_a_join_is_the_least_clock_above_both(void **state)
 {
     struct prng prng = {.state = 1};
@@ -95,6 +79,7 @@ static void test_a_join_is_the_least_clock_above_both(void **state)
         CLEANUP(version_vector_fini) struct version_vector a = clock_random(&prng);
         CLEANUP(version_vector_fini) struct version_vector b = clock_random(&prng);
         CLEANUP(version_vector_fini) struct version_vector joined = {0};
+        bool a_is_the_join = true;
 
         version_vector_copy(&joined, &a);
         version_vector_join(&joined, &b);
@@ -105,12 +90,11 @@ static void test_a_join_is_the_least_clock_above_both(void **state)
             uint64_t theirs = version_vector_counter(&b, joined.at[i].actor);
 
             assert_int_equal(joined.at[i].counter, MAX(mine, theirs));
+            a_is_the_join &= mine >= theirs;
             if (i > 0)
                 assert_true(actor_compare(joined.at[i - 1].actor, joined.at[i].actor) < 0);
         }
-        assert_int_equal(version_vector_descends(&a, &b), version_vector_equal(&a, &joined));
-        assert_int_equal(version_vector_equal(&a, &b),
-                         version_vector_descends(&a, &b) && version_vector_descends(&b, &a));
+        assert_int_equal(version_vector_descends(&a, &b), a_is_the_join);
     }
 }
 
@@ -130,7 +114,8 @@ static void test_a_clock_survives_encoding(void **state)
         buffer_append_u8(&buffer, 7);
         reader = (struct reader){.rest = buffer_bytes(&buffer)};
         assert_true(version_vector_decode(&decoded, &reader));
-        assert_true(version_vector_equal(&clock, &decoded));
+        assert_true(version_vector_descends(&clock, &decoded));
+        assert_true(version_vector_descends(&decoded, &clock));
         assert_int_equal(reader.rest.size, 1);
     }
 }
@@ -199,7 +184,6 @@ int main(void)
         cmocka_unit_test(test_actors_are_ordered_by_run_then_number),
         cmocka_unit_test(test_an_entry_covers_all_dots_up_to_its_counter),
         cmocka_unit_test(test_adding_an_older_dot_changes_nothing),
-        cmocka_unit_test(test_removing_forgets_one_actor_only),
         cmocka_unit_test(test_a_join_is_the_least_clock_above_both),
         cmocka_unit_test(test_a_clock_survives_encoding),
         cmocka_unit_test(test_what_is_not_canonical_is_refused),

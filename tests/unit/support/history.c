@@ -279,12 +279,13 @@ static uint64_t open_token(struct history *history, int token, struct context *c
 
 static void cut_context(struct context *context, const struct object *object)
 {
-    for (unsigned i = context->clock.count; i-- > 0;) {
-        struct dot dot = context->clock.at[i];
+    unsigned kept = 0;
 
-        if (!version_vector_covers(&object->clock, dot))
-            version_vector_remove(&context->clock, dot.actor);
+    for (unsigned i = 0; i < context->clock.count; i++) {
+        if (version_vector_covers(&object->clock, context->clock.at[i]))
+            context->clock.at[kept++] = context->clock.at[i];
     }
+    context->clock.count = kept;
 }
 
 /* A retry must be answered "done" exactly when the request was superseded. */
