@@ -10,8 +10,6 @@ enum {
     RECORD_FLAGS = RECORD_STATE | RECORD_IPV6 | RECORD_PAYLOAD,
 };
 
-static const uint8_t ipv4_mapped[12] = {[10] = 0xff, [11] = 0xff};
-
 void datagram_begin(struct buffer *buffer, uint64_t cluster, const struct datagram *datagram)
 {
     buffer_clear(buffer);
@@ -102,7 +100,7 @@ static bool decode_body(struct reader *reader, struct datagram *datagram)
 
 bool datagram_add(struct buffer *buffer, const struct record *record)
 {
-    bool ipv6 = memcmp(record->address.ip, ipv4_mapped, sizeof(ipv4_mapped)) != 0;
+    bool ipv6 = !address_is_ipv4(&record->address);
     bool suspect = record->state == GOSSIP_SUSPECT;
     size_t size = 8 + 1 + 8 + 8 + (ipv6 ? 16 : 4) + 2 + record->tail.size;
     uint8_t flags = (uint8_t)record->state;
@@ -145,13 +143,11 @@ static bool decode_address(struct reader *reader, bool ipv6, struct address *ret
 {
     struct bytes ip = reader_bytes(reader, ipv6 ? 16 : 4);
 
-    *ret_address = (struct address){.port = reader_u16(reader)};
+    *ret_address = address_ipv4(0, reader_u16(reader));
     if (reader->failed)
         return false;
-    if (!ipv6)
-        memcpy(ret_address->ip, ipv4_mapped, sizeof(ipv4_mapped));
     memcpy(ret_address->ip + (ipv6 ? 0 : 12), ip.data, ip.size);
-    return !ipv6 || memcmp(ip.data, ipv4_mapped, sizeof(ipv4_mapped)) != 0;
+    return ipv6 != address_is_ipv4(ret_address);
 }
 
 /* What every step relies on; only a removed member may lack an address. */

@@ -21,7 +21,7 @@ static void gossip_check(const struct gossip *gossip)
 
 /* Sending and telling */
 
-void gossip_tell(struct gossip *gossip, const struct member *member)
+static void gossip_tell(struct gossip *gossip, const struct member *member)
 {
     gossip->effects->member(gossip->effects->context, &member->is);
 }
@@ -43,26 +43,29 @@ void gossip_send(struct gossip *gossip, const struct address *to)
     gossip->effects->send(gossip->effects->context, to, buffer_bytes(&gossip->out));
 }
 
-static bool add_rumour(void *context, struct broadcast_item *item)
+bool gossip_add(struct gossip *gossip, const struct member *member, bool with_payload)
 {
-    struct gossip *gossip = context;
     struct record record;
 
-    member_record(CONTAINER_OF(item, struct member, rumour), false, &record);
+    member_record(member, with_payload, &record);
     return datagram_add(&gossip->out, &record);
 }
 
-void gossip_add_rumours(struct gossip *gossip, const struct member *first)
+static bool add_rumour(void *gossip, struct broadcast_item *item)
 {
-    struct record record;
+    return gossip_add(gossip, CONTAINER_OF(item, struct member, rumour), false);
+}
 
-    if (first != NULL) {
-        member_record(first, false, &record);
-        (void)datagram_add(&gossip->out, &record);
-    }
-    if (gossip->broadcast.count == 0)
-        return;
-    broadcast_fill(&gossip->broadcast, broadcast_limit(gossip->members.count), add_rumour, gossip);
+void gossip_send_with_rumours(struct gossip *gossip, struct datagram *datagram,
+                              const struct member *first, const struct address *to)
+{
+    gossip_begin(gossip, datagram);
+    if (first != NULL)
+        (void)gossip_add(gossip, first, false);
+    if (gossip->broadcast.count > 0)
+        broadcast_fill(&gossip->broadcast, broadcast_limit(gossip->members.count), add_rumour,
+                       gossip);
+    gossip_send(gossip, to);
 }
 
 /* Rumours go out at once if there were none for a while, else in batches. */
@@ -78,9 +81,9 @@ static void spread_run(struct gossip *gossip)
         return;
     count = members_choose(&gossip->members, &choice, &gossip->prng, targets, GOSSIP_FANOUT);
     for (unsigned i = 0; i < count && gossip->broadcast.count > 0; i++) {
-        gossip_begin(gossip, &datagram);
-        gossip_add_rumours(gossip, targets[i]->is.state == GOSSIP_SUSPECT ? targets[i] : NULL);
-        gossip_send(gossip, &targets[i]->is.address);
+        gossip_send_with_rumours(gossip, &datagram,
+                                 targets[i]->is.state == GOSSIP_SUSPECT ? targets[i] : NULL,
+                                 &targets[i]->is.address);
     }
     gossip->gossip_ms = gossip->now_ms + gossip->config.gossip_interval_ms;
 }
@@ -222,14 +225,6 @@ static void merge_self(struct gossip *gossip, const struct record *record)
     gossip_tell(gossip, self);
 }
 
-static void add_member(struct gossip *gossip, const struct record *record)
-{
-    struct member *member = members_add(&gossip->members, record, &gossip->prng, gossip->now_ms);
-
-    if (member != NULL)
-        adopt(gossip, member, record, record->state);
-}
-
 void gossip_merge(struct gossip *gossip, const struct record *record, const struct address *from,
                   bool push_pull)
 {
@@ -242,10 +237,10 @@ void gossip_merge(struct gossip *gossip, const struct record *record, const stru
     if (member == NULL) {
         if (forget_is_stray(gossip, record->id, record->state))
             return;
-        add_member(gossip, record);
-        member = members_find(&gossip->members, record->id);
+        member = members_add(&gossip->members, record, &gossip->prng, gossip->now_ms);
         if (member == NULL)
             return; /* the table is full */
+        adopt(gossip, member, record, record->state);
     } else if (member->is.state == GOSSIP_REMOVED) {
         return;
     } else {
@@ -267,14 +262,12 @@ void gossip_merge(struct gossip *gossip, const struct record *record, const stru
 static void tell_sender(struct gossip *gossip, struct member *sender, const struct address *to)
 {
     struct datagram datagram = {.kind = DATAGRAM_GOSSIP};
-    struct record record;
 
     if (sender->told_ms != 0 && gossip->now_ms - sender->told_ms < TELL_INTERVAL_MS)
         return;
     sender->told_ms = MAX(gossip->now_ms, 1);
-    member_record(sender, false, &record);
     gossip_begin(gossip, &datagram);
-    (void)datagram_add(&gossip->out, &record);
+    (void)gossip_add(gossip, sender, false);
     gossip_send(gossip, to);
 }
 
@@ -541,24 +534,11 @@ void gossip_leave(struct gossip *gossip, const struct gossip_effects *effects)
     gossip->members.digested = false;
     gossip->effects = effects;
     count = members_choose(&gossip->members, &choice, &gossip->prng, targets, LEAVE_TOLD_MAX);
-    for (unsigned i = 0; i < count; i++) {
-        gossip_begin(gossip, &datagram);
-        gossip_add_rumours(gossip, gossip->self);
-        gossip_send(gossip, &targets[i]->is.address);
-    }
+    for (unsigned i = 0; i < count; i++)
+        gossip_send_with_rumours(gossip, &datagram, gossip->self, &targets[i]->is.address);
     gossip->effects = NULL;
     gossip->wake_ms = UINT64_MAX;
     gossip->expected_ms = UINT64_MAX;
-}
-
-void gossip_remove(struct gossip *gossip, uint64_t id, const struct gossip_effects *effects)
-{
-    struct record record = {.id = id, .incarnation = 1, .state = GOSSIP_REMOVED};
-
-    gossip->effects = effects;
-    gossip_merge(gossip, &record, &gossip->config.address, false);
-    gossip->effects = NULL;
-    gossip->wake_ms = gossip_is_silent(gossip) ? UINT64_MAX : MIN(gossip->wake_ms, gossip->now_ms);
 }
 
 unsigned gossip_count(const struct gossip *gossip)
@@ -581,11 +561,6 @@ bool gossip_find(const struct gossip *gossip, uint64_t id, struct gossip_member 
         return false;
     *ret_member = member->is;
     return true;
-}
-
-uint64_t gossip_own_incarnation(const struct gossip *gossip)
-{
-    return gossip->self->is.incarnation;
 }
 
 struct gossip_counters gossip_counters(const struct gossip *gossip)

@@ -25,6 +25,7 @@ enum {
 /* Room for times in milliseconds, if a caller has no better counter. */
 #define GOSSIP_INCARNATION_MAX (UINT64_C(1) << 43)
 
+/* REMOVED is final: what that node says afterwards is ignored, and it falls silent when told. */
 enum gossip_state { GOSSIP_ALIVE = 0, GOSSIP_SUSPECT, GOSSIP_DEAD, GOSSIP_LEFT, GOSSIP_REMOVED };
 
 struct gossip_member {
@@ -109,13 +110,8 @@ void gossip_send_message(struct gossip *gossip, uint64_t to, struct bytes messag
 /* Tells peers now that this node stops in good order; it is silent afterwards. */
 void gossip_leave(struct gossip *gossip, const struct gossip_effects *effects);
 
-/* An operator's verdict, for ever: whatever `id` says afterwards is ignored. A node that learns
- * that it was removed is silent. */
-void gossip_remove(struct gossip *gossip, uint64_t id, const struct gossip_effects *effects);
-
 /* Members in order of id, this node included. `index` < gossip_count. */
 unsigned gossip_count(const struct gossip *gossip);
 void gossip_at(const struct gossip *gossip, unsigned index, struct gossip_member *ret_member);
 bool gossip_find(const struct gossip *gossip, uint64_t id, struct gossip_member *ret_member);
-uint64_t gossip_own_incarnation(const struct gossip *gossip); /* may rise by refutation: persist */
 struct gossip_counters gossip_counters(const struct gossip *gossip);

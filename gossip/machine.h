@@ -91,15 +91,17 @@ struct gossip {
 void gossip_merge(struct gossip *gossip, const struct record *record, const struct address *from,
                   bool push_pull);
 void gossip_suspect(struct gossip *gossip, struct member *member, uint32_t accuser);
-void gossip_tell(struct gossip *gossip, const struct member *member); /* the `member` effect */
 void gossip_health(struct gossip *gossip, int change);
 
-/* Starts a datagram of this node's in `out`; records follow by datagram_add; then send. */
+/* Starts a datagram of this node's in `out`; records follow by gossip_add; then send. */
 void gossip_begin(struct gossip *gossip, struct datagram *datagram);
+/* False: there is no room. */
+bool gossip_add(struct gossip *gossip, const struct member *member, bool with_payload);
 void gossip_send(struct gossip *gossip, const struct address *to);
 
-/* Adds `first` (may be NULL), and then whatever rumours have room. */
-void gossip_add_rumours(struct gossip *gossip, const struct member *first);
+/* Sends the datagram with `first` (may be NULL), and then as many rumours as fit. */
+void gossip_send_with_rumours(struct gossip *gossip, struct datagram *datagram,
+                              const struct member *first, const struct address *to);
 
 static inline bool gossip_is_silent(const struct gossip *gossip)
 {

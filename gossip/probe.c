@@ -10,20 +10,9 @@ static void send_ping(struct gossip *gossip, const struct member *target, uint32
     struct datagram datagram = {
         .kind = DATAGRAM_PING, .sequence = sequence, .target = target->is.id};
 
-    gossip_begin(gossip, &datagram);
     /* Buddy: a suspect hears of it from whoever pings it, and can refute at once. */
-    gossip_add_rumours(gossip, target->is.state == GOSSIP_SUSPECT ? target : NULL);
-    gossip_send(gossip, &target->is.address);
-}
-
-static void send_answer(struct gossip *gossip, const struct datagram *answer,
-                        const struct address *to)
-{
-    struct datagram datagram = *answer;
-
-    gossip_begin(gossip, &datagram);
-    gossip_add_rumours(gossip, NULL);
-    gossip_send(gossip, to);
+    gossip_send_with_rumours(gossip, &datagram, target->is.state == GOSSIP_SUSPECT ? target : NULL,
+                             &target->is.address);
 }
 
 static void probe_start(struct gossip *gossip)
@@ -55,11 +44,8 @@ static void ask_helpers(struct gossip *gossip)
     if (probe->helpers_count == 0)
         probe->helpers_count =
             members_choose(&gossip->members, &choice, &gossip->prng, probe->helpers, PROBE_HELPERS);
-    for (unsigned i = 0; i < probe->helpers_count; i++) {
-        gossip_begin(gossip, &datagram);
-        gossip_add_rumours(gossip, NULL);
-        gossip_send(gossip, &probe->helpers[i]->is.address);
-    }
+    for (unsigned i = 0; i < probe->helpers_count; i++)
+        gossip_send_with_rumours(gossip, &datagram, NULL, &probe->helpers[i]->is.address);
 }
 
 static void probe_fail(struct gossip *gossip)
@@ -106,10 +92,10 @@ static void probe_advance(struct gossip *gossip)
 
 static void send_nack(struct gossip *gossip, const struct relay *relay)
 {
-    const struct datagram nack = {
+    struct datagram nack = {
         .kind = DATAGRAM_NACK, .sequence = relay->their_sequence, .target = relay->target->is.id};
 
-    send_answer(gossip, &nack, &relay->requester);
+    gossip_send_with_rumours(gossip, &nack, NULL, &relay->requester);
 }
 
 static void relays_run(struct gossip *gossip)
@@ -185,25 +171,25 @@ void probe_shift(struct gossip *gossip, uint64_t late_ms)
 void probe_on_ping(struct gossip *gossip, const struct datagram *datagram,
                    const struct address *from)
 {
-    const struct datagram ack = {.kind = DATAGRAM_ACK,
-                                 .sequence = datagram->sequence,
-                                 .target = gossip->config.self_id,
-                                 .digest = members_digest(&gossip->members)};
+    struct datagram ack = {.kind = DATAGRAM_ACK,
+                           .sequence = datagram->sequence,
+                           .target = gossip->config.self_id,
+                           .digest = members_digest(&gossip->members)};
 
     if (datagram->target == gossip->config.self_id) /* else the address had another owner */
-        send_answer(gossip, &ack, from);
+        gossip_send_with_rumours(gossip, &ack, NULL, from);
 }
 
 static void relay_ack(struct gossip *gossip, struct relay *relay)
 {
-    const struct datagram ack = {.kind = DATAGRAM_ACK,
-                                 .sequence = relay->their_sequence,
-                                 .target = relay->target->is.id,
-                                 .digest = members_digest(&gossip->members)};
+    struct datagram ack = {.kind = DATAGRAM_ACK,
+                           .sequence = relay->their_sequence,
+                           .target = relay->target->is.id,
+                           .digest = members_digest(&gossip->members)};
 
     relay->nack_ms = 0;
     gossip->relays_count--;
-    send_answer(gossip, &ack, &relay->requester);
+    gossip_send_with_rumours(gossip, &ack, NULL, &relay->requester);
 }
 
 /* Only of probes that needed one ping: which one was answered is not told. */

@@ -9,16 +9,12 @@ static void send_digest(struct gossip *gossip, const struct address *to, const s
 {
     struct datagram datagram = {
         .kind = DATAGRAM_DIGEST, .push_pull = true, .sequence = ++gossip->sequence};
-    struct record record;
 
     memcpy(datagram.buckets, members_buckets(&gossip->members), sizeof(datagram.buckets));
     gossip_begin(gossip, &datagram);
-    member_record(gossip->self, false, &record);
-    (void)datagram_add(&gossip->out, &record);
-    if (about != NULL) {
-        member_record(about, false, &record);
-        (void)datagram_add(&gossip->out, &record);
-    }
+    (void)gossip_add(gossip, gossip->self, false);
+    if (about != NULL)
+        (void)gossip_add(gossip, about, false);
     gossip_send(gossip, to);
 }
 
@@ -137,13 +133,10 @@ static void begin_summary(struct gossip *gossip, uint32_t sequence, uint64_t low
 static unsigned fill_summary(struct gossip *gossip, unsigned at, uint64_t high)
 {
     const struct members *members = &gossip->members;
-    struct record record;
 
-    for (; at < members->count && members->by_id[at]->is.id <= high; at++) {
-        member_record(members->by_id[at], false, &record);
-        if (!datagram_add(&gossip->out, &record))
-            break;
-    }
+    while (at < members->count && members->by_id[at]->is.id <= high &&
+           gossip_add(gossip, members->by_id[at], false))
+        at++;
     return at;
 }
 
@@ -213,16 +206,13 @@ static void reply_begin(struct reply *reply)
 
 static void reply_add(struct reply *reply, const struct member *member, bool with_payload)
 {
-    struct record record;
-
-    member_record(member, with_payload, &record);
     if (!reply->begun)
         reply_begin(reply);
-    if (datagram_add(&reply->gossip->out, &record))
+    if (gossip_add(reply->gossip, member, with_payload))
         return;
     gossip_send(reply->gossip, reply->to);
     reply_begin(reply);
-    (void)datagram_add(&reply->gossip->out, &record);
+    (void)gossip_add(reply->gossip, member, with_payload);
 }
 
 static void reply_end(struct reply *reply)

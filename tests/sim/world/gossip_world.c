@@ -308,11 +308,16 @@ void world_leave(struct world *world, unsigned node)
 
 void world_remove(struct world *world, unsigned by, unsigned node)
 {
-    struct world_node *self = &world->nodes[by];
-    const struct gossip_effects effects = {.context = self, .send = on_send, .member = on_member};
+    const unsigned sender = (by + 1) % world->count;
+    const struct datagram datagram = {.kind = DATAGRAM_GOSSIP, .from = world->nodes[sender].id};
+    const struct record record = {
+        .id = world->nodes[node].id, .incarnation = 1, .state = GOSSIP_REMOVED};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
 
-    gossip_remove(self->gossip, world->nodes[node].id, &effects);
-    schedule(self);
+    datagram_begin(&buffer, CLUSTER, &datagram);
+    (void)datagram_add(&buffer, &record);
+    step(&world->nodes[by], &(struct gossip_event){GOSSIP_DATAGRAM, now_ms(world),
+                                                   world_address(sender), buffer_bytes(&buffer)});
 }
 
 void world_freeze(struct world *world, unsigned node, uint64_t duration_us)

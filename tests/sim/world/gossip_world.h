@@ -66,7 +66,7 @@ void world_set_loss(struct world *world, uint32_t loss_per_million);
 void world_start(struct world *world, unsigned node); /* with a higher incarnation each time */
 void world_kill(struct world *world, unsigned node);
 void world_leave(struct world *world, unsigned node); /* in good order, then it is down */
-void world_remove(struct world *world, unsigned by, unsigned node); /* an operator's verdict */
+void world_remove(struct world *world, unsigned by, unsigned node); /* only `by` is told */
 void world_freeze(struct world *world, unsigned node, uint64_t duration_us);
 void world_change(struct world *world, unsigned node); /* its payload */
 

@@ -170,7 +170,7 @@ static void test_accused_node_refutes_first_of_all(void **state)
                          .state = GOSSIP_SUSPECT,
                          .accusers_count = 1,
                          .accusers = {2}});
-    assert_int_equal(gossip_own_incarnation(f.gossip), 11);
+    assert_int_equal(member_of(&f, SELF).incarnation, 11);
     assert_int_equal(f.told.id, SELF);
     assert_int_equal(f.told.incarnation, 11);
     assert_int_equal(find(&f, DATAGRAM_ACK, 2)->records[0].id, SELF);
@@ -193,11 +193,11 @@ static void test_old_accusation_is_not_answered(void **state)
     (void)state;
     fixture_init(&f);
     say_record(&f, 2, record_of(SELF, 9, GOSSIP_DEAD));
-    assert_int_equal(gossip_own_incarnation(f.gossip), 10);
+    assert_int_equal(member_of(&f, SELF).incarnation, 10);
     say_record(&f, 2, record_of(SELF, 10, GOSSIP_ALIVE));
-    assert_int_equal(gossip_own_incarnation(f.gossip), 10);
+    assert_int_equal(member_of(&f, SELF).incarnation, 10);
     say_record(&f, 2, record_of(SELF, 20, GOSSIP_ALIVE)); /* a former life that was not persisted */
-    assert_int_equal(gossip_own_incarnation(f.gossip), 21);
+    assert_int_equal(member_of(&f, SELF).incarnation, 21);
     fixture_fini(&f);
 }
 
@@ -306,7 +306,7 @@ static void test_removed_member_stays_out_and_is_told(void **state)
     (void)state;
     fixture_init(&f);
     meet(&f, 2);
-    gossip_remove(f.gossip, 3, &f.effects);
+    say_record(&f, 2, record_of(3, 1, GOSSIP_REMOVED));
     assert_int_equal(f.told.id, 3);
     assert_int_equal(f.told.state, GOSSIP_REMOVED);
     forget_sent(&f);
@@ -316,7 +316,7 @@ static void test_removed_member_stays_out_and_is_told(void **state)
     assert_null(find(&f, DATAGRAM_ACK, 3));
     assert_int_equal(find_record(find(&f, DATAGRAM_GOSSIP, 3), 3)->state, GOSSIP_REMOVED);
 
-    gossip_remove(f.gossip, 44, &f.effects); /* never met: kept out all the same */
+    say_record(&f, 2, record_of(44, 1, GOSSIP_REMOVED)); /* never met: kept out all the same */
     say_record(&f, 44, record_of(44, 1, GOSSIP_ALIVE));
     assert_int_equal(member_of(&f, 44).state, GOSSIP_REMOVED);
     fixture_fini(&f);
@@ -352,7 +352,7 @@ static void test_leaving_tells_peers_at_once_and_is_final(void **state)
         assert_int_equal(find_record(find(&f, DATAGRAM_GOSSIP, id), SELF)->state, GOSSIP_LEFT);
     forget_sent(&f);
     say_record(&f, 2, record_of(SELF, 10, GOSSIP_DEAD));
-    assert_int_equal(gossip_own_incarnation(f.gossip), 10);
+    assert_int_equal(member_of(&f, SELF).incarnation, 10);
     assert_int_equal(gossip_wake_ms(f.gossip), UINT64_MAX);
     assert_int_equal(f.sent_count, 0);
     fixture_fini(&f);
