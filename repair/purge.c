@@ -334,7 +334,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
     for (purge->count = 0; round->running && search.work > 0 && purge->count < max;) {
         const unsigned partition = layout_partition(layout, search.next);
 
-        search.last = tree_last(purge_partition(layout, partition));
+        search.last = tree_last(tree_partition(layout, partition));
         search.done = purge->kind != PURGE_UNCONFIRMED && tree_place(layout, self, partition) != 0;
         purge->count +=
             source->find(source->context, &search, purge->items + purge->count, max - purge->count);

@@ -57,7 +57,7 @@ static void append_held(const struct purge *purge, uint64_t mark, struct buffer 
     source->held(source->context, mark, answer);
     /* Partitions that have moved away, and are not dropped yet. */
     for (unsigned p = self.loop; p < layout->parameters.partitions; p += self.loops) {
-        const struct tree_range range = purge_partition(layout, p);
+        const struct tree_range range = tree_partition(layout, p);
 
         if (tree_place(layout, self, p) >= 0 ||
             source->tree.sum(source->tree.context, range).count == 0)

@@ -77,9 +77,3 @@ struct purge_moment purge_delayed(const struct purge *purge);
 /* The Unix time. A jump forward counts only when it has lasted for the delay. */
 uint64_t purge_wall_ms(const struct purge *purge);
 struct tree_owner purge_self(const struct purge *purge);
-
-static inline struct tree_range purge_partition(const struct layout *layout, unsigned partition)
-{
-    return tree_part((struct tree_range){0}, (unsigned)__builtin_ctz(layout->parameters.partitions),
-                     partition);
-}

@@ -53,7 +53,7 @@ static struct tree_range clip(const struct layout *layout, struct tree_range ran
 {
     const unsigned bits = (unsigned)__builtin_ctz(layout->parameters.partitions);
 
-    return range.bits >= bits ? range : tree_part((struct tree_range){0}, bits, partition);
+    return range.bits >= bits ? range : tree_partition(layout, partition);
 }
 
 struct tree_sum tree_sum(const struct tree_view *view, struct tree_range range)

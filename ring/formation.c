@@ -2,6 +2,7 @@
 #include "ring/formation.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/text_file.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -68,25 +69,10 @@ uint64_t formation_expect_digest(struct bytes expect)
     return digest ? digest : 1;
 }
 
-/* Takes the next name off the list. */
-static bool next_name(struct bytes *rest, struct bytes *ret_name)
-{
-    const uint8_t *end = rest->size ? memchr(rest->data, '\n', rest->size) : NULL;
-
-    if (!end)
-        return false;
-    *ret_name = bytes_of(rest->data, (size_t)(end - rest->data));
-    rest->data = end + 1;
-    rest->size -= ret_name->size + 1;
-    return true;
-}
-
 static bool named(struct bytes list, const char *name)
 {
-    struct bytes each;
-
-    while (next_name(&list, &each)) {
-        if (bytes_equal(each, bytes_of_string(name)))
+    while (list.size > 0) {
+        if (bytes_equal(text_file_next_line(&list), bytes_of_string(name)))
             return true;
     }
     return false;
@@ -248,14 +234,14 @@ static unsigned gather(const struct formation_input *input, const struct formati
                        struct layout_member *ret_members, struct names *missing)
 {
     struct bytes rest = input->expect;
-    struct bytes name;
     unsigned count = 0;
 
     if (rest.size == 0) {
         member_of(self, &ret_members[0]);
         return 1;
     }
-    while (next_name(&rest, &name)) {
+    while (rest.size > 0) {
+        const struct bytes name = text_file_next_line(&rest);
         const struct formation_member *member = find_name(input, 0, name);
 
         if (count == LAYOUT_MEMBERS_MAX)
@@ -311,7 +297,7 @@ static void compute(struct formation *f, const struct formation_input *input,
         (void)snprintf(f->why, sizeof(f->why), "%s", input->doubt);
         return;
     }
-    if (layout_new(input->parameters, 1, NULL, 0, members, count, &layout) != 0) {
+    if (layout_new(input->parameters, 1, members, count, &layout) != 0) {
         (void)conflict(f, "no layout can be made: every expected node has weight 0");
         return;
     }

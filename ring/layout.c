@@ -65,18 +65,6 @@ static void sort_members(struct layout_member *members, unsigned count)
     }
 }
 
-static void sort_parents(uint64_t *parents, unsigned count)
-{
-    for (unsigned i = 1; i < count; i++) {
-        uint64_t parent = parents[i];
-        unsigned k = i;
-
-        for (; k > 0 && parents[k - 1] > parent; k--)
-            parents[k] = parents[k - 1];
-        parents[k] = parent;
-    }
-}
-
 /* The number of the node's zone: zones count in the order in which the nodes first name them. */
 static unsigned zone_of(const struct layout *layout, const uint16_t *indexes,
                         struct placement_node *nodes, unsigned node, unsigned *zone_count)
@@ -282,7 +270,7 @@ static void append_body(struct buffer *buffer, const struct layout *layout)
 static uint64_t digest_of(const struct layout *layout)
 {
     size_t entries = (size_t)layout->parameters.partitions * layout->order_count;
-    struct buffer buffer = {0};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
     uint64_t digest;
 
     append_body(&buffer, layout);
@@ -292,7 +280,6 @@ static uint64_t digest_of(const struct layout *layout)
     for (size_t i = 0; i < entries; i++)
         buffer_append_u16(&buffer, layout->order[i]);
     digest = digest64(buffer_bytes(&buffer));
-    buffer_fini(&buffer);
     return digest ? digest : 1; /* 0 means "none" wherever a layout is named */
 }
 
@@ -316,28 +303,18 @@ static struct layout *build(const struct layout *head, const struct layout_membe
     return TAKE(layout);
 }
 
-/* The seventh parameter is the result. NOLINTNEXTLINE(readability-function-size) */
 int layout_new(const struct layout_parameters *parameters, uint64_t version,
-               const uint64_t *parents, unsigned parent_count, const struct layout_member *members,
-               unsigned member_count, struct layout **ret_layout)
+               const struct layout_member *members, unsigned member_count,
+               struct layout **ret_layout)
 {
-    struct layout head = {.version = version,
-                          .parameters = *parameters,
-                          .parent_count = parent_count,
-                          .member_count = member_count};
+    const struct layout head = {
+        .version = version, .parameters = *parameters, .member_count = member_count};
     struct layout *layout;
 
     assert(parameters_valid(parameters));
     assert(version > 0);
-    assert(parent_count <= LAYOUT_PARENTS_MAX);
     if (member_count == 0 || member_count > LAYOUT_MEMBERS_MAX)
         return LAYOUT_E_MEMBERS;
-
-    if (parent_count)
-        memcpy(head.parents, parents, parent_count * sizeof(*parents));
-    sort_parents(head.parents, parent_count);
-    for (unsigned i = 0; i < parent_count; i++)
-        assert(head.parents[i] != 0 && (i == 0 || head.parents[i - 1] < head.parents[i]));
     layout = build(&head, members, (struct layouts_known){0}, bytes_of(NULL, 0));
     if (!layout)
         return LAYOUT_E_MEMBERS;

@@ -45,7 +45,7 @@ struct layout {
     uint64_t version; /* 1 for a first layout; later ones count up */
     uint64_t digest;  /* names the layout; 0 never occurs */
     struct layout_parameters parameters;
-    unsigned parent_count;
+    unsigned parent_count; /* part of the format; new layouts have no parents */
     uint64_t parents[LAYOUT_PARENTS_MAX];
     unsigned member_count;
     struct layout_member *members; /* sorted by id */
@@ -66,7 +66,6 @@ struct preflist {
 /* Builds a layout from its member table (any order, ids unique, at least one that may own;
  * otherwise LAYOUT_E_MEMBERS). The caller frees the result with layout_free. */
 MUST_CHECK int layout_new(const struct layout_parameters *parameters, uint64_t version,
-                          const uint64_t *parents, unsigned parent_count,
                           const struct layout_member *members, unsigned member_count,
                           struct layout **ret_layout);
 /* One more reference, for the same thread. layout_free gives one up. */

@@ -2,23 +2,15 @@
 #include "ring/placement/cost.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/prng.h"
 
 enum { RATIO_BITS = 20, VALUE_BITS = 31 };
-
-/* The finaliser of SplitMix64: every bit of the input moves every bit of the output. */
-static uint64_t mix(uint64_t z)
-{
-    z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return z ^ (z >> 31);
-}
 
 static uint64_t key_of(const uint8_t *seed, uint8_t kind, uint64_t number)
 {
     uint8_t bytes[9] = {kind};
 
-    for (unsigned i = 0; i < 8; i++)
-        bytes[i + 1] = (uint8_t)(number >> (8 * i));
+    bytes_store64(bytes + 1, number);
     return hash64(seed, bytes_of(bytes, sizeof(bytes)));
 }
 
@@ -53,7 +45,7 @@ void cost_fini(struct cost *cost)
 
 uint64_t cost_of(const struct cost *cost, unsigned partition, unsigned node)
 {
-    uint64_t u = mix(cost->partitions[partition] ^ cost->nodes[node]) >> 32;
+    uint64_t u = prng_mix(cost->partitions[partition] ^ cost->nodes[node]) >> 32;
     uint64_t value = (u << VALUE_BITS) / ((UINT64_C(2) << 32) - u);
     uint128 wide = (uint128)value * cost->ratios[node];
 
@@ -63,5 +55,5 @@ uint64_t cost_of(const struct cost *cost, unsigned partition, unsigned node)
 
 uint64_t cost_dither(const struct cost *cost, unsigned node)
 {
-    return mix(cost->nodes[node]) >> (64 - SHARE_BITS);
+    return prng_mix(cost->nodes[node]) >> (64 - SHARE_BITS);
 }

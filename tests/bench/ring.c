@@ -81,7 +81,7 @@ static struct layout *build(const struct row *row, uint64_t seed, const struct t
     struct layout *layout;
 
     memcpy(parameters.ring_seed, &seed, sizeof(seed));
-    if (layout_new(&parameters, 1, NULL, 0, table->members, table->count, &layout) != 0)
+    if (layout_new(&parameters, 1, table->members, table->count, &layout) != 0)
         abort();
     return layout;
 }

@@ -457,7 +457,7 @@ static void test_the_layout_is_that_of_any_part_that_served(void **state)
     struct store_file states[LOOPS] = {[1] = {.store_id = 77, .boot_id = "boot"}};
     struct fixture *f = *state;
 
-    assert_int_equal(layout_new(&parameters, 1, NULL, 0, &self, 1, &served), 0);
+    assert_int_equal(layout_new(&parameters, 1, &self, 1, &served), 0);
     layout_encode(served, &encoded);
     states[1].layout = buffer_bytes(&encoded);
     make(f, states);

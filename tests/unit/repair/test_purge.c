@@ -131,7 +131,7 @@ static int start(void **state)
     (void)state;
     for (unsigned i = 0; i < MEMBERS; i++)
         table[i] = (struct layout_member){.id = i + 1, .weight = 1, .name = {(char)('a' + i)}};
-    assert_int_equal(layout_new(&parameters, 1, NULL, 0, table, MEMBERS, &layout), 0);
+    assert_int_equal(layout_new(&parameters, 1, table, MEMBERS, &layout), 0);
     epoch = epoch_first(layout);
     due_ms = purged = agreeing = questions = kept = dropped = write_at = 0;
     for (unsigned i = 0; i < MEMBERS; i++) {

@@ -81,7 +81,7 @@ static int setup(void **state)
     struct fixture *f = *state = mem_alloc(sizeof(*f));
 
     f->now_ms = 1000;
-    assert_int_equal(layout_new(&parameters, 1, NULL, 0, members, OWNERS, &f->layout), 0);
+    assert_int_equal(layout_new(&parameters, 1, members, OWNERS, &f->layout), 0);
     for (unsigned i = 0; i < OWNERS; i++) {
         struct owner *owner = &f->owners[i];
         const struct repair_config config = {.layout = f->layout,

@@ -25,7 +25,7 @@ static inline struct epoch *first_epoch(unsigned count, unsigned partitions, uns
     for (unsigned i = 0; i < count; i++)
         members[i] = (struct layout_member){
             .id = i + 1, .rev = 1, .store_id = 7, .weight = WEIGHT, .name = {(char)('a' + i)}};
-    assert_int_equal(layout_new(&parameters, 1, NULL, 0, members, count, &layout), 0);
+    assert_int_equal(layout_new(&parameters, 1, members, count, &layout), 0);
     return epoch_first(layout);
 }
 

@@ -40,7 +40,7 @@ static struct layout *build(const struct fixture *f)
 {
     struct layout *layout = NULL;
 
-    assert_int_equal(layout_new(&f->parameters, 1, NULL, 0, f->members, MEMBERS, &layout), 0);
+    assert_int_equal(layout_new(&f->parameters, 1, f->members, MEMBERS, &layout), 0);
     return layout;
 }
 
@@ -72,19 +72,17 @@ static void test_fixed_members_have_a_fixed_digest(void **state)
     assert_int_equal(f->layout->digest, UINT64_C(0x7833912305dd0914));
 }
 
-static void test_does_not_depend_on_the_order_of_members_or_parents(void **state)
+static void test_does_not_depend_on_the_order_of_members(void **state)
 {
     struct fixture *f = *state;
-    uint64_t parents[] = {5, 3, 9};
-    uint64_t shuffled[] = {9, 5, 3};
     CLEANUP(layout_freep) struct layout *a = NULL;
     CLEANUP(layout_freep) struct layout *b = NULL;
     struct layout_member last = f->members[MEMBERS - 1];
 
-    assert_int_equal(layout_new(&f->parameters, 2, parents, 3, f->members, MEMBERS, &a), 0);
+    assert_int_equal(layout_new(&f->parameters, 2, f->members, MEMBERS, &a), 0);
     f->members[MEMBERS - 1] = f->members[0];
     f->members[0] = last;
-    assert_int_equal(layout_new(&f->parameters, 2, shuffled, 3, f->members, MEMBERS, &b), 0);
+    assert_int_equal(layout_new(&f->parameters, 2, f->members, MEMBERS, &b), 0);
     assert_int_equal(a->digest, b->digest);
     assert_int_not_equal(a->digest, f->layout->digest);
 }
@@ -224,38 +222,31 @@ static void test_refuses_tables_without_an_owner_or_with_a_repeated_id(void **st
     struct fixture *f = *state;
     struct layout *layout = NULL;
 
-    assert_int_equal(layout_new(&f->parameters, 1, NULL, 0, f->members, 0, &layout),
-                     LAYOUT_E_MEMBERS);
+    assert_int_equal(layout_new(&f->parameters, 1, f->members, 0, &layout), LAYOUT_E_MEMBERS);
     f->members[0].id = f->members[1].id;
-    assert_int_equal(layout_new(&f->parameters, 1, NULL, 0, f->members, MEMBERS, &layout),
-                     LAYOUT_E_MEMBERS);
+    assert_int_equal(layout_new(&f->parameters, 1, f->members, MEMBERS, &layout), LAYOUT_E_MEMBERS);
     f->members[0].id = 0;
-    assert_int_equal(layout_new(&f->parameters, 1, NULL, 0, f->members, MEMBERS, &layout),
-                     LAYOUT_E_MEMBERS);
+    assert_int_equal(layout_new(&f->parameters, 1, f->members, MEMBERS, &layout), LAYOUT_E_MEMBERS);
     f->members[0].id = 1;
     for (unsigned i = 0; i < MEMBERS; i++)
         f->members[i].weight = 0;
-    assert_int_equal(layout_new(&f->parameters, 1, NULL, 0, f->members, MEMBERS, &layout),
-                     LAYOUT_E_MEMBERS);
+    assert_int_equal(layout_new(&f->parameters, 1, f->members, MEMBERS, &layout), LAYOUT_E_MEMBERS);
     assert_null(layout);
 }
 
 static void test_decodes_what_it_encoded(void **state)
 {
     struct fixture *f = *state;
-    uint64_t parents[] = {f->layout->digest, 0};
     CLEANUP(layout_freep) struct layout *layout = NULL;
     CLEANUP(layout_freep) struct layout *again = NULL;
     struct buffer buffer = {0};
 
-    parents[1] = parents[0] ^ 1;
     f->members[3].removed = true;
-    assert_int_equal(layout_new(&f->parameters, 9, parents, 2, f->members, MEMBERS, &layout), 0);
+    assert_int_equal(layout_new(&f->parameters, 9, f->members, MEMBERS, &layout), 0);
     layout_encode(layout, &buffer);
     assert_int_equal(layout_decode(buffer_bytes(&buffer), &again), 0);
     assert_int_equal(again->digest, layout->digest);
     assert_int_equal(again->version, 9);
-    assert_int_equal(again->parent_count, 2);
     assert_int_equal(again->member_count, MEMBERS);
     assert_int_equal(again->order_count, layout->order_count);
     for (unsigned i = 0; i < MEMBERS; i++) {
@@ -352,7 +343,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         TEST(test_fixed_members_have_a_fixed_digest),
-        TEST(test_does_not_depend_on_the_order_of_members_or_parents),
+        TEST(test_does_not_depend_on_the_order_of_members),
         TEST(test_digest_covers_every_field),
         TEST(test_owners_are_distinct_and_in_distinct_zones),
         TEST(test_says_when_a_zone_has_two_owners),
