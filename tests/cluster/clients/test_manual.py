@@ -143,7 +143,7 @@ def test_the_shell_session_of_the_readme_shows_its_true_output(cluster):
 def python(cluster, name, text):
     """Saves and runs a program. It must print what the comments behind its `print` calls say."""
     node = cluster.nodes[0]
-    (cluster.directory / name).write_text(text.replace('127.0.0.1:7401', node.address))
+    (cluster.directory / name).write_text(text)
     said = execute(cluster.directory, '/usr/bin/python3', '-B', name, SHOAL_NODES=node.address,
                    PYTHONPATH=str(ROOT / 'proto/client/python'))
     assert said == ''.join(re.findall(r'print\(.*# (.*\n)', text)), said
