@@ -90,15 +90,10 @@ static uint32_t progress_flags(struct node *node)
 static uint64_t linked_strays(const struct node *node)
 {
     uint64_t linked = 0, unlinked = 0;
-    struct map_entry entry;
-    unsigned cursor = 0;
 
-    while (map_next(&node->peers.table, &cursor, &entry)) {
-        const struct peer *peer = entry.value;
-
+    MAP_FOR_EACH (const struct peer, peer, &node->peers.table)
         if (!peer->gone && cluster_is_stray(&node->cluster, peer->id))
             *(peer_usable(peer) ? &linked : &unlinked) |= UINT64_C(1) << peer->id % 64;
-    }
     return linked & ~unlinked;
 }
 

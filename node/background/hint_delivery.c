@@ -237,21 +237,15 @@ uint64_t hint_delivery_wake_ms(const struct background *background)
 
 void hint_delivery_wake(struct background *background)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     background->hints_wake_ms = 0;
     if (!background_works(background) || store_hints_count(background->replica->store, 0) == 0)
         return;
     if (store_hints_count(background->replica->store, background->env->config.node_id) > 0)
         send_batch(background, &background->peers->local_loops[background->env->config.loop]);
-    while (map_next(&background->peers->table, &cursor, &entry)) {
-        struct peer *peer = entry.value;
-
-        if (!peer_usable(peer) || !peer->bulk.greeted ||
-            store_hints_count(background->replica->store, peer->id) == 0)
-            continue;
-        send_batch(background, peer);
+    MAP_FOR_EACH (struct peer, peer, &background->peers->table) {
+        if (peer_usable(peer) && peer->bulk.greeted &&
+            store_hints_count(background->replica->store, peer->id) > 0)
+            send_batch(background, peer);
     }
 }
 
@@ -284,18 +278,15 @@ static void note_ages(struct background *background)
 
 void hint_delivery_tick(struct background *background)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     /* A removal may hide another entry from this loop until the next tick. */
-    while (map_next(&background->handoffs, &cursor, &entry)) {
-        struct handoff *handoff = entry.value;
+    MAP_FOR_EACH (struct handoff, handoff, &background->handoffs) {
         struct peer *peer = peer_for(background, handoff);
 
         if (handoff->items.count == 0 &&
             store_hints_count(background->replica->store, handoff->target.id) == 0) {
             map_fini(&handoff->items);
-            mem_free(map_remove(&background->handoffs, entry.key));
+            mem_free(map_remove(&background->handoffs,
+                                peer_key(handoff->target.id, handoff->target.loop)));
         } else if (peer) {
             time_out_hints(background, peer);
         }
@@ -304,22 +295,12 @@ void hint_delivery_tick(struct background *background)
     hint_delivery_wake(background);
 }
 
-static void free_items(struct handoff *handoff)
-{
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&handoff->items, &cursor, &entry))
-        epoch_free(((struct handoff_item *)entry.value)->epoch);
-    map_free_values(&handoff->items);
-}
-
 void hint_delivery_fini(struct background *background)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&background->handoffs, &cursor, &entry))
-        free_items(entry.value);
+    MAP_FOR_EACH (struct handoff, handoff, &background->handoffs) {
+        MAP_FOR_EACH (struct handoff_item, item, &handoff->items)
+            epoch_free(item->epoch);
+        map_free_values(&handoff->items);
+    }
     map_free_values(&background->handoffs);
 }

@@ -376,12 +376,9 @@ static void ask_for_report(struct background *background, struct peer *peer)
 
 void repair_status_tick(struct background *background)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&background->peers->table, &cursor, &entry))
-        if (ping_due(background, entry.value))
-            ask_for_report(background, entry.value);
+    MAP_FOR_EACH (struct peer, peer, &background->peers->table)
+        if (ping_due(background, peer))
+            ask_for_report(background, peer);
     examine_own(background);
 }
 
@@ -396,11 +393,8 @@ void repair_status_link_gone(struct background *background, uint64_t link)
 
 void repair_status_fini(struct background *background)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&background->reporting.told, &cursor, &entry))
-        buffer_fini(&((struct report_peer *)entry.value)->behind);
+    MAP_FOR_EACH (struct report_peer, told, &background->reporting.told)
+        buffer_fini(&told->behind);
     map_free_values(&background->reporting.told);
     buffer_fini(&background->reporting.behind);
 }

@@ -74,15 +74,12 @@ void *map_remove(struct map *map, uint64_t key)
     return value;
 }
 
-bool map_next(const struct map *map, unsigned *cursor, struct map_entry *ret_entry)
+void *map_next(const struct map *map, unsigned *cursor)
 {
     assert(*cursor <= map->capacity);
-    while (*cursor < map->capacity) {
-        *ret_entry = map->at[(*cursor)++];
-        if (ret_entry->key)
-            return true;
-    }
-    return false;
+    while (*cursor < map->capacity && !map->at[*cursor].key)
+        ++*cursor;
+    return *cursor < map->capacity ? map->at[(*cursor)++].value : NULL;
 }
 
 void map_fini(struct map *map)
@@ -93,10 +90,7 @@ void map_fini(struct map *map)
 
 void map_free_values(struct map *map)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(map, &cursor, &entry))
-        mem_free(entry.value);
+    MAP_FOR_EACH (void, value, map)
+        mem_free(value);
     map_fini(map);
 }

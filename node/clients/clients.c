@@ -144,12 +144,9 @@ void clients_closed(struct clients *clients, const struct event *event)
 
 void clients_close_all(struct clients *clients)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&clients->connections, &cursor, &entry)) {
+    MAP_FOR_EACH (struct client, client, &clients->connections) {
         effects_add(clients->env->effects,
-                    &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = entry.key},
+                    &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
                     bytes_of(NULL, 0));
     }
 }

@@ -38,18 +38,12 @@ static void find_token(struct clients *clients, struct client *client)
 /* Open connections follow the file: when their token is changed, removed or restored. */
 void tokens_reload(struct clients *clients, struct bytes text)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     if (clients->auth.count == 0 || !tokens_load(clients, text))
         return;
     clients->tokens_error[0] = '\0';
-    while (map_next(&clients->connections, &cursor, &entry)) {
-        struct client *client = entry.value;
-
+    MAP_FOR_EACH (struct client, client, &clients->connections)
         if (client->showed_token)
             find_token(clients, client);
-    }
     clients->env->facts_changed = true;
     effects_log(clients->env->effects, LOG_INFO, "tokens-changed tokens=%u", clients->auth.count);
 }
@@ -84,15 +78,10 @@ static void close_tokenless(struct clients *clients, const struct client *client
 
 void tokens_tick(struct clients *clients)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     if (clients->auth.count == 0 || clients->env->now_ms < clients->tokens_checked_ms + CHECK_MS)
         return;
     clients->tokens_checked_ms = clients->env->now_ms;
-    while (map_next(&clients->connections, &cursor, &entry)) {
-        struct client *client = entry.value;
-
+    MAP_FOR_EACH (struct client, client, &clients->connections) {
         if (client->token >= 0)
             client->tokenless_ms = 0;
         else if (client->tokenless_ms == 0)

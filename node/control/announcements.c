@@ -305,8 +305,6 @@ uint64_t announcements_flush(struct announcements *announcements, const struct a
     const struct room told = announcements->own.room;
     bool news = announcements->sequence == 0 || is_news(&announcements->own, own);
     uint64_t wake_ms = flush_fetch(announcements, now_ms);
-    struct map_entry entry;
-    unsigned cursor = 0;
 
     assert(announcements->run != 0);
     announcements->own = *own;
@@ -315,12 +313,12 @@ uint64_t announcements_flush(struct announcements *announcements, const struct a
     announcements->sequence += news;
     epoch_free(announcements->epoch);
     announcements->epoch = own->number ? epoch_ref(announcements->agreement->epoch) : NULL;
-    while (map_next(&announcements->contacts, &cursor, &entry)) {
+    MAP_FOR_EACH (struct contact, contact, &announcements->contacts) {
         uint64_t retry_ms;
 
         if (news)
-            send_soon(entry.value);
-        retry_ms = flush_contact(announcements, entry.value, now_ms);
+            send_soon(contact);
+        retry_ms = flush_contact(announcements, contact, now_ms);
         wake_ms = MIN(wake_ms, retry_ms);
     }
     return wake_ms;

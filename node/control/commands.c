@@ -219,11 +219,8 @@ static bool adds_joiners(const struct control *control)
 
 static bool some_ask_to_join(const struct control *control)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&control->metas, &cursor, &entry))
-        if (((const struct member_meta *)entry.value)->flags & MEMBER_JOIN)
+    MAP_FOR_EACH (const struct member_meta, meta, &control->metas)
+        if (meta->flags & MEMBER_JOIN)
             return true;
     return false;
 }

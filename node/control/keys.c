@@ -65,12 +65,9 @@ static bool must_wait_for_members(const struct control *control, const uint32_t 
                                   unsigned count)
 {
     bool joins = control->config.has_seeds && control->config.expect.count == 0;
-    struct map_entry entry;
-    unsigned cursor = 0;
 
     assert(!control->layout);
-    while (map_next(&control->metas, &cursor, &entry)) {
-        const struct member_meta *meta = entry.value;
+    MAP_FOR_EACH (const struct member_meta, meta, &control->metas) {
         bool covered = meta->flags & MEMBER_SERVING && meta->key_ids[0] == ids[0];
 
         for (unsigned i = 0; i < meta->key_count; i++)

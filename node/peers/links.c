@@ -324,13 +324,8 @@ void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame)
 /* Closes the links whose hello has timed out. */
 void links_check_hellos(struct peers *peers)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     /* A removal may make this walk skip a link. The next tick finds it. */
-    while (map_next(&peers->links, &cursor, &entry)) {
-        struct link *link = entry.value;
-
+    MAP_FOR_EACH (struct link, link, &peers->links) {
         if (link->greeted || peers->env->now_ms < link->opened_ms + HELLO_MS)
             continue;
         if (link->lane) {
@@ -344,12 +339,7 @@ void links_check_hellos(struct peers *peers)
 
 void peers_close(struct peers *peers)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&peers->table, &cursor, &entry)) {
-        struct peer *peer = entry.value;
-
+    MAP_FOR_EACH (struct peer, peer, &peers->table) {
         lane_close(peers, &peer->bulk);
         lane_close(peers, &peer->interactive);
     }
@@ -358,11 +348,10 @@ void peers_close(struct peers *peers)
 void peers_close_all(struct peers *peers)
 {
     CLEANUP(mem_freep) uint64_t *ids = mem_alloc(peers->links.count * sizeof(*ids));
-    struct map_entry entry;
-    unsigned count = 0, cursor = 0;
+    unsigned count = 0;
 
-    while (map_next(&peers->links, &cursor, &entry))
-        ids[count++] = entry.key;
+    MAP_FOR_EACH (const struct link, link, &peers->links)
+        ids[count++] = link->id;
     for (unsigned i = 0; i < count; i++) {
         struct link *link = map_get(&peers->links, ids[i]);
 

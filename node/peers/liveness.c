@@ -148,16 +148,12 @@ static void check_alone(struct peers *peers, bool heard)
 
 void peers_tick(struct peers *peers)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
     bool heard = false;
 
     /* While this loop is stalled, replies wait unread. That time does not count as silence. */
     peers->awake_ms += MIN(peers->env->now_ms - peers->ticked_ms, (uint64_t)TICK_LATE_MS);
     peers->ticked_ms = peers->env->now_ms;
-    while (map_next(&peers->table, &cursor, &entry)) {
-        struct peer *peer = entry.value;
-
+    MAP_FOR_EACH (struct peer, peer, &peers->table) {
         keep_dialled(peers, &peer->interactive);
         check_silence(peers, peer);
         check_age(peers, &peer->interactive);

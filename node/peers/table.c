@@ -135,12 +135,8 @@ static struct peer *needed_peer(const struct peers *peers, uint64_t id, unsigned
 /* From now on no request, answer or ack of a removed node counts. */
 static void follow_removals(struct peers *peers)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     assert(peers->cluster->epoch);
-    while (map_next(&peers->links, &cursor, &entry)) {
-        struct link *link = entry.value;
+    MAP_FOR_EACH (struct link, link, &peers->links) {
         const bool listens =
             link->id & LOCAL_LINK || cluster_listens_to(peers->cluster, link->node_id);
 
@@ -148,10 +144,7 @@ static void follow_removals(struct peers *peers)
             calls_report(peers, link->lane, ARRIVAL_LOST);
         link->of_member = listens;
     }
-    cursor = 0;
-    while (map_next(&peers->table, &cursor, &entry)) {
-        struct peer *peer = entry.value;
-
+    MAP_FOR_EACH (struct peer, peer, &peers->table) {
         peer->ignored = !cluster_is_stray(peers->cluster, peer->id) &&
                         !cluster_listens_to(peers->cluster, peer->id);
     }
@@ -160,12 +153,9 @@ static void follow_removals(struct peers *peers)
 /* A replacement and the members have refused each other for its name, with growing pauses. */
 void peers_redial_refused(struct peers *peers)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     assert(peers->cluster->epoch);
-    while (map_next(&peers->table, &cursor, &entry)) {
-        struct lane *lane = &((struct peer *)entry.value)->interactive;
+    MAP_FOR_EACH (struct peer, peer, &peers->table) {
+        struct lane *lane = &peer->interactive;
 
         if (!lane->refusal[0])
             continue;

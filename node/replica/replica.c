@@ -86,16 +86,12 @@ struct damaged_key replica_take_damaged(struct replica *replica)
 
 void replica_fini(struct replica *replica)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
-    while (map_next(&replica->reply_links, &cursor, &entry))
-        replica_list_move(&replica->starting, &((struct reply_link *)entry.value)->waiting);
+    MAP_FOR_EACH (struct reply_link, link, &replica->reply_links)
+        replica_list_move(&replica->starting, &link->waiting);
     replica_list_move(&replica->starting, &replica->large);
     replica_list_move(&replica->starting, &replica->crowded);
-    cursor = 0;
-    while (map_next(&replica->reads, &cursor, &entry))
-        serve_free_ops(entry.value);
+    MAP_FOR_EACH (struct replica_op, op, &replica->reads)
+        serve_free_ops(op);
     while (replica->starting.first)
         serve_free_ops(replica_list_take(&replica->starting));
     serve_free_ops(TAKE(replica->free_op));

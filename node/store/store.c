@@ -59,13 +59,10 @@ static void free_pending(struct pending *pending)
 
 void store_free(struct store *store)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     if (!store)
         return;
-    while (map_next(&store->pending, &cursor, &entry))
-        free_pending(entry.value);
+    MAP_FOR_EACH (struct pending, pending, &store->pending)
+        free_pending(pending);
     map_fini(&store->pending);
     while (store->free_pending) {
         struct pending *next = store->free_pending->next;
@@ -423,9 +420,6 @@ void store_turn_end(struct store *store, bool again, struct effects *effects)
 
 void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
 {
-    struct map_entry entry;
-    unsigned cursor = 0;
-
     assert(store->unreadable <= store->index.count);
     store->now_ms = MAX(store->now_ms, now_ms);
     if (store->recovery)
@@ -440,12 +434,9 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
     if (!store->reads_wait)
         return;
     store->reads_wait = false;
-    while (map_next(&store->pending, &cursor, &entry)) {
-        struct pending *pending = entry.value;
-
+    MAP_FOR_EACH (struct pending, pending, &store->pending)
         if (pending->waits)
             emit_read(pending, effects);
-    }
 }
 
 bool store_has_work(const struct store *store)

@@ -50,8 +50,7 @@ static void test_map_agrees_with_an_array(void **state)
     static char present[4096];
     struct map map = {0};
     struct prng prng = {.state = 3};
-    struct map_entry entry;
-    unsigned cursor = 0, count = 0, visited = 0;
+    unsigned count = 0, visited = 0;
 
     (void)state;
     for (unsigned step = 0; step < 100000; step++) {
@@ -70,7 +69,7 @@ static void test_map_agrees_with_an_array(void **state)
     }
     for (uint64_t key = 1; key < 4096; key++)
         assert_ptr_equal(map_get(&map, key), present[key] ? &present[key] : NULL);
-    while (map_next(&map, &cursor, &entry))
+    MAP_FOR_EACH (const void, value, &map)
         visited++;
     assert_int_equal(visited, count);
     map_fini(&map);
