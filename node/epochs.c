@@ -121,5 +121,5 @@ void epochs_report(struct node *node)
         return;
     assert(facts.epoch >= told->epoch);
     *told = facts;
-    note_tell(node->env.effects, MACHINE_CONTROL, &facts, bytes_of(NULL, 0), (struct after){0});
+    note_tell(node->env.effects, MACHINE_CONTROL, &facts, bytes_of(NULL, 0));
 }

@@ -38,10 +38,9 @@ void layout_fetch_tick(struct node *node)
 
 void layout_fetch_learned(struct node *node, struct bytes encoded)
 {
-    if (!node->cluster.layout && encoded.size > 0) {
-        note_tell(node->env.effects, MACHINE_CONTROL, &(struct note){.kind = NOTE_LEARNED}, encoded,
-                  (struct after){0});
-    }
+    if (!node->cluster.layout && encoded.size > 0)
+        note_tell(node->env.effects, MACHINE_CONTROL, &(struct note){.kind = NOTE_LEARNED},
+                  encoded);
 }
 
 void layout_fetch_answer(struct node *node, uint64_t link, const struct message *question)

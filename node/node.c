@@ -80,7 +80,7 @@ static void tell_facts(struct node *node)
                               .store_id = node->env.store_id};
 
     node->env.facts_changed = false;
-    note_tell(node->env.effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});
+    note_tell(node->env.effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));
 }
 
 /* Tells the other modules what the store has reached. */
@@ -126,7 +126,7 @@ static void greet_control(struct node *node)
     assert(node->env.phase == NODE_OPENING);
     assert(!node->replica.store);
     node->env.started_ms = node->env.now_ms;
-    note_tell(node->env.effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});
+    note_tell(node->env.effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));
 }
 
 void node_drain(struct node *node)
@@ -172,7 +172,7 @@ static void check_ended(struct node *node)
     if (node->replica.open)
         replica_save_state(&node->replica, clean);
     tell_facts(node);
-    effects_add(node->env.effects, &(struct effect){.kind = EFFECT_STOPPED}, bytes_of(NULL, 0));
+    effects_signal(node->env.effects, EFFECT_STOPPED, 0);
 }
 
 static void tick_modules(struct node *node, uint64_t worked_us)

@@ -111,7 +111,7 @@ static void ask_control(struct node *node, struct client_call *call)
                        .live_bytes = sum.live_bytes,
                        .copy_ms = budget_estimate_ms(&node->env.budget, sum.keys, sum.live_bytes) /
                                   node->env.config.loops},
-        call->event->bytes, (struct after){0});
+        call->event->bytes);
 }
 
 void receive_answer(struct node *node, const struct note *note, struct bytes bytes)
@@ -223,9 +223,7 @@ void receive_client(struct node *node, const struct event *event)
     if (r == RPC_E_GARBAGE) {
         receive_client_garbage(node, &client->address,
                                bytes_of_string("not a MessagePack-RPC message"));
-        effects_add(node->env.effects,
-                    &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = event->from},
-                    bytes_of(NULL, 0));
+        effects_signal(node->env.effects, EFFECT_CLIENT_CLOSE, event->from);
         return;
     }
     client_take_options(client, &decoded.options);

@@ -143,7 +143,7 @@ static bool hold_for_epoch(struct node *node, uint64_t link, const struct messag
             .kind = NOTE_LATER_EPOCH, .id = peers_link_node(&node->peers, link), .epoch = number};
 
         node->epochs.later_told_ms = env->now_ms;
-        note_tell(env->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0), (struct after){0});
+        note_tell(env->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));
     }
     if (cluster_epoch_for(&node->cluster, request) || env->now_ms >= since_ms + HOLD_MS ||
         held->size > MIN((uint64_t)HELD_BYTES_MAX, env->limits.peer))

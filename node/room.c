@@ -35,5 +35,5 @@ void room_report(struct node *node)
         return;
     node->room = room;
     note_tell(node->env.effects, MACHINE_CONTROL, &(struct note){.kind = NOTE_ROOM},
-              bytes_of(&room, sizeof(room)), (struct after){0});
+              bytes_of(&room, sizeof(room)));
 }

@@ -30,6 +30,11 @@ struct effect *effects_add(struct effects *effects, const struct effect *effect,
     return added;
 }
 
+void effects_signal(struct effects *effects, enum effect_kind kind, uint64_t to)
+{
+    effects_add(effects, &(struct effect){.kind = kind, .to = to}, bytes_of(NULL, 0));
+}
+
 struct effect *effects_begin(struct effects *effects, enum effect_kind kind, uint64_t to,
                              struct after after)
 {

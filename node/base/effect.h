@@ -159,6 +159,7 @@ struct event {
 /* Adds a copy of `effect`; the bytes fields are overwritten with where `bytes` was put. */
 struct effect *effects_add(struct effects *effects, const struct effect *effect,
                            struct bytes bytes);
+void effects_signal(struct effects *effects, enum effect_kind kind, uint64_t to); /* no bytes */
 /* Adds an effect without copying. Its bytes are what the caller appends to `effects->bytes` between
  * these two calls. */
 struct effect *effects_begin(struct effects *effects, enum effect_kind kind, uint64_t to,

@@ -2,15 +2,14 @@
 #include "node/base/loop_message.h"
 
 void note_tell(struct effects *effects, unsigned machine, const struct note *note,
-               struct bytes bytes, struct after after)
+               struct bytes bytes)
 {
     struct effect *effect;
 
     assert(note->kind != 0);
     assert(machine < MACHINES_MAX);
-    effect =
-        effects_add(effects, &(struct effect){.kind = EFFECT_TELL, .to = machine, .after = after},
-                    bytes_of(note, sizeof(*note)));
+    effect = effects_add(effects, &(struct effect){.kind = EFFECT_TELL, .to = machine},
+                         bytes_of(note, sizeof(*note)));
     buffer_append(&effects->bytes, bytes.data, bytes.size);
     effect->bytes_size += bytes.size;
 }

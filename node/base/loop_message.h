@@ -87,6 +87,6 @@ struct note {
 };
 
 void note_tell(struct effects *effects, unsigned machine, const struct note *note,
-               struct bytes bytes, struct after after);
+               struct bytes bytes);
 /* *ret_bytes is a view. Notes are trusted: a malformed one is a defect. */
 void note_read(struct bytes told, struct note *ret_note, struct bytes *ret_bytes);

@@ -20,17 +20,14 @@ void client_check_limits(struct clients *clients, struct client *client)
     if (full == client->paused)
         return;
     client->paused = full;
-    effects_add(clients->env->effects, &(struct effect){.kind = kind, .to = client->id},
-                bytes_of(NULL, 0));
+    effects_signal(clients->env->effects, kind, client->id);
 }
 
 static void close_if_half_closed(struct clients *clients, const struct client *client)
 {
     if (client->half_closed && client->requests == 0) {
         assert(client->bytes == 0);
-        effects_add(clients->env->effects,
-                    &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
-                    bytes_of(NULL, 0));
+        effects_signal(clients->env->effects, EFFECT_CLIENT_CLOSE, client->id);
     }
 }
 
@@ -144,11 +141,8 @@ void clients_closed(struct clients *clients, const struct event *event)
 
 void clients_close_all(struct clients *clients)
 {
-    MAP_FOR_EACH (struct client, client, &clients->connections) {
-        effects_add(clients->env->effects,
-                    &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id},
-                    bytes_of(NULL, 0));
-    }
+    MAP_FOR_EACH (struct client, client, &clients->connections)
+        effects_signal(clients->env->effects, EFFECT_CLIENT_CLOSE, client->id);
 }
 
 void clients_sample(struct clients *clients, uint64_t client, struct top_request request)

@@ -56,11 +56,8 @@ void tokens_reload_failed(struct clients *clients, struct bytes why)
 
 void tokens_tell_driver(struct clients *clients, const struct client *client)
 {
-    if (clients->auth.count == 0 || client->token >= 0) {
-        effects_add(clients->env->effects,
-                    &(struct effect){.kind = EFFECT_CLIENT_KNOWN, .to = client->id},
-                    bytes_of(NULL, 0));
-    }
+    if (clients->auth.count == 0 || client->token >= 0)
+        effects_signal(clients->env->effects, EFFECT_CLIENT_KNOWN, client->id);
 }
 
 static void close_tokenless(struct clients *clients, const struct client *client)
@@ -72,8 +69,7 @@ static void close_tokenless(struct clients *clients, const struct client *client
     effects_log(clients->env->effects, LOG_INFO,
                 "client-refused code=no_token client=%s reason=\"it showed no token within 10 s\"",
                 address);
-    effects_add(clients->env->effects,
-                &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id}, bytes_of(NULL, 0));
+    effects_signal(clients->env->effects, EFFECT_CLIENT_CLOSE, client->id);
 }
 
 void tokens_tick(struct clients *clients)
@@ -163,8 +159,7 @@ static bool take_token(struct clients *clients, struct client *client,
     deny(clients, client, request, "token",
          "no token like this is in this node's client_auth_file; it was the third, and the "
          "connection is closed");
-    effects_add(clients->env->effects,
-                &(struct effect){.kind = EFFECT_CLIENT_CLOSE, .to = client->id}, bytes_of(NULL, 0));
+    effects_signal(clients->env->effects, EFFECT_CLIENT_CLOSE, client->id);
     return false;
 }
 

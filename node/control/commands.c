@@ -140,7 +140,7 @@ void control_command(struct control *control, unsigned machine, const struct not
     control_run_epochs(control); /* first: a `status` after the answer must show the change */
     note_tell(control->effects, machine,
               &(struct note){.kind = NOTE_ANSWER, .id = note->id, .method = request.method},
-              buffer_bytes(&answer), (struct after){0});
+              buffer_bytes(&answer));
 }
 
 static void give_up_cancelled(struct control *control)

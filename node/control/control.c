@@ -16,7 +16,7 @@ enum {
 void control_tell_all(struct control *control, const struct note *note, struct bytes bytes)
 {
     for (unsigned i = 0; i < control->config.loops; i++)
-        note_tell(control->effects, MACHINE_LOOP + i, note, bytes, (struct after){0});
+        note_tell(control->effects, MACHINE_LOOP + i, note, bytes);
 }
 
 static bool all_say(const struct control *control, uint32_t flag)
@@ -205,9 +205,7 @@ static void check_stop(struct control *control)
         control->phase = STOPPED;
         effects_log(control->effects, LOG_INFO, "stopped clean=%s",
                     all_say(control, NOTE_CLEAN) ? "yes" : "no");
-        effects_add(control->effects,
-                    &(struct effect){.kind = EFFECT_STOPPED, .to = control->restarts},
-                    bytes_of(NULL, 0));
+        effects_signal(control->effects, EFFECT_STOPPED, control->restarts);
     }
 }
 

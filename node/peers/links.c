@@ -74,11 +74,8 @@ static void lose_link(struct peers *peers, struct lane *lane)
 void lane_close(struct peers *peers, struct lane *lane)
 {
     assert(!lane->peer->local);
-    if (lane->link) {
-        effects_add(peers->env->effects,
-                    &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = lane->link},
-                    bytes_of(NULL, 0));
-    }
+    if (lane->link)
+        effects_signal(peers->env->effects, EFFECT_LINK_CLOSE, lane->link);
     lose_link(peers, lane);
 }
 
@@ -116,9 +113,7 @@ void peers_link_up(struct peers *peers, const struct event *event)
     /* A hello needs this run's incarnation. With an older one the peer would take this process for
      * a twin. */
     if (!peers->env->incarnation || (event->peer && (!lane || !lane->dialling || lane->link))) {
-        effects_add(peers->env->effects,
-                    &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = event->from},
-                    bytes_of(NULL, 0));
+        effects_signal(peers->env->effects, EFFECT_LINK_CLOSE, event->from);
         return;
     }
     link = mem_alloc(sizeof(*link));
@@ -139,7 +134,7 @@ static void report_refusal(struct peers *peers, const struct address *address, s
 {
     assert(why.size > 0);
     note_tell(peers->env->effects, MACHINE_CONTROL,
-              &(struct note){.kind = NOTE_REFUSED, .address = *address}, why, (struct after){0});
+              &(struct note){.kind = NOTE_REFUSED, .address = *address}, why);
 }
 
 /* Logs once, until the peer says hello or gossip shows it alive again. */
@@ -208,8 +203,7 @@ static void link_refuse(struct peers *peers, struct link *link, const char *why)
                     address, effects_quote(why).text);
         peers->link_refused_log_ms = peers->env->now_ms + 10000;
     }
-    effects_add(peers->env->effects, &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = link->id},
-                bytes_of(NULL, 0));
+    effects_signal(peers->env->effects, EFFECT_LINK_CLOSE, link->id);
     if (link->lane) {
         link->lane->dial_failures += 4;
         lose_link(peers, link->lane);
@@ -249,10 +243,8 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
     link->node_id = message->node_id;
     link->of_member = cluster_listens_to(peers->cluster, link->node_id);
     hello_remember(peers, message);
-    if (message->features & MESSAGE_FEATURE_AES) {
-        effects_add(peers->env->effects, &(struct effect){.kind = EFFECT_LINK_AES, .to = link->id},
-                    bytes_of(NULL, 0));
-    }
+    if (message->features & MESSAGE_FEATURE_AES)
+        effects_signal(peers->env->effects, EFFECT_LINK_AES, link->id);
     peers_queue(peers,
                 (struct arrival){.kind = ARRIVAL_GREETED, .link = link->id, .message = message});
     if (!link->lane) {
@@ -358,9 +350,7 @@ void peers_close_all(struct peers *peers)
         if (link && link->lane && !link->lane->peer->local) {
             lane_close(peers, link->lane);
         } else if (link && !link->lane) {
-            effects_add(peers->env->effects,
-                        &(struct effect){.kind = EFFECT_LINK_CLOSE, .to = link->id},
-                        bytes_of(NULL, 0));
+            effects_signal(peers->env->effects, EFFECT_LINK_CLOSE, link->id);
             link_free(peers, ids[i]);
         }
     }

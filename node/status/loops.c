@@ -133,7 +133,7 @@ void loops_tick(struct node *node)
     for (unsigned i = 0; i < node->env.config.loops; i++) {
         if (i != node->env.config.loop) {
             note_tell(node->env.effects, MACHINE_LOOP + i, &(struct note){.kind = NOTE_LOOP_STATUS},
-                      bytes_of(&status, sizeof(status)), (struct after){0});
+                      bytes_of(&status, sizeof(status)));
         }
     }
 }

@@ -327,7 +327,7 @@ static void disk_failed(struct store *store, const struct event *event, struct e
         store->failed = true;
         effects_log(effects, LOG_ERROR, "store-failed error=\"%s\" write=%llu",
                     strerror(event->error), (unsigned long long)event->write);
-        effects_add(effects, &(struct effect){.kind = EFFECT_DISK_FAILED}, bytes_of(NULL, 0));
+        effects_signal(effects, EFFECT_DISK_FAILED, 0);
         return;
     }
     store->failed_once = true;

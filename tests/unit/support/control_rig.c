@@ -108,7 +108,7 @@ static void tell(struct control_rig *rig, unsigned index, const struct note *not
 {
     CLEANUP(effects_fini) struct effects told = {0};
 
-    note_tell(&told, MACHINE_CONTROL, note, bytes, (struct after){0});
+    note_tell(&told, MACHINE_CONTROL, note, bytes);
     step(rig, index,
          (struct event){
              .kind = EVENT_TOLD, .from = MACHINE_LOOP, .bytes = effect_bytes(&told, told.at)});
