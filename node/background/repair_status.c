@@ -501,18 +501,15 @@ void repair_status_pack_member(const struct background *background, uint64_t id,
     static_assert(ARRAY_SIZE(names) == REPORT_WAITS_FOR, "a name for each number");
     pack_entry_str(buffer, "pace",
                    member && member->meta.has_pace ? budget_pace_name(member->meta.pace.pace) : "");
-    pack_str(buffer, "repair_unsupported");
-    pack_bool(buffer, peer_usable(peer) && !compares(peer));
+    pack_entry_bool(buffer, "repair_unsupported", peer_usable(peer) && !compares(peer));
     pack_str(buffer, "repair");
     if (!known || !background->cluster->layout) {
         pack_nil(buffer);
         return;
     }
     pack_map(buffer, ARRAY_SIZE(names) + 6);
-    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
-        pack_str(buffer, names[i]);
-        pack_uint(buffer, report.of[i]);
-    }
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++)
+        pack_entry_uint(buffer, names[i], report.of[i]);
     pack_entry_uint(buffer, "incoming", report.of[REPORT_INCOMING]);
     pack_entry_uint(buffer, "uncopied", report.of[REPORT_UNCOPIED]);
     pack_entry_uint(buffer, "handover_keys", report.of[REPORT_HANDOVER_KEYS]);

@@ -132,10 +132,8 @@ static uint64_t client_score(const struct row *row)
 
 static void pack_key_names(const struct top_request *request, struct buffer *packed)
 {
-    pack_str(packed, "bucket");
-    pack_bin(packed, request->bucket);
-    pack_str(packed, "key");
-    pack_bin(packed, request->key);
+    pack_entry_bin(packed, "bucket", request->bucket);
+    pack_entry_bin(packed, "key", request->key);
 }
 
 static void pack_client_names(const struct top_request *request, struct buffer *packed)

@@ -144,19 +144,14 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
 static void pack_estimates(const struct plan *plan, const struct command_sample *sample,
                            struct buffer *buffer)
 {
+    const unsigned owned = MAX(sample->partitions, 1U);
+    const bool known = sample->partitions > 0;
     uint64_t most = 0;
 
-    if (sample->partitions == 0) {
-        pack_str(buffer, "bytes");
-        pack_nil(buffer);
-        pack_str(buffer, "seconds");
-        pack_nil(buffer);
-        return;
-    }
     for (unsigned i = 0; i < plan->to->member_count; i++)
         most = MAX(most, (uint64_t)plan->loads[i].fetches);
-    pack_entry_uint(buffer, "bytes", sample->bytes * plan->copies / sample->partitions);
-    pack_entry_uint(buffer, "seconds", 1 + sample->copy_ms * most / sample->partitions / 1000);
+    pack_if_known(buffer, "bytes", sample->bytes * plan->copies / owned, known);
+    pack_if_known(buffer, "seconds", 1 + sample->copy_ms * most / owned / 1000, known);
 }
 
 void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,
@@ -175,8 +170,7 @@ void command_pack_plan(const struct plan *plan, const struct command_sample *sam
     pack_entry_uint(buffer, "balance_percent", plan->balance_percent);
     pack_entry_bool(buffer, "zones_shared", plan->to->zones_shared);
     pack_entry_str(buffer, "risk", plan->risk);
-    pack_str(buffer, "members");
-    pack_array(buffer, plan->to->member_count);
+    pack_entry_array(buffer, "members", plan->to->member_count);
     for (unsigned i = 0; i < plan->to->member_count; i++)
         pack_planned_member(plan, i, buffer);
     pack_map_end(buffer, map);

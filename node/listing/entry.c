@@ -39,16 +39,11 @@ bool entry_next(struct page_entry *entry, const struct env *env, struct reader *
 static void pack_version(const struct version *version, bool lww, struct buffer *buffer)
 {
     pack_map(buffer, 1U + (version->expires_ms != 0) + lww);
-    pack_str(buffer, "value");
-    pack_bin(buffer, version->value);
-    if (version->expires_ms != 0) {
-        pack_str(buffer, "expires_ms");
-        pack_uint(buffer, version->expires_ms);
-    }
-    if (lww) {
-        pack_str(buffer, "lww");
-        pack_bool(buffer, true);
-    }
+    pack_entry_bin(buffer, "value", version->value);
+    if (version->expires_ms != 0)
+        pack_entry_uint(buffer, "expires_ms", version->expires_ms);
+    if (lww)
+        pack_entry_bool(buffer, "lww", true);
 }
 
 void entry_pack(const struct page_entry *entry, bool values, struct buffer *buffer)
@@ -57,15 +52,12 @@ void entry_pack(const struct page_entry *entry, bool values, struct buffer *buff
 
     assert(entry->shown_count > 0);
     pack_map(buffer, 2U + values);
-    pack_str(buffer, "bucket");
-    pack_bin(buffer, entry->record.bucket);
-    pack_str(buffer, "key");
-    pack_bin(buffer, entry->record.key);
+    pack_entry_bin(buffer, "bucket", entry->record.bucket);
+    pack_entry_bin(buffer, "key", entry->record.key);
     if (!values)
         return;
     (void)object_shown(&entry->object, 0, true, &winner);
-    pack_str(buffer, "values");
-    pack_array(buffer, entry->shown_count);
+    pack_entry_array(buffer, "values", entry->shown_count);
     for (unsigned i = 0; i < entry->shown_count; i++) {
         const struct version *version = entry->shown[i];
 

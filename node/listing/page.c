@@ -78,19 +78,15 @@ static void pack_result(const struct listing *listing, const struct page *page,
         pack_nil(answer);
     else
         cursor_pack(listing, &page->query, answer);
-    pack_str(answer, "done_ppm");
-    pack_uint(answer, page->ended ? 1000000 : (page->query.first >> 32) * 1000000 >> 32);
-    pack_str(answer, "layout");
-    pack_uint(answer, listing->cluster->layout->digest);
+    pack_entry_uint(answer, "done_ppm",
+                    page->ended ? 1000000 : (page->query.first >> 32) * 1000000 >> 32);
+    pack_entry_uint(answer, "layout", listing->cluster->layout->digest);
     if (page->request.method == RPC_DROP) {
-        pack_str(answer, "dropped");
-        pack_uint(answer, page->keys);
-        pack_str(answer, "uncounted");
-        pack_bool(answer, page->deleted && page->failure.error != RPC_OK);
+        pack_entry_uint(answer, "dropped", page->keys);
+        pack_entry_bool(answer, "uncounted", page->deleted && page->failure.error != RPC_OK);
         return;
     }
-    pack_str(answer, "entries");
-    pack_array(answer, page->keys);
+    pack_entry_array(answer, "entries", page->keys);
     pack_raw(answer, buffer_bytes(&page->entries));
 }
 

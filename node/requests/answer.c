@@ -186,12 +186,9 @@ void answer_pack_values(struct requests *requests, const struct request *request
         shown = more;
     }
     count = object_shown(object, requests->env->wall_ms, request->options.lww, shown);
-    if (head) {
-        pack_str(buffer, "siblings");
-        pack_uint(buffer, count);
-    }
-    pack_str(buffer, head ? "sizes" : "values");
-    pack_array(buffer, count);
+    if (head)
+        pack_entry_uint(buffer, "siblings", count);
+    pack_entry_array(buffer, head ? "sizes" : "values", count);
     for (unsigned i = 0; i < count; i++) {
         if (head)
             pack_uint(buffer, shown[i]->value.size);

@@ -72,21 +72,13 @@ static const char *write_verdict(const struct requests *requests, const struct r
 }
 
 static void pack_line(const struct request *request, unsigned target, const char *verdict,
-                      struct buffer *buffer)
+                      uint64_t asked_us, uint64_t answered_us, struct buffer *buffer)
 {
     pack_map(buffer, 4);
-    pack_str(buffer, "node");
-    pack_text(buffer, place_member(&request->place, target)->name);
-    pack_str(buffer, "role");
-    pack_str(buffer, target < request->place.writers ? "owner" : "fallback");
-    pack_str(buffer, "verdict");
-    pack_str(buffer, verdict);
-    pack_str(buffer, "us");
-}
-
-static void pack_us(uint64_t asked_us, uint64_t answered_us, struct buffer *buffer)
-{
-    pack_uint(buffer, answered_us > asked_us ? answered_us - asked_us : 0);
+    pack_entry_str(buffer, "node", place_member(&request->place, target)->name);
+    pack_entry_str(buffer, "role", target < request->place.writers ? "owner" : "fallback");
+    pack_entry_str(buffer, "verdict", verdict);
+    pack_entry_uint(buffer, "us", answered_us > asked_us ? answered_us - asked_us : 0);
 }
 
 void explain_read(const struct requests *requests, const struct request *request,
@@ -97,13 +89,12 @@ void explain_read(const struct requests *requests, const struct request *request
     assert(request->reading.started);
     if (request->read_quorum.has_merged)
         object_encode(&request->read_quorum.merged, &merged);
-    pack_str(buffer, "explain");
-    pack_array(buffer, request->read_quorum.count);
+    pack_entry_array(buffer, "explain", request->read_quorum.count);
     for (unsigned i = 0; i < request->read_quorum.count; i++) {
         const struct read_target *target = &request->read_quorum.targets[i];
 
-        pack_line(request, i, read_verdict(requests, request, i, buffer_bytes(&merged)), buffer);
-        pack_us(target->asked_us, target->answered_us, buffer);
+        pack_line(request, i, read_verdict(requests, request, i, buffer_bytes(&merged)),
+                  target->asked_us, target->answered_us, buffer);
     }
 }
 
@@ -111,13 +102,12 @@ void explain_write(const struct requests *requests, const struct request *reques
                    struct buffer *buffer)
 {
     assert(request->options.explain);
-    pack_str(buffer, "explain");
-    pack_array(buffer, request->write_quorum.count);
+    pack_entry_array(buffer, "explain", request->write_quorum.count);
     for (unsigned i = 0; i < request->write_quorum.count; i++) {
         const struct write_target *target = &request->write_quorum.targets[i];
 
-        pack_line(request, i, write_verdict(requests, request, i), buffer);
-        pack_us(target->asked_us, target->answered_us, buffer);
+        pack_line(request, i, write_verdict(requests, request, i), target->asked_us,
+                  target->answered_us, buffer);
     }
 }
 

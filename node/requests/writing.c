@@ -23,10 +23,8 @@ static void describe(struct requests *requests, struct request *request,
     entries = request->operation->describe(requests, request, object, &request->body);
     if (request->options.return_body)
         answer_pack_values(requests, request, object, &request->body);
-    if (request->options.lww) {
-        pack_str(&request->body, "timestamp_us");
-        pack_uint(&request->body, lww_us_of_stamp(object_stamp(object)));
-    }
+    if (request->options.lww)
+        pack_entry_uint(&request->body, "timestamp_us", lww_us_of_stamp(object_stamp(object)));
     request->writing.body_entries =
         (uint8_t)(entries + request->options.return_body + request->options.lww);
 }
@@ -37,18 +35,12 @@ static void answer_write(struct requests *requests, struct request *request)
 
     assert(request->write_quorum.outcome == WRITE_OK);
     pack_map(answer, 3U + request->writing.body_entries + request->options.explain);
-    pack_str(answer, "layout");
-    pack_uint(answer, requests->cluster->layout->digest);
-    pack_str(answer, "siblings");
-    pack_uint(answer, request->writing.siblings);
-    pack_str(answer, "acks");
-    pack_map(answer, 3);
-    pack_str(answer, "owners");
-    pack_uint(answer, request->write_quorum.acks.owners);
-    pack_str(answer, "fallbacks");
-    pack_uint(answer, request->write_quorum.acks.fallbacks);
-    pack_str(answer, "durable");
-    pack_uint(answer, request->write_quorum.acks.durable);
+    pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
+    pack_entry_uint(answer, "siblings", request->writing.siblings);
+    pack_entry_map(answer, "acks", 3);
+    pack_entry_uint(answer, "owners", request->write_quorum.acks.owners);
+    pack_entry_uint(answer, "fallbacks", request->write_quorum.acks.fallbacks);
+    pack_entry_uint(answer, "durable", request->write_quorum.acks.durable);
     pack_raw(answer, buffer_bytes(&request->body));
     if (request->options.explain)
         explain_write(requests, request, answer);

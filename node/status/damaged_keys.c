@@ -38,10 +38,8 @@ static unsigned pack_names(const struct loop_status *status, const struct auth_t
         if (token && !auth_reaches(token, bucket))
             continue;
         pack_map(buffer, 2);
-        pack_str(buffer, "bucket");
-        pack_bin(buffer, bucket);
-        pack_str(buffer, "key");
-        pack_bin(buffer, key);
+        pack_entry_bin(buffer, "bucket", bucket);
+        pack_entry_bin(buffer, "key", key);
         count++;
     }
     return count;
@@ -57,7 +55,6 @@ void damaged_keys_pack(const struct node *node, const struct loop_status *own,
         count += pack_names(i == node->env.config.loop ? own : &node->loops[i],
                             client_token(&node->clients, client), &names);
     }
-    pack_str(buffer, "damaged_keys");
-    pack_array(buffer, count);
+    pack_entry_array(buffer, "damaged_keys", count);
     pack_raw(buffer, buffer_bytes(&names));
 }

@@ -38,8 +38,7 @@ static void pack_moves(const struct node *node, struct buffer *buffer)
 
 static void pack_goals(const struct epoch_progress *progress, struct buffer *buffer)
 {
-    pack_str(buffer, "goals");
-    pack_array(buffer, progress->goal_count);
+    pack_entry_array(buffer, "goals", progress->goal_count);
     for (unsigned i = 0; i < progress->goal_count; i++) {
         const struct progress_goal *each = &progress->goals[i];
 
@@ -75,8 +74,7 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
     pack_entry_uint(buffer, "held_ms",
                     MAX(progress->held_until_ms, node->env.wall_ms) - node->env.wall_ms);
     pack_goals(progress, buffer);
-    pack_str(buffer, "waits_for");
-    pack_array(buffer, progress->count);
+    pack_entry_array(buffer, "waits_for", progress->count);
     for (unsigned i = 0; i < progress->count; i++) {
         const struct epoch_waiting *waiting = &progress->waiting[i];
 

@@ -23,8 +23,7 @@ static void pack_entry_text(struct buffer *buffer, const char *name, const char 
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer)
 {
     assert(count <= CLUSTER_KEYS_MAX);
-    pack_str(buffer, "keys");
-    pack_array(buffer, count);
+    pack_entry_array(buffer, "keys", count);
     for (unsigned i = 0; i < count; i++)
         pack_uint(buffer, ids[i]);
 }
@@ -32,8 +31,7 @@ void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer
 static void pack_differs(unsigned differs, struct buffer *buffer)
 {
     assert(differs < 1U << MEMBER_SETTINGS);
-    pack_str(buffer, "differs");
-    pack_array(buffer, (uint32_t)__builtin_popcount(differs));
+    pack_entry_array(buffer, "differs", (uint32_t)__builtin_popcount(differs));
     for (unsigned i = 0; i < MEMBER_SETTINGS; i++)
         if (differs & 1U << i)
             pack_str(buffer, member_setting_names[i]);
@@ -41,27 +39,18 @@ static void pack_differs(unsigned differs, struct buffer *buffer)
 
 static void pack_limits(const struct node *node, struct buffer *buffer)
 {
-    const struct {
-        const char *name;
-        uint64_t value;
-    } limits[] = {
-        {"bucket_bytes", BUCKET_SIZE_MAX},
-        {"key_bytes", KEY_SIZE_MAX},
-        {"value_bytes", node->env.config.value_bytes_max},
-        {"object_bytes", node->env.config.object_bytes_max},
-        {"siblings", node->env.config.siblings_max},
-        {"request_bytes", scan_request.size_max},
-        {"context_bytes", CONTEXT_TOKEN_SIZE_MAX},
-        {"timeout_ms", TIMEOUT_MS_MAX},
-        {"ttl_ms", TTL_MS_MAX},
-        {"connection_requests", node->env.config.client_requests_max},
-        {"connection_bytes", node->env.config.client_bytes_max},
-    };
-
-    pack_str(buffer, "limits");
-    pack_map(buffer, ARRAY_SIZE(limits));
-    for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
-        pack_entry_uint(buffer, limits[i].name, limits[i].value);
+    pack_entry_map(buffer, "limits", 11);
+    pack_entry_uint(buffer, "bucket_bytes", BUCKET_SIZE_MAX);
+    pack_entry_uint(buffer, "key_bytes", KEY_SIZE_MAX);
+    pack_entry_uint(buffer, "value_bytes", node->env.config.value_bytes_max);
+    pack_entry_uint(buffer, "object_bytes", node->env.config.object_bytes_max);
+    pack_entry_uint(buffer, "siblings", node->env.config.siblings_max);
+    pack_entry_uint(buffer, "request_bytes", scan_request.size_max);
+    pack_entry_uint(buffer, "context_bytes", CONTEXT_TOKEN_SIZE_MAX);
+    pack_entry_uint(buffer, "timeout_ms", TIMEOUT_MS_MAX);
+    pack_entry_uint(buffer, "ttl_ms", TTL_MS_MAX);
+    pack_entry_uint(buffer, "connection_requests", node->env.config.client_requests_max);
+    pack_entry_uint(buffer, "connection_bytes", node->env.config.client_bytes_max);
 }
 
 /* The options whose bit is in `which`, beginning with the quorums. */
@@ -88,14 +77,12 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
     const uint64_t shown = rpc_options_per_bucket() & ~(RPC_OPTION_N | RPC_OPTION_TTL_MS);
 
     rpc_options_default(&options);
-    pack_str(buffer, "defaults");
-    pack_map(buffer, 2);
+    pack_entry_map(buffer, "defaults", 2);
     pack_str(buffer, "options");
     pack_options(&options, shown, buffer);
-    pack_str(buffer, "buckets");
     for (unsigned i = 0; i < node->env.config.bucket_count; i++)
         visible += may_see(token, &node->env.config.buckets[i]);
-    pack_map(buffer, visible);
+    pack_entry_map(buffer, "buckets", visible);
     for (unsigned i = 0; i < node->env.config.bucket_count; i++) {
         const struct node_bucket *bucket = &node->env.config.buckets[i];
 
@@ -116,8 +103,7 @@ static void pack_token(const struct auth_token *token, struct buffer *buffer)
     pack_map(buffer, 3);
     pack_entry_str(buffer, "name", token->name);
     pack_entry_str(buffer, "allow", auth_role_text(token->role));
-    pack_str(buffer, "buckets");
-    pack_array(buffer, token->prefix_count);
+    pack_entry_array(buffer, "buckets", token->prefix_count);
     for (unsigned i = 0; i < token->prefix_count; i++)
         pack_str(buffer, token->prefixes[i]);
 }
@@ -148,12 +134,10 @@ void status_pack_hello(const struct node *node, const struct client *client, str
     pack_entry_str(buffer, "zone", own_zone(node));
     pack_cluster(node, buffer);
     pack_entry_uint(buffer, "id", node->env.config.node_id);
-    pack_str(buffer, "methods");
-    pack_array(buffer, RPC_METHOD_LAST);
+    pack_entry_array(buffer, "methods", RPC_METHOD_LAST);
     for (unsigned method = RPC_HELLO; method <= RPC_METHOD_LAST; method++)
         pack_str(buffer, rpc_method_text((enum rpc_method)method));
-    pack_str(buffer, "features");
-    pack_array(buffer, 0);
+    pack_entry_array(buffer, "features", 0);
     pack_token(client_token(&node->clients, client), buffer);
     pack_limits(node, buffer);
     pack_defaults(node, client_token(&node->clients, client), buffer);
@@ -245,8 +229,7 @@ static void pack_owner_table(const struct layout *layout, struct buffer *buffer)
         buffer_append_u8(&table, (uint8_t)(layout->owners[i] >> 8));
         buffer_append_u8(&table, (uint8_t)layout->owners[i]);
     }
-    pack_str(buffer, "owners");
-    pack_bin(buffer, buffer_bytes(&table));
+    pack_entry_bin(buffer, "owners", buffer_bytes(&table));
 }
 
 /* The port of each loop. Partition p belongs to loop p modulo their number. */
@@ -256,8 +239,7 @@ static void pack_loops(const struct node *node, uint64_t id, struct buffer *buff
     const char *colon = gossiped ? strrchr(gossiped->meta.client, ':') : NULL;
     uint64_t port = colon ? strtoul(colon + 1, NULL, 10) : 0;
 
-    pack_str(buffer, "ports");
-    pack_array(buffer, colon ? gossiped->meta.loops : 0);
+    pack_entry_array(buffer, "ports", colon ? gossiped->meta.loops : 0);
     for (unsigned i = 0; colon && i < gossiped->meta.loops; i++)
         pack_uint(buffer, port + (uint64_t)i * gossiped->meta.port_step);
 }
@@ -270,13 +252,11 @@ void status_pack_layout(const struct node *node, struct buffer *buffer)
     pack_map(buffer, 8);
     pack_entry_uint(buffer, "version", layout->version);
     pack_entry_uint(buffer, "digest", layout->digest);
-    pack_str(buffer, "seed");
-    pack_bin(buffer, bytes_of(layout->parameters.ring_seed, HASH_KEY_SIZE));
+    pack_entry_bin(buffer, "seed", bytes_of(layout->parameters.ring_seed, HASH_KEY_SIZE));
     pack_entry_uint(buffer, "partitions", layout->parameters.partitions);
     pack_entry_uint(buffer, "n_max", layout->parameters.n_max);
     pack_entry_uint(buffer, "owner_count", layout->owner_count);
-    pack_str(buffer, "members");
-    pack_array(buffer, layout->member_count);
+    pack_entry_array(buffer, "members", layout->member_count);
     for (unsigned i = 0; i < layout->member_count; i++) {
         const struct layout_member *member = &layout->members[i];
 
@@ -386,8 +366,7 @@ static void pack_members(const struct node *node, const struct loop_status *sum,
         owned[layout->owners[i]]++;
     for (unsigned i = 0; i < layout_count; i++)
         unseen += is_unseen(node, &node->cluster.layout->members[i]);
-    pack_str(buffer, "members");
-    pack_array(buffer, node->cluster.member_count + unseen);
+    pack_entry_array(buffer, "members", node->cluster.member_count + unseen);
     for (unsigned i = 0; i < node->cluster.member_count; i++)
         pack_listed_member(node, sum, node->cluster.members[i], owned, buffer);
     for (unsigned i = 0; i < layout_count; i++) {
@@ -417,18 +396,15 @@ static void pack_refused(const struct node *node, struct buffer *buffer)
 
 static void pack_counters(const struct loop_status *c, struct buffer *buffer)
 {
-    const struct {
-        const char *name;
-        uint64_t value;
-    } counters[] = {{"gets", c->gets},       {"puts", c->puts},
-                    {"deletes", c->deletes}, {"forwarded", c->forwarded},
-                    {"errors", c->errors},   {"hedges", c->hedges},
-                    {"repairs", c->repairs}, {"handed_off", c->handed_off}};
-
-    pack_str(buffer, "counters");
-    pack_map(buffer, ARRAY_SIZE(counters));
-    for (size_t i = 0; i < ARRAY_SIZE(counters); i++)
-        pack_entry_uint(buffer, counters[i].name, counters[i].value);
+    pack_entry_map(buffer, "counters", 8);
+    pack_entry_uint(buffer, "gets", c->gets);
+    pack_entry_uint(buffer, "puts", c->puts);
+    pack_entry_uint(buffer, "deletes", c->deletes);
+    pack_entry_uint(buffer, "forwarded", c->forwarded);
+    pack_entry_uint(buffer, "errors", c->errors);
+    pack_entry_uint(buffer, "hedges", c->hedges);
+    pack_entry_uint(buffer, "repairs", c->repairs);
+    pack_entry_uint(buffer, "handed_off", c->handed_off);
 }
 
 static void pack_store(const struct loop_status *sum, struct buffer *buffer)
@@ -448,8 +424,7 @@ static void pack_purge(const struct node *node, const struct loop_status *sum,
     const struct layout *layout = node->cluster.layout;
     const int blocker = layout ? layout_find(layout, sum->purge_blocker) : -1;
 
-    pack_str(buffer, "purge");
-    pack_map(buffer, 6);
+    pack_entry_map(buffer, "purge", 6);
     pack_entry_uint(buffer, "waiting", sum->purge_waiting);
     pack_entry_uint(buffer, "waiting_ms", loops_purge_waiting_ms(node, sum));
     pack_entry_text(buffer, "waits_for", blocker < 0 ? "" : layout->members[blocker].name);
@@ -476,8 +451,7 @@ static void pack_layout_summary(const struct node *node, struct buffer *buffer)
 /* What must fit when nodes of two versions meet. */
 static void pack_versions(struct buffer *buffer)
 {
-    pack_str(buffer, "versions");
-    pack_map(buffer, 4);
+    pack_entry_map(buffer, "versions", 4);
     pack_entry_uint(buffer, "clients", RPC_PROTOCOL_VERSION);
     pack_entry_uint(buffer, "links", LINK_VERSION);
     pack_entry_uint(buffer, "gossip", DATAGRAM_VERSION);

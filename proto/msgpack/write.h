@@ -49,6 +49,25 @@ static inline void pack_entry_bool(struct buffer *buffer, const char *name, bool
     pack_bool(buffer, value);
 }
 
+static inline void pack_entry_bin(struct buffer *buffer, const char *name, struct bytes value)
+{
+    pack_str(buffer, name);
+    pack_bin(buffer, value);
+}
+
+/* The caller packs `count` values, or entries. */
+static inline void pack_entry_array(struct buffer *buffer, const char *name, uint32_t count)
+{
+    pack_str(buffer, name);
+    pack_array(buffer, count);
+}
+
+static inline void pack_entry_map(struct buffer *buffer, const char *name, uint32_t count)
+{
+    pack_str(buffer, name);
+    pack_map(buffer, count);
+}
+
 /* Writers at a place with room for PACK_HEAD_SIZE_MAX bytes, and for the content besides; where
  * the next value goes is returned. For messages of many small fields. */
 enum { PACK_HEAD_SIZE_MAX = 9 };

@@ -101,8 +101,7 @@ static unsigned delete_describe(struct requests *requests, const struct request 
 
     (void)object;
     if (request->options.context.data) {
-        pack_str(entries, "context");
-        pack_bin(entries, request->options.context);
+        pack_entry_bin(entries, "context", request->options.context);
     } else {
         answer_pack_context(requests, request, knows ? answer_context(requests, found) : NULL,
                             entries);

@@ -27,8 +27,7 @@ static void get_plan_read(struct requests *requests, struct request *request,
 static void pack_damaged_head(struct buffer *buffer)
 {
     pack_entry_uint(buffer, "siblings", 1);
-    pack_str(buffer, "sizes");
-    pack_array(buffer, 1);
+    pack_entry_array(buffer, "sizes", 1);
     pack_uint(buffer, 0);
 }
 
@@ -50,16 +49,11 @@ static void answer_values(struct requests *requests, struct request *request)
     if (context)
         context->epoch = MIN(context->epoch, read->date);
     answer_pack_context(requests, request, context, answer);
-    pack_str(answer, "answers");
-    pack_map(answer, 3);
-    pack_str(answer, "owners");
-    pack_uint(answer, read->answers.owners);
-    pack_str(answer, "fallbacks");
-    pack_uint(answer, read->answers.fallbacks);
-    pack_str(answer, "unknown");
-    pack_uint(answer, read->answers.unknown);
-    pack_str(answer, "layout");
-    pack_uint(answer, requests->cluster->layout->digest);
+    pack_entry_map(answer, "answers", 3);
+    pack_entry_uint(answer, "owners", read->answers.owners);
+    pack_entry_uint(answer, "fallbacks", read->answers.fallbacks);
+    pack_entry_uint(answer, "unknown", read->answers.unknown);
+    pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
     if (request->options.explain)
         explain_read(requests, request, answer);
     histogram_add(&requests->env->counters.siblings[0], &histogram_count,
