@@ -130,226 +130,177 @@ static void operations_text(const struct counters *counters, struct buffer *text
     }
 }
 
-struct histograms {
-    const char *name, *help;
-    const struct histogram_scale *scale;
-    const char *label; /* NULL: only one */
-    unsigned count;
-    struct {
-        const char *value; /* of the label */
-        const struct histogram *histogram;
-    } series[2];
-};
-
 static void histograms_text(const struct counters *c, struct buffer *text)
 {
-    const struct histograms all[] = {
-        {"shoal_replica_operation_duration_seconds",
-         "From the arrival of a peer's operation to its outcome, without the wait until it is "
-         "written.",
-         &histogram_time,
-         "operation",
-         2,
-         {{"read", &c->operation_us[METRICS_READ]}, {"apply", &c->operation_us[METRICS_APPLY]}}},
-        {"shoal_siblings",
-         "Values that a get found, or that a put or delete left.",
-         &histogram_count,
-         "method",
-         2,
-         {{"get", &c->siblings[0]}, {"put", &c->siblings[1]}}},
-        {"shoal_get_answer_bytes",
-         "Size of the answers to gets.",
-         &histogram_bytes,
-         NULL,
-         1,
-         {{NULL, &c->get_bytes}}},
-        {"shoal_put_object_bytes",
-         "Size of the objects that puts and deletes left.",
-         &histogram_bytes,
-         NULL,
-         1,
-         {{NULL, &c->put_bytes}}},
-    };
+    static const char took[] = "shoal_replica_operation_duration_seconds",
+                      siblings[] = "shoal_siblings", get[] = "shoal_get_answer_bytes",
+                      put[] = "shoal_put_object_bytes";
 
-    for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
-        const struct histograms *family = &all[i];
-
-        exposition_family(text, family->name, EXPOSITION_HISTOGRAM, family->help);
-        for (unsigned k = 0; k < family->count; k++) {
-            const struct exposition_label label = {family->label, family->series[k].value};
-
-            exposition_histogram(text, family->name, family->label ? &label : NULL,
-                                 family->series[k].histogram, family->scale);
-        }
-    }
+    exposition_family(text, took, EXPOSITION_HISTOGRAM,
+                      "From the arrival of a peer's operation to its outcome, without the wait "
+                      "until it is written.");
+    exposition_histogram(text, took, LABEL("operation", "read"), &c->operation_us[METRICS_READ],
+                         &histogram_time);
+    exposition_histogram(text, took, LABEL("operation", "apply"), &c->operation_us[METRICS_APPLY],
+                         &histogram_time);
+    exposition_family(text, siblings, EXPOSITION_HISTOGRAM,
+                      "Values that a get found, or that a put or delete left.");
+    exposition_histogram(text, siblings, LABEL("method", "get"), &c->siblings[0], &histogram_count);
+    exposition_histogram(text, siblings, LABEL("method", "put"), &c->siblings[1], &histogram_count);
+    exposition_family(text, get, EXPOSITION_HISTOGRAM, "Size of the answers to gets.");
+    exposition_histogram(text, get, NULL, &c->get_bytes, &histogram_bytes);
+    exposition_family(text, put, EXPOSITION_HISTOGRAM,
+                      "Size of the objects that puts and deletes left.");
+    exposition_histogram(text, put, NULL, &c->put_bytes, &histogram_bytes);
 }
 
 /* --- single numbers -------------------------------------------------------------------------- */
 
-struct number {
-    const char *name;
-    enum exposition_type type;
-    const char *help;
-    uint64_t value;
-};
-
-static void numbers_text(struct buffer *text, const struct number *numbers, size_t count)
+static void counter(struct buffer *text, const char *name, const char *help, uint64_t value)
 {
-    for (size_t i = 0; i < count; i++)
-        exposition_one(text, numbers[i].name, numbers[i].type, numbers[i].help, numbers[i].value);
+    exposition_one(text, name, EXPOSITION_COUNTER, help, value);
+}
+
+static void gauge(struct buffer *text, const char *name, const char *help, uint64_t value)
+{
+    exposition_one(text, name, EXPOSITION_GAUGE, help, value);
 }
 
 static void counters_text(const struct counters *c, struct buffer *text)
 {
-    const struct number numbers[] = {
-        {"shoal_forwards_sent_total", EXPOSITION_COUNTER,
-         "Writes handed on to an owner that coordinates them.", c->forwarded},
-        {"shoal_hedges_total", EXPOSITION_COUNTER,
-         "Further replicas asked because an answer to a read was late.", c->hedges},
-        {"shoal_read_repairs_total", EXPOSITION_COUNTER,
-         "Merged objects sent to owners that a read found behind.", c->repairs},
-        {"shoal_fallback_reads_total", EXPOSITION_COUNTER,
-         "Times a fallback was asked for a read in place of an owner.", c->fallback_reads},
-        {"shoal_fallback_writes_total", EXPOSITION_COUNTER,
-         "Times a fallback was asked to keep a write for an owner (sloppy quorum).",
-         c->fallback_writes},
-        {"shoal_hints_stored_total", EXPOSITION_COUNTER,
-         "Writes that this node took to keep for owners that were down.", c->hints_stored},
-        {"shoal_hints_refused_total", EXPOSITION_COUNTER,
-         "Writes for owners that were down which this node had no room to keep.", c->hints_refused},
-        {"shoal_hints_redirected_total", EXPOSITION_COUNTER,
-         "Hints for former owners that became hints for the present owners.", c->hints_redirected},
-        {"shoal_hints_delivered_total", EXPOSITION_COUNTER,
-         "Kept copies that an owner acknowledged durably.", c->handed_off},
-        {"shoal_repair_records_total", EXPOSITION_COUNTER,
-         "Records that a comparison with another owner brought up to date.", c->repair_records},
-        {"shoal_repair_failures_total", EXPOSITION_COUNTER,
-         "Records that a comparison fetched and this node could not store.", c->repair_failures},
-        {"shoal_repair_tree_bytes_total", EXPOSITION_COUNTER,
-         "Bytes of this node's questions about hash trees and of their answers, without records.",
-         c->repair_tree_bytes},
-        {"shoal_repair_record_bytes_total", EXPOSITION_COUNTER,
-         "Bytes of the records that this node fetched in comparisons, or sent as a former owner.",
-         c->repair_record_bytes},
-        {"shoal_handover_records_total", EXPOSITION_COUNTER,
-         "Records of former partitions that differed from their owners' and were sent to them.",
-         c->handover_records},
-        {"shoal_slow_requests_total", EXPOSITION_COUNTER,
-         "Requests that took longer than slow_request.", c->slow},
-        {"shoal_garbage_clients_total", EXPOSITION_COUNTER,
-         "Client connections closed because they did not speak MessagePack-RPC.", c->garbage},
-        {"shoal_lost_history_total", EXPOSITION_COUNTER,
-         "Times this store was seen to be older than it should be.", c->evidence},
-    };
-
-    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+    counter(text, "shoal_forwards_sent_total",
+            "Writes handed on to an owner that coordinates them.", c->forwarded);
+    counter(text, "shoal_hedges_total",
+            "Further replicas asked because an answer to a read was late.", c->hedges);
+    counter(text, "shoal_read_repairs_total",
+            "Merged objects sent to owners that a read found behind.", c->repairs);
+    counter(text, "shoal_fallback_reads_total",
+            "Times a fallback was asked for a read in place of an owner.", c->fallback_reads);
+    counter(text, "shoal_fallback_writes_total",
+            "Times a fallback was asked to keep a write for an owner (sloppy quorum).",
+            c->fallback_writes);
+    counter(text, "shoal_hints_stored_total",
+            "Writes that this node took to keep for owners that were down.", c->hints_stored);
+    counter(text, "shoal_hints_refused_total",
+            "Writes for owners that were down which this node had no room to keep.",
+            c->hints_refused);
+    counter(text, "shoal_hints_redirected_total",
+            "Hints for former owners that became hints for the present owners.",
+            c->hints_redirected);
+    counter(text, "shoal_hints_delivered_total", "Kept copies that an owner acknowledged durably.",
+            c->handed_off);
+    counter(text, "shoal_repair_records_total",
+            "Records that a comparison with another owner brought up to date.", c->repair_records);
+    counter(text, "shoal_repair_failures_total",
+            "Records that a comparison fetched and this node could not store.", c->repair_failures);
+    counter(
+        text, "shoal_repair_tree_bytes_total",
+        "Bytes of this node's questions about hash trees and of their answers, without records.",
+        c->repair_tree_bytes);
+    counter(
+        text, "shoal_repair_record_bytes_total",
+        "Bytes of the records that this node fetched in comparisons, or sent as a former owner.",
+        c->repair_record_bytes);
+    counter(text, "shoal_handover_records_total",
+            "Records of former partitions that differed from their owners' and were sent to them.",
+            c->handover_records);
+    counter(text, "shoal_slow_requests_total", "Requests that took longer than slow_request.",
+            c->slow);
+    counter(text, "shoal_garbage_clients_total",
+            "Client connections closed because they did not speak MessagePack-RPC.", c->garbage);
+    counter(text, "shoal_lost_history_total",
+            "Times this store was seen to be older than it should be.", c->evidence);
 }
 
 static void purge_text(const struct metrics *m, struct buffer *text)
 {
-    const struct number numbers[] = {
-        {"shoal_purge_waiting_keys", EXPOSITION_GAUGE,
-         "Deleted and expired keys that are not purged yet.", m->load.purge_waiting},
-        {"shoal_purge_waiting_seconds", EXPOSITION_GAUGE,
-         "An upper bound of how long the oldest has waited; at most this node's uptime.",
-         m->purge_waiting_ms / 1000},
-        {"shoal_purged_keys_total", EXPOSITION_COUNTER,
-         "Deleted and expired keys that were purged.", m->counters.purged},
-        {"shoal_stripped_keys_total", EXPOSITION_COUNTER,
-         "Live keys that lost old clock entries, retry ids or expired siblings.",
-         m->counters.stripped},
-        {"shoal_reclaimed_records_total", EXPOSITION_COUNTER,
-         "Records and hints that gave up expired values before a purge.", m->counters.reclaimed},
-    };
-
-    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+    gauge(text, "shoal_purge_waiting_keys", "Deleted and expired keys that are not purged yet.",
+          m->load.purge_waiting);
+    gauge(text, "shoal_purge_waiting_seconds",
+          "An upper bound of how long the oldest has waited; at most this node's uptime.",
+          m->purge_waiting_ms / 1000);
+    counter(text, "shoal_purged_keys_total", "Deleted and expired keys that were purged.",
+            m->counters.purged);
+    counter(text, "shoal_stripped_keys_total",
+            "Live keys that lost old clock entries, retry ids or expired siblings.",
+            m->counters.stripped);
+    counter(text, "shoal_reclaimed_records_total",
+            "Records and hints that gave up expired values before a purge.", m->counters.reclaimed);
 }
 
 static void load_text(const struct loop_status *l, struct buffer *text)
 {
-    const struct number numbers[] = {
-        {"shoal_requests_in_flight", EXPOSITION_GAUGE, "Requests under way.", l->requests},
-        {"shoal_requests_in_flight_bytes", EXPOSITION_GAUGE,
-         "What they hold in memory; inflight_bytes_max is the limit.", l->request_bytes},
-        {"shoal_requests_queued", EXPOSITION_GAUGE, "Requests not begun for want of room.",
-         l->requests_queued},
-        {"shoal_peer_calls_in_flight", EXPOSITION_GAUGE, "Calls to peers without an answer yet.",
-         l->calls},
-        {"shoal_peer_operations_bytes", EXPOSITION_GAUGE,
-         "Peers' operations that wait for the disk or a key.", l->operation_bytes},
-        {"shoal_store_reads_waiting", EXPOSITION_GAUGE, "Reads that wait for the disk.", l->reads},
-        {"shoal_store_locked_keys", EXPOSITION_GAUGE,
-         "Keys with a read-modify-write that waits for the disk.", l->locked_keys},
-        {"shoal_store_writes_unwritten", EXPOSITION_GAUGE,
-         "Writes of the log not yet handed to the system.", l->unwritten},
-        {"shoal_store_writes_unsynced", EXPOSITION_GAUGE, "Writes of the log not yet synced.",
-         l->unsynced},
-        {"shoal_memory_bytes", EXPOSITION_GAUGE, "Index and buffers, about.", l->memory_bytes},
-        {"shoal_store_keys", EXPOSITION_GAUGE, "Live keys of this node's own partitions.", l->keys},
-        {"shoal_store_live_bytes", EXPOSITION_GAUGE, "Log bytes of records that are current.",
-         l->live_bytes},
-        {"shoal_store_log_bytes", EXPOSITION_GAUGE, "Size of the log.", l->log_bytes},
-        {"shoal_store_segments", EXPOSITION_GAUGE, "Files of the log.", l->segments},
-        {"shoal_store_unreadable_keys", EXPOSITION_GAUGE, "Records known to be damaged.",
-         l->unreadable_keys},
-        {"shoal_store_corrupt_bytes", EXPOSITION_GAUGE,
-         "Damage of the log, found when it was opened and not yet mended.", l->corrupt_bytes},
-        {"shoal_store_compactions_total", EXPOSITION_COUNTER, "Segments compacted.",
-         l->compactions},
-        {"shoal_store_scrubs_total", EXPOSITION_COUNTER,
-         "Finished passes of the scrub over a loop's log.", l->scrubs},
-        {"shoal_store_scrub_pending_bytes", EXPOSITION_GAUGE,
-         "Log bytes that the current pass of the scrub has yet to read.", l->scrub_pending_bytes},
-        {"shoal_hints_pending", EXPOSITION_GAUGE, "Copies kept for owners that are down.",
-         l->hints},
-        {"shoal_hints_pending_bytes", EXPOSITION_GAUGE, "Their size; hint_bytes_max is the limit.",
-         l->hint_bytes},
-    };
-
-    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+    gauge(text, "shoal_requests_in_flight", "Requests under way.", l->requests);
+    gauge(text, "shoal_requests_in_flight_bytes",
+          "What they hold in memory; inflight_bytes_max is the limit.", l->request_bytes);
+    gauge(text, "shoal_requests_queued", "Requests not begun for want of room.",
+          l->requests_queued);
+    gauge(text, "shoal_peer_calls_in_flight", "Calls to peers without an answer yet.", l->calls);
+    gauge(text, "shoal_peer_operations_bytes", "Peers' operations that wait for the disk or a key.",
+          l->operation_bytes);
+    gauge(text, "shoal_store_reads_waiting", "Reads that wait for the disk.", l->reads);
+    gauge(text, "shoal_store_locked_keys", "Keys with a read-modify-write that waits for the disk.",
+          l->locked_keys);
+    gauge(text, "shoal_store_writes_unwritten", "Writes of the log not yet handed to the system.",
+          l->unwritten);
+    gauge(text, "shoal_store_writes_unsynced", "Writes of the log not yet synced.", l->unsynced);
+    gauge(text, "shoal_memory_bytes", "Index and buffers, about.", l->memory_bytes);
+    gauge(text, "shoal_store_keys", "Live keys of this node's own partitions.", l->keys);
+    gauge(text, "shoal_store_live_bytes", "Log bytes of records that are current.", l->live_bytes);
+    gauge(text, "shoal_store_log_bytes", "Size of the log.", l->log_bytes);
+    gauge(text, "shoal_store_segments", "Files of the log.", l->segments);
+    gauge(text, "shoal_store_unreadable_keys", "Records known to be damaged.", l->unreadable_keys);
+    gauge(text, "shoal_store_corrupt_bytes",
+          "Damage of the log, found when it was opened and not yet mended.", l->corrupt_bytes);
+    counter(text, "shoal_store_compactions_total", "Segments compacted.", l->compactions);
+    counter(text, "shoal_store_scrubs_total", "Finished passes of the scrub over a loop's log.",
+            l->scrubs);
+    gauge(text, "shoal_store_scrub_pending_bytes",
+          "Log bytes that the current pass of the scrub has yet to read.", l->scrub_pending_bytes);
+    gauge(text, "shoal_hints_pending", "Copies kept for owners that are down.", l->hints);
+    gauge(text, "shoal_hints_pending_bytes", "Their size; hint_bytes_max is the limit.",
+          l->hint_bytes);
 }
 
 static void replicas_text(const struct repair_report *r, const struct report_copies *c,
                           struct buffer *text)
 {
-    const struct number numbers[] = {
-        {"shoal_partitions_owned", EXPOSITION_GAUGE, "Partitions that this node owns.",
-         r->of[REPORT_PARTITIONS]},
-        {"shoal_partitions_behind", EXPOSITION_GAUGE, "Own partitions that may lack writes.",
-         r->of[REPORT_BEHIND]},
-        {"shoal_partitions_recovering", EXPOSITION_GAUGE,
-         "Own partitions that have lost data: their answers count like a fallback's.",
-         r->of[REPORT_RECOVERING]},
-        {"shoal_partitions_incoming", EXPOSITION_GAUGE,
-         "Partitions that this node gets in the change that is copying.", r->of[REPORT_INCOMING]},
-        {"shoal_partitions_uncopied", EXPOSITION_GAUGE,
-         "Incoming partitions that this node has still to fetch.", r->of[REPORT_UNCOPIED]},
-        {"shoal_handover_keys", EXPOSITION_GAUGE,
-         "Keys of former partitions that this node has still to hand over.",
-         r->of[REPORT_HANDOVER_KEYS]},
-        {"shoal_repair_behind_bytes", EXPOSITION_GAUGE,
-         "Estimate of the data that this node has still to fetch.", r->of[REPORT_BEHIND_BYTES]},
-        {"shoal_repair_behind_seconds", EXPOSITION_GAUGE,
-         "For how long some own partition has been behind.", r->of[REPORT_BEHIND_MS] / 1000},
-        {"shoal_repair_oldest_comparison_seconds", EXPOSITION_GAUGE,
-         "Age of the oldest comparison of an own partition with another owner; at most the uptime.",
-         r->of[REPORT_OLDEST_MS] / 1000},
-        {"shoal_partitions_degraded", EXPOSITION_GAUGE,
-         "Partitions of the cluster with an owner that is unreachable or behind, as this node sees "
-         "it.",
-         c->partitions_degraded},
-        {"shoal_partitions_below_quorum", EXPOSITION_GAUGE,
-         "Degraded partitions in which no majority of the owners has a good copy.",
-         c->partitions_below_quorum},
-        {"shoal_keys_degraded", EXPOSITION_GAUGE,
-         "Keys of degraded partitions. One running owner counts each key: sum over all nodes.",
-         c->keys_degraded},
-        {"shoal_keys_below_quorum", EXPOSITION_GAUGE,
-         "Keys of partitions below quorum. One running owner counts each key: sum over all nodes.",
-         c->keys_below_quorum},
-    };
-
-    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+    gauge(text, "shoal_partitions_owned", "Partitions that this node owns.",
+          r->of[REPORT_PARTITIONS]);
+    gauge(text, "shoal_partitions_behind", "Own partitions that may lack writes.",
+          r->of[REPORT_BEHIND]);
+    gauge(text, "shoal_partitions_recovering",
+          "Own partitions that have lost data: their answers count like a fallback's.",
+          r->of[REPORT_RECOVERING]);
+    gauge(text, "shoal_partitions_incoming",
+          "Partitions that this node gets in the change that is copying.", r->of[REPORT_INCOMING]);
+    gauge(text, "shoal_partitions_uncopied",
+          "Incoming partitions that this node has still to fetch.", r->of[REPORT_UNCOPIED]);
+    gauge(text, "shoal_handover_keys",
+          "Keys of former partitions that this node has still to hand over.",
+          r->of[REPORT_HANDOVER_KEYS]);
+    gauge(text, "shoal_repair_behind_bytes",
+          "Estimate of the data that this node has still to fetch.", r->of[REPORT_BEHIND_BYTES]);
+    gauge(text, "shoal_repair_behind_seconds", "For how long some own partition has been behind.",
+          r->of[REPORT_BEHIND_MS] / 1000);
+    gauge(
+        text, "shoal_repair_oldest_comparison_seconds",
+        "Age of the oldest comparison of an own partition with another owner; at most the uptime.",
+        r->of[REPORT_OLDEST_MS] / 1000);
+    gauge(
+        text, "shoal_partitions_degraded",
+        "Partitions of the cluster with an owner that is unreachable or behind, as this node sees "
+        "it.",
+        c->partitions_degraded);
+    gauge(text, "shoal_partitions_below_quorum",
+          "Degraded partitions in which no majority of the owners has a good copy.",
+          c->partitions_below_quorum);
+    gauge(text, "shoal_keys_degraded",
+          "Keys of degraded partitions. One running owner counts each key: sum over all nodes.",
+          c->keys_degraded);
+    gauge(text, "shoal_keys_below_quorum",
+          "Keys of partitions below quorum. One running owner counts each key: sum over all nodes.",
+          c->keys_below_quorum);
 }
 
 /* --- the node and its peers ------------------------------------------------------------------ */
@@ -405,56 +356,51 @@ static void epoch_text(const struct metrics *metrics, struct buffer *text)
 
 static void whole_text(const struct metrics *m, struct buffer *text)
 {
-    const struct number numbers[] = {
-        {"shoal_node_ready", EXPOSITION_GAUGE, "1 if /readyz says so.", m->ready},
-        {"shoal_store_catching_up", EXPOSITION_GAUGE,
-         "1 while this node refills partitions that have lost data.",
-         m->load.catching_up[0] != '\0'},
-        {"shoal_disk_failed", EXPOSITION_GAUGE, "1 once the disk failed: no writes any more.",
-         m->load.disk_failed > 0},
-        {"shoal_tokens_stale", EXPOSITION_GAUGE,
-         "1 if the last reload of client_auth_file failed: revoked tokens still work.",
-         m->tokens_stale},
-        {"shoal_disk_floor", EXPOSITION_GAUGE,
-         "Free space of the disk: 0 enough, 1 no puts of clients, 2 nor hints, 3 only what makes "
-         "room.",
-         m->load.space_limit},
-        {"shoal_layout_version", EXPOSITION_GAUGE, "Version of the layout; 0: none yet.",
-         m->layout_version},
-        {"shoal_epoch", EXPOSITION_GAUGE, "Number of the present epoch; 0: none.", m->epoch.number},
-        {"shoal_epoch_stage", EXPOSITION_GAUGE, "0 stable, 1 copying, 2 switching.",
-         m->epoch.stage},
-        {"shoal_epoch_changes_wanted", EXPOSITION_GAUGE,
-         "Changes of members that not all have agreed to yet.", m->epoch.wanted},
-        {"shoal_memory_max_bytes", EXPOSITION_GAUGE,
-         "Limit of shoal_memory_bytes, past which new keys are refused; 0: none.",
-         m->load.memory_max},
-        {"shoal_client_connections", EXPOSITION_GAUGE, "Clients connected.", m->load.clients},
-        {"shoal_gossip_sent_datagrams_total", EXPOSITION_COUNTER, "Gossip datagrams sent.",
-         m->gossip.sent},
-        {"shoal_gossip_received_datagrams_total", EXPOSITION_COUNTER,
-         "Gossip datagrams received and opened.", m->gossip.received},
-        {"shoal_gossip_probes_total", EXPOSITION_COUNTER, "Peers probed.", m->gossip.probes},
-        {"shoal_gossip_probes_failed_total", EXPOSITION_COUNTER, "Probes without an answer.",
-         m->gossip.probes_failed},
-        {"shoal_gossip_refutations_total", EXPOSITION_COUNTER,
-         "Times others took this node for dead and it spoke up.", m->gossip.refutations},
-        {"shoal_gossip_twins_total", EXPOSITION_COUNTER,
-         "Times another process was seen under this node's identity.", m->gossip.twins},
-        {"shoal_gossip_health", EXPOSITION_GAUGE, "Lifeguard's local score: 0 is well, 8 is slow.",
-         m->gossip.health},
-    };
-
-    numbers_text(text, numbers, ARRAY_SIZE(numbers));
+    gauge(text, "shoal_node_ready", "1 if /readyz says so.", m->ready);
+    gauge(text, "shoal_store_catching_up",
+          "1 while this node refills partitions that have lost data.",
+          m->load.catching_up[0] != '\0');
+    gauge(text, "shoal_disk_failed", "1 once the disk failed: no writes any more.",
+          m->load.disk_failed > 0);
+    gauge(text, "shoal_tokens_stale",
+          "1 if the last reload of client_auth_file failed: revoked tokens still work.",
+          m->tokens_stale);
+    gauge(text, "shoal_disk_floor",
+          "Free space of the disk: 0 enough, 1 no puts of clients, 2 nor hints, 3 only what makes "
+          "room.",
+          m->load.space_limit);
+    gauge(text, "shoal_layout_version", "Version of the layout; 0: none yet.", m->layout_version);
+    gauge(text, "shoal_epoch", "Number of the present epoch; 0: none.", m->epoch.number);
+    gauge(text, "shoal_epoch_stage", "0 stable, 1 copying, 2 switching.", m->epoch.stage);
+    gauge(text, "shoal_epoch_changes_wanted", "Changes of members that not all have agreed to yet.",
+          m->epoch.wanted);
+    gauge(text, "shoal_memory_max_bytes",
+          "Limit of shoal_memory_bytes, past which new keys are refused; 0: none.",
+          m->load.memory_max);
+    gauge(text, "shoal_client_connections", "Clients connected.", m->load.clients);
+    counter(text, "shoal_gossip_sent_datagrams_total", "Gossip datagrams sent.", m->gossip.sent);
+    counter(text, "shoal_gossip_received_datagrams_total", "Gossip datagrams received and opened.",
+            m->gossip.received);
+    counter(text, "shoal_gossip_probes_total", "Peers probed.", m->gossip.probes);
+    counter(text, "shoal_gossip_probes_failed_total", "Probes without an answer.",
+            m->gossip.probes_failed);
+    counter(text, "shoal_gossip_refutations_total",
+            "Times others took this node for dead and it spoke up.", m->gossip.refutations);
+    counter(text, "shoal_gossip_twins_total",
+            "Times another process was seen under this node's identity.", m->gossip.twins);
+    gauge(text, "shoal_gossip_health", "Lifeguard's local score: 0 is well, 8 is slow.",
+          m->gossip.health);
 }
 
 static void dropped_text(const struct metrics *metrics, struct buffer *text)
 {
     static const char name[] = "shoal_gossip_dropped_datagrams_total";
-    const struct number reasons[] = {
-        {"malformed", EXPOSITION_COUNTER, NULL, metrics->gossip.malformed},
-        {"wrong_version", EXPOSITION_COUNTER, NULL, metrics->gossip.wrong_version},
-        {"wrong_cluster", EXPOSITION_COUNTER, NULL, metrics->gossip.wrong_cluster}};
+    const struct {
+        const char *name;
+        uint64_t value;
+    } reasons[] = {{"malformed", metrics->gossip.malformed},
+                   {"wrong_version", metrics->gossip.wrong_version},
+                   {"wrong_cluster", metrics->gossip.wrong_cluster}};
 
     exposition_family(text, name, EXPOSITION_COUNTER, "Gossip datagrams opened and not used.");
     for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
