@@ -5,27 +5,23 @@
 #include "node/status/status.h"
 #include "proto/base/memory.h"
 
-#include <stdio.h>
-
 enum {
     DRAIN_MS = 5000, /* how long a stopping node waits for its requests */
     END_MS = 1000,   /* and then for its last sync */
 };
 
-static bool load_files(struct node *node, char ret_error[static NODE_ERROR_SIZE])
+static int load_files(struct node *node, char ret_error[static NODE_ERROR_SIZE])
 {
     struct node_config *config = &node->env.config;
 
-    if (!replica_load(&node->replica, ret_error))
-        return false;
+    if (replica_load(&node->replica, ret_error) != 0)
+        return NODE_E_CONFIG;
     if (config->auth_file.data && !tokens_load(&node->clients, config->auth_file)) {
-        (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "client_auth_file holds no tokens, or a line that is none");
-        return false;
+        return node_refuse(ret_error, "client_auth_file holds no tokens, or a line that is none");
     }
     config->auth_file = config->cluster_file = config->state_file =
         bytes_of(NULL, 0); /* borrowed */
-    return true;
+    return 0;
 }
 
 int node_new(const struct node_config *config, struct node **ret_node,
@@ -41,7 +37,7 @@ int node_new(const struct node_config *config, struct node **ret_node,
     requests_init(&node->requests, &node->replica, &node->clients);
     listing_init(&node->listing, &node->replica, &node->clients);
     background_init(&node->background, &node->replica, node->loops);
-    if (!load_files(node, ret_error)) {
+    if (load_files(node, ret_error) != 0) {
         node_free(node);
         return NODE_E_CONFIG;
     }

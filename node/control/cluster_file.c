@@ -7,7 +7,6 @@
 #include "node/store/state_file.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #define CLUSTER_MAGIC UINT64_C(0x3172657473756c63) /* "cluster1" */
 
@@ -180,37 +179,34 @@ static struct epoch *read_epoch(struct bytes epoch, struct bytes layout, const s
     return layout_decode(layout, &first) == 0 ? epoch_first(first) : NULL;
 }
 
-static bool check_layout(const struct control *control, char *ret_error)
+static int check_layout(const struct control *control, char *ret_error)
 {
     const struct layout_parameters *formed = &control->epoch->from->parameters;
 
     if (!epoch_has_member(control->epoch, control->config.node_id)) {
-        (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "the layout in the file \"cluster\" in the data directory leaves this node "
+        return node_refuse(
+            ret_error, "the layout in the file \"cluster\" in the data directory leaves this node "
                        "out: it is of another cluster; move it away");
-        return false;
     }
     if (formed->partitions == control->config.partitions && formed->n_max == control->config.n_max)
-        return true;
-    (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                   "the cluster was formed with partitions=%u and n_max=%u; the configuration "
-                   "says partitions=%u and n_max=%u: these cannot be changed",
-                   formed->partitions, formed->n_max, control->config.partitions,
-                   control->config.n_max);
-    return false;
+        return 0;
+    return node_refuse(ret_error,
+                       "the cluster was formed with partitions=%u and n_max=%u; the configuration "
+                       "says partitions=%u and n_max=%u: these cannot be changed",
+                       formed->partitions, formed->n_max, control->config.partitions,
+                       control->config.n_max);
 }
 
-static bool load_cluster(struct control *control, struct bytes bytes, char *ret_error)
+static int load_cluster(struct control *control, struct bytes bytes, char *ret_error)
 {
     struct cluster_file file;
     struct reader wanted;
 
     assert(!control->epoch);
     if (!read_cluster(bytes, &file)) {
-        (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "the file \"cluster\" in the data directory is damaged: move it away; the "
+        return node_refuse(
+            ret_error, "the file \"cluster\" in the data directory is damaged: move it away; the "
                        "store and the other nodes know the layout, too");
-        return false;
     }
     control->kept_incarnation = file.incarnation;
     control->formed = file.formed;
@@ -226,16 +222,15 @@ static bool load_cluster(struct control *control, struct bytes bytes, char *ret_
     if (wanted.rest.size > 0) /* older versions end here */
         read_members(&wanted, control);
     if (file.cut || wanted.failed || (file.layout.size && !control->epoch)) {
-        (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "the layout in the file \"cluster\" was written by another version of "
-                       "Shoal");
-        return false;
+        return node_refuse(ret_error,
+                           "the layout in the file \"cluster\" was written by another version of "
+                           "Shoal");
     }
-    return true;
+    return 0;
 }
 
 /* The layout by which the store was filled: under another one nothing in it would be found. */
-static bool load_served(struct control *control, struct bytes state_file, char *ret_error)
+static int load_served(struct control *control, struct bytes state_file, char *ret_error)
 {
     CLEANUP(epoch_freep) struct epoch *served = NULL;
     const struct epoch *known = control->epoch;
@@ -244,42 +239,42 @@ static bool load_served(struct control *control, struct bytes state_file, char *
     if (state_file.data && store_file_decode(state_file, &state) == 0)
         served = read_epoch(state.epoch, state.layout, known);
     if (!served)
-        return true; /* a loop says what is wrong with its state */
+        return 0; /* a loop says what is wrong with its state */
     if (!known || (known->cluster == served->cluster && known->number < served->number)) {
         epoch_free(control->epoch);
         control->epoch = TAKE(served);
         control->formed = true;
         changes_fini(&control->wanted);
-        return true;
+        return 0;
     }
     if (known->cluster == served->cluster)
-        return true;
-    (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                   "the file \"cluster\" in the data directory has the layout %016" PRIx64
-                   ", but the store was filled under %016" PRIx64
-                   ": one of them is of another cluster; move \"cluster\" away to go on with the "
-                   "store's",
-                   control->epoch->cluster, served->cluster);
-    return false;
+        return 0;
+    return node_refuse(
+        ret_error,
+        "the file \"cluster\" in the data directory has the layout %016" PRIx64
+        ", but the store was filled under %016" PRIx64
+        ": one of them is of another cluster; move \"cluster\" away to go on with the "
+        "store's",
+        control->epoch->cluster, served->cluster);
 }
 
-bool control_load(struct control *control, const struct bytes *states, char *ret_error)
+int control_load(struct control *control, const struct bytes *states, char *ret_error)
 {
     struct bytes cluster = control->config.cluster_file;
 
     assert(!control->gossip);
     control->config.cluster_file = control->config.state_file = bytes_of(NULL, 0);
-    if (cluster.data && !load_cluster(control, cluster, ret_error))
-        return false;
+    if (cluster.data && load_cluster(control, cluster, ret_error) != 0)
+        return NODE_E_CONFIG;
     for (unsigned i = 0; i < control->config.loops; i++)
-        if (!load_served(control, states[i], ret_error))
-            return false;
+        if (load_served(control, states[i], ret_error) != 0)
+            return NODE_E_CONFIG;
     if (!control->epoch)
-        return true;
-    if (!check_layout(control, ret_error))
-        return false;
+        return 0;
+    if (check_layout(control, ret_error) != 0)
+        return NODE_E_CONFIG;
     control->layout = control->epoch->from;
     agreement_resume(&control->agreement, control->epoch);
     agreement_want(&control->agreement, &control->wanted);
-    return true;
+    return 0;
 }

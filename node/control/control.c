@@ -398,7 +398,7 @@ int control_new(const struct node_config *config, const struct bytes *states,
     formation_expect(config->expect.at, config->expect.count, &control->expect);
     cluster_keys_derive(&control->keys, bytes_of_string(control->config.cluster_name),
                         control->config.cluster_key);
-    if (!control_load(control, states, ret_error)) {
+    if (control_load(control, states, ret_error) != 0) {
         control_free(control);
         return NODE_E_CONFIG;
     }

@@ -130,7 +130,7 @@ void control_check_claims(struct control *control);
 void control_end_probation(struct control *control); /* when that is due */
 
 /* cluster_file.c */
-bool control_load(struct control *control, const struct bytes *states, char *ret_error);
+int control_load(struct control *control, const struct bytes *states, char *ret_error);
 void control_persist(struct control *control);
 
 /* epochs.c */

@@ -6,6 +6,7 @@
 #include "proto/base/memory.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 
 /* What a member said in its last hello. */
@@ -43,6 +44,16 @@ void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_i
     peers_send(peers, link->id, &hello, (struct after){0});
 }
 
+__attribute__((format(printf, 2, 3))) static bool refuse(char *ret_why, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(ret_why, LINK_REFUSAL_SIZE, format, arguments);
+    va_end(arguments);
+    return false;
+}
+
 static struct bytes next_name(struct reader *lines)
 {
     const uint8_t *end = lines->rest.size ? memchr(lines->rest.data, '\n', lines->rest.size) : NULL;
@@ -68,22 +79,20 @@ static bool check_expect(const struct peers *peers, const struct message *hello,
         odd = other;
         side = "only at the peer";
     }
-    (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                   "the lists under `expect` differ: '%.*s' is named %s; give all nodes the "
-                   "same list",
-                   (int)MIN(odd.size - 1, 64U), (const char *)odd.data, side);
-    return false;
+    return refuse(ret_why,
+                  "the lists under `expect` differ: '%.*s' is named %s; give all nodes the "
+                  "same list",
+                  (int)MIN(odd.size - 1, 64U), (const char *)odd.data, side);
 }
 
 static bool check_number(const char *field, uint64_t mine, uint64_t theirs, char *ret_why)
 {
     if (mine == theirs)
         return true;
-    (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                   "`%s` differs: %" PRIu64 " here, %" PRIu64 " at the peer; it must be the same "
-                   "on all nodes of a cluster",
-                   field, mine, theirs);
-    return false;
+    return refuse(ret_why,
+                  "`%s` differs: %" PRIu64 " here, %" PRIu64 " at the peer; it must be the same "
+                  "on all nodes of a cluster",
+                  field, mine, theirs);
 }
 
 /* Refuses a node that has the name of another member. */
@@ -95,11 +104,10 @@ static bool check_name_unique(const struct peers *peers, const struct message *h
         if (member->removed || member->id == hello->node_id ||
             !bytes_equal(hello->name, bytes_of_string(member->name)))
             continue;
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "two nodes are called '%s': rename the new one, run `shoal replace`, or put "
-                       "the member's file `identity` back",
-                       member->name);
-        return false;
+        return refuse(ret_why,
+                      "two nodes are called '%s': rename the new one, run `shoal replace`, or put "
+                      "the member's file `identity` back",
+                      member->name);
     }
     return true;
 }
@@ -108,30 +116,25 @@ static bool check_identity(const struct peers *peers, const struct link *link,
                            const struct message *hello, char *ret_why)
 {
     if (link->proven && link->proven != hello->node_id) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "it claims the identity %016" PRIx64 ", but its key is that of %016" PRIx64,
-                       hello->node_id, link->proven);
-        return false;
+        return refuse(ret_why,
+                      "it claims the identity %016" PRIx64 ", but its key is that of %016" PRIx64,
+                      hello->node_id, link->proven);
     }
     if (hello->node_id == peers->env->config.node_id) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "two nodes have the identity %016" PRIx64 "; each needs its own: one data "
-                       "directory was copied from the other",
-                       hello->node_id);
-        return false;
+        return refuse(ret_why,
+                      "two nodes have the identity %016" PRIx64 "; each needs its own: one data "
+                      "directory was copied from the other",
+                      hello->node_id);
     }
     if (bytes_equal(hello->name, bytes_of_string(peers->env->config.name))) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "two nodes are called '%s'; give each its own name",
-                       peers->env->config.name);
-        return false;
+        return refuse(ret_why, "two nodes are called '%s'; give each its own name",
+                      peers->env->config.name);
     }
     if (link->lane && link->lane->peer->id != hello->node_id) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "another node answers at its address: %016" PRIx64 " instead of "
-                       "%016" PRIx64,
-                       hello->node_id, link->lane->peer->id);
-        return false;
+        return refuse(ret_why,
+                      "another node answers at its address: %016" PRIx64 " instead of "
+                      "%016" PRIx64,
+                      hello->node_id, link->lane->peer->id);
     }
     return true;
 }
@@ -143,10 +146,8 @@ static bool check_loop(const struct link *link, const struct message *hello, cha
 
     if (!link->lane || (hello->loop == link->lane->peer->loop && loops == link->lane->peer->loops))
         return true;
-    (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                   "loop %u of %u answers at the address of loop %u of %u: it is told anew",
-                   hello->loop, loops, link->lane->peer->loop, link->lane->peer->loops);
-    return false;
+    return refuse(ret_why, "loop %u of %u answers at the address of loop %u of %u: it is told anew",
+                  hello->loop, loops, link->lane->peer->loop, link->lane->peer->loops);
 }
 
 /* Of two processes with one identity, the one with a working link stays. The other is refused. */
@@ -156,18 +157,16 @@ static bool check_twin(const struct peers *peers, const struct link *link,
     const struct peer *peer = peer_of(peers, hello->node_id);
 
     if (peers->cluster->is_out) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE, "%s %s", peers->env->config.name,
-                       peers->cluster->has_twin ? "shares its identity with another process"
-                                                : "was removed, or its data is outdated");
-        return false;
+        return refuse(ret_why, "%s %s", peers->env->config.name,
+                      peers->cluster->has_twin ? "shares its identity with another process"
+                                               : "was removed, or its data is outdated");
     }
     if (link->lane || !peer_usable(peer) || peer->interactive.incarnation == hello->incarnation)
         return true;
-    (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                   "another process has the identity %016" PRIx64 " and lives: a data directory "
-                   "was copied, or a node was started twice",
-                   hello->node_id);
-    return false;
+    return refuse(ret_why,
+                  "another process has the identity %016" PRIx64 " and lives: a data directory "
+                  "was copied, or a node was started twice",
+                  hello->node_id);
 }
 
 bool hello_check(const struct peers *peers, const struct link *link, const struct message *hello,
@@ -178,18 +177,15 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
     assert(hello->kind == MESSAGE_HELLO);
     assert(!link->greeted);
     if (hello->version_min > LINK_VERSION || hello->version_max < LINK_VERSION) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "no common protocol version: %d here, %u to %u at the peer; upgrade one "
-                       "version at a time",
-                       LINK_VERSION, hello->version_min, hello->version_max);
-        return false;
+        return refuse(ret_why,
+                      "no common protocol version: %d here, %u to %u at the peer; upgrade one "
+                      "version at a time",
+                      LINK_VERSION, hello->version_min, hello->version_max);
     }
     if (!bytes_equal(hello->cluster, cluster)) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "`cluster_name` differs: '%s' here, '%.*s' at the peer",
-                       peers->env->config.cluster_name, (int)MIN(hello->cluster.size, 64U),
-                       (const char *)hello->cluster.data);
-        return false;
+        return refuse(ret_why, "`cluster_name` differs: '%s' here, '%.*s' at the peer",
+                      peers->env->config.cluster_name, (int)MIN(hello->cluster.size, 64U),
+                      (const char *)hello->cluster.data);
     }
     if (!check_number("partitions", peers->env->config.partitions, hello->partitions, ret_why) ||
         !check_number("n_max", peers->env->config.n_max, hello->n_max, ret_why) ||
@@ -199,12 +195,11 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
         return false;
     if (peers->cluster->layout && hello->cluster_id &&
         peers->cluster->epoch->cluster != hello->cluster_id) {
-        (void)snprintf(ret_why, LINK_REFUSAL_SIZE,
-                       "two clusters of one name were formed apart: layout %016" PRIx64
-                       " here, %016" PRIx64 " at the peer; merging them is not possible yet: keep "
-                       "them apart, or give up what one of them stores",
-                       peers->cluster->epoch->cluster, hello->cluster_id);
-        return false;
+        return refuse(ret_why,
+                      "two clusters of one name were formed apart: layout %016" PRIx64
+                      " here, %016" PRIx64 " at the peer; merging them is not possible yet: keep "
+                      "them apart, or give up what one of them stores",
+                      peers->cluster->epoch->cluster, hello->cluster_id);
     }
     return true;
 }

@@ -298,8 +298,8 @@ void votes_tick(struct replica *replica);
 
 void replica_init(struct replica *replica, struct env *env, const struct cluster *cluster,
                   struct peers *peers);
-/* Reads store/FORMAT and store/state. False: they do not fit this node. */
-MUST_CHECK bool replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE]);
+/* Reads store/FORMAT and store/state. NODE_E_CONFIG: they do not fit this node. */
+MUST_CHECK int replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE]);
 void replica_open(struct replica *replica, const struct note *note);
 void replica_enter_epoch(struct replica *replica);
 void replica_start_serving(struct replica *replica);

@@ -92,31 +92,29 @@ static void flatten(struct bytes text, char ret_flat[static FORMAT_SIZE])
     ret_flat[size] = '\0';
 }
 
-static bool load_format(struct replica *replica, char *ret_error)
+static int load_format(struct replica *replica, char *ret_error)
 {
     struct bytes format = replica->env->config.format_file;
     char text[FORMAT_SIZE], flat[FORMAT_SIZE], flat_format[FORMAT_SIZE];
     struct bytes mine = format_text(replica, text);
 
     if (!format.data && replica->env->config.segment_count == 0)
-        return true;
+        return 0;
     if (!format.data) {
-        (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "store/FORMAT is missing beside log segments; " NODE_STORE_LOST);
-        return false;
+        return node_refuse(ret_error,
+                           "store/FORMAT is missing beside log segments; " NODE_STORE_LOST);
     }
     if (bytes_equal(format, mine))
-        return true;
+        return 0;
     flatten(format, flat_format);
     flatten(mine, flat);
-    (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                   "store/FORMAT says: %.180s This node is: %.180s Start here what the store "
-                   "belongs to, or move it away to start without it",
-                   flat_format, flat);
-    return false;
+    return node_refuse(ret_error,
+                       "store/FORMAT says: %.180s This node is: %.180s Start here what the store "
+                       "belongs to, or move it away to start without it",
+                       flat_format, flat);
 }
 
-static bool load_state(struct replica *replica, char *ret_error)
+static int load_state(struct replica *replica, char *ret_error)
 {
     struct bytes state = replica->env->config.state_file;
     struct store_file file;
@@ -126,20 +124,20 @@ static bool load_state(struct replica *replica, char *ret_error)
     assert(replica->env->store_id == 0);
     replica->env->store_id = replica->env->config.new_store_id;
     if (!state.data && replica->env->config.segment_count == 0)
-        return true;
+        return 0;
     r = store_file_decode(state, &file);
     if (r != 0) {
         if (replica->env->config.loops > 1)
             (void)snprintf(part, sizeof(part), "loop%u/", replica->env->config.loop);
-        (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "store/%sstate is %s, and the log cannot be read without it: restore it; if "
-                       "it is lost, put an empty file in its place, and this node goes on with its "
-                       "copies, as catching up",
-                       part,
-                       !state.data             ? "missing"
-                       : r == STORE_FILE_E_CUT ? "cut short"
-                                               : "damaged");
-        return false;
+        return node_refuse(
+            ret_error,
+            "store/%sstate is %s, and the log cannot be read without it: restore it; if "
+            "it is lost, put an empty file in its place, and this node goes on with its "
+            "copies, as catching up",
+            part,
+            !state.data             ? "missing"
+            : r == STORE_FILE_E_CUT ? "cut short"
+                                    : "damaged");
     }
     replica->env->store_id = file.store_id;
     replica->stored_incarnation = file.incarnation;
@@ -156,13 +154,13 @@ static bool load_state(struct replica *replica, char *ret_error)
     replica->machine_crashed =
         !file.clean && strcmp(file.boot_id, replica->env->config.boot_id) != 0;
     replica->crash_unnoted = replica->machine_crashed;
-    return true;
+    return 0;
 }
 
-bool replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE])
+int replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE])
 {
     assert(!replica->has_state);
-    return load_format(replica, ret_error) && load_state(replica, ret_error);
+    return load_format(replica, ret_error) != 0 ? NODE_E_CONFIG : load_state(replica, ret_error);
 }
 
 /* So old a store is kept only for partitions that have no newer copy (control/outdated.c). In its
