@@ -13,7 +13,7 @@ enum {
 
 /* Records that are read for one answer, or merged from one. */
 struct repair_batch {
-    struct repair_batch *next;
+    LIST_ENTRY(repair_batch) in_list;
     struct epoch *epoch; /* merging: in which the records were asked for */
     struct buffer bytes; /* the answer */
     bool synced;         /* the answer lets a former owner erase records */
@@ -36,8 +36,7 @@ static struct repair_batch *repair_batch_new(struct background *background, unsi
     const size_t size = sizeof(struct repair_batch) + count * sizeof(struct repair_op);
     struct repair_batch *batch = mem_alloc(size);
 
-    batch->next = background->batches;
-    background->batches = batch;
+    LIST_INSERT_HEAD(&background->batches, batch, in_list);
     batch->charged = size + bytes;
     background->env->peer_bytes += batch->charged;
     return batch;
@@ -57,12 +56,8 @@ static void repair_batch_add(struct background *background, struct repair_batch 
 
 static void repair_batch_free(struct background *background, struct repair_batch *batch)
 {
-    struct repair_batch **at = &background->batches;
-
     assert(background->env->peer_bytes >= batch->charged);
-    while (*at != batch)
-        at = &(*at)->next;
-    *at = batch->next;
+    LIST_REMOVE(batch, in_list);
     background->env->peer_bytes -= batch->charged;
     epoch_free(batch->epoch);
     buffer_fini(&batch->bytes);
@@ -467,6 +462,6 @@ void anti_entropy_fini(struct background *background)
 {
     for (unsigned i = 0; i < EXCHANGE_QUESTIONS_MAX; i++)
         epoch_free(background->questions[i].epoch);
-    while (background->batches)
-        repair_batch_free(background, background->batches);
+    while (!LIST_EMPTY(&background->batches))
+        repair_batch_free(background, LIST_FIRST(&background->batches));
 }

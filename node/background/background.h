@@ -76,7 +76,7 @@ struct background {
     struct partner *partners;        /* by index in the layout */
     uint64_t synced, synced_ms; /* the last write that was synced; when that was new, or the last */
     struct question questions[EXCHANGE_QUESTIONS_MAX];
-    struct repair_batch *batches;
+    LIST_HEAD(, repair_batch) batches;
     struct map handoffs;    /* peer_key: struct handoff */
     uint64_t hints_wake_ms; /* when a batch may be due; 0: none is */
     struct map redirects;   /* hints that get other targets, by position */
@@ -84,7 +84,7 @@ struct background {
     struct handover handover;
     struct reporting reporting;
     struct purge *purge; /* NULL until the node serves */
-    struct strip_batch *strips;
+    LIST_HEAD(, strip_batch) strips;
     uint64_t purged_ms; /* its last tick */
     struct reclaiming reclaiming;
 };

@@ -16,7 +16,7 @@ enum { STRIPS_TOGETHER = 32 };
 
 /* Records that lose their old metadata for one question. */
 struct strip_batch {
-    struct strip_batch *next;
+    LIST_ENTRY(strip_batch) in_list;
     struct asker asker;
     struct purge_answer answer;
     unsigned begun, ended;
@@ -94,13 +94,9 @@ static void send_purge_answer(struct background *background, struct asker asker,
         take_purge_answer(background, (unsigned)asker.id, answer);
 }
 
-static void strip_batch_free(struct background *background, struct strip_batch *batch)
+static void strip_batch_free(struct strip_batch *batch)
 {
-    struct strip_batch **at = &background->strips;
-
-    while (*at != batch)
-        at = &(*at)->next;
-    *at = batch->next;
+    LIST_REMOVE(batch, in_list);
     buffer_fini(&batch->answer.bytes);
     mem_free(batch);
 }
@@ -137,7 +133,7 @@ static void strip_run(void *owner, struct replica_op *op, int outcome,
     if (++batch->ended < batch->begun)
         return;
     send_purge_answer(background, batch->asker, buffer_bytes(&answer->bytes));
-    strip_batch_free(background, batch);
+    strip_batch_free(batch);
 }
 
 /* Takes the answer's bytes. */
@@ -147,10 +143,9 @@ static void begin_strips(struct background *background, struct asker asker,
     struct strip_batch *batch = mem_alloc(sizeof(*batch));
 
     assert(answer->count > 0 && answer->count <= PURGE_BATCH_MAX);
-    batch->next = background->strips;
+    LIST_INSERT_HEAD(&background->strips, batch, in_list);
     batch->asker = asker;
     batch->answer = *answer;
-    background->strips = batch;
     for (unsigned i = 0; i < STRIPS_TOGETHER && i < answer->count; i++) {
         batch->ops[i] = (struct strip_op){
             .op = {.key.nameless = true, .exclusive = true, .run = strip_run, .owner = background},
@@ -275,7 +270,7 @@ struct purge_status purging_status(const struct background *background)
 
 void purging_fini(struct background *background)
 {
-    while (background->strips)
-        strip_batch_free(background, background->strips);
+    while (!LIST_EMPTY(&background->strips))
+        strip_batch_free(LIST_FIRST(&background->strips));
     purge_free(background->purge);
 }

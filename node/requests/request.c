@@ -53,7 +53,7 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     struct request *request = requests->free_request;
 
     if (request) {
-        requests->free_request = request->next;
+        requests->free_request = TAILQ_NEXT(request, in_all);
         requests->free_count--;
         mem_prefetch(request->block.data, MIN(message.size, request->block.capacity));
         request_prefetch(requests->free_request, decoded->method);
@@ -70,10 +70,7 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     request->admission.charged = charge;
     request->begun_us = requests->env->now_us;
     request_charge(requests, request, charge);
-    request->next = requests->first;
-    if (requests->first)
-        requests->first->previous = request;
-    requests->first = request;
+    TAILQ_INSERT_TAIL(&requests->all, request, in_all);
     requests->count++;
     overload_began(&requests->overload);
     options_apply_defaults(requests, request);
@@ -155,12 +152,7 @@ void request_memory_free(struct request *request)
 static void request_free(struct requests *requests, struct request *request)
 {
     assert(request->answered && request->busy == 0);
-    if (request->previous)
-        request->previous->next = request->next;
-    else
-        requests->first = request->next;
-    if (request->next)
-        request->next->previous = request->previous;
+    TAILQ_REMOVE(&requests->all, request, in_all);
     requests->count--;
     epoch_free(request->place.epoch);
     assert(requests->env->request_bytes >= request->held);
@@ -175,7 +167,7 @@ static void request_free(struct requests *requests, struct request *request)
     recycle_buffer(&request->block);
     recycle_buffer(&request->object);
     recycle_buffer(&request->body);
-    request->next = requests->free_request;
+    TAILQ_NEXT(request, in_all) = requests->free_request;
     requests->free_request = request;
     requests->free_count++;
 }

@@ -55,11 +55,11 @@ struct request {
     uint64_t held;    /* bytes counted in env->request_bytes, objects too, until it is freed */
     uint16_t busy;    /* the own store is reading for it: it may not be freed */
     bool answered;
-    bool done;           /* it is freed when it is no longer busy */
-    bool half_told;      /* its stage was told that half of the timeout has passed */
-    bool has_context;    /* `context` is valid */
-    bool forwarded_here; /* another node has forwarded it */
-    struct request *next, *previous;
+    bool done;                   /* it is freed when it is no longer busy */
+    bool half_told;              /* its stage was told that half of the timeout has passed */
+    bool has_context;            /* `context` is valid */
+    bool forwarded_here;         /* another node has forwarded it */
+    TAILQ_ENTRY(request) in_all; /* a free request uses only the link to the next one */
 
     /* An operation that never enters a stage leaves that part all zeroes. */
     struct request_admission admission;

@@ -184,7 +184,7 @@ void requests_reply(struct requests *requests, const struct call_for *call,
     assert(!request->done);
     __builtin_prefetch(request_writes(request) ? request->body.data
                                                : request->read_quorum.first_reply.data);
-    request_prefetch(request->previous, request->method); /* it began next */
+    request_prefetch(TAILQ_NEXT(request, in_all), request->method); /* it began next */
     if (call->kind == CALL_FORWARD) {
         request->forwarding.call = NULL;
         next = forwarding_reply(requests, request, message);
@@ -327,6 +327,7 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
                                   .peers = replica->peers,
                                   .replica = replica,
                                   .clients = clients};
+    TAILQ_INIT(&requests->all);
     TAILQ_INIT(&requests->queued);
     TAILQ_INIT(&requests->unwritten);
     TAILQ_INIT(&requests->unsynced);
@@ -336,15 +337,15 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
 
 void requests_fini(struct requests *requests)
 {
-    while (requests->first) {
-        requests->first->answered = true;
-        requests->first->busy = 0;
-        request_release(requests, requests->first);
-    }
-    while (requests->free_request) {
-        struct request *request = requests->free_request;
+    struct request *request;
 
-        requests->free_request = request->next;
+    while ((request = TAILQ_FIRST(&requests->all))) {
+        request->answered = true;
+        request->busy = 0;
+        request_release(requests, request);
+    }
+    while ((request = requests->free_request)) {
+        requests->free_request = TAILQ_NEXT(request, in_all);
         request_memory_free(request);
     }
     assert(requests->count == 0);

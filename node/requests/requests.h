@@ -23,7 +23,8 @@ struct requests {
     struct replica *replica;
     struct clients *clients;
 
-    struct request *first, *free_request; /* both chained by `next` */
+    struct request_queue all; /* oldest first */
+    struct request *free_request;
     unsigned count, free_count;
     struct request_queue queued; /* not begun: others must be answered first */
     unsigned queued_count;
