@@ -16,7 +16,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
     replica_enter_epoch(&node->replica);
     node->epochs.ended = node->epochs.copied = (struct sync_wait){0};
     if (changed) {
-        requests_set_leaving(&node->requests, false);
+        node->requests.leaving = false;
         (void)snprintf(node->env.cluster_id, sizeof(node->env.cluster_id), "%016" PRIx64,
                        epoch->cluster);
         peers_follow_layout(&node->peers);
@@ -59,9 +59,8 @@ static bool has_drained(struct node *node)
     assert(self >= 0);
     if (!node->background.handover.done || store_hints_count(node->replica.store, 0) > 0)
         return false;
-    requests_set_leaving(&node->requests, epoch->stage == EPOCH_STABLE &&
-                                              epoch->goals[self].leaving &&
-                                              epoch->from->members[self].weight == 0);
+    node->requests.leaving = epoch->stage == EPOCH_STABLE && epoch->goals[self].leaving &&
+                             epoch->from->members[self].weight == 0;
     return !node->requests.leaving || node->requests.count == 0;
 }
 

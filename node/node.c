@@ -357,8 +357,3 @@ uint64_t node_hint_count(const struct node *node)
 {
     return node->replica.store ? store_hints_count(node->replica.store, 0) : 0;
 }
-
-uint64_t node_id(const struct node *node)
-{
-    return node->env.config.node_id;
-}

@@ -44,4 +44,3 @@ void node_top_samples(const struct node *node, struct buffer *samples); /* node/
 const struct layout *node_layout(const struct node *node); /* NULL: none yet */
 bool node_serving(const struct node *node);
 uint64_t node_hint_count(const struct node *node);
-uint64_t node_id(const struct node *node);

@@ -94,9 +94,7 @@ static void ask_owner(struct listing *listing, struct gather *gather, unsigned i
 {
     struct gather_owner *owner = &gather->owners[index];
     struct peer *peer = peer_of_owner(listing, gather, owner->member);
-    struct message message = {.kind = MESSAGE_LIST,
-
-                              .payload = buffer_bytes(&gather->question)};
+    struct message message = {.kind = MESSAGE_LIST, .payload = buffer_bytes(&gather->question)};
 
     assert(!owner->call);
     cluster_stamp(gather->epoch, &message);

@@ -50,6 +50,13 @@ int replica_erase(struct replica *replica, const struct tree_item *items, unsign
     return r;
 }
 
+static struct bytes encode_local(struct replica *replica)
+{
+    buffer_clear(&replica->env->scratch);
+    object_encode(&replica->local, &replica->env->scratch);
+    return buffer_bytes(&replica->env->scratch);
+}
+
 int replica_strip(struct replica *replica, const struct store_record *found, uint64_t wall_ms)
 {
     struct object *object = &replica->local;
@@ -64,9 +71,7 @@ int replica_strip(struct replica *replica, const struct store_record *found, uin
     (void)object_expire_last_writes(object, wall_ms);
     if (version_vector_counter(&object->clock, record.mint) == 0)
         record.mint = (struct actor){0}; /* its counter would begin at 1 again */
-    buffer_clear(&replica->env->scratch);
-    object_encode(object, &replica->env->scratch);
-    record.object = buffer_bytes(&replica->env->scratch);
+    record.object = encode_local(replica);
     record.essential = replica_makes_room(object);
     return replica_write(replica, &record);
 }
@@ -85,9 +90,7 @@ int replica_reclaim(struct replica *replica, const struct store_record *found, u
         store_note_unexpired(replica->store, found);
         return STORE_E_ABSENT;
     }
-    buffer_clear(&replica->env->scratch);
-    object_encode(object, &replica->env->scratch);
-    record.object = buffer_bytes(&replica->env->scratch);
+    record.object = encode_local(replica);
     if (!store_has_room_to_reclaim(replica->store, record.object.size))
         return STORE_E_FULL;
     record.essential = true; /* even with live siblings, it takes the place of a larger one */
@@ -219,17 +222,6 @@ bool replica_may_replace(struct replica *replica, struct bytes successor)
     return true;
 }
 
-/* The merged object, encoded. If the peer's object covers the local one, its bytes are reused. */
-static struct bytes merged_bytes(struct replica *replica, enum object_order order,
-                                 struct bytes incoming)
-{
-    if (order == OBJECT_OLDER)
-        return incoming;
-    buffer_clear(&replica->env->scratch);
-    object_encode(&replica->local, &replica->env->scratch);
-    return buffer_bytes(&replica->env->scratch);
-}
-
 int replica_merge(struct replica *replica, struct replica_merge *merge,
                   const struct store_record *found)
 {
@@ -274,7 +266,8 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     if (!object_fits(merged))
         return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */
     record.essential = replica_makes_room(merged);
-    record.object = merged_bytes(replica, order, merge->object);
+    /* If the peer's object covers the local one, its bytes are reused. */
+    record.object = order == OBJECT_OLDER ? merge->object : encode_local(replica);
     r = replica_write(replica, &record);
     merge->changed = r == 0;
     return r;

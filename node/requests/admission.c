@@ -100,15 +100,6 @@ static int64_t retry_after_ms(enum rpc_error error)
     return error == RPC_NOT_READY ? RETRY_LATER_MS : -1;
 }
 
-/* The same for a request that hops to another local loop. */
-static enum rpc_error hop_admission(const struct requests *requests, uint64_t charge,
-                                    struct why *ret_why)
-{
-    if (!is_full(requests, charge))
-        return RPC_OK;
-    return refuse_full(requests, ret_why);
-}
-
 /* The local loop that has the request's key. NULL: this loop, or there is no layout yet. */
 static struct peer *hop_target(struct requests *requests, const struct rpc_request *request)
 {
@@ -248,11 +239,6 @@ static bool is_blind(const struct request *request, const struct rpc_options *op
            !request->operation->needs_read(options);
 }
 
-void requests_set_leaving(struct requests *requests, bool leaving)
-{
-    requests->leaving = leaving;
-}
-
 void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
                      enum rpc_error error, const char *why)
 {
@@ -271,11 +257,13 @@ void requests_begin(struct requests *requests, struct client *client,
     uint64_t charge = event->bytes.size + REQUEST_OVERHEAD_BYTES;
     struct peer *hop = requests->leaving ? NULL : hop_target(requests, decoded);
     struct why why;
-    enum rpc_error error;
+    enum rpc_error error = RPC_OK;
     struct request *request;
 
-    error = hop ? hop_admission(requests, charge, &why)
-                : admission(requests, decoded, charge, client_times(client), &why);
+    if (!hop)
+        error = admission(requests, decoded, charge, client_times(client), &why);
+    else if (is_full(requests, charge)) /* the loop that has the key checks the rest */
+        error = refuse_full(requests, &why);
     if (error != RPC_OK) {
         requests_refuse(requests, event->from, decoded, error, why.text);
         return;

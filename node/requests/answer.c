@@ -219,15 +219,3 @@ void answer_pack_context(const struct requests *requests, const struct request *
     context_token_encode(&requests->env->keys, request->bucket, request->key, context, buffer);
     context_clear(context);
 }
-
-uint32_t answer_count_siblings(const struct requests *requests, const struct object *object)
-{
-    const struct version *few[FEW_VERSIONS], **shown = few;
-    CLEANUP(mem_freep) const struct version **more = NULL;
-
-    if (object->version_count > ARRAY_SIZE(few)) {
-        more = mem_alloc(object->version_count * sizeof(struct version *));
-        shown = more;
-    }
-    return object_shown(object, requests->env->wall_ms, false, shown);
-}

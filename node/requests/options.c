@@ -29,9 +29,7 @@ static bool resolve_option(struct requests *requests, struct request *request,
     if (!(request->options.set & option))
         resolved = MIN(resolved, (int32_t)request->n);
     if (resolved < least || resolved > (int32_t)request->n) {
-        struct rpc_details details = RPC_NOT_APPLIED;
-
-        request_fail(requests, request, RPC_BAD_REQUEST, &details,
+        request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
                      "`%s` is %d; it must be %d to %u, the number of copies of the key (n)",
                      row->name, resolved, least, request->n);
         return false;
@@ -74,7 +72,6 @@ void options_for_other_owners(const struct request *request, struct write_option
 
 bool options_open_context(struct requests *requests, struct request *request)
 {
-    struct rpc_details details = RPC_NOT_APPLIED;
     int r;
 
     if (!request->options.context.data)
@@ -83,10 +80,10 @@ bool options_open_context(struct requests *requests, struct request *request)
                              request->options.context, &request->context);
     request->has_context = r == 0;
     if (r == CONTEXT_TOKEN_E_EXPIRED) {
-        request_fail(requests, request, RPC_CONTEXT_EXPIRED, &details,
+        request_fail(requests, request, RPC_CONTEXT_EXPIRED, &RPC_NOT_APPLIED,
                      "the context was made under a key that is gone; read again");
     } else if (r != 0) {
-        request_fail(requests, request, RPC_BAD_REQUEST, &details,
+        request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
                      "`context` is not one that this cluster gave out for this bucket and key");
     }
     return r == 0;

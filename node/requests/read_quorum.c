@@ -143,17 +143,7 @@ static int next_fallback(const struct read_quorum *read)
 
 bool read_quorum_shows(const struct read_quorum *read)
 {
-    const struct version *inline_shown[64];
-    const struct version **shown = inline_shown;
-    CLEANUP(mem_freep) const struct version **more = NULL;
-
-    if (read->merged.version_count == 0)
-        return false;
-    if (read->merged.version_count > ARRAY_SIZE(inline_shown)) {
-        more = mem_alloc(read->merged.version_count * sizeof(struct version *));
-        shown = more;
-    }
-    return object_shown(&read->merged, read->options.wall_ms, read->options.lww, shown) > 0;
+    return object_shown_count(&read->merged, read->options.wall_ms, read->options.lww) > 0;
 }
 
 unsigned read_quorum_counted(const struct read_quorum *read)
@@ -485,7 +475,6 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
                       struct read_effects *ret_effects)
 {
     enum read_outcome lack;
-    bool waiting = true;
     unsigned pending = 0;
 
     ret_effects->ask_count = 0;
@@ -516,10 +505,8 @@ void read_quorum_step(struct read_quorum *read, const struct read_event *event,
         } else if (event->kind == READ_DEADLINE) {
             conclude(read, lack == READ_E_UNAVAILABLE || lack == READ_OK ? READ_E_TIMEOUT : lack,
                      ret_effects);
-        } else {
-            waiting = ask_more(read, lack, tally, event->now_us, ret_effects);
-            if (!waiting)
-                conclude(read, lack, ret_effects);
+        } else if (!ask_more(read, lack, tally, event->now_us, ret_effects)) {
+            conclude(read, lack, ret_effects);
         }
     }
     for (unsigned i = 0; i < read->count; i++)

@@ -146,8 +146,6 @@ struct buffer *answer_begin(struct requests *requests, const struct request *req
 /* Packs "values", or with `head` "siblings" and "sizes". */
 void answer_pack_values(struct requests *requests, const struct request *request,
                         const struct object *object, struct buffer *buffer);
-/* The number of values that a get would show: without expired and deleted versions. */
-uint32_t answer_count_siblings(const struct requests *requests, const struct object *object);
 /* The context that covers the object, for answer_pack_context. NULL: the object is too large. */
 struct context *answer_context(struct requests *requests, const struct object *object);
 /* Packs "context"; nil for NULL. */

@@ -60,7 +60,6 @@ void requests_begin_queued(struct requests *requests); /* as far as there is roo
 /* Tells the client why its request is not begun. */
 void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
                      enum rpc_error error, const char *why);
-void requests_set_leaving(struct requests *requests, bool leaving);
 void requests_heal(struct requests *requests, struct damaged_key damaged);
 
 /* What became of a call: ARRIVAL_REPLY, ARRIVAL_LOST, ARRIVAL_DOWN. */

@@ -121,12 +121,8 @@ static void stand_in(struct write_quorum *write, unsigned owner, uint64_t now_us
 static void on_start(struct write_quorum *write, uint64_t now_us, struct write_effects *effects)
 {
     assert(effects->ask_count == 0);
-    if (write->self < write->owner_count) {
-        send_copy(write, write->self, -1, now_us, effects);
-    } else {
-        send_copy(write, write->self, 0, now_us,
-                  effects); /* keeps it for every owner; stands for one */
-    }
+    /* A coordinating fallback keeps the write for every owner, and stands for one. */
+    send_copy(write, write->self, write->self < write->owner_count ? -1 : 0, now_us, effects);
     for (unsigned i = 0; i < write->owner_count; i++) {
         if (write->targets[i].state != WRITE_UNASKED)
             continue;

@@ -18,7 +18,7 @@ static void describe(struct requests *requests, struct request *request,
 {
     unsigned entries;
 
-    request->writing.siblings = answer_count_siblings(requests, object);
+    request->writing.siblings = object_shown_count(object, requests->env->wall_ms, false);
     buffer_clear(&request->body);
     entries = request->operation->describe(requests, request, object, &request->body);
     if (request->options.return_body)

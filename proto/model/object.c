@@ -393,6 +393,16 @@ unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
     return count;
 }
 
+unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool lww)
+{
+    const struct version *few[16];
+    CLEANUP(mem_freep) const struct version **more = NULL;
+
+    if (object->version_count > ARRAY_SIZE(few))
+        more = mem_alloc(object->version_count * sizeof(struct version *));
+    return object_shown(object, wall_ms, lww, more ? more : few);
+}
+
 void object_strip(struct object *object)
 {
     unsigned kept = 0;

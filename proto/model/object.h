@@ -134,6 +134,7 @@ void object_bury(struct object *object, const struct request_id *id);
  * highest (stamp, dot), chosen before expiry is looked at. Returns how many. */
 unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
                       const struct version **ret_shown);
+unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool lww);
 size_t object_value_bytes(const struct object *object); /* sum of the live values' sizes */
 
 /* Canonical bytes (object_codec.c): equal objects have equal bytes, and no others. object_decode

@@ -131,10 +131,10 @@ static void read_on(struct store_copy *copy, struct store_reader *reader)
     uint8_t *data;
     ssize_t got;
 
-    store_copy_want(copy, &offset, &size);
+    store_scan_want(&copy->scan, &offset, &size);
     data = mem_resize(NULL, size, 1);
     got = store_reader_read(reader, copy->segment, offset, size, data);
-    store_copy_feed(copy, bytes_of(data, (size_t)MAX(got, 0)), got < 0 ? (int)-got : 0);
+    store_scan_feed(&copy->scan, bytes_of(data, (size_t)MAX(got, 0)), got < 0 ? (int)-got : 0);
     mem_free(data);
 }
 

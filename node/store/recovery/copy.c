@@ -40,16 +40,6 @@ int store_copy_next(struct store_copy *copy, struct store_record *ret_record, bo
     }
 }
 
-void store_copy_want(const struct store_copy *copy, uint64_t *ret_offset, uint64_t *ret_size)
-{
-    store_scan_want(&copy->scan, ret_offset, ret_size);
-}
-
-void store_copy_feed(struct store_copy *copy, struct bytes bytes, int error)
-{
-    store_scan_feed(&copy->scan, bytes, error);
-}
-
 void store_copy_fini(struct store_copy *copy)
 {
     store_scan_fini(&copy->scan);

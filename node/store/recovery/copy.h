@@ -4,12 +4,12 @@
  * into other stores. Pure: the caller reads the files.
  *
  *     for each segment: store_copy_begin; then store_copy_next until STORE_COPY_E_END, and after
- *     STORE_COPY_E_READ read what store_copy_want says and give it to store_copy_feed. */
+ *     STORE_COPY_E_READ read what store_scan_want says of `scan` and give it to store_scan_feed. */
 #pragma once
 
 #include "node/store/recovery/scan.h"
 
-struct store_copy { /* private; all zeroes at first */
+struct store_copy { /* private but for `scan`; all zeroes at first */
     const struct store *from;
     uint64_t segment;
     struct store_scan scan;
@@ -24,6 +24,4 @@ void store_copy_begin(struct store_copy *copy, const struct store *from,
  * they would hide. */
 MUST_CHECK int store_copy_next(struct store_copy *copy, struct store_record *ret_record,
                                bool *ret_readable);
-void store_copy_want(const struct store_copy *copy, uint64_t *ret_offset, uint64_t *ret_size);
-void store_copy_feed(struct store_copy *copy, struct bytes bytes, int error);
 void store_copy_fini(struct store_copy *copy);

@@ -90,11 +90,11 @@ static void read_on(struct store_copy *copy, const struct disk *disk)
     uint64_t offset, size;
     struct bytes bytes;
 
-    store_copy_want(copy, &offset, &size);
+    store_scan_want(&copy->scan, &offset, &size);
     if (disk_read(disk, copy->segment, offset, size, &bytes))
-        store_copy_feed(copy, bytes, 0);
+        store_scan_feed(&copy->scan, bytes, 0);
     else
-        store_copy_feed(copy, bytes_of(NULL, 0), ENOENT);
+        store_scan_feed(&copy->scan, bytes_of(NULL, 0), ENOENT);
 }
 
 static void copy_segment(struct resharding *resharding, struct inspection *inspection,

@@ -269,7 +269,7 @@ static void test_a_peer_with_another_number_of_loops_was_not_just_paused(void **
 
     (void)pause_peer(f);
     node = f->rig.machines[KEEPER].node;
-    member = *cluster_find(&node->cluster, node_id(f->rig.machines[AWAY].node));
+    member = *cluster_find(&node->cluster, f->rig.machines[AWAY].node->env.config.node_id);
     member.meta.loops = 2;
     node->env.effects = &effects;
     peers_member(&node->peers, &member);
