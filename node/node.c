@@ -343,16 +343,6 @@ const struct buffer_limits *node_buffer_limits(const struct node *node)
     return &node->env.limits;
 }
 
-const struct layout *node_layout(const struct node *node)
-{
-    return node->cluster.layout;
-}
-
-bool node_serving(const struct node *node)
-{
-    return node->env.phase == NODE_SERVING;
-}
-
 uint64_t node_hint_count(const struct node *node)
 {
     return node->replica.store ? store_hints_count(node->replica.store, 0) : 0;

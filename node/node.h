@@ -40,7 +40,5 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 void node_status(const struct node *node, struct buffer *packed);
 void node_top_samples(const struct node *node, struct buffer *samples); /* node/clients/top.h */
 
-/* For the simulator's checkers and the tests: what this node holds, without asking the network. */
-const struct layout *node_layout(const struct node *node); /* NULL: none yet */
-bool node_serving(const struct node *node);
+/* For the simulator's checkers and the tests. */
 uint64_t node_hint_count(const struct node *node);

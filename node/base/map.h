@@ -18,7 +18,8 @@ struct map {                  /* all zeroes: empty */
 
 void *map_get(const struct map *map, uint64_t key); /* NULL: not in it */
 void map_set(struct map *map, uint64_t key, void *value);
-void *map_remove(struct map *map, uint64_t key); /* what was there, or NULL */
+void *map_remove(struct map *map, uint64_t key);         /* what was there, or NULL */
+void *map_next(const struct map *map, unsigned *cursor); /* for MAP_FOR_EACH; NULL: the end */
 void map_fini(struct map *map);
 void map_free_values(struct map *map); /* and then map_fini */
 
@@ -26,4 +27,3 @@ void map_free_values(struct map *map); /* and then map_fini */
 #define MAP_FOR_EACH(type, name, map)                                                              \
     for (unsigned name##_cursor = 0; name##_cursor != UINT32_MAX; name##_cursor = UINT32_MAX)      \
         for (type * name; (name = map_next(map, &name##_cursor));) /* NOLINT(bugprone-macro-*) */
-void *map_next(const struct map *map, unsigned *cursor);           /* NULL at the end */

@@ -121,7 +121,7 @@ static enum request_next change_object(struct requests *requests, struct request
     const uint64_t wall_ms = MIN(requests->env->wall_ms, requests->peers->clocks.latest_ms);
     enum request_next next;
 
-    replica_clear_news(replica);
+    buffer_clear(&replica->news);
     if (request->has_context)
         replica_check_evidence(replica, change->record, object, &request->context.clock);
     if (request->reading.started)

@@ -72,7 +72,7 @@ void store_free(struct store *store)
     }
     store_recovery_free(store->recovery);
     store_compaction_fini(&store->compaction);
-    store_checkpoint_fini(&store->checkpoint);
+    buffer_fini(&store->checkpoint.object);
     store_scan_fini(&store->scrub.scan);
     store_writer_fini(&store->writer);
     store_hints_fini(&store->hints);

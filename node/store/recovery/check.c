@@ -7,10 +7,7 @@
 
 enum { LINE_SIZE_MAX = 256 };
 
-static void line(struct buffer *text, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-static void line(struct buffer *text, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void line(struct buffer *text, const char *format, ...)
 {
     char bytes[LINE_SIZE_MAX];
     va_list arguments;
@@ -24,24 +21,14 @@ static void line(struct buffer *text, const char *format, ...)
     buffer_append_u8(text, '\n');
 }
 
-static const char *fault_text(enum store_fault fault)
-{
-    switch (fault) {
-    case STORE_FAULT_TORN:
-        return "an unfinished write: nothing is lost";
-    case STORE_FAULT_RECORD:
-        return "a damaged value: its key is known";
-    case STORE_FAULT_RANGE:
-        return "damaged records: their keys are not known";
-    case STORE_FAULT_MISSING:
-        return "the segment is missing";
-    case STORE_FAULT_SUPERSEDED:
-        return "damaged, but written again elsewhere: nothing is lost";
-    case STORE_FAULT_HOLE:
-        return "writes that a machine crash took before they were synced";
-    }
-    return "unknown";
-}
+static const char *const fault_texts[] = {
+    [STORE_FAULT_TORN] = "an unfinished write: nothing is lost",
+    [STORE_FAULT_RECORD] = "a damaged value: its key is known",
+    [STORE_FAULT_RANGE] = "damaged records: their keys are not known",
+    [STORE_FAULT_MISSING] = "the segment is missing",
+    [STORE_FAULT_SUPERSEDED] = "damaged, but written again elsewhere: nothing is lost",
+    [STORE_FAULT_HOLE] = "writes that a machine crash took before they were synced",
+};
 
 bool store_check_report(const struct store *store, struct buffer *text)
 {
@@ -59,7 +46,7 @@ bool store_check_report(const struct store *store, struct buffer *text)
     line(text, "unfinished  %" PRIu64 " bytes", status.torn_bytes);
     for (unsigned i = 0; (damage = store_damage(store, i)) != NULL; i++) {
         line(text, "segment %016" PRIx64 " offset %" PRIu64 " size %" PRIu64 ": %s",
-             damage->segment, damage->offset, damage->size, fault_text(damage->fault));
+             damage->segment, damage->offset, damage->size, fault_texts[damage->fault]);
     }
     if (status.refused) {
         line(text,

@@ -13,11 +13,6 @@ enum {
     STOP_AHEAD_BYTES = 64 << 20, /* no client needs the disk any more */
 };
 
-void store_checkpoint_fini(struct store_checkpoint *checkpoint)
-{
-    buffer_fini(&checkpoint->object);
-}
-
 uint64_t store_checkpoint_bytes(const struct store *store)
 {
     return store->index.count * CHECKPOINT_ENTRY_SIZE +

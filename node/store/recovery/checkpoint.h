@@ -69,7 +69,6 @@ struct store_checkpoint {
 struct store;
 struct effects;
 
-void store_checkpoint_fini(struct store_checkpoint *checkpoint);
 /* At the end of every turn, when the log's batch was emitted. */
 void store_checkpoint_turn(struct store *store, struct effects *effects);
 uint64_t store_checkpoint_bytes(const struct store *store); /* about: what one takes on disk */

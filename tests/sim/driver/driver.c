@@ -45,7 +45,7 @@ bool driver_serving(const struct machine *machine)
     bool serving = machine->running;
 
     for (unsigned i = MACHINE_LOOP; i < part_count(machine) && serving; i++)
-        serving = node_serving(machine->parts[i].node);
+        serving = machine->parts[i].node->env.phase == NODE_SERVING;
     return serving;
 }
 

@@ -2,6 +2,7 @@
  *
  * Key rotation. The simulated network does not encrypt. The driver checks what encryption needs
  * instead: after each step that a node accepts, every node has every other node's primary key. */
+#include "node/machine.h"
 #include "proto/crypto/key_ring.h"
 #include "tests/sim/driver/parts.h"
 
@@ -71,7 +72,7 @@ bool driver_rotate(struct driver *driver, unsigned index)
     char why[NODE_ERROR_SIZE];
 
     if (!machine->running || driver_frozen(driver, machine) ||
-        !node_layout(machine->parts[MACHINE_LOOP].node) ||
+        !machine->parts[MACHINE_LOOP].node->cluster.layout ||
         !control_allows_keys(machine->parts[MACHINE_CONTROL].control, ids, count, why))
         return false;
     machine->key_step++;

@@ -252,7 +252,7 @@ static int teardown(void **state)
 
 static void key_of_loop(const struct fixture *f, unsigned loop, char ret_key[static 16])
 {
-    const struct layout *layout = node_layout(f->nodes[0]);
+    const struct layout *layout = f->nodes[0]->cluster.layout;
     uint64_t position;
 
     for (unsigned i = 0;; i++) {
@@ -374,7 +374,7 @@ static void test_a_peers_request_never_hops(void **state)
         unsigned loop = i / 2; /* the second one is that of the key */
         struct message message = {.kind = MESSAGE_FORWARD,
                                   .flags = i % 2 ? MESSAGE_HOP : 0,
-                                  .cluster_id = node_layout(f->nodes[0])->digest,
+                                  .cluster_id = f->nodes[0]->cluster.layout->digest,
                                   .timeout_ms = 1000};
         struct effects effects = {0};
 
@@ -463,7 +463,7 @@ static void test_the_layout_is_that_of_any_part_that_served(void **state)
     make(f, states);
     serve(f);
     for (unsigned i = 0; i < LOOPS; i++)
-        assert_int_equal(node_layout(f->nodes[i])->digest, served->digest);
+        assert_int_equal(f->nodes[i]->cluster.layout->digest, served->digest);
 }
 
 int main(void)

@@ -12,7 +12,7 @@ static void assert_waits(const struct fixture *f, unsigned machine, const char *
 {
     char why[NODE_ERROR_SIZE];
 
-    assert_false(node_serving(f->rig.machines[machine].node));
+    assert_false(f->rig.machines[machine].node->env.phase == NODE_SERVING);
     assert_false(node_ready(f->rig.machines[machine].node, why));
     if (!strstr(why, words))
         fail_msg("\"%s\" does not say \"%s\"", why, words);
@@ -37,7 +37,7 @@ static void test_nobody_serves_under_a_layout_that_leaves_it_out(void **state)
     f->rig.machines[0].alone = true;
     node_rig_start(&f->rig, 0);
     node_rig_run(&f->rig, FORM_MS);
-    assert_true(node_serving(f->rig.machines[0].node));
+    assert_true(f->rig.machines[0].node->env.phase == NODE_SERVING);
     node_rig_start(&f->rig, 1);
     node_rig_start(&f->rig, 2);
     node_rig_run(&f->rig, FORM_MS);
@@ -47,7 +47,7 @@ static void test_nobody_serves_under_a_layout_that_leaves_it_out(void **state)
 
     start_empty(f, 0, false);
     for (unsigned i = 0; i < 3; i++)
-        assert_true(node_serving(f->rig.machines[i].node));
+        assert_true(f->rig.machines[i].node->env.phase == NODE_SERVING);
 }
 
 static bool note_asked(void *asked, unsigned from, unsigned to, const struct message *message)
@@ -91,13 +91,13 @@ static void test_a_node_that_lost_all_learns_its_layout(void **state)
     node_rig_kill(&f->rig, 1);
     f->rig.cut[0][2] = true; /* or that member would call it back */
     start_empty(f, 0, true);
-    assert_true(node_serving(f->rig.machines[0].node));
+    assert_true(f->rig.machines[0].node->env.phase == NODE_SERVING);
     f->rig.cut[1][2] = true;
     start_empty(f, 1, false);
     assert_waits(f, 1, "if alpha formed a cluster");
     f->rig.cut[1][2] = false;
     node_rig_run(&f->rig, FORM_MS);
-    assert_true(node_serving(f->rig.machines[1].node));
+    assert_true(f->rig.machines[1].node->env.phase == NODE_SERVING);
     assert_int_equal(f->rig.machines[1].node->cluster.layout->member_count, 3);
 }
 
@@ -108,7 +108,7 @@ static void test_what_passes_at_once_is_not_called_a_conflict(void **state)
 
     form(f, 3, 3);
     start_empty(f, 1, false);
-    assert_true(node_serving(f->rig.machines[1].node));
+    assert_true(f->rig.machines[1].node->env.phase == NODE_SERVING);
     assert_int_equal(f->rig.machines[1].conflicts, 0);
 }
 
@@ -125,7 +125,7 @@ static void test_a_store_is_served_under_the_layout_that_filled_it(void **state)
     f->rig.machines[0].alone = true;
     node_rig_start(&f->rig, 0);
     node_rig_run(&f->rig, FORM_MS);
-    assert_true(node_serving(f->rig.machines[0].node));
+    assert_true(f->rig.machines[0].node->env.phase == NODE_SERVING);
     assert_int_equal(f->rig.machines[0].node->cluster.layout->member_count, 3);
 }
 
@@ -165,7 +165,7 @@ static void restart_cut_off(struct fixture *f)
     f->rig.machines[1].frozen = f->rig.machines[2].frozen = true;
     node_rig_start(&f->rig, 0);
     node_rig_run(&f->rig, 10);
-    assert_true(node_serving(f->rig.machines[0].node));
+    assert_true(f->rig.machines[0].node->env.phase == NODE_SERVING);
 }
 
 static void test_requests_after_a_restart_wait_for_the_links_that_they_need(void **state)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads and their limits: in size, in number, in time. */
+#include "node/machine.h"
 #include "proto/base/memory.h"
 #include "tests/unit/support/node_fixture.h"
 
@@ -15,7 +16,7 @@ static void crowd(struct fixture *f, unsigned to, const char *key, uint64_t firs
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct object object = {0};
     struct message message = {.kind = MESSAGE_APPLY,
-                              .cluster_id = node_layout(f->rig.machines[to].node)->digest,
+                              .cluster_id = f->rig.machines[to].node->cluster.layout->digest,
                               .bucket = text("b"),
                               .key = text(key)};
 

@@ -72,7 +72,7 @@ static void test_keys_with_one_good_copy_are_fetched_first(void **state)
 {
     enum { WIPED = 1, AWAY = 3 };
     struct fixture *f = filled(state, 4);
-    const struct layout *layout = node_layout(node_of(f, 0));
+    const struct layout *layout = node_of(f, 0)->cluster.layout;
     const unsigned away = (unsigned)layout_find(layout, node_rig_id(AWAY));
     const uint64_t keys = root_of(f, WIPED).count;
     uint64_t in_danger = 0, others = 0;

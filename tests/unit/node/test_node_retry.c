@@ -185,7 +185,7 @@ static void put_and_delete(struct fixture *f, const char *key)
  * (node/replica/recent_requests.c), when marks were (id ^ position * a constant) * another. */
 static void remember_chosen_id(struct fixture *f, const char *mine, const char *other)
 {
-    const uint8_t *seed = node_layout(f->rig.machines[0].node)->parameters.ring_seed;
+    const uint8_t *seed = f->rig.machines[0].node->cluster.layout->parameters.ring_seed;
     uint64_t from = ring_position(seed, text("b"), text(mine));
     uint64_t to = ~ring_position(seed, text("b"), text(other));
     uint64_t low = from * UINT64_C(0x9e3779b97f4a7c15) ^ to * UINT64_C(0x9e3779b97f4a7c15);
@@ -444,7 +444,7 @@ static void test_an_owner_vouches_for_no_put_that_its_answer_lacks(void **state)
     const struct layout *layout;
 
     form_without_exchange(f, 2, 2);
-    layout = node_layout(f->rig.machines[0].node);
+    layout = f->rig.machines[0].node->cluster.layout;
     read.cluster_id = layout->digest;
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("older"), NULL)), "");
     node_rig_run(&f->rig, 500); /* it is on disk only */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Who may mint, and when a hint may go: the rules that lose data when they are bent. */
+#include "node/machine.h"
 #include "node/store/state_file.h"
 #include "tests/unit/support/node_fixture.h"
 
@@ -95,7 +96,7 @@ static void show_higher_counter(struct fixture *f, unsigned to, const char *key,
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct message message = {.kind = MESSAGE_APPLY,
                               .id = 99,
-                              .cluster_id = node_layout(f->rig.machines[0].node)->digest,
+                              .cluster_id = f->rig.machines[0].node->cluster.layout->digest,
                               .bucket = bytes_of_string("b"),
                               .key = bytes_of_string(key)};
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/support/node_rig.h"
 
+#include "node/machine.h"
 #include "proto/base/memory.h"
 #include "tests/unit/support/node_rig_network.h"
 
@@ -416,7 +417,7 @@ static bool all_ready(struct node_rig *rig)
     unsigned links = 0;
 
     for (unsigned i = 0; i < rig->count; i++)
-        if (!node_serving(rig->machines[i].node))
+        if (rig->machines[i].node->env.phase != NODE_SERVING)
             return false;
     for (unsigned i = 0; i < rig->link_count; i++)
         links += rig->links[i].up[0] && rig->links[i].up[1];

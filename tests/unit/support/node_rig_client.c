@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/machine.h"
 #include "proto/base/memory.h"
 #include "proto/msgpack/tree.h"
 #include "tests/unit/support/node_rig.h"
@@ -8,7 +9,7 @@
 void node_rig_key(const struct node_rig *rig, const unsigned *machines, unsigned count,
                   unsigned salt, char ret_key[static NODE_RIG_KEY_SIZE])
 {
-    const struct layout *layout = node_layout(rig->machines[0].node);
+    const struct layout *layout = rig->machines[0].node->cluster.layout;
 
     for (unsigned i = 0;; i++) {
         struct preflist list;
