@@ -16,9 +16,8 @@ static int load_files(struct node *node, char ret_error[static NODE_ERROR_SIZE])
 
     if (replica_load(&node->replica, ret_error) != 0)
         return NODE_E_CONFIG;
-    if (config->auth_file.data && !tokens_load(&node->clients, config->auth_file)) {
+    if (config->auth_file.data && !tokens_load(&node->clients, config->auth_file))
         return node_refuse(ret_error, "client_auth_file holds no tokens, or a line that is none");
-    }
     config->auth_file = config->cluster_file = config->state_file =
         bytes_of(NULL, 0); /* borrowed */
     return 0;
