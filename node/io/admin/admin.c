@@ -235,12 +235,6 @@ static void on_deadline(struct ev_loop *loop, ev_timer *watcher, int events)
 
 /* --- connections --- */
 
-static bool has_room(struct listener *listener)
-{
-    (void)listener;
-    return true;
-}
-
 /* A free slot, or else that of the oldest connection. */
 static struct admin_connection *find_slot(struct admin *admin)
 {
@@ -287,7 +281,6 @@ int admin_init(struct admin *admin, const struct address *address, const struct 
 
 void admin_start(struct admin *admin)
 {
-    admin->listener.has_room = has_room;
     admin->listener.on_accept = on_accept;
     listener_start(&admin->listener);
 }

@@ -11,7 +11,7 @@ enum { HEADER_SIZE_MAX = 512, DATE_SIZE = 64 };
 struct head {
     struct bytes rest;
     unsigned headers, hosts;
-    bool http_1_0, body;
+    bool http_1_0;
 };
 
 static bool is_token(uint8_t byte)
@@ -31,7 +31,7 @@ static struct bytes take_bytes(struct bytes *rest, size_t size)
     return taken;
 }
 
-static size_t context_token_size(struct bytes bytes)
+static size_t token_size(struct bytes bytes)
 {
     size_t size = 0;
 
@@ -101,7 +101,7 @@ static bool parse_target(struct bytes target, struct bytes *ret_path)
 static enum http_status parse_request_line(struct bytes line, struct head *head,
                                            struct http_request *request)
 {
-    struct bytes method = take_bytes(&line, context_token_size(line));
+    struct bytes method = take_bytes(&line, token_size(line));
     const uint8_t *end;
     struct bytes target;
 
@@ -140,7 +140,7 @@ static struct bytes trimmed(struct bytes value)
 static bool is_of_browser(struct bytes name, struct bytes value)
 {
     if (name_equals(name, "user-agent"))
-        return is(take_bytes(&value, context_token_size(value)), "Mozilla");
+        return is(take_bytes(&value, token_size(value)), "Mozilla");
     return name_equals(name, "accept-language") || name_equals(name, "origin") ||
            name_equals(name, "referer");
 }
@@ -148,7 +148,7 @@ static bool is_of_browser(struct bytes name, struct bytes value)
 static enum http_status parse_header(struct bytes line, struct head *head,
                                      struct http_request *request)
 {
-    struct bytes name = take_bytes(&line, context_token_size(line));
+    struct bytes name = take_bytes(&line, token_size(line));
 
     if (name.size == 0 || line.size == 0 || line.data[0] != ':')
         return HTTP_BAD_REQUEST; /* folded lines too: they are obsolete, and ambiguous */
@@ -176,7 +176,7 @@ static int refuse_with(enum http_status status, enum http_status *ret_status)
 /* A request line that has not arrived whole may be seen to be none. */
 static bool may_begin(struct bytes begun)
 {
-    size_t method = context_token_size(begun);
+    size_t method = token_size(begun);
 
     return method == begun.size || (method > 0 && begun.data[method] == ' ') ||
            (begun.size == 1 && begun.data[0] == '\r');

@@ -8,7 +8,6 @@
 
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include <ini.h>
@@ -26,12 +25,6 @@ struct file_reader {
     unsigned line;
     char *errors; /* "": none */
 };
-
-static void file_source(const struct file_reader *reader, char *text, struct source *ret_source)
-{
-    (void)snprintf(text, CONFIG_ORIGIN_SIZE, "%s:%u", reader->path, reader->line);
-    *ret_source = (struct source){CONFIG_FILE, text};
-}
 
 static const char *section_fault(const char *line)
 {
@@ -143,12 +136,12 @@ static int on_pair(void *user, const char *section, const char *key, const char 
     const struct setting *setting = setting_find(key);
     char origin[CONFIG_ORIGIN_SIZE], *errors = reader->errors;
     const char *written = reader->text + strcspn(reader->text, "=:") + 1;
-    struct source source;
+    const struct source source = {CONFIG_FILE, origin};
 
     written += strspn(written, " \t");
     if (*written == '"' || *written == '\'') /* libinih sees comments between quotes, too */
         value = written;
-    file_source(reader, origin, &source);
+    (void)snprintf(origin, sizeof(origin), "%s:%u", reader->path, reader->line);
     if (*section)
         config_set_bucket(reader->config, section, key, value, &source, errors);
     else if (!setting)

@@ -73,7 +73,7 @@ bool value_size(const char *text, uint64_t *ret_bytes)
 bool value_duration(const char *text, uint64_t *ret_ms)
 {
     if (strcmp(text, "0") == 0) /* the same in every unit */
-        return with_unit("0 ms", duration_units, ARRAY_SIZE(duration_units), ret_ms);
+        text = "0 ms";
     return with_unit(text, duration_units, ARRAY_SIZE(duration_units), ret_ms);
 }
 

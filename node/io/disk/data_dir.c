@@ -129,14 +129,14 @@ int data_dir_open(struct data_dir *data, const char *path, bool create,
     return r;
 }
 
-int data_dir_open_fresh(const struct data_dir *data, const char *name, struct data_dir *ret_data,
-                        char ret_error[static NODE_ERROR_SIZE])
+static int open_part(const struct data_dir *data, const char *name, bool create,
+                     struct data_dir *ret_data, char *ret_error)
 {
     *ret_data = (struct data_dir){
         .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
     if (ret_data->directory < 0)
         return node_refuse(ret_error, "%s: %s", data->path, strerror(errno));
-    ret_data->store = open_directory(data->store, name, true);
+    ret_data->store = open_directory(data->store, name, create);
     if (ret_data->store < 0) {
         return node_refuse(ret_error, "%s/store/%s cannot be opened: %s", data->path, name,
                            strerror(-ret_data->store));
@@ -144,21 +144,18 @@ int data_dir_open_fresh(const struct data_dir *data, const char *name, struct da
     return 0;
 }
 
+int data_dir_open_fresh(const struct data_dir *data, const char *name, struct data_dir *ret_data,
+                        char ret_error[static NODE_ERROR_SIZE])
+{
+    return open_part(data, name, true, ret_data, ret_error);
+}
+
 int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loops,
                        struct data_dir *ret_data, char ret_error[static NODE_ERROR_SIZE])
 {
     const struct store_place_name name = store_place_name(loops > 1 ? loop : STORE_PLACE_SINGLE);
 
-    *ret_data = (struct data_dir){
-        .path = data->path, .directory = dup(data->directory), .store = -1, .lock = -1};
-    if (ret_data->directory < 0)
-        return node_refuse(ret_error, "%s: %s", data->path, strerror(errno));
-    ret_data->store = open_directory(data->store, name.text, loops > 1);
-    if (ret_data->store < 0) {
-        return node_refuse(ret_error, "%s/store/%s cannot be opened: %s", data->path, name.text,
-                           strerror(-ret_data->store));
-    }
-    return 0;
+    return open_part(data, name.text, loops > 1, ret_data, ret_error);
 }
 
 static int read_all(int fd, size_t size_max, struct buffer *buffer)

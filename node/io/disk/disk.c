@@ -260,7 +260,7 @@ static void done_sync(struct job *job)
             segment->sync_failed = true;
         else if (sync->error)
             segment->unsynced = true;
-        segments_release(&disk->segments, segment);
+        segment_release(segment);
     }
     if (sync->error) {
         sync_failed(disk, sync);

@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -76,7 +75,7 @@ static void done_read(struct job *job)
 
     disk->helper_reads--;
     disk->helper_bytes -= read->size;
-    segments_release(&disk->segments, read->segment);
+    segment_release(read->segment);
     feed_event(disk->feed,
                (struct event){.kind = EVENT_DISK_READ,
                               .from = read->tag,
@@ -214,7 +213,7 @@ bool disk_next_read(struct disk *disk, bool all, struct event *ret_event)
             return true;
         if (read_now(disk, read)) {
             disk->counters.reads_here++;
-            segments_release(&disk->segments, read->segment);
+            segment_release(read->segment);
             ret_event->bytes = bytes_of(disk->scratch.data, read->size);
             return true;
         }
@@ -229,7 +228,7 @@ void disk_drop_reads(struct disk *disk)
 
     for (; coming->next < coming->count; coming->next++) {
         if (coming->at[coming->next].segment)
-            segments_release(&disk->segments, coming->at[coming->next].segment);
+            segment_release(coming->at[coming->next].segment);
     }
     mem_free(coming->at);
     *coming = (struct coming_reads){0};
@@ -237,7 +236,7 @@ void disk_drop_reads(struct disk *disk)
         struct read_job *read = disk->first_read;
 
         disk->first_read = read->next;
-        segments_release(&disk->segments, read->segment);
+        segment_release(read->segment);
         mem_free(read);
     }
 }

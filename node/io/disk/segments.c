@@ -231,9 +231,8 @@ static void close_segment(struct segment *segment)
     mem_free(segment);
 }
 
-void segments_release(struct segments *segments, struct segment *segment)
+void segment_release(struct segment *segment)
 {
-    (void)segments;
     assert(segment->users > 0);
     if (--segment->users == 0 && segment->unlinked)
         close_segment(segment);

@@ -64,7 +64,7 @@ MUST_CHECK int segments_open_alone(struct segments *segments, uint64_t id, bool 
 /* All of it or -errno. */
 MUST_CHECK int segment_write(const struct segment *segment, uint64_t offset, struct bytes bytes);
 /* Drops one use of a segment. */
-void segments_release(struct segments *segments, struct segment *segment);
+void segment_release(struct segment *segment);
 /* Takes the segment out, if it is open; its file is closed when nobody uses it. False: a sync of it
  * has failed, so it is of no more use. */
 bool segments_forget(struct segments *segments, uint64_t id);

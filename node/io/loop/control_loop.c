@@ -268,7 +268,7 @@ int control_loop_run(struct control_loop *loop, struct control *control)
 
     loop->control = control;
     feed_control(loop, EVENT_START);
-    reload_feed_keys(loop);
+    sealing_feed_keys(loop->sealing, &loop->feed);
     r = resolver_start(&loop->resolver, loop->seeds, loop->ev, &loop->feed);
     if (r < 0) {
         log_write(LOG_ERROR, "resolver-failed error=\"%s\"", strerror(-r));

@@ -409,23 +409,12 @@ static void on_sweep(struct ev_loop *ev, ev_timer *watcher, int events)
 
 /* --- life cycle --- */
 
-static void feed_keys(struct loop *loop)
-{
-    CLEANUP(buffer_fini) struct buffer secrets = {0};
-
-    sealing_secrets(&loop->sealing, &secrets);
-    if (secrets.size == 0)
-        return;
-    feed_event(&loop->feed, (struct event){.kind = EVENT_KEYS, .bytes = buffer_bytes(&secrets)});
-    explicit_bzero(secrets.data, secrets.size);
-}
-
 static void take_keys(struct loop *loop, struct bytes ring)
 {
     assert(ring.size == sizeof(loop->sealing.ring));
     memcpy(&loop->sealing.ring, ring.data, ring.size);
     links_keys_changed(&loop->links);
-    feed_keys(loop);
+    sealing_feed_keys(&loop->sealing, &loop->feed);
 }
 
 static void take_mail(struct mailbox *mailbox, const struct mail *mail)
@@ -548,7 +537,7 @@ int loop_run(struct loop *loop, struct node *node)
     limit_buffers(loop);
     read_clocks(loop);
     feed(loop, EVENT_START);
-    feed_keys(loop);
+    sealing_feed_keys(&loop->sealing, &loop->feed);
     disk_start(&loop->disk);
     links_start(&loop->links);
     client_port_start(&loop->clients);

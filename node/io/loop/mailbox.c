@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/loop/mailbox.h"
 
+#include "node/io/loop/worker.h"
 #include "proto/base/memory.h"
 
 #include <string.h>
@@ -12,28 +13,14 @@ static void mail_free(struct mail *mail)
     mem_free(mail);
 }
 
-static void lock(struct mailbox *mailbox)
-{
-    int r = pthread_mutex_lock(&mailbox->mutex);
-
-    assert(r == 0);
-}
-
-static void unlock(struct mailbox *mailbox)
-{
-    int r = pthread_mutex_unlock(&mailbox->mutex);
-
-    assert(r == 0);
-}
-
 static struct mail *take_all(struct mailbox *mailbox)
 {
     struct mail *first;
 
-    lock(mailbox);
+    mutex_lock(&mailbox->mutex);
     first = mailbox->first;
     mailbox->first = mailbox->last = NULL;
-    unlock(mailbox);
+    mutex_unlock(&mailbox->mutex);
     return first;
 }
 
@@ -75,14 +62,14 @@ void mailbox_post(struct mailbox *mailbox, const struct mail *mail)
     if (mail->bytes.size > 0)
         memcpy(copy + 1, mail->bytes.data, mail->bytes.size);
     copy->bytes = bytes_of(copy + 1, mail->bytes.size);
-    lock(mailbox);
+    mutex_lock(&mailbox->mutex);
     empty = !mailbox->first;
     if (empty)
         mailbox->first = copy;
     else
         mailbox->last->next = copy;
     mailbox->last = copy;
-    unlock(mailbox);
+    mutex_unlock(&mailbox->mutex);
     if (empty)
         ev_async_send(mailbox->loop, &mailbox->wake);
 }

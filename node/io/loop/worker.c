@@ -26,16 +26,16 @@ static struct job *pop_job(struct job_list *list)
     return job;
 }
 
-static void lock(struct worker *worker)
+void mutex_lock(pthread_mutex_t *mutex)
 {
-    int r = pthread_mutex_lock(&worker->mutex);
+    int r = pthread_mutex_lock(mutex);
 
     assert(r == 0);
 }
 
-static void unlock(struct worker *worker)
+void mutex_unlock(pthread_mutex_t *mutex)
 {
-    int r = pthread_mutex_unlock(&worker->mutex);
+    int r = pthread_mutex_unlock(mutex);
 
     assert(r == 0);
 }
@@ -44,14 +44,14 @@ static void *work(void *data)
 {
     struct worker *worker = data;
 
-    lock(worker);
+    mutex_lock(&worker->mutex);
     for (;;) {
         struct job *job = pop_job(&worker->queue);
 
         if (job) {
-            unlock(worker);
+            mutex_unlock(&worker->mutex);
             job->run(job);
-            lock(worker);
+            mutex_lock(&worker->mutex);
             push_job(&worker->finished, job);
             ev_async_send(worker->loop, &worker->wake);
         } else if (worker->stopping) {
@@ -60,7 +60,7 @@ static void *work(void *data)
             (void)pthread_cond_wait(&worker->changed, &worker->mutex);
         }
     }
-    unlock(worker);
+    mutex_unlock(&worker->mutex);
     return NULL;
 }
 
@@ -69,10 +69,10 @@ static void collect(struct worker *worker)
     struct job_list finished;
     struct job *job;
 
-    lock(worker);
+    mutex_lock(&worker->mutex);
     finished = worker->finished;
     worker->finished = (struct job_list){0};
-    unlock(worker);
+    mutex_unlock(&worker->mutex);
     while ((job = pop_job(&finished)))
         job->done(job);
 }
@@ -119,10 +119,10 @@ int worker_start(struct worker *worker, struct ev_loop *loop)
 void worker_add(struct worker *worker, struct job *job)
 {
     assert(job->run && job->done);
-    lock(worker);
+    mutex_lock(&worker->mutex);
     push_job(&worker->queue, job);
     (void)pthread_cond_signal(&worker->changed);
-    unlock(worker);
+    mutex_unlock(&worker->mutex);
 }
 
 bool worker_stop(struct worker *worker, unsigned seconds)
@@ -132,10 +132,10 @@ bool worker_stop(struct worker *worker, unsigned seconds)
 
     assert(r == 0);
     until.tv_sec += seconds;
-    lock(worker);
+    mutex_lock(&worker->mutex);
     worker->stopping = true;
     (void)pthread_cond_signal(&worker->changed);
-    unlock(worker);
+    mutex_unlock(&worker->mutex);
     if (pthread_timedjoin_np(worker->thread, NULL, &until) != 0)
         return false;
     ev_async_stop(worker->loop, &worker->wake);

@@ -42,3 +42,6 @@ void worker_add(struct worker *worker, struct job *job);
 /* Waits up to `seconds` for the queued jobs, and calls their `done`. False: a call still blocks, so
  * the worker's memory must stay. */
 MUST_CHECK bool worker_stop(struct worker *worker, unsigned seconds);
+
+void mutex_lock(pthread_mutex_t *mutex);
+void mutex_unlock(pthread_mutex_t *mutex);

@@ -181,7 +181,7 @@ int net_listen(const struct address *address, int type)
     return fd;
 }
 
-bool net_is_missing(const struct address *address)
+int net_try_address(const struct address *address)
 {
     struct address any_port = *address;
     int fd;
@@ -190,7 +190,7 @@ bool net_is_missing(const struct address *address)
     fd = net_listen(&any_port, SOCK_DGRAM);
     if (fd >= 0)
         (void)close(fd);
-    return fd == -EADDRNOTAVAIL;
+    return MIN(fd, 0);
 }
 
 void net_tune(int fd)

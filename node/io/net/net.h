@@ -27,8 +27,9 @@ struct address net_from_socket(const struct sockaddr_storage *socket);
 /* A bound, non-blocking socket (`type` SOCK_STREAM: listening); its descriptor or -errno. */
 MUST_CHECK int net_listen(const struct address *address, int type);
 
-/* Whether a socket cannot be bound to this address because no interface has it now. */
-bool net_is_missing(const struct address *address);
+/* Binds a socket to any port of this address, and closes it: 0 or -errno. -EADDRNOTAVAIL: no
+ * interface has the address now. */
+int net_try_address(const struct address *address);
 
 /* Sets what every TCP connection here has: no delay, keep-alive. */
 void net_tune(int fd);

@@ -30,11 +30,6 @@ static void run(struct job *job)
     }
 }
 
-static void schedule(struct resolver *resolver, double delay_s)
-{
-    timer_start(resolver->loop, &resolver->again, delay_s);
-}
-
 static void done(struct job *job)
 {
     struct resolver *resolver = CONTAINER_OF(job, struct resolver, job);
@@ -44,7 +39,7 @@ static void done(struct job *job)
                   resolver->seeds->at[resolver->failed_at], resolver->failed,
                   resolver->failure ? gai_strerror(resolver->failure) : "no address");
     }
-    schedule(resolver, resolver->failed > 0 ? retry_s : refresh_s);
+    timer_start(resolver->loop, &resolver->again, resolver->failed > 0 ? retry_s : refresh_s);
     if (resolver->count > 0) {
         feed_event(resolver->feed,
                    (struct event){.kind = EVENT_SEEDS,

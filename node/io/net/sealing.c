@@ -40,15 +40,13 @@ static unsigned line_size(struct bytes text, unsigned line)
 
 static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_error)
 {
-    struct buffer text = {0};
+    CLEANUP(buffer_fini) struct buffer text = {0};
     char inner[NODE_ERROR_SIZE], place[64] = "";
     unsigned line = 0;
     int r = secret_file_read(AT_FDCWD, path, SECRET_FILE_SIZE_MAX, &text, inner);
 
-    if (r != 0) {
-        buffer_fini(&text);
+    if (r != 0)
         return node_refuse(ret_error, "cluster_key_file: %.480s", inner);
-    }
     r = key_ring_decode(buffer_bytes(&text), ret_ring, &line);
     if (r != 0 && text_file_is_utf16(buffer_bytes(&text))) {
         (void)snprintf(place, sizeof(place), " (it " TEXT_FILE_UTF16 ")");
@@ -58,7 +56,6 @@ static int read_ring(const char *path, struct key_ring *ret_ring, char *ret_erro
     }
     if (text.data)
         explicit_bzero(text.data, text.size);
-    buffer_fini(&text);
     if (r == 0)
         return 0;
     return node_refuse(
@@ -129,6 +126,17 @@ void sealing_secrets(const struct sealing *sealing, struct buffer *secrets)
 {
     for (unsigned i = 0; i < sealing->ring.count && sealing->path; i++)
         buffer_append(secrets, sealing->ring.at[i].secret, CLUSTER_KEY_SIZE);
+}
+
+void sealing_feed_keys(const struct sealing *sealing, struct feed *feed)
+{
+    CLEANUP(buffer_fini) struct buffer secrets = {0};
+
+    sealing_secrets(sealing, &secrets);
+    if (secrets.size == 0)
+        return;
+    feed_event(feed, (struct event){.kind = EVENT_KEYS, .bytes = buffer_bytes(&secrets)});
+    explicit_bzero(secrets.data, secrets.size);
 }
 
 void sealing_ids(const struct key_ring *ring, char ret_text[static SEALING_IDS_SIZE])

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "node/io/config/config.h"
+#include "node/io/loop/feed.h"
 #include "proto/crypto/identity.h"
 #include "proto/crypto/key_ring.h"
 
@@ -35,6 +36,7 @@ MUST_CHECK int sealing_reload(const struct sealing *sealing, struct key_ring *re
 
 /* Appends the keys themselves, the primary first (EVENT_KEYS); nothing if insecure. */
 void sealing_secrets(const struct sealing *sealing, struct buffer *secrets);
+void sealing_feed_keys(const struct sealing *sealing, struct feed *feed); /* tells the core */
 
 /* The ids of the keys, for people, the primary first. */
 void sealing_ids(const struct key_ring *ring, char ret_text[static SEALING_IDS_SIZE]);

@@ -100,12 +100,7 @@ static int run_node(const struct config *config)
 
     (void)signal(SIGPIPE, SIG_IGN); /* the reader of the log may be gone already */
     control_loop_hold_hangup(true);
-    r = setup_init(&setup, config, error);
-    if (r != 0) {
-        setup_fini(&setup);
-        return fail(error);
-    }
-    r = setup_run(&setup, error);
+    r = setup_init(&setup, config, error) == 0 ? setup_run(&setup, error) : -EINVAL;
     setup_fini(&setup);
     return r < 0 ? fail(error) : r;
 }

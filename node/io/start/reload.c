@@ -8,17 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-void reload_feed_keys(struct control_loop *loop)
-{
-    CLEANUP(buffer_fini) struct buffer secrets = {0};
-
-    sealing_secrets(loop->sealing, &secrets);
-    if (secrets.size == 0)
-        return;
-    feed_event(&loop->feed, (struct event){.kind = EVENT_KEYS, .bytes = buffer_bytes(&secrets)});
-    explicit_bzero(secrets.data, secrets.size);
-}
-
 /* Whether the cluster lets this node take them. */
 static bool keys_allowed(const struct control_loop *loop, const struct key_ring *ring,
                          char *ret_error)
@@ -48,7 +37,7 @@ static int reload_keys(struct control_loop *loop, char *ret_error)
         control_loop_tell(loop,
                           &(struct mail){.kind = MAIL_KEYS,
                                          .bytes = bytes_of(&loop->sealing->ring, sizeof(ring))});
-        reload_feed_keys(loop);
+        sealing_feed_keys(loop->sealing, &loop->feed);
     } else if (r == SEALING_E_SAME) {
         log_write(LOG_INFO, "keys-unchanged keys=%s", ids);
     } else {

@@ -6,9 +6,6 @@
 
 #include "node/io/loop/control_loop.h"
 
-/* Tells the core of the keys that are in use. */
-void reload_feed_keys(struct control_loop *loop);
-
 /* Reads both files, tells the loops of changes, and logs the result. `ret_error` gets a sentence,
  * or "" on success. */
 void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SIZE]);

@@ -29,8 +29,6 @@ enum {
     UNSENT_BYTES_MIN = 32 << 20, /* room for two of the largest answers, and their copies */
 };
 
-/* --- the cluster's keys --- */
-
 static int read_keys(struct setup *setup, char *ret_error)
 {
     int r = sealing_init(&setup->sealing, &setup->node, ret_error);
@@ -43,8 +41,6 @@ static int read_keys(struct setup *setup, char *ret_error)
         setup->node.cluster_key = setup->sealing.ring.at[0].secret;
     return 0;
 }
-
-/* --- the rest --- */
 
 /* Returns how many client connections leave enough descriptors for everything else. Of these a
  * fifth is for strangers at the node port, one for clients that are too many, and one for segments:
@@ -478,8 +474,7 @@ static void end_process(void *context)
 
     if (setup->admin)
         admin_fini(setup->admin);
-    mem_free(setup->admin);
-    setup->admin = NULL;
+    mem_free(TAKE(setup->admin));
     snapshots_fini(&setup->snapshots);
 }
 

@@ -5,6 +5,7 @@
 #include "node/io/net/net.h"
 #include "node/io/start/setup.h"
 
+#include <errno.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
@@ -26,7 +27,7 @@ static const char *why_not_yet(const char *setting, int found, const struct addr
     if (may_resolve_later(found))
         return gai_strerror(found);
     /* DHCP, a VPN or the check for duplicate IPv6 addresses may finish after the node's start. */
-    if (found > 0 && strstr(setting, "listen_") && net_is_missing(address))
+    if (found > 0 && strstr(setting, "listen_") && net_try_address(address) == -EADDRNOTAVAIL)
         return "this machine has no such address";
     return NULL;
 }
@@ -124,19 +125,14 @@ static int resolve_client(struct setup *setup, char *ret_error)
     return advertise_client(setup, ret_error);
 }
 
-static int resolve_admin(struct setup *setup, char *ret_error)
-{
-    if (!*setup->node.listen_admin)
-        return 0;
-    return resolve(setup, "listen_admin", setup->node.listen_admin, &setup->admin_address,
-                   ret_error);
-}
-
 int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
 {
     int r = resolve_node(setup, ret_error);
 
     if (r == 0)
         r = resolve_client(setup, ret_error);
-    return r == 0 ? resolve_admin(setup, ret_error) : r;
+    if (r != 0 || !*setup->node.listen_admin)
+        return r;
+    return resolve(setup, "listen_admin", setup->node.listen_admin, &setup->admin_address,
+                   ret_error);
 }

@@ -4,21 +4,11 @@
 #include "node/io/net/net.h"
 #include "node/io/start/setup.h"
 
-#include <unistd.h>
-
 static int check_local(const char *setting, const struct address *address, char *ret_error)
 {
-    struct address any_port = *address;
-    int fd;
+    const int r = address->port == 0 ? 0 : net_try_address(address);
 
-    if (address->port == 0)
-        return 0;
-    any_port.port = 0;
-    fd = net_listen(&any_port, SOCK_DGRAM);
-    if (fd < 0)
-        return loop_failed(ret_error, setting, address, fd);
-    (void)close(fd);
-    return 0;
+    return r < 0 ? loop_failed(ret_error, setting, address, r) : 0;
 }
 
 /* The control knows which settings were fixed when the cluster formed. */
