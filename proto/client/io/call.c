@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The blocking calls, written with the others. */
-#include "proto/client/lib/client.h"
 #include "proto/client/shoal.h"
 
 int shoal_call(struct shoal *shoal, const struct shoal_request *request,

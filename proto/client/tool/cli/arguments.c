@@ -15,9 +15,8 @@
 
 #define NODE_DEFAULT "127.0.0.1:7401"
 
-static void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
-
-static void complain(const char *format, ...)
+/* Returns false. */
+__attribute__((format(printf, 1, 2))) static bool complain(const char *format, ...)
 {
     va_list arguments;
 
@@ -26,6 +25,7 @@ static void complain(const char *format, ...)
     (void)vfprintf(stderr, format, arguments);
     va_end(arguments);
     (void)fputs("; see shoal --help\n", stderr);
+    return false;
 }
 
 static bool parse_number(const struct flag *flag, const char *text, uint64_t *ret_number)
@@ -37,10 +37,9 @@ static bool parse_number(const struct flag *flag, const char *text, uint64_t *re
     if (*text >= '0' && *text <= '9' && !*end && !errno && *ret_number >= flag->min &&
         *ret_number <= flag->max)
         return true;
-    complain("--%s takes a number from %llu to %llu%s, not '%s'", flag->name,
-             (unsigned long long)flag->min, (unsigned long long)flag->max,
-             flag->type == FLAG_QUORUM ? " or one, quorum, all" : "", text);
-    return false;
+    return complain("--%s takes a number from %llu to %llu%s, not '%s'", flag->name,
+                    (unsigned long long)flag->min, (unsigned long long)flag->max,
+                    flag->type == FLAG_QUORUM ? " or one, quorum, all" : "", text);
 }
 
 static bool parse_quorum(const struct flag *flag, const char *text, int32_t *ret_quorum)
@@ -57,16 +56,13 @@ static bool parse_quorum(const struct flag *flag, const char *text, int32_t *ret
 
 static bool add_node(struct arguments *arguments, const char *node)
 {
-    if (arguments->node_count == SHOAL_NODES_MAX) {
-        complain("more than %d nodes are named", SHOAL_NODES_MAX);
-        return false;
-    }
+    if (arguments->node_count == SHOAL_NODES_MAX)
+        return complain("more than %d nodes are named", SHOAL_NODES_MAX);
     if (!endpoint_address_valid(node)) {
-        complain("a node is named HOST:PORT or [IPv6]:PORT, not '%s'%s", node,
-                 strpbrk(node, ", ;")
-                     ? "; for several nodes, repeat --node or use a comma in SHOAL_NODES"
-                     : "");
-        return false;
+        return complain("a node is named HOST:PORT or [IPv6]:PORT, not '%s'%s", node,
+                        strpbrk(node, ", ;")
+                            ? "; for several nodes, repeat --node or use a comma in SHOAL_NODES"
+                            : "");
     }
     arguments->nodes[arguments->node_count++] = node;
     return true;
@@ -75,10 +71,8 @@ static bool add_node(struct arguments *arguments, const char *node)
 static bool parse_context(struct arguments *arguments, const char *text)
 {
     buffer_clear(&arguments->context);
-    if (!base64_decode(text, &arguments->context) || arguments->context.size == 0) {
-        complain("--context takes the base64 text that get or put printed");
-        return false;
-    }
+    if (!base64_decode(text, &arguments->context) || arguments->context.size == 0)
+        return complain("--context takes the base64 text that get or put printed");
     arguments->options.context =
         (struct shoal_bytes){arguments->context.data, arguments->context.size};
     return true;
@@ -88,10 +82,8 @@ static bool parse_request_id(struct arguments *arguments, const char *text)
 {
     CLEANUP(buffer_fini) struct buffer id = {0};
 
-    if (!base64_decode(text, &id) || id.size != SHOAL_REQUEST_ID_SIZE) {
-        complain("--request-id takes 16 bytes in base64");
-        return false;
-    }
+    if (!base64_decode(text, &id) || id.size != SHOAL_REQUEST_ID_SIZE)
+        return complain("--request-id takes 16 bytes in base64");
     memcpy(arguments->options.request_id, id.data, id.size);
     return true;
 }
@@ -146,17 +138,15 @@ static const struct flag *find_flag(const char *name, size_t size)
 }
 
 /* Suggests a flag of the command that begins like the unknown one, as --ttl-ms for --ttl. */
-static void complain_of_flag(enum command command, const char *word, const char *name, size_t size)
+static bool complain_of_flag(enum command command, const char *word, const char *name, size_t size)
 {
     for (unsigned i = 0; size >= 3 && i < help_flag_count; i++) {
         const struct flag *flag = &help_flags[i];
 
-        if ((flag->commands & 1U << command) && strncmp(flag->name, name, size) == 0) {
-            complain("there is no flag '%s', but there is --%s", word, flag->name);
-            return;
-        }
+        if ((flag->commands & 1U << command) && strncmp(flag->name, name, size) == 0)
+            return complain("there is no flag '%s', but there is --%s", word, flag->name);
     }
-    complain("there is no flag '%s'; put -- before arguments that begin with a dash", word);
+    return complain("there is no flag '%s'; put -- before arguments that begin with a dash", word);
 }
 
 static const char *flag_name(const char *word)
@@ -178,27 +168,23 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
     const struct flag *flag = find_flag(name, size);
     const char *value = name[size] == '=' ? name + size + 1 : NULL;
 
-    if (!flag) {
-        complain_of_flag(arguments->command, argv[*at], name, size);
-        return false;
-    }
+    if (!flag)
+        return complain_of_flag(arguments->command, argv[*at], name, size);
     if (takes_value(flag) && !value) {
-        if (*at + 1 == argc) {
-            complain("--%s needs a value", flag->name);
-            return false;
-        }
+        if (*at + 1 == argc)
+            return complain("--%s needs a value", flag->name);
         value = argv[++*at];
     }
-    if (!takes_value(flag) && value) {
-        complain("--%s takes no value", flag->name);
-        return false;
-    }
+    if (!takes_value(flag) && value)
+        return complain("--%s takes no value", flag->name);
     *seen |= UINT64_C(1) << (flag - help_flags);
     return set_value(arguments, flag, value);
 }
 
 static bool parse_word(struct arguments *arguments, const char *word)
 {
+    const struct command_text *command = &help_commands[arguments->command];
+
     if (arguments->command == COMMAND_NONE && strcmp(word, "help") == 0) {
         arguments->help = true;
         return true;
@@ -210,16 +196,12 @@ static bool parse_word(struct arguments *arguments, const char *word)
             if (strcmp(help_commands[i].name, word) == 0)
                 arguments->command = (enum command)i;
         }
-        if (arguments->command == COMMAND_NONE)
-            complain("there is no command '%s'", word);
-        return arguments->command != COMMAND_NONE;
+        return arguments->command != COMMAND_NONE || complain("there is no command '%s'", word);
     }
-    if (arguments->positional_count == help_commands[arguments->command].max) {
-        const struct command_text *command = &help_commands[arguments->command];
-
-        complain("'%s' is one argument too many (at most %u): shoal %s%s%s", word, command->max,
-                 command->name, *command->arguments ? " " : "", command->arguments);
-        return false;
+    if (arguments->positional_count == command->max) {
+        return complain("'%s' is one argument too many (at most %u): shoal %s%s%s", word,
+                        command->max, command->name, *command->arguments ? " " : "",
+                        command->arguments);
     }
     arguments->positional[arguments->positional_count++] = word;
     return true;
@@ -231,53 +213,37 @@ static bool check(struct arguments *arguments, uint64_t seen)
     const struct command_text *command = &help_commands[arguments->command];
 
     for (unsigned i = 0; i < help_flag_count; i++) {
-        if ((seen & UINT64_C(1) << i) && !(help_flags[i].commands & 1U << arguments->command)) {
-            complain("--%s has no meaning for %s", help_flags[i].name, command->name);
-            return false;
-        }
+        if ((seen & UINT64_C(1) << i) && !(help_flags[i].commands & 1U << arguments->command))
+            return complain("--%s has no meaning for %s", help_flags[i].name, command->name);
     }
-    if (arguments->positional_count < command->min) {
-        complain("usage: shoal %s %s", command->name, command->arguments);
-        return false;
-    }
+    if (arguments->positional_count < command->min)
+        return complain("usage: shoal %s %s", command->name, command->arguments);
     if (arguments->command == COMMAND_PUT &&
         (arguments->positional_count == 3) == (arguments->file != NULL)) {
-        complain("put takes one value: as an argument, as '-' for standard input, or with --file");
-        return false;
+        return complain(
+            "put takes one value: as an argument, as '-' for standard input, or with --file");
     }
-    if (arguments->watch && arguments->wait) {
-        complain("--watch and --wait exclude each other");
-        return false;
-    }
-    if (arguments->sibling && arguments->options.context.size) {
-        complain("--sibling and --context exclude each other");
-        return false;
-    }
-    if (arguments->sibling && arguments->options.overwrite) {
-        complain("--sibling and --overwrite exclude each other");
-        return false;
-    }
+    if (arguments->watch && arguments->wait)
+        return complain("--watch and --wait exclude each other");
+    if (arguments->sibling && arguments->options.context.size)
+        return complain("--sibling and --context exclude each other");
+    if (arguments->sibling && arguments->options.overwrite)
+        return complain("--sibling and --overwrite exclude each other");
     return true;
 }
 
 /* host:port,host:port: cuts a copy up in place. */
 static bool add_nodes(struct arguments *arguments, const char *text)
 {
-    char *at;
+    char *rest = arguments->nodes_text = mem_string(text);
 
-    arguments->nodes_text = mem_string(text);
-    for (at = arguments->nodes_text; at;) {
-        char *comma = strchr(at, ',');
-        struct bytes node;
+    for (char *at; (at = strsep(&rest, ","));) {
+        const struct bytes node = line_trim(bytes_of_string(at));
 
-        if (comma)
-            *comma = '\0';
-        node = line_trim(bytes_of_string(at));
         memmove(at, node.data, node.size);
         at[node.size] = '\0';
         if (*at && !add_node(arguments, at))
             return false;
-        at = comma ? comma + 1 : NULL;
     }
     return true;
 }
@@ -313,10 +279,8 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
     }
     if (arguments->help || arguments->version)
         return true;
-    if (arguments->command == COMMAND_NONE) {
-        complain("no command was given");
-        return false;
-    }
+    if (arguments->command == COMMAND_NONE)
+        return complain("no command was given");
     if (!check(arguments, seen))
         return false;
     if (arguments->node_count == 0 && nodes && !add_nodes(arguments, nodes))

@@ -67,15 +67,18 @@ bool json_get_bool(const json_t *map, const char *key)
     return json_is_true(json_object_get(map, key));
 }
 
+bool json_has_string(const json_t *map, const char *key, const char *text)
+{
+    return strcmp(json_get_string(map, key), text) == 0;
+}
+
 /* Insertion, from the back: these lists are short. */
 json_t *json_sorted(const json_t *array, const char *key)
 {
     json_t *sorted = json_array();
-    size_t i;
 
-    for (i = 0; i < json_array_size(array); i++) {
-        json_t *element = json_array_get(array, i);
-        size_t place = i;
+    JSON_EACH (element, array) {
+        size_t place = element_at;
 
         while (place > 0 && strcmp(json_get_string(json_array_get(sorted, place - 1), key),
                                    json_get_string(element, key)) > 0)

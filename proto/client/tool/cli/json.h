@@ -7,6 +7,11 @@
 #include "proto/client/shoal.h"
 #include "proto/msgpack/json.h"
 
+/* A loop that declares `element`, and its index `element_at`. What is no array has no elements. */
+#define JSON_EACH(element, array)                                                                  \
+    for (size_t element##_at = 0, element##_once = 1; element##_once; element##_once = 0)          \
+        for (json_t * (element); ((element) = json_array_get(array, element##_at)); element##_at++)
+
 /* packed_json of what libshoal gave. */
 json_t *json_of_packed(struct shoal_bytes packed);
 
@@ -22,3 +27,4 @@ json_t *json_sorted(const json_t *array, const char *key);
 const char *json_get_string(const json_t *map, const char *key); /* "" if there is none */
 json_int_t json_get_number(const json_t *map, const char *key);  /* 0 if there is none */
 bool json_get_bool(const json_t *map, const char *key);
+bool json_has_string(const json_t *map, const char *key, const char *text);

@@ -9,13 +9,24 @@
 #include "proto/commit.h"
 
 #include <errno.h>
-#include <stdio.h>
+#include <stdarg.h>
 #include <stdlib.h>
+
+enum exit_code tool_complain(const char *format, ...)
+{
+    va_list arguments;
+
+    (void)fputs("shoal: ", stderr);
+    va_start(arguments, format);
+    (void)vfprintf(stderr, format, arguments);
+    va_end(arguments);
+    (void)fputc('\n', stderr);
+    return TOOL_ERROR;
+}
 
 enum exit_code tool_refused(int outcome)
 {
-    (void)fprintf(stderr, "shoal: %s\n", shoal_outcome_text(outcome));
-    return TOOL_ERROR;
+    return tool_complain("%s", shoal_outcome_text(outcome));
 }
 
 static const char *advice(const struct shoal_reply *reply)
@@ -89,19 +100,39 @@ enum exit_code tool_call(struct tool *tool, struct shoal_request *request,
     r = shoal_call(tool->shoal, request, ret_reply);
     if (r)
         return tool_refused(r);
-    if (!ret_reply->failed)
-        return TOOL_OK;
-    (void)tool_failed(tool, ret_reply);
-    shoal_reply_fini(ret_reply);
-    return TOOL_ERROR;
+    return ret_reply->failed ? tool_failed(tool, ret_reply) : TOOL_OK;
+}
+
+json_t *tool_ask(struct tool *tool, enum shoal_method method)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    if (tool_call(tool, &(struct shoal_request){.method = method}, &reply) != TOOL_OK)
+        return NULL;
+    return json_of_reply(&reply);
+}
+
+FILE *tool_open_input(const char *name)
+{
+    FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
+
+    if (!file)
+        tool_complain("cannot open %s: %s", name, strerror(errno));
+    return file;
+}
+
+int tool_open_node(const struct tool *tool, const char *node, struct shoal **ret_shoal)
+{
+    const struct shoal_config config = {
+        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
+
+    return shoal_open(&config, ret_shoal);
 }
 
 int tool_stay_with(struct tool *tool, const char *node)
 {
-    const struct shoal_config config = {
-        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
     struct shoal *shoal;
-    int r = shoal_open(&config, &shoal);
+    int r = tool_open_node(tool, node, &shoal);
 
     if (r)
         return r;
@@ -111,52 +142,22 @@ int tool_stay_with(struct tool *tool, const char *node)
     return r;
 }
 
-static enum exit_code run(struct tool *tool)
-{
-    switch (tool->arguments.command) {
-    case COMMAND_GET:
-        return tool_get(tool);
-    case COMMAND_PUT:
-        return tool_put(tool);
-    case COMMAND_DEL:
-        return tool_del(tool);
-    case COMMAND_STATUS:
-        return tool_status(tool);
-    case COMMAND_LOCATE:
-        return tool_locate(tool);
-    case COMMAND_HEALTH:
-        return tool_health(tool);
-    case COMMAND_TOP:
-        return tool_top(tool);
-    case COMMAND_LOAD:
-        return tool_load(tool);
-    case COMMAND_LIST:
-        return tool_list(tool);
-    case COMMAND_DROP:
-        return tool_drop(tool);
-    case COMMAND_EXPORT:
-        return tool_export(tool);
-    case COMMAND_IMPORT:
-        return tool_import(tool);
-    case COMMAND_BENCH:
-        return tool_bench(tool);
-    case COMMAND_KEY:
-        return tool_key(tool);
-    case COMMAND_REPAIR:
-        return tool_repair(tool);
-    case COMMAND_ADD:
-    case COMMAND_REMOVE:
-    case COMMAND_REPLACE:
-    case COMMAND_WEIGHT:
-    case COMMAND_ZONE:
-    case COMMAND_CANCEL:
-    case COMMAND_HOLD:
-        return tool_change(tool);
-    case COMMAND_NONE:
-        break;
-    }
-    return TOOL_ERROR;
-}
+static const struct {
+    enum exit_code (*run)(struct tool *tool);
+    bool routes; /* it learns the layout, and sends each request to an owner of its key */
+} commands[] = {
+    [COMMAND_GET] = {tool_get, true},        [COMMAND_PUT] = {tool_put, true},
+    [COMMAND_DEL] = {tool_del, true},        [COMMAND_LOAD] = {tool_load, true},
+    [COMMAND_LIST] = {tool_list, true},      [COMMAND_DROP] = {tool_drop, true},
+    [COMMAND_EXPORT] = {tool_export, true},  [COMMAND_IMPORT] = {tool_import, true},
+    [COMMAND_BENCH] = {tool_bench, true},    [COMMAND_STATUS] = {tool_status, false},
+    [COMMAND_LOCATE] = {tool_locate, false}, [COMMAND_HEALTH] = {tool_health, false},
+    [COMMAND_TOP] = {tool_top, false},       [COMMAND_KEY] = {tool_key, false},
+    [COMMAND_REPAIR] = {tool_repair, false}, [COMMAND_ADD] = {tool_change, false},
+    [COMMAND_REMOVE] = {tool_change, false}, [COMMAND_REPLACE] = {tool_change, false},
+    [COMMAND_WEIGHT] = {tool_change, false}, [COMMAND_ZONE] = {tool_change, false},
+    [COMMAND_CANCEL] = {tool_change, false}, [COMMAND_HOLD] = {tool_change, false},
+};
 
 /* Replaces the text by its first line that is neither blank nor a comment. */
 static void keep_first_line(struct buffer *text)
@@ -176,20 +177,6 @@ static void keep_first_line(struct buffer *text)
     buffer_append_u8(text, 0);
 }
 
-/* Another file may be named by mistake. Its content, such as the cluster key, must not be sent. */
-static enum exit_code take_token(const char *path, struct buffer *text, const char **ret_token)
-{
-    keep_first_line(text);
-    *ret_token = (const char *)text->data;
-    if (strchr(*ret_token, '.') && !strpbrk(*ret_token, " \t"))
-        return TOOL_OK;
-    (void)fprintf(stderr,
-                  "shoal: %s holds no token, as 'shoald --make-token NAME' prints it on standard "
-                  "error\n",
-                  path);
-    return TOOL_ERROR;
-}
-
 static enum exit_code read_token(struct tool *tool, struct buffer *text)
 {
     const char *path = tool->arguments.token_file;
@@ -199,34 +186,35 @@ static enum exit_code read_token(struct tool *tool, struct buffer *text)
         path = getenv("SHOAL_TOKEN_FILE");
     if (!path || !*path)
         return TOOL_OK;
-    if (secret_file_load(path, text, error) != 0) {
-        (void)fprintf(stderr, "shoal: %s\n", error);
-        return TOOL_ERROR;
-    }
-    return take_token(path, text, &tool->token);
+    if (secret_file_load(path, text, error) != 0)
+        return tool_complain("%s", error);
+    keep_first_line(text);
+    tool->token = (const char *)text->data;
+    /* Another file may be named by mistake. Its content, like the cluster key, must not be sent. */
+    if (strchr(tool->token, '.') && !strpbrk(tool->token, " \t"))
+        return TOOL_OK;
+    return tool_complain(
+        "%s holds no token, as 'shoald --make-token NAME' prints it on standard error", path);
 }
 
 static enum exit_code open_and_run(struct tool *tool)
 {
     const struct arguments *arguments = &tool->arguments;
-    const bool learns = arguments->command == COMMAND_GET || arguments->command == COMMAND_PUT ||
-                        arguments->command == COMMAND_DEL || arguments->command == COMMAND_LOAD ||
-                        arguments->command == COMMAND_LIST || arguments->command == COMMAND_DROP ||
-                        arguments->command == COMMAND_EXPORT ||
-                        arguments->command == COMMAND_IMPORT || arguments->command == COMMAND_BENCH;
+    const bool routes = commands[arguments->command].routes && !arguments->no_route;
     const struct shoal_config config = {.nodes = arguments->nodes,
                                         .node_count = arguments->node_count,
                                         .connections = (unsigned)arguments->connections,
-                                        .no_routing = arguments->no_route || !learns,
+                                        .no_routing = !routes,
                                         .token = tool->token};
     enum exit_code code;
     int r;
 
+    assert(commands[arguments->command].run);
     r = shoal_open(&config, &tool->shoal);
     if (r)
         return tool_refused(r);
     r = shoal_write_after(tool->shoal, arguments->after_us);
-    code = r ? tool_refused(r) : run(tool);
+    code = r ? tool_refused(r) : commands[arguments->command].run(tool);
     shoal_close(tool->shoal);
     return code;
 }
@@ -235,21 +223,18 @@ int main(int argc, char **argv)
 {
     CLEANUP(buffer_fini) struct buffer token = {0};
     struct tool tool = {0};
-    enum exit_code code = TOOL_ERROR;
+    enum exit_code code = TOOL_OK;
 
     if (!terminal_begin())
         return tool_refused(-errno);
-    if (arguments_parse(&tool.arguments, argc, argv, getenv("SHOAL_NODES"))) {
-        code = TOOL_OK;
-        if (tool.arguments.help)
-            arguments_help(tool.arguments.command);
-        else if (tool.arguments.version)
-            printf("shoal " SHOAL_VERSION " (commit %s)\n", source_commit);
-        else
-            code = read_token(&tool, &token);
-        if (code == TOOL_OK && !tool.arguments.help && !tool.arguments.version)
-            code = open_and_run(&tool);
-    }
+    if (!arguments_parse(&tool.arguments, argc, argv, getenv("SHOAL_NODES")))
+        code = TOOL_ERROR;
+    else if (tool.arguments.help)
+        arguments_help(tool.arguments.command);
+    else if (tool.arguments.version)
+        printf("shoal " SHOAL_VERSION " (commit %s)\n", source_commit);
+    else
+        code = read_token(&tool, &token) == TOOL_OK ? open_and_run(&tool) : TOOL_ERROR;
     arguments_fini(&tool.arguments);
     if (!terminal_end())
         code = TOOL_ERROR;

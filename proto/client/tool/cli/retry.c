@@ -38,7 +38,7 @@ bool retry_repeats(struct patience *patience, const struct tool *tool,
         patience->told_us = now_us;
         if (terminal_is(stderr))
             terminal_erase_line();
-        (void)fprintf(stderr, "shoal: %s: %s; trying again\n", reply->code, reply->message);
+        tool_complain("%s: %s; trying again", reply->code, reply->message);
     }
     return true;
 }

@@ -38,12 +38,15 @@ enum change_goal { CHANGE_COMPLETE, CHANGE_HELD, CHANGE_RELEASED };
  * `zone`. NULL: the goals that the nodes report meanwhile. */
 enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum change_goal goal,
                                     json_t *plan, const json_t *asked);
+/* Opens a handle that asks only this node. Returns an outcome of libshoal. */
+MUST_CHECK int tool_open_node(const struct tool *tool, const char *node, struct shoal **ret_shoal);
 /* From now on the handle asks only this node. Returns an outcome of libshoal. */
 int tool_stay_with(struct tool *tool, const char *node);
 
 void tool_print_waiting(FILE *file, json_t *waiting); /* a map from names to reasons */
 void tool_print_time_left(const json_t *member); /* goes on with a line, if the time is known */
 void tool_print_replicas(const json_t *members); /* of a status */
+bool tool_owns_data(const json_t *member);       /* it is neither a stray nor removed */
 /* Prints a space, then a bucket or key as one word, whatever its bytes are. */
 void tool_print_name(const char *base64);
 
@@ -51,12 +54,19 @@ enum { NODE_NAME_SIZE = 64 };
 /* What one node says of itself; the caller owns it. `*ret_serving`: it takes requests. */
 json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_serving);
 
+/* Prints "shoal: ", the text and a newline on standard error. Returns TOOL_ERROR. */
+enum exit_code tool_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Says what went wrong: a sentence for people on standard error, or JSON on standard output. */
 enum exit_code tool_failed(const struct tool *tool, const struct shoal_reply *reply);
 void tool_print_failure(const struct shoal_reply *reply); /* always the sentence */
 enum exit_code tool_refused(int outcome); /* of shoal_open, shoal_submit, shoal_call */
 
-/* Sends the request with the flags' options and waits for the reply. On TOOL_OK the caller ends it
- * with shoal_reply_fini; otherwise what went wrong was printed. */
+/* Opens a file for reading; "-" is standard input. NULL: the cause was printed. */
+FILE *tool_open_input(const char *name);
+
+/* Sends the request with the flags' options and waits for the reply. Unless it returns TOOL_OK, it
+ * has printed what went wrong. The caller zeroes the reply before, and always ends it. */
 enum exit_code tool_call(struct tool *tool, struct shoal_request *request,
                          struct shoal_reply *ret_reply);
+/* As tool_call, for a method without arguments. The caller owns the result; NULL: it failed. */
+json_t *tool_ask(struct tool *tool, enum shoal_method method);

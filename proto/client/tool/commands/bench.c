@@ -11,7 +11,6 @@
 #include "proto/client/tool/cli/wait.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 enum {
     SECONDS_DEFAULT = 10,
@@ -273,7 +272,6 @@ static bool mode_of(const char *name, enum bench_mode *ret_mode)
             return true;
         }
     }
-    (void)fprintf(stderr, "shoal: --mode takes mixed, insert, update or get, not '%s'\n", name);
     return false;
 }
 
@@ -285,10 +283,8 @@ static bool make_room(struct bench *bench, uint64_t keys)
 
     if ((bench->mode != MODE_UPDATE && !inserts) || keys <= bench->context_count)
         return true;
-    if (!mem_available(keys * sizeof(*contexts))) {
-        (void)fprintf(stderr, "shoal: there is no memory for the contexts of so many --keys\n");
+    if (!mem_available(keys * sizeof(*contexts)))
         return false;
-    }
     contexts = mem_alloc(keys * sizeof(*contexts)); /* what is not touched takes none */
     if (bench->context_count > 0)
         memcpy(contexts, bench->contexts, bench->context_count * sizeof(*contexts));
@@ -304,12 +300,13 @@ static enum exit_code run_once(struct bench *bench, const struct arguments *argu
     int r;
 
     if (!mode_of(arguments->mode, &bench->mode))
-        return TOOL_ERROR;
+        return tool_complain("--mode takes mixed, insert, update or get, not '%s'",
+                             arguments->mode);
     if (seconds == 0 && arguments->requests == 0)
         seconds = SECONDS_DEFAULT;
     bench->arguments = arguments;
     if (!make_room(bench, arguments->keys))
-        return TOOL_ERROR;
+        return tool_complain("there is no memory for the contexts of so many --keys");
     bench->places = (unsigned)(bench->tool->arguments.connections *
                                bench->tool->arguments.node_count * arguments->depth);
     bench->sent = bench->not_found = bench->siblings = 0;

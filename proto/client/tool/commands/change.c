@@ -14,7 +14,7 @@ enum { NEWS_WAIT_S = 10, NEWS_POLL_US = 100000, NEWS_QUIET_US = 1000000 };
 
 static bool complain(const char *expected, const char *word)
 {
-    (void)fprintf(stderr, "shoal: expected %s, not '%s'\n", expected, word);
+    tool_complain("expected %s, not '%s'", expected, word);
     return false;
 }
 
@@ -149,18 +149,13 @@ static enum exit_code call_patiently(struct tool *tool, struct shoal_request *re
             waited_us >= NEWS_WAIT_S * UINT64_C(1000000))
             break;
         if (!told && waited_us >= NEWS_QUIET_US) {
-            (void)fprintf(stderr, "shoal: waiting up to %d s for nodes that start or stop\n",
-                          NEWS_WAIT_S);
+            tool_complain("waiting up to %d s for nodes that start or stop", NEWS_WAIT_S);
             told = true;
         }
         shoal_reply_fini(ret_reply);
         wait_readable(-1, NEWS_POLL_US);
     }
-    if (!ret_reply->failed)
-        return TOOL_OK;
-    (void)tool_failed(tool, ret_reply);
-    shoal_reply_fini(ret_reply);
-    return TOOL_ERROR;
+    return ret_reply->failed ? tool_failed(tool, ret_reply) : TOOL_OK;
 }
 
 enum exit_code tool_change(struct tool *tool)
@@ -170,8 +165,7 @@ enum exit_code tool_change(struct tool *tool)
     CLEANUP(buffer_fini) struct buffer parameter = {0};
     json_auto_t *asked = json_array();
     enum change_goal goal = CHANGE_COMPLETE;
-    struct shoal_reply reply;
-    enum exit_code code;
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     uint64_t hold_ms;
 
     static_assert(SHOAL_HOLD - SHOAL_ADD == COMMAND_HOLD - COMMAND_ADD, "the same order");
@@ -186,7 +180,5 @@ enum exit_code tool_change(struct tool *tool)
     request.value = shoal_view(parameter.data, parameter.size);
     if (call_patiently(tool, &request, &reply) != TOOL_OK)
         return TOOL_ERROR;
-    code = show(tool, &reply, goal, asked);
-    shoal_reply_fini(&reply);
-    return code;
+    return show(tool, &reply, goal, asked);
 }

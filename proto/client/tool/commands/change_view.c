@@ -33,11 +33,9 @@ static void print_cost(const json_t *plan)
 /* The name of the member that gets the most partitions for its weight. */
 static const char *fullest_of(const json_t *members)
 {
-    const json_t *member, *fullest = NULL;
-    size_t i;
+    const json_t *fullest = NULL;
 
-    json_array_foreach(members, i, member)
-    {
+    JSON_EACH (member, members) {
         if (number(member, "weight") == 0)
             continue;
         if (!fullest || number(member, "after") * number(fullest, "weight") >
@@ -63,13 +61,10 @@ static void print_room(const json_t *member)
 void change_print_plan(const json_t *plan)
 {
     json_auto_t *members = json_sorted(json_object_get(plan, "members"), "name");
-    const json_t *member;
-    size_t i;
 
     printf("  %-12s %-8s %6s %16s %12s %10s\n", "member", "zone", "weight", "partitions now",
            "afterwards", "to fetch");
-    json_array_foreach(members, i, member)
-    {
+    JSON_EACH (member, members) {
         printf("  %-12s %-8s %6lld %16lld %12lld %10lld", json_get_string(member, "name"),
                json_get_string(member, "zone"), number(member, "weight"), number(member, "before"),
                number(member, "after"), number(member, "fetches"));
@@ -86,8 +81,7 @@ void change_print_plan(const json_t *plan)
     puts(json_get_bool(plan, "zones_shared")
              ? "too few zones: some partitions get two owners in one zone"
              : "no partition gets two owners in one zone");
-    json_array_foreach(members, i, member)
-    {
+    JSON_EACH (member, members) {
         print_room(member);
         if (json_get_bool(member, "awaited")) {
             printf("%s is away: the change waits until it is started, replaced or given up\n",
@@ -134,14 +128,12 @@ static void add_member_obstacle(json_t *obstacles, const json_t *member, bool ha
 
 json_t *change_obstacles(const json_t *status)
 {
-    const json_t *epoch = json_object_get(status, "epoch"), *each;
+    const json_t *epoch = json_object_get(status, "epoch");
     const bool handing_over =
         number(epoch, "handover_keys") > 0 && number(epoch, "age_ms") >= HANDOVER_MS;
     json_t *obstacles = json_object();
-    size_t i;
 
-    json_array_foreach(json_object_get(epoch, "waits_for"), i, each)
-    {
+    JSON_EACH (each, json_object_get(epoch, "waits_for")) {
         const char *reason = json_get_string(each, "reason");
         const bool routine = strcmp(reason, "announce") == 0 || strcmp(reason, "agree") == 0;
         const char *condition =
@@ -153,9 +145,10 @@ json_t *change_obstacles(const json_t *status)
                 json_sprintf("%s: %s", condition, json_get_string(each, "advice")));
         }
     }
-    if (number(epoch, "age_ms") >= ROUTINE_MS)
-        json_array_foreach(json_object_get(status, "members"), i, each)
+    if (number(epoch, "age_ms") >= ROUTINE_MS) {
+        JSON_EACH (each, json_object_get(status, "members"))
             add_member_obstacle(obstacles, each, handing_over);
+    }
     if (json_get_bool(epoch, "needs_force")) {
         (void)json_object_set_new(
             obstacles, "a removal",
@@ -189,7 +182,6 @@ void change_print_status(const json_t *status, const json_t *members)
     json_auto_t *obstacles = change_obstacles(status);
     char time[DURATION_SIZE];
     const char *name;
-    size_t i;
 
     if (!json_is_object(epoch))
         return;
@@ -202,7 +194,8 @@ void change_print_status(const json_t *status, const json_t *members)
     if (number(epoch, "held_ms") > 0)
         printf("; held for %s more", tool_duration(number(epoch, "held_ms"), time));
     (void)fputc('\n', stdout);
-    json_array_foreach(members, i, each) print_moves(each);
+    JSON_EACH (member, members)
+        print_moves(member);
     json_object_foreach(obstacles, name, each)
     {
         printf("  waits for      %s, which %s\n", name, json_string_value(each));

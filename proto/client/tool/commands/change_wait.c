@@ -26,12 +26,9 @@ struct wait {
 /* Of the members that are refilling a store, as a replacement does. */
 static json_int_t sum_recovering(const json_t *status, const char *key)
 {
-    const json_t *member;
     json_int_t sum = 0;
-    size_t i;
 
-    json_array_foreach(json_object_get(status, "members"), i, member)
-    {
+    JSON_EACH (member, json_object_get(status, "members")) {
         const json_t *report = json_object_get(member, "repair");
 
         if (json_get_number(report, "recovering") &&
@@ -43,11 +40,7 @@ static json_int_t sum_recovering(const json_t *status, const char *key)
 
 static bool all_have_entered(const json_t *epoch)
 {
-    const json_t *waiting;
-    size_t i;
-
-    json_array_foreach(json_object_get(epoch, "waits_for"), i, waiting)
-    {
+    JSON_EACH (waiting, json_object_get(epoch, "waits_for")) {
         const char *reason = json_get_string(waiting, "reason");
 
         if (strcmp(reason, "copy") != 0 && strcmp(reason, "hand_over") != 0)
@@ -116,23 +109,17 @@ static void try_next_node(struct wait *wait, const json_t *status)
 /* NULL: the request failed. */
 static json_t *ask(const struct wait *wait, enum shoal_method method)
 {
-    struct shoal_reply reply;
-    json_t *answer;
+    const struct shoal_request request = {.method = method};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
-    if (shoal_call(wait->tool->shoal, &(struct shoal_request){.method = method}, &reply) != 0)
+    if (shoal_call(wait->tool->shoal, &request, &reply) != 0 || reply.failed)
         return NULL;
-    answer = reply.failed ? NULL : json_of_reply(&reply);
-    shoal_reply_fini(&reply);
-    return answer;
+    return json_of_reply(&reply);
 }
 
 static const json_t *find_member(const json_t *table, const json_t *name)
 {
-    const json_t *member;
-    size_t i;
-
-    json_array_foreach(table, i, member)
-    {
+    JSON_EACH (member, table) {
         if (json_equal(json_object_get(member, "name"), name) && !json_get_bool(member, "removed"))
             return member;
     }
@@ -141,12 +128,8 @@ static const json_t *find_member(const json_t *table, const json_t *name)
 
 static void note_goals(struct wait *wait, const json_t *goals)
 {
-    json_t *goal;
-    size_t i;
-
     wait->saw_goals |= goals != NULL; /* an older node does not tell them */
-    json_array_foreach(goals, i, goal)
-    {
+    JSON_EACH (goal, goals) {
         const json_t *name = json_object_get(goal, "name");
 
         if (json_get_bool(goal, "cancelled"))
@@ -188,7 +171,7 @@ static void follow(struct wait *wait)
         const uint64_t now_us = shoal_now_us();
 
         if (now_us >= wait->heard_us + SILENCE_S * UINT64_C(1000000)) {
-            (void)fprintf(stderr, "shoal: no member has answered for %d s\n", SILENCE_S);
+            tool_complain("no member has answered for %d s", SILENCE_S);
             break;
         }
         if ((limit_us && now_us >= wait->begun_us + limit_us) ||
@@ -216,7 +199,7 @@ static json_t *describe_difference(const json_t *table, const json_t *target)
     if (!member)
         return json_string("is not a member");
     if (differs_in(target, member, "weight"))
-        return json_sprintf("has weight %lld", (long long)json_get_number(member, "weight"));
+        return json_sprintf("has weight %lld", json_get_number(member, "weight"));
     if (differs_in(target, member, "zone"))
         return json_sprintf("is in zone '%s'", json_get_string(member, "zone"));
     return NULL;
@@ -226,17 +209,14 @@ static json_t *describe_difference(const json_t *table, const json_t *target)
 static json_t *report_overridden(const json_t *table, const json_t *asked)
 {
     json_t *overridden = json_object();
-    const json_t *target;
-    size_t i;
 
-    json_array_foreach(asked, i, target)
-    {
+    JSON_EACH (target, asked) {
         const char *name = json_get_string(target, "name");
         json_t *difference = describe_difference(table, target);
 
         if (!difference)
             continue;
-        (void)fprintf(stderr, "shoal: the change was cancelled or overridden: %s %s\n", name,
+        tool_complain("the change was cancelled or overridden: %s %s", name,
                       json_string_value(difference));
         (void)json_object_set_new(overridden, name, difference);
     }
@@ -268,7 +248,7 @@ static void print_result(const struct wait *wait)
         printf("the change is complete after %.1f s\n", seconds);
     else if (wait->goal == CHANGE_HELD) {
         printf("epoch %lld is held for %s; shoal hold 0 ends the hold\n",
-               (long long)json_get_number(epoch, "number"),
+               json_get_number(epoch, "number"),
                tool_duration(json_get_number(epoch, "held_ms"), time));
     } else {
         puts("the epoch is not held");
@@ -294,7 +274,7 @@ enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum ch
         wait.done = false;
     } else if (wait.done && goal == CHANGE_HELD &&
                json_get_number(json_object_get(wait.status, "epoch"), "held_ms") == 0) {
-        (void)fputs("shoal: the hold ended before all members had agreed to it\n", stderr);
+        tool_complain("the hold ended before all members had agreed to it");
         wait.done = false;
     } else if (!tool->arguments.json) {
         print_result(&wait);

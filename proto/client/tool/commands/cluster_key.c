@@ -6,9 +6,6 @@
 #include "proto/client/tool/cli/tool.h"
 #include "proto/crypto/key_ring.h"
 
-#include <stdarg.h>
-#include <stdio.h>
-
 enum {
     STEP_MS = 200, /* between two looks at what members say */
     PATIENCE = 10, /* looks: gossip takes a moment to tell everybody */
@@ -24,18 +21,6 @@ struct key_work {
     bool changed;
 };
 
-__attribute__((format(printf, 1, 2))) static enum exit_code complain(const char *format, ...)
-{
-    va_list arguments;
-
-    (void)fputs("shoal: ", stderr);
-    va_start(arguments, format);
-    (void)vfprintf(stderr, format, arguments);
-    va_end(arguments);
-    (void)fputc('\n', stderr);
-    return TOOL_ERROR;
-}
-
 /* --- the file --- */
 
 static enum exit_code load(const char *path, struct key_ring *ret_ring)
@@ -46,15 +31,15 @@ static enum exit_code load(const char *path, struct key_ring *ret_ring)
     int r = secret_file_load(path, &text, error);
 
     if (r != 0)
-        return complain("%s", error);
+        return tool_complain("%s", error);
     r = key_ring_decode(buffer_bytes(&text), ret_ring, &line);
     explicit_bzero(text.data, text.size);
     if (r == 0)
         return TOOL_OK;
     if (r == KEY_RING_E_EMPTY)
-        return complain("%s holds no key: copy the file of a node that has one", path);
-    return complain("%s, line %u: not a key file as 'shoald --make-key FILE' writes it", path,
-                    line);
+        return tool_complain("%s holds no key: copy the file of a node that has one", path);
+    return tool_complain("%s, line %u: not a key file as 'shoald --make-key FILE' writes it", path,
+                         line);
 }
 
 static enum exit_code store(const struct key_work *work)
@@ -68,7 +53,7 @@ static enum exit_code store(const struct key_work *work)
     key_ring_encode(&work->ring, &text);
     r = secret_file_store(work->path, buffer_bytes(&text), error);
     explicit_bzero(text.data, text.size);
-    return r == 0 ? TOOL_OK : complain("%s", error);
+    return r == 0 ? TOOL_OK : tool_complain("%s", error);
 }
 
 static enum exit_code add_secret(struct key_work *work, const struct ring_key *key)
@@ -77,7 +62,8 @@ static enum exit_code add_secret(struct key_work *work, const struct ring_key *k
 
     work->id = key->id;
     if (r == KEY_RING_E_FULL)
-        return complain("%s holds %d keys already: remove one first", work->path, KEY_RING_MAX);
+        return tool_complain("%s holds %d keys already: remove one first", work->path,
+                             KEY_RING_MAX);
     work->changed = work->changed || r == 0;
     return TOOL_OK;
 }
@@ -95,7 +81,7 @@ static enum exit_code add(struct key_work *work)
         /* Said before, to nodes that did not hear it, perhaps. */
         work->id = work->ring.at[work->ring.count - 1].id;
     } else if (secret_draw(secret, sizeof(secret)) < 0 || key_ring_add(&more, secret) != 0) {
-        code = complain("no key can be drawn");
+        code = tool_complain("no key can be drawn");
     }
     explicit_bzero(secret, sizeof(secret));
     for (unsigned i = 0; i < more.count && code == TOOL_OK; i++)
@@ -119,8 +105,8 @@ static enum exit_code name_key(struct key_work *work)
         work->id = work->ring.at[i].id;
         return TOOL_OK;
     }
-    (void)complain("%s%s: name a key of %s by its id:", *text ? text : "which key",
-                   *text ? " is not there" : "", work->path);
+    tool_complain("%s%s: name a key of %s by its id:", *text ? text : "which key",
+                  *text ? " is not there" : "", work->path);
     for (unsigned i = 0; i < work->ring.count; i++)
         (void)fprintf(stderr, "  %08x%s\n", work->ring.at[i].id, i == 0 ? " (used)" : "");
     return TOOL_ERROR;
@@ -131,60 +117,31 @@ static enum exit_code name_key(struct key_work *work)
 /* What a node says of the cluster; NULL: it was printed why not. The caller owns it. */
 static json_t *ask_members(struct tool *tool)
 {
-    struct shoal_request request = {.method = SHOAL_STATUS};
-    struct shoal_reply reply;
-    json_t *status, *members;
+    json_auto_t *status = tool_ask(tool, SHOAL_STATUS);
 
-    if (tool_call(tool, &request, &reply) != TOOL_OK)
-        return NULL;
-    status = json_of_packed(reply.result);
-    members = json_sorted(json_object_get(status, "members"), "name");
-    json_decref(status);
-    shoal_reply_fini(&reply);
-    return members;
+    return status ? json_sorted(json_object_get(status, "members"), "name") : NULL;
 }
 
-/* A stray neither blocks a step nor is asked to reload: that would show it the admin token. */
-static bool takes_part(const json_t *member)
+/* A member uses the first of its keys. */
+static bool has_key(const json_t *member, uint32_t id, bool used)
 {
-    return strcmp(json_get_string(member, "state"), "removed") != 0 &&
-           !json_get_bool(member, "stray");
-}
-
-static bool has_key(const json_t *member, uint32_t id)
-{
-    const json_t *keys = json_object_get(member, "keys");
-    const json_t *key;
-    size_t i;
-
-    json_array_foreach(keys, i, key)
-    {
+    JSON_EACH (key, json_object_get(member, "keys")) {
         if (json_integer_value(key) == (json_int_t)id)
-            return true;
+            return !used || key_at == 0;
     }
     return false;
 }
 
-static bool uses_key(const json_t *member, uint32_t id)
-{
-    const json_t *keys = json_object_get(member, "keys");
-
-    return json_array_size(keys) > 0 &&
-           json_integer_value(json_array_get(keys, 0)) == (json_int_t)id;
-}
-
-/* The names of members that take part and that do not have (use) the key. */
+/* The names of members that own data and that do not have (use) the key. */
 static unsigned without_key(const json_t *members, uint32_t id, bool used,
                             char ret_names[static NAMES_SIZE])
 {
-    const json_t *member;
     unsigned count = 0;
-    size_t i, size = 0;
+    size_t size = 0;
 
     ret_names[0] = '\0';
-    json_array_foreach(members, i, member)
-    {
-        if (!takes_part(member) || (used ? uses_key(member, id) : has_key(member, id)))
+    JSON_EACH (member, members) {
+        if (!tool_owns_data(member) || has_key(member, id, used))
             continue;
         if (size < NAMES_SIZE) {
             size += (size_t)snprintf(ret_names + size, NAMES_SIZE - size, "%s%s (%s)",
@@ -233,9 +190,10 @@ static enum exit_code check_use(struct key_work *work)
     int without = await_members(work->tool, work->id, false, PATIENCE, names);
 
     if (without > 0) {
-        return complain("%08x is not used yet: %d members lack it: %s; add it to their key files "
-                        "first (shoal key add)",
-                        work->id, without, names);
+        return tool_complain(
+            "%08x is not used yet: %d members lack it: %s; add it to their key files "
+            "first (shoal key add)",
+            work->id, without, names);
     }
     return without == 0 ? TOOL_OK : TOOL_ERROR;
 }
@@ -246,14 +204,17 @@ static enum exit_code check_remove(struct key_work *work)
     char names[NAMES_SIZE];
     int without;
 
-    if (work->id == successor)
-        return complain("%08x is the key that %s says to use: use another first (shoal key use)",
-                        work->id, work->path);
+    if (work->id == successor) {
+        return tool_complain(
+            "%08x is the key that %s says to use: use another first (shoal key use)", work->id,
+            work->path);
+    }
     without = await_members(work->tool, successor, true, PATIENCE, names);
     if (without > 0) {
-        return complain("%08x is not removed yet: %d members do not use its successor %08x: %s; "
-                        "make them use it first (shoal key use)",
-                        work->id, without, successor, names);
+        return tool_complain(
+            "%08x is not removed yet: %d members do not use its successor %08x: %s; "
+            "make them use it first (shoal key use)",
+            work->id, without, successor, names);
     }
     return without == 0 ? TOOL_OK : TOOL_ERROR;
 }
@@ -263,8 +224,6 @@ static enum exit_code check_remove(struct key_work *work)
 /* True: it read its files and can use them. */
 static bool ask_reload(struct tool *tool, const char *node, const char *name)
 {
-    const struct shoal_config config = {
-        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
     const struct shoal_request request = {
         .method = SHOAL_RELOAD, .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = 1000}};
     struct shoal_reply reply;
@@ -272,10 +231,10 @@ static bool ask_reload(struct tool *tool, const char *node, const char *name)
     bool done = false, again;
 
     if (!*node) {
-        (void)complain("%s has not been heard of: give it the new file before it starts", name);
+        tool_complain("%s has not been heard of: give it the new file before it starts", name);
         return false;
     }
-    if (shoal_open(&config, &shoal))
+    if (tool_open_node(tool, node, &shoal))
         return false;
     /* A member's address may lead to another cluster, which must not see the token. */
     again = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal)) == 0;
@@ -288,8 +247,8 @@ static bool ask_reload(struct tool *tool, const char *node, const char *name)
                 (strcmp(reply.code, "refused") == 0 || strcmp(reply.code, "overloaded") == 0) &&
                 i + 1 < PATIENCE;
         if (reply.failed && !again)
-            (void)complain("%s at %s did not take it: %s: %s", name, node, reply.code,
-                           reply.message);
+            tool_complain("%s at %s did not take it: %s: %s", name, node, reply.code,
+                          reply.message);
         shoal_reply_fini(&reply);
         if (again)
             wait_a_moment(tool);
@@ -313,52 +272,42 @@ static void ask_name(const struct tool *tool, const char *node,
                      char ret_name[static NODE_NAME_SIZE])
 {
     bool serving;
-    json_t *health = tool_ask_health(tool, node, &serving);
+    json_auto_t *health = tool_ask_health(tool, node, &serving);
 
     (void)snprintf(ret_name, NODE_NAME_SIZE, "%s", json_get_string(health, "name"));
-    json_decref(health);
 }
 
 static enum exit_code reload_all(struct key_work *work)
 {
     struct tool *tool = work->tool;
     char names[SHOAL_NODES_MAX][NODE_NAME_SIZE];
-    json_t *members = ask_members(tool);
-    const json_t *member;
+    json_auto_t *members = ask_members(tool);
     unsigned failed = 0;
-    size_t i;
 
     if (!members)
         return TOOL_ERROR;
     for (unsigned n = 0; n < tool->arguments.node_count; n++)
         ask_name(tool, tool->arguments.nodes[n], names[n]);
-    json_array_foreach(members, i, member)
-    {
+    JSON_EACH (member, members) {
         const char *name = json_get_string(member, "name");
         const char *address = named_address(tool, names, name);
 
-        if (takes_part(member) &&
+        /* A stray is not asked to reload: that would show it the admin token. */
+        if (tool_owns_data(member) &&
             !ask_reload(tool, address ? address : json_get_string(member, "address"), name))
             failed++;
     }
-    json_decref(members);
     return failed == 0 ? TOOL_OK
-                       : complain("%s is changed, but %u nodes did not read theirs: run "
-                                  "the same command again when they can",
-                                  work->path, failed);
+                       : tool_complain("%s is changed, but %u nodes did not read theirs: run "
+                                       "the same command again when they can",
+                                       work->path, failed);
 }
 
 static void print_json(const struct key_work *work, int without)
 {
-    json_t *json = json_object();
-    char id[9];
-
-    (void)snprintf(id, sizeof(id), "%08x", work->id);
-    (void)json_object_set_new(json, "key", json_string(id));
-    (void)json_object_set_new(json, "file", json_text(bytes_of_string(work->path)));
-    (void)json_object_set_new(json, "changed", json_boolean(work->changed));
-    (void)json_object_set_new(json, "members_without", json_integer(without));
-    json_print(json);
+    json_print(json_pack("{so so sb si}", "key", json_sprintf("%08x", work->id), "file",
+                         json_text(bytes_of_string(work->path)), "changed", work->changed,
+                         "members_without", without));
 }
 
 static enum exit_code report(struct key_work *work, const char *done, bool used)
@@ -417,7 +366,7 @@ enum exit_code tool_key(struct tool *tool)
     enum exit_code code;
 
     if (strcmp(what, "add") != 0 && strcmp(what, "use") != 0 && strcmp(what, "remove") != 0)
-        return complain("key takes add, use or remove, not '%s'; see shoal key --help", what);
+        return tool_complain("key takes add, use or remove, not '%s'; see shoal key --help", what);
     code = load(work.path, &work.ring);
     if (code == TOOL_OK)
         code = work_on(&work, what);

@@ -5,17 +5,14 @@
 #include "proto/client/tool/cli/terminal.h"
 #include "proto/client/tool/cli/tool.h"
 
-#include <errno.h>
-#include <stdio.h>
-
 enum { READ_SIZE = 1 << 16, FILE_SIZE_MAX = 8 << 20 };
 
-static void print_context(FILE *file, struct shoal_bytes context)
+static void print_context(struct shoal_bytes context)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
 
     base64_encode(bytes_of(context.data, context.size), &text);
-    (void)fprintf(file, "%.*s", (int)text.size, (const char *)text.data);
+    (void)fprintf(stderr, "%.*s", (int)text.size, (const char *)text.data);
 }
 
 static void print_value(struct shoal_bytes value)
@@ -45,7 +42,7 @@ static void print_count(const char *name, int count)
         (void)fprintf(stderr, ", %s %d", name, count);
 }
 
-/* --verbose: who answered, and how. */
+/* --verbose and --explain: who answered, and how. */
 static void print_details(const struct tool *tool, const struct shoal_reply *reply)
 {
     if (tool->arguments.verbose) {
@@ -62,14 +59,10 @@ static void print_details(const struct tool *tool, const struct shoal_reply *rep
     }
     if (tool->arguments.verbose && reply->context.size) {
         (void)fputs("context ", stderr);
-        print_context(stderr, reply->context);
+        print_context(reply->context);
         (void)fputc('\n', stderr);
     }
-}
-
-static void print_explain(const struct shoal_reply *reply)
-{
-    for (unsigned i = 0; i < reply->explanation_count; i++) {
+    for (unsigned i = 0; i < reply->explanation_count && tool->arguments.options.explain; i++) {
         const struct shoal_explanation *entry = &reply->explanations[i];
 
         (void)fprintf(stderr, "%-12s %-9s %-12s", entry->node, entry->role, entry->verdict);
@@ -77,13 +70,6 @@ static void print_explain(const struct shoal_reply *reply)
             (void)fprintf(stderr, " %lld us", (long long)entry->us);
         (void)fputc('\n', stderr);
     }
-}
-
-static enum exit_code get_code(const struct shoal_reply *reply)
-{
-    if (reply->value_count == 0)
-        return TOOL_NOT_FOUND;
-    return reply->value_count > 1 ? TOOL_SIBLINGS : TOOL_OK;
 }
 
 /* So that a shell reads it as one word. */
@@ -117,17 +103,14 @@ static void print_get(const struct tool *tool, const struct shoal_reply *reply)
     if (!arguments->options.head)
         print_values(reply);
     print_details(tool, reply);
-    if (arguments->options.explain)
-        print_explain(reply);
     if (reply->value_count == 0)
-        (void)fprintf(stderr, "shoal: not found: %s %s\n", arguments->positional[0],
-                      arguments->positional[1]);
+        tool_complain("not found: %s %s", arguments->positional[0], arguments->positional[1]);
     if (reply->value_count > 1) {
         (void)fprintf(stderr,
                       "shoal: %u siblings; make one value of them and store it with\n"
                       "shoal put --context ",
                       reply->value_count);
-        print_context(stderr, reply->context);
+        print_context(reply->context);
         (void)fputs(" -- ", stderr); /* what follows may begin with a dash */
         print_word(stderr, arguments->positional[0]);
         (void)fputc(' ', stderr);
@@ -136,59 +119,61 @@ static void print_get(const struct tool *tool, const struct shoal_reply *reply)
     }
 }
 
+static enum exit_code call_for_key(struct tool *tool, struct shoal_request request,
+                                   struct shoal_reply *ret_reply)
+{
+    request.bucket = shoal_text(tool->arguments.positional[0]);
+    request.key = shoal_text(tool->arguments.positional[1]);
+    return tool_call(tool, &request, ret_reply);
+}
+
 enum exit_code tool_get(struct tool *tool)
 {
-    struct shoal_request request = {.method = SHOAL_GET,
-                                    .bucket = shoal_text(tool->arguments.positional[0]),
-                                    .key = shoal_text(tool->arguments.positional[1])};
-    struct shoal_reply reply;
-    enum exit_code code = tool_call(tool, &request, &reply);
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
-    if (code != TOOL_OK)
-        return code;
+    if (call_for_key(tool, (struct shoal_request){.method = SHOAL_GET}, &reply) != TOOL_OK)
+        return TOOL_ERROR;
     if (tool->arguments.json)
         json_print(json_of_reply(&reply));
     else
         print_get(tool, &reply);
-    code = get_code(&reply);
-    shoal_reply_fini(&reply);
-    return code;
+    if (reply.value_count == 0)
+        return TOOL_NOT_FOUND;
+    return reply.value_count > 1 ? TOOL_SIBLINGS : TOOL_OK;
 }
 
-static enum exit_code print_write(const struct tool *tool, struct shoal_reply *reply)
+static enum exit_code write_key(struct tool *tool, struct shoal_request request)
 {
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    if (call_for_key(tool, request, &reply) != TOOL_OK)
+        return TOOL_ERROR;
     if (tool->arguments.json) {
-        json_print(json_of_reply(reply));
+        json_print(json_of_reply(&reply));
     } else {
-        print_values(reply);
-        print_details(tool, reply);
-        if (tool->arguments.options.explain)
-            print_explain(reply);
-        if (reply->siblings > 1)
-            (void)fprintf(stderr, "shoal: done; the key has %d siblings now\n", reply->siblings);
+        print_values(&reply);
+        print_details(tool, &reply);
+        if (reply.siblings > 1)
+            tool_complain("done; the key has %d siblings now", reply.siblings);
     }
-    shoal_reply_fini(reply);
     return TOOL_OK;
 }
 
 /* The whole of a file, or of standard input. */
 static bool read_value(const char *name, struct buffer *value)
 {
-    FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
+    FILE *file = tool_open_input(name);
     bool good;
 
-    if (!file) {
-        (void)fprintf(stderr, "shoal: cannot open %s: %s\n", name, strerror(errno));
+    if (!file)
         return false;
-    }
     while (!feof(file) && !ferror(file) && value->size <= FILE_SIZE_MAX) {
         buffer_reserve(value, READ_SIZE);
         value->size += fread(value->data + value->size, 1, READ_SIZE, file);
     }
     good = !ferror(file) && value->size <= FILE_SIZE_MAX;
     if (!good)
-        (void)fprintf(stderr, "shoal: %s %s\n", name,
-                      ferror(file) ? "cannot be read" : "is larger than 8 MiB");
+        tool_complain("%s %s", name, ferror(file) ? "cannot be read" : "is larger than 8 MiB");
     if (file != stdin && fclose(file))
         good = false;
     return good;
@@ -197,13 +182,9 @@ static bool read_value(const char *name, struct buffer *value)
 enum exit_code tool_put(struct tool *tool)
 {
     struct arguments *arguments = &tool->arguments;
-    struct shoal_request request = {.method = SHOAL_PUT,
-                                    .bucket = shoal_text(arguments->positional[0]),
-                                    .key = shoal_text(arguments->positional[1])};
+    struct shoal_request request = {.method = SHOAL_PUT};
     CLEANUP(buffer_fini) struct buffer value = {0};
     const char *file = arguments->file;
-    struct shoal_reply reply;
-    enum exit_code code;
 
     if (!file && strcmp(arguments->positional[2], "-") == 0)
         file = "-";
@@ -218,27 +199,17 @@ enum exit_code tool_put(struct tool *tool)
         arguments->options.overwrite = true;
         arguments->options.set |= SHOAL_OPTION_OVERWRITE;
     }
-    code = tool_call(tool, &request, &reply);
-    return code == TOOL_OK ? print_write(tool, &reply) : code;
+    return write_key(tool, request);
 }
 
 enum exit_code tool_del(struct tool *tool)
 {
-    struct shoal_request request = {.method = SHOAL_DELETE,
-                                    .bucket = shoal_text(tool->arguments.positional[0]),
-                                    .key = shoal_text(tool->arguments.positional[1])};
-    struct shoal_reply reply;
-    const enum exit_code code = tool_call(tool, &request, &reply);
-
-    return code == TOOL_OK ? print_write(tool, &reply) : code;
+    return write_key(tool, (struct shoal_request){.method = SHOAL_DELETE});
 }
 
 static void print_nodes(const json_t *nodes, const char *role)
 {
-    const json_t *node;
-    size_t i;
-
-    json_array_foreach(nodes, i, node)
+    JSON_EACH (node, nodes)
         printf("  %-9s %-12s %-10s %-22s %s\n", role, json_get_string(node, "name"),
                json_get_string(node, "zone"), json_get_string(node, "address"),
                json_get_string(node, "state"));
@@ -246,24 +217,18 @@ static void print_nodes(const json_t *nodes, const char *role)
 
 enum exit_code tool_locate(struct tool *tool)
 {
-    struct shoal_request request = {.method = SHOAL_LOCATE,
-                                    .bucket = shoal_text(tool->arguments.positional[0]),
-                                    .key = shoal_text(tool->arguments.positional[1])};
-    struct shoal_reply reply;
-    const enum exit_code code = tool_call(tool, &request, &reply);
-    json_t *json;
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    json_auto_t *json = NULL;
 
-    if (code != TOOL_OK)
-        return code;
+    if (call_for_key(tool, (struct shoal_request){.method = SHOAL_LOCATE}, &reply) != TOOL_OK)
+        return TOOL_ERROR;
+    json = json_of_reply(&reply);
     if (tool->arguments.json) {
-        json_print(json_of_reply(&reply));
+        json_print(json_incref(json));
     } else {
-        json = json_of_packed(reply.result);
-        printf("partition %lld\n", (long long)json_get_number(json, "partition"));
+        printf("partition %lld\n", json_get_number(json, "partition"));
         print_nodes(json_object_get(json, "owners"), "owner");
         print_nodes(json_object_get(json, "fallbacks"), "fallback");
-        json_decref(json);
     }
-    shoal_reply_fini(&reply);
     return TOOL_OK;
 }

@@ -12,7 +12,6 @@
 #include "proto/client/tool/formats/export_file.h"
 #include "proto/wire/rpc.h"
 
-#include <errno.h>
 #include <inttypes.h>
 
 enum { JOBS_MAX = 64, JOBS_BYTES = 8 << 20, REFUSALS_SHOWN = 10, PIPE_KEY_SET_BYTES = 4 << 20 };
@@ -484,16 +483,13 @@ static void report(const struct import *import, bool complete)
 
 enum exit_code tool_import(struct tool *tool)
 {
-    const char *name = tool->arguments.positional[0];
-    FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
+    FILE *file = tool_open_input(tool->arguments.positional[0]);
     struct import import = {.tool = tool, .stored = {.bytes_max = PIPE_KEY_SET_BYTES}};
     bool complete;
     uint64_t size;
 
-    if (!file) {
-        (void)fprintf(stderr, "shoal: cannot open %s: %s\n", name, strerror(errno));
+    if (!file)
         return TOOL_ERROR;
-    }
     interrupt_defer();
     size = file == stdin ? 0 : lines_file_size(file);
     complete =

@@ -61,10 +61,8 @@ static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
 
     if (interrupted() || fetch(walk, &request, &reply) != TOOL_OK)
         return TOOL_ERROR;
-    if (!shoal_page_open(&reply, page)) {
-        (void)fprintf(stderr, "shoal: %s sent a malformed page\n", reply.node);
-        return TOOL_ERROR;
-    }
+    if (!shoal_page_open(&reply, page))
+        return tool_complain("%s sent a malformed page", reply.node);
     count = page->count;
     while (walk->take && shoal_page_next(page, &entry))
         walk->take(walk, entry);
@@ -77,17 +75,13 @@ static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
 }
 
 /* An unset shell variable must not stand for all buckets, or drop all keys. */
-static bool check_names(const struct arguments *arguments)
+static enum exit_code check_names(const struct arguments *arguments)
 {
-    if (arguments->positional_count > 0 && !arguments->positional[0][0]) {
-        (void)fputs("shoal: the name of the bucket is empty\n", stderr);
-        return false;
-    }
-    if (arguments->command == COMMAND_DROP && arguments->prefix && !arguments->prefix[0]) {
-        (void)fputs("shoal: --prefix is empty; leave it out to drop all keys\n", stderr);
-        return false;
-    }
-    return true;
+    if (arguments->positional_count > 0 && !arguments->positional[0][0])
+        return tool_complain("the name of the bucket is empty");
+    if (arguments->command == COMMAND_DROP && arguments->prefix && !arguments->prefix[0])
+        return tool_complain("--prefix is empty; leave it out to drop all keys");
+    return TOOL_OK;
 }
 
 static enum exit_code walk_pages(struct walk *walk)
@@ -132,7 +126,7 @@ enum exit_code tool_list(struct tool *tool)
                         .doing = tool->arguments.count && terminal_is(stderr) ? "counting" : NULL,
                         .take = tool->arguments.count ? NULL : print_key};
 
-    if (!check_names(&tool->arguments) || walk_pages(&walk) != TOOL_OK)
+    if (check_names(&tool->arguments) != TOOL_OK || walk_pages(&walk) != TOOL_OK)
         return TOOL_ERROR;
     if (tool->arguments.count && tool->arguments.json)
         json_print(json_pack("{s:I}", "count", (json_int_t)walk.count));
@@ -170,7 +164,7 @@ enum exit_code tool_drop(struct tool *tool)
     struct walk walk = {.tool = tool, .method = SHOAL_DROP, .doing = "dropping", .report = report};
     enum exit_code code;
 
-    if (!check_names(&tool->arguments))
+    if (check_names(&tool->arguments) != TOOL_OK)
         return TOOL_ERROR;
     interrupt_defer();
     walk.counted_first = count_first(tool, &walk.first_count);
@@ -203,17 +197,16 @@ enum exit_code tool_export(struct tool *tool)
     tool->arguments.json = false; /* errors do not belong into the file */
     tool->arguments.options.set |= SHOAL_OPTION_RETURN_BODY;
     tool->arguments.options.return_body = true;
-    if (!check_names(&tool->arguments) || !retry_ask_limits(&walk.patience, tool, &limits))
+    if (check_names(&tool->arguments) != TOOL_OK ||
+        !retry_ask_limits(&walk.patience, tool, &limits))
         return TOOL_ERROR;
     export_write_header(stdout, &limits);
     if (walk_pages(&walk) != TOOL_OK)
         return TOOL_ERROR;
     export_write_end(stdout, &walk.exported);
     if (walk.count == 0 && tool->arguments.positional_count > 0) {
-        (void)fprintf(
-            stderr,
-            "shoal: found no keys in the bucket '%s'; 'shoal export >FILE' exports all buckets\n",
-            tool->arguments.positional[0]);
+        tool_complain("found no keys in the bucket '%s'; 'shoal export >FILE' exports all buckets",
+                      tool->arguments.positional[0]);
     }
     return TOOL_OK;
 }

@@ -15,7 +15,6 @@
 #include "proto/client/tool/commands/key_set.h"
 #include "proto/client/tool/formats/rows.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -352,7 +351,7 @@ static void report(const struct load *load, bool complete)
     char errors[ERRORS_TEXT_SIZE];
 
     if (dialect->rival)
-        (void)fprintf(stderr, "shoal: --delimiter '%s' fits this file equally well\n",
+        tool_complain("--delimiter '%s' fits this file equally well",
                       dialect_delimiter_name(dialect->rival).text);
     print_warning(&load->repeated, "rows that replace an earlier row with the same key");
     print_warning(&load->undivided, "rows without the delimiter, each its own key");
@@ -396,10 +395,8 @@ static enum exit_code load_file(struct tool *tool, FILE *file)
         (void)fputc('\n', stderr);
     if (r)
         (void)tool_refused(r);
-    if (rows_error(&load.rows) && !interrupted()) {
-        (void)fprintf(stderr, "shoal: %s: %s\n", tool->arguments.positional[1],
-                      rows_error(&load.rows));
-    }
+    if (rows_error(&load.rows) && !interrupted())
+        tool_complain("%s: %s", tool->arguments.positional[1], rows_error(&load.rows));
     report(&load, complete);
     clear_batch(&load);
     mem_free(load.batch);
@@ -411,18 +408,14 @@ static enum exit_code load_file(struct tool *tool, FILE *file)
 enum exit_code tool_load(struct tool *tool)
 {
     struct arguments *arguments = &tool->arguments;
-    const char *name = arguments->positional[1];
+    FILE *file = tool_open_input(arguments->positional[1]);
     enum exit_code code;
-    FILE *file;
 
+    if (!file)
+        return TOOL_ERROR;
     if (!arguments->sibling) {
         arguments->options.overwrite = true;
         arguments->options.set |= SHOAL_OPTION_OVERWRITE;
-    }
-    file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
-    if (!file) {
-        (void)fprintf(stderr, "shoal: cannot open %s: %s\n", name, strerror(errno));
-        return TOOL_ERROR;
     }
     code = load_file(tool, file);
     if (file != stdin && fclose(file))

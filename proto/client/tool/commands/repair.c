@@ -7,8 +7,6 @@
 #include "proto/client/tool/cli/tool.h"
 #include "proto/msgpack/write.h"
 
-#include <stdio.h>
-
 enum { POLL_MS = 100, PATIENCE_US = 1000 * 1000, REASON_SIZE = 200 };
 
 struct run {
@@ -16,15 +14,14 @@ struct run {
     json_t *members; /* as of the last status */
     json_t *waiting; /* member's name: why it holds up the repair */
     json_t *told;    /* the last `waiting` that was printed */
-    json_int_t partitions, compared, fetched, damaged, uptime_ms;
+    json_int_t partitions, compared, fetched, damaged;
     bool done;
     struct progress progress;
 };
 
-static bool owns_data(const json_t *member)
+bool tool_owns_data(const json_t *member)
 {
-    return !json_get_bool(member, "stray") &&
-           strcmp(json_get_string(member, "state"), "removed") != 0;
+    return !json_get_bool(member, "stray") && !json_has_string(member, "state", "removed");
 }
 
 static long long number_of(const json_t *member, const char *key)
@@ -54,19 +51,16 @@ void tool_print_time_left(const json_t *member)
 void tool_print_replicas(const json_t *members)
 {
     char since[DURATION_SIZE], oldest[DURATION_SIZE];
-    const json_t *member;
-    size_t i;
 
     printf("\n  %-12s %10s %8s %13s %13s %18s\n", "replicas of", "partitions", "behind",
            "bytes behind", "behind for", "oldest comparison");
-    json_array_foreach(members, i, member)
-    {
+    JSON_EACH (member, members) {
         const char *waits_for = json_get_string(json_object_get(member, "repair"), "waits_for");
         const long long oldest_ms = number_of(member, "oldest_comparison_ms");
         const long long behind = number_of(member, "behind");
         const char *pace = json_get_string(member, "pace");
 
-        if (!owns_data(member))
+        if (!tool_owns_data(member))
             continue;
         printf("  %-12s ", json_get_string(member, "name"));
         if (why_silent(member)) {
@@ -95,12 +89,8 @@ void tool_print_replicas(const json_t *members)
 
 static bool has_report(const struct run *run, const char *name)
 {
-    const json_t *member;
-    size_t i;
-
-    json_array_foreach(run->members, i, member)
-    {
-        if (strcmp(json_get_string(member, "name"), name) == 0)
+    JSON_EACH (member, run->members) {
+        if (json_has_string(member, "name", name))
             return !why_silent(member);
     }
     return false;
@@ -127,20 +117,16 @@ static const char *obstacle(const struct run *run, const json_t *member,
 
 static void take_status(struct run *run, const json_t *status)
 {
-    const json_t *member;
     char text[REASON_SIZE];
-    size_t i;
 
     json_decref(run->members);
     run->members = json_sorted(json_object_get(status, "members"), "name");
-    run->uptime_ms = json_get_number(status, "uptime_ms");
     run->partitions = run->compared = run->fetched = run->damaged = 0;
     (void)json_object_clear(run->waiting);
-    json_array_foreach(run->members, i, member)
-    {
+    JSON_EACH (member, run->members) {
         const char *why = obstacle(run, member, text);
 
-        if (why && owns_data(member))
+        if (why && tool_owns_data(member))
             (void)json_object_set_new(run->waiting, json_get_string(member, "name"),
                                       json_text(bytes_of_string(why)));
         run->partitions += number_of(member, "partitions");
@@ -154,20 +140,14 @@ static void take_status(struct run *run, const json_t *status)
 static enum exit_code look(struct run *run)
 {
     const uint64_t passed_ms = (shoal_now_us() - run->progress.begun_us) / 1000;
-    struct shoal_request request = {.method = SHOAL_STATUS};
-    struct shoal_reply reply;
-    json_t *status;
+    json_auto_t *status = tool_ask(run->tool, SHOAL_STATUS);
 
-    if (tool_call(run->tool, &request, &reply) != TOOL_OK)
+    if (!status)
         return TOOL_ERROR;
-    status = json_of_packed(reply.result);
-    shoal_reply_fini(&reply);
     take_status(run, status);
-    json_decref(status);
-    if ((uint64_t)run->uptime_ms >= passed_ms)
+    if ((uint64_t)json_get_number(status, "uptime_ms") >= passed_ms)
         return TOOL_OK;
-    (void)fputs("shoal: the node that was asked has restarted; run shoal repair again\n", stderr);
-    return TOOL_ERROR;
+    return tool_complain("the node that was asked has restarted; run shoal repair again");
 }
 
 void tool_print_waiting(FILE *file, json_t *waiting)
@@ -217,12 +197,9 @@ static enum exit_code wait_for_end(struct run *run)
 static void print_json(const struct run *run)
 {
     json_t *members = json_object();
-    const json_t *member;
-    size_t i;
 
-    json_array_foreach(run->members, i, member)
-    {
-        if (owns_data(member))
+    JSON_EACH (member, run->members) {
+        if (tool_owns_data(member))
             (void)json_object_set(members, json_get_string(member, "name"),
                                   json_object_get(member, "repair"));
     }
@@ -232,12 +209,8 @@ static void print_json(const struct run *run)
 
 static void print_report(const struct run *run)
 {
-    const json_t *member;
-    size_t i;
-
     printf("  %-12s %10s %10s %16s\n", "member", "partitions", "compared", "records fetched");
-    json_array_foreach(run->members, i, member)
-    {
+    JSON_EACH (member, run->members) {
         const long long partitions = number_of(member, "partitions");
 
         if (!why_silent(member))
@@ -246,20 +219,16 @@ static void print_report(const struct run *run)
     }
     printf("%s %.1f s; %lld records were fetched\n",
            run->done ? "all replicas were compared in" : "the nodes are still comparing after",
-           (double)(shoal_now_us() - run->progress.begun_us) / 1e6, (long long)run->fetched);
+           (double)(shoal_now_us() - run->progress.begun_us) / 1e6, run->fetched);
 }
 
 /* A comparison may have found damage after its owner had compared. The next one repairs that. */
 static enum exit_code compare_again(struct run *run)
 {
-    struct shoal_request request = {.method = SHOAL_REPAIR};
     const json_int_t fetched = run->fetched;
-    struct shoal_reply reply;
+    json_auto_t *answer = tool_ask(run->tool, SHOAL_REPAIR);
 
-    if (tool_call(run->tool, &request, &reply) != TOOL_OK)
-        return TOOL_ERROR;
-    shoal_reply_fini(&reply);
-    if (look(run) != TOOL_OK || wait_for_end(run) != TOOL_OK)
+    if (!answer || look(run) != TOOL_OK || wait_for_end(run) != TOOL_OK)
         return TOOL_ERROR;
     run->fetched += fetched;
     return TOOL_OK;
@@ -267,16 +236,11 @@ static enum exit_code compare_again(struct run *run)
 
 static enum exit_code report_damage(const struct run *run)
 {
-    const json_t *member;
-    size_t i;
-
     (void)fflush(stdout);
-    json_array_foreach(run->members, i, member)
-    {
+    JSON_EACH (member, run->members) {
         if (number_of(member, "damaged")) {
-            (void)fprintf(stderr, "shoal: damaged keys on %s (%s): %lld\n",
-                          json_get_string(member, "name"), json_get_string(member, "address"),
-                          number_of(member, "damaged"));
+            tool_complain("damaged keys on %s (%s): %lld", json_get_string(member, "name"),
+                          json_get_string(member, "address"), number_of(member, "damaged"));
         }
     }
     (void)fputs(
@@ -314,7 +278,7 @@ static enum exit_code set_pace(struct tool *tool)
 {
     struct shoal_request request = {.method = SHOAL_PACE};
     CLEANUP(buffer_fini) struct buffer parameter = {0};
-    struct shoal_reply reply;
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
     pack_str(&parameter, tool->arguments.pace);
     request.value = shoal_view(parameter.data, parameter.size);
@@ -324,7 +288,6 @@ static enum exit_code set_pace(struct tool *tool)
         printf("the pace is now %s; shoal status shows it for each member\n", tool->arguments.pace);
     else if (!tool->arguments.wait && !tool->arguments.seconds)
         json_print(json_of_reply(&reply));
-    shoal_reply_fini(&reply);
     return TOOL_OK;
 }
 
@@ -332,7 +295,7 @@ enum exit_code tool_repair(struct tool *tool)
 {
     struct shoal_request request = {.method = SHOAL_REPAIR};
     struct run run = {.tool = tool};
-    struct shoal_reply reply;
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     enum exit_code code;
     int r;
 
@@ -347,7 +310,6 @@ enum exit_code tool_repair(struct tool *tool)
         puts("all damaged keys are given up; each node logs its count as damaged-keys-given-up");
     tool->arguments.options.set &= ~(uint32_t)SHOAL_OPTION_LOST; /* for the first request only */
     r = tool_stay_with(tool, reply.node); /* only it knows which members have got the demand */
-    shoal_reply_fini(&reply);
     if (r)
         return tool_refused(r);
     run.waiting = json_object();

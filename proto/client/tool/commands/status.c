@@ -6,24 +6,15 @@
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/commands/change_view.h"
 
-#include <stdio.h>
-
 enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
-
-static bool has_state(const json_t *node, const char *state)
-{
-    return strcmp(json_get_string(node, "state"), state) == 0;
-}
 
 static void print_damaged_keys(const json_t *status)
 {
-    const json_t *keys = json_object_get(status, "damaged_keys"), *key;
+    const json_t *keys = json_object_get(status, "damaged_keys");
     const long long more =
         json_get_number(status, "unreadable_keys") - (long long)json_array_size(keys);
-    size_t i;
 
-    json_array_foreach(keys, i, key)
-    {
+    JSON_EACH (key, keys) {
         printf("  %-14s", "damaged key");
         tool_print_name(json_get_string(key, "bucket"));
         tool_print_name(json_get_string(key, "key"));
@@ -42,23 +33,24 @@ static void print_alarms(const json_t *status, const json_t *layout)
     const char *waiting_for = json_get_string(status, "waiting_for");
     const json_t *refused = json_object_get(status, "refused");
 
-    if (waiting_for[0])
-        printf("  %-14s %s\n", has_state(status, "joining") ? "not serving" : "waiting for",
+    if (waiting_for[0]) {
+        printf("  %-14s %s\n",
+               json_has_string(status, "state", "joining") ? "not serving" : "waiting for",
                waiting_for);
+    }
     if (json_is_object(refused)) {
         printf("  refused        %s, %lld s ago: %s\n", json_get_string(refused, "address"),
-               (long long)json_get_number(refused, "ago_ms") / 1000,
-               json_get_string(refused, "reason"));
+               json_get_number(refused, "ago_ms") / 1000, json_get_string(refused, "reason"));
     }
     if (catching_up[0])
         printf("  catching up    %s\n", catching_up);
     if (json_get_number(status, "partitions_degraded"))
         printf("  degraded       %lld partitions have an owner that is unreachable or behind\n",
-               (long long)json_get_number(status, "partitions_degraded"));
+               json_get_number(status, "partitions_degraded"));
     if (json_get_number(status, "partitions_below_quorum")) {
         printf(
             "  ALARM          %lld partitions have good copies on less than a quorum of owners\n",
-            (long long)json_get_number(status, "partitions_below_quorum"));
+            json_get_number(status, "partitions_below_quorum"));
     }
     if (json_get_bool(status, "alone"))
         puts("  ALARM          no machine of the others answers: probably this node is cut off; "
@@ -73,8 +65,8 @@ static void print_alarms(const json_t *status, const json_t *layout)
              "node forwards puts; make room");
     if (json_get_number(status, "unreadable_keys") || json_get_number(status, "corrupt_bytes")) {
         printf("  ALARM          %lld unreadable keys, %lld corrupt bytes in the store\n",
-               (long long)json_get_number(status, "unreadable_keys"),
-               (long long)json_get_number(status, "corrupt_bytes"));
+               json_get_number(status, "unreadable_keys"),
+               json_get_number(status, "corrupt_bytes"));
         print_damaged_keys(status);
     }
     if (json_get_bool(layout, "zones_shared"))
@@ -85,12 +77,7 @@ static void print_alarms(const json_t *status, const json_t *layout)
 
 static bool differs_in(const json_t *member, const char *setting)
 {
-    const json_t *differs = json_object_get(member, "differs");
-    const json_t *name;
-    size_t i;
-
-    json_array_foreach(differs, i, name)
-    {
+    JSON_EACH (name, json_object_get(member, "differs")) {
         if (json_is_string(name) && strcmp(json_string_value(name), setting) == 0)
             return true;
     }
@@ -102,7 +89,7 @@ static void print_member_alarms(const json_t *member)
     const char *name = json_get_string(member, "name");
     const double offset_s = (double)json_get_number(member, "clock_offset_ms") / 1000;
 
-    if (json_get_bool(member, "stray") || !has_state(member, "alive"))
+    if (json_get_bool(member, "stray") || !json_has_string(member, "state", "alive"))
         return;
     if (json_get_bool(member, "clock_differs"))
         printf("  ALARM          the clock of %s is %.1f s %s this node's: check NTP\n", name,
@@ -129,8 +116,6 @@ static void print_member_notes(const json_t *member, const char *version)
 {
     const char *its_version = json_get_string(member, "version");
     unsigned count = 0;
-    const json_t *each;
-    size_t i;
 
     if (json_get_bool(member, "stray"))
         begin_note(&count, "stray");
@@ -138,7 +123,7 @@ static void print_member_notes(const json_t *member, const char *version)
         begin_note(&count, "routed around");
     if (json_get_number(member, "weight") != WEIGHT_DEFAULT) {
         begin_note(&count, "weight");
-        printf(" %lld", (long long)json_get_number(member, "weight"));
+        printf(" %lld", json_get_number(member, "weight"));
     }
     if (json_get_bool(member, "catching_up"))
         begin_note(&count, "catching up");
@@ -146,17 +131,15 @@ static void print_member_notes(const json_t *member, const char *version)
         begin_note(&count, "version");
         printf(" %s", its_version);
     }
-    json_array_foreach(json_object_get(member, "differs"), i, each)
-    {
-        if (i == 0)
+    JSON_EACH (each, json_object_get(member, "differs")) {
+        if (each_at == 0)
             begin_note(&count, "differs in");
-        printf("%s %s", i ? "," : "", json_string_value(each));
+        printf("%s %s", each_at ? "," : "", json_string_value(each));
     }
-    json_array_foreach(json_object_get(member, "keys"), i, each)
-    {
-        if (i == 0)
+    JSON_EACH (each, json_object_get(member, "keys")) {
+        if (each_at == 0)
             begin_note(&count, "cluster key");
-        printf("%s%08llx", i ? "," : " ", (unsigned long long)json_integer_value(each));
+        printf("%s%08llx", each_at ? "," : " ", (unsigned long long)json_integer_value(each));
     }
     if (json_get_string(member, "refusal")[0]) {
         begin_note(&count, "no link");
@@ -171,7 +154,8 @@ static void print_member(const json_t *member, const char *version)
     printf("  %-12s %-8s %-8s %-22s %-22s ", json_get_string(member, "name"),
            json_get_string(member, "zone"), json_get_string(member, "state"),
            json_get_string(member, "address"), json_get_string(member, "node_address"));
-    if (latency_us > 0 && (has_state(member, "alive") || has_state(member, "suspect")))
+    if (latency_us > 0 &&
+        (json_has_string(member, "state", "alive") || json_has_string(member, "state", "suspect")))
         printf("%7.1f ms", (double)latency_us / 1000);
     else
         printf("%10s", "");
@@ -187,7 +171,7 @@ static void print_purge(const json_t *purge)
     if (json_get_number(purge, "waiting") == 0)
         return;
     printf("  to be purged   %lld deleted or expired keys, for %s%s%s\n",
-           (long long)json_get_number(purge, "waiting"),
+           json_get_number(purge, "waiting"),
            tool_duration(json_get_number(purge, "waiting_ms"), waited),
            member[0] ? "; waits for " : "", member);
 }
@@ -197,8 +181,6 @@ static void print_status(const json_t *status)
     const json_t *layout = json_object_get(status, "layout");
     json_auto_t *members = json_sorted(json_object_get(status, "members"), "name");
     char uptime[DURATION_SIZE];
-    const json_t *member;
-    size_t i;
 
     printf("%s of cluster %s", json_get_string(status, "node"), json_get_string(status, "cluster"));
     if (json_get_string(status, "zone")[0])
@@ -209,52 +191,48 @@ static void print_status(const json_t *status)
     if (json_get_string(status, "commit")[0])
         printf("\n  commit         %s", json_get_string(status, "commit"));
     printf("\n  keys           %lld (%lld bytes live, log %lld bytes in %lld segments)\n",
-           (long long)json_get_number(status, "keys"), (long long)json_get_number(status, "bytes"),
-           (long long)json_get_number(status, "log_bytes"),
-           (long long)json_get_number(status, "segments"));
-    if (has_state(status, "removed")) { /* its view of the cluster is outdated */
+           json_get_number(status, "keys"), json_get_number(status, "bytes"),
+           json_get_number(status, "log_bytes"), json_get_number(status, "segments"));
+    if (json_has_string(status, "state", "removed")) { /* its view of the cluster is outdated */
         printf("  %s\n", json_get_string(status, "waiting_for"));
         return;
     }
     print_purge(json_object_get(status, "purge"));
-    printf("  hints pending  %lld\n", (long long)json_get_number(status, "hints_pending"));
+    printf("  hints pending  %lld\n", json_get_number(status, "hints_pending"));
     if (json_is_object(layout)) {
         printf("  layout         version %lld, %s, %lld partitions, up to %lld owners each\n",
-               (long long)json_get_number(layout, "version"), json_get_string(layout, "digest"),
-               (long long)json_get_number(layout, "partitions"),
-               (long long)json_get_number(layout, "n_max"));
+               json_get_number(layout, "version"), json_get_string(layout, "digest"),
+               json_get_number(layout, "partitions"), json_get_number(layout, "n_max"));
     }
     change_print_status(status, members);
     print_alarms(status, layout);
-    json_array_foreach(members, i, member) print_member_alarms(member);
+    JSON_EACH (member, members)
+        print_member_alarms(member);
     printf("\n  %-12s %-8s %-8s %-22s %-22s %10s\n", "member", "zone", "state", "clients", "nodes",
            "answers in");
-    json_array_foreach(members, i, member) print_member(member, json_get_string(status, "version"));
+    JSON_EACH (member, members)
+        print_member(member, json_get_string(status, "version"));
     if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
-        !has_state(status, "joining"))
+        !json_has_string(status, "state", "joining"))
         tool_print_replicas(members);
 }
 
 /* The status of this node, or a map with `error`. NULL: the request could not be made. */
 static json_t *ask_status(const struct tool *tool, const char *node)
 {
-    const struct shoal_config config = {
-        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
     const struct shoal_options *given = &tool->arguments.options;
     struct shoal_request request = {
         .method = SHOAL_STATUS,
         .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
                     .timeout_ms = given->timeout_ms ? given->timeout_ms : HEALTH_TIMEOUT_MS}};
-    struct shoal_reply reply;
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     struct shoal *shoal;
     json_t *status = NULL;
 
-    if (shoal_open(&config, &shoal))
+    if (tool_open_node(tool, node, &shoal))
         return NULL;
-    if (shoal_call(shoal, &request, &reply) == 0) {
+    if (shoal_call(shoal, &request, &reply) == 0)
         status = json_of_reply(&reply);
-        shoal_reply_fini(&reply);
-    }
     shoal_close(shoal);
     return status;
 }
@@ -262,7 +240,8 @@ static json_t *ask_status(const struct tool *tool, const char *node)
 /* A removed node cannot show its cluster, so another named node is asked. Takes the reference. */
 static json_t *prefer_member(const struct tool *tool, json_t *status)
 {
-    for (unsigned i = 0; has_state(status, "removed") && i < tool->arguments.node_count; i++) {
+    for (unsigned i = 0;
+         json_has_string(status, "state", "removed") && i < tool->arguments.node_count; i++) {
         json_auto_t *other = ask_status(tool, tool->arguments.nodes[i]);
 
         if (json_equal(json_object_get(other, "cluster_id"),
@@ -276,15 +255,10 @@ static json_t *prefer_member(const struct tool *tool, json_t *status)
 
 static enum exit_code show_status(struct tool *tool)
 {
-    struct shoal_request request = {.method = SHOAL_STATUS};
-    struct shoal_reply reply;
-    const enum exit_code code = tool_call(tool, &request, &reply);
-    json_auto_t *status = NULL;
+    json_auto_t *status = prefer_member(tool, tool_ask(tool, SHOAL_STATUS));
 
-    if (code != TOOL_OK)
-        return code;
-    status = prefer_member(tool, json_of_reply(&reply));
-    shoal_reply_fini(&reply);
+    if (!status)
+        return TOOL_ERROR;
     if (tool->arguments.json) {
         json_print(json_incref(status));
     } else {
@@ -318,20 +292,14 @@ static enum exit_code watch_status(struct tool *tool)
 static enum exit_code wait_for_change(struct tool *tool)
 {
     json_auto_t *result = json_object(), *status = NULL;
-    struct shoal_reply reply;
-    enum exit_code code = tool_call(tool, &(struct shoal_request){.method = SHOAL_STATUS}, &reply);
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
-    if (code != TOOL_OK)
-        return code;
+    if (tool_call(tool, &(struct shoal_request){.method = SHOAL_STATUS}, &reply) != TOOL_OK)
+        return TOOL_ERROR;
     status = json_of_packed(reply.result);
-    if (json_object_get(status, "epoch")) {
-        code = tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result, NULL);
-    } else {
-        (void)fprintf(stderr, "shoal: %s runs a version that cannot change members\n", reply.node);
-        code = TOOL_ERROR;
-    }
-    shoal_reply_fini(&reply);
-    return code;
+    if (!json_object_get(status, "epoch"))
+        return tool_complain("%s runs a version that cannot change members", reply.node);
+    return tool_wait_for_change(tool, reply.node, CHANGE_COMPLETE, result, NULL);
 }
 
 enum exit_code tool_status(struct tool *tool)
@@ -348,7 +316,8 @@ json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_ser
     json_auto_t *status = ask_status(tool, node);
     json_t *json = json_object(), *error = json_object_get(status, "error");
 
-    *ret_serving = has_state(status, "serving") && !json_get_string(status, "waiting_for")[0] &&
+    *ret_serving = json_has_string(status, "state", "serving") &&
+                   !json_get_string(status, "waiting_for")[0] &&
                    !json_get_bool(status, "disk_failed");
     (void)json_object_set_new(json, "node", json_text(bytes_of_string(node)));
     if (error) {
@@ -364,11 +333,7 @@ json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_ser
 
 static void print_health(const json_t *health)
 {
-    const json_t *node;
-    size_t i;
-
-    json_array_foreach(health, i, node)
-    {
+    JSON_EACH (node, health) {
         const json_t *error = json_object_get(node, "error");
 
         printf("%-22s %-12s %s", json_get_string(node, "node"), json_get_string(node, "name"),
@@ -400,7 +365,7 @@ enum exit_code tool_health(struct tool *tool)
 {
     const uint64_t end_us = shoal_now_us() + tool->arguments.seconds * 1000000;
     bool serving;
-    json_t *health = ask_all(tool, &serving);
+    json_auto_t *health = ask_all(tool, &serving);
 
     while (!serving && shoal_now_us() < end_us) {
         /* Nothing is under way, so this only waits. */
@@ -409,11 +374,9 @@ enum exit_code tool_health(struct tool *tool)
         json_decref(health);
         health = ask_all(tool, &serving);
     }
-    if (tool->arguments.json) {
-        json_print(health);
-    } else {
+    if (tool->arguments.json)
+        json_print(json_incref(health));
+    else
         print_health(health);
-        json_decref(health);
-    }
     return serving ? TOOL_OK : TOOL_ERROR;
 }

@@ -4,8 +4,6 @@
 #include "proto/base/base64.h"
 #include "proto/client/tool/cli/tool.h"
 
-#include <stdio.h>
-
 enum { ROWS_MAX = 20, TIMEOUT_MS = 2000, ADDRESS_SIZE = 320 };
 
 struct rankings {
@@ -64,16 +62,14 @@ static void add_answer(struct rankings *all, const char *node, struct shoal_byte
 {
     json_auto_t *answer = json_of_packed(packed);
     const json_t *clients = json_object_get(answer, "clients");
-    json_t *row;
-    size_t i;
 
     all->window_ms = json_get_number(answer, "window_ms");
     all->requests += json_get_number(answer, "requests");
-    json_array_foreach(json_object_get(answer, "keys"), i, row) add_key(all->keys, row);
+    JSON_EACH (row, json_object_get(answer, "keys"))
+        add_key(all->keys, row);
     if (json_is_array(clients) && !all->clients)
         all->clients = json_array();
-    json_array_foreach(clients, i, row)
-    {
+    JSON_EACH (row, clients) {
         (void)json_object_set_new(row, "node", json_string(node));
         keep_best(all->clients, row, mean_of);
     }
@@ -82,21 +78,19 @@ static void add_answer(struct rankings *all, const char *node, struct shoal_byte
 static void miss(struct rankings *all, const char *node, const char *reason)
 {
     (void)json_object_set_new(all->missing, node, json_text(bytes_of_string(reason)));
-    (void)fprintf(stderr, "shoal: requests to %s are missing: %s\n", node, reason);
+    tool_complain("requests to %s are missing: %s", node, reason);
 }
 
 static void ask_loop(struct rankings *all, const char *node, const char *address)
 {
-    const struct shoal_config config = {
-        .nodes = &address, .node_count = 1, .no_routing = true, .token = all->tool->token};
     const uint32_t given_ms = all->tool->arguments.options.timeout_ms;
     const struct shoal_request request = {
         .method = SHOAL_TOP,
         .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
                     .timeout_ms = given_ms ? given_ms : TIMEOUT_MS}};
     struct shoal *shoal = NULL;
-    struct shoal_reply reply;
-    int r = shoal_open(&config, &shoal);
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    int r = tool_open_node(all->tool, address, &shoal);
 
     if (r == 0)
         r = shoal_expect_cluster(shoal, shoal_cluster_id(all->tool->shoal));
@@ -110,8 +104,6 @@ static void ask_loop(struct rankings *all, const char *node, const char *address
         miss(all, node, "it runs an older version");
     else
         miss(all, node, reply.message);
-    if (r == 0)
-        shoal_reply_fini(&reply);
     shoal_close(shoal);
 }
 
@@ -123,7 +115,7 @@ static void ask_member(struct rankings *all, const json_t *member)
 
     if (json_get_bool(member, "removed"))
         return;
-    if (!colon || strcmp(json_get_string(member, "state"), "dead") == 0) {
+    if (!colon || json_has_string(member, "state", "dead")) {
         miss(all, name, "it is down");
         return;
     }
@@ -131,7 +123,7 @@ static void ask_member(struct rankings *all, const json_t *member)
         char address[ADDRESS_SIZE];
 
         (void)snprintf(address, sizeof(address), "%.*s:%lld", (int)(colon - host), host,
-                       (long long)json_integer_value(json_array_get(ports, i)));
+                       json_integer_value(json_array_get(ports, i)));
         ask_loop(all, name, address);
     }
 }
@@ -157,12 +149,8 @@ void tool_print_name(const char *base64)
 
 static void print_rows(const char *heading, const json_t *rows, double seconds)
 {
-    const json_t *row;
-    size_t i;
-
     printf("\n%9s %9s %9s %9s  %s\n", "gets/s", "writes/s", "mean ms", "worst ms", heading);
-    json_array_foreach(rows, i, row)
-    {
+    JSON_EACH (row, rows) {
         const char *token = json_get_string(row, "token");
 
         printf("%9.1f %9.1f %9.2f %9.2f ", number(row, "gets") / seconds,
@@ -201,22 +189,18 @@ static void print_rankings(const struct rankings *all)
 
 enum exit_code tool_top(struct tool *tool)
 {
-    json_auto_t *keys = json_object(), *missing = json_object(), *layout = NULL;
+    json_auto_t *keys = json_object(), *missing = json_object();
+    json_auto_t *layout = tool_ask(tool, SHOAL_LAYOUT);
     struct rankings all = {.tool = tool, .keys = keys, .missing = missing};
-    struct shoal_reply reply;
-    const json_t *members;
 
-    if (tool_call(tool, &(struct shoal_request){.method = SHOAL_LAYOUT}, &reply) != TOOL_OK)
+    if (!layout)
         return TOOL_ERROR;
-    layout = json_of_packed(reply.result);
-    shoal_reply_fini(&reply);
-    members = json_object_get(layout, "members");
     if (tool->arguments.no_route) {
         for (unsigned i = 0; i < tool->arguments.node_count; i++)
             ask_loop(&all, tool->arguments.nodes[i], tool->arguments.nodes[i]);
     } else {
-        for (size_t i = 0; i < json_array_size(members); i++)
-            ask_member(&all, json_array_get(members, i));
+        JSON_EACH (member, json_object_get(layout, "members"))
+            ask_member(&all, member);
     }
     print_rankings(&all);
     json_decref(all.clients);

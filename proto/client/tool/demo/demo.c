@@ -23,22 +23,13 @@ void demo_broken(struct demo *demo, enum demo_rule rule, const char *format, ...
     va_list arguments;
 
     demo->broken[rule]++;
-    if (++demo->shown > DEMO_VIOLATIONS_SHOWN)
+    if (++demo->breaches > DEMO_VIOLATIONS_SHOWN)
         return;
     (void)fputs("  !! ", stdout);
     va_start(arguments, format);
     (void)vprintf(format, arguments);
     va_end(arguments);
     (void)fputc('\n', stdout);
-}
-
-bool demo_failed(const struct demo *demo)
-{
-    for (unsigned i = 0; i < DEMO_RULES; i++) {
-        if (demo->broken[i])
-            return true;
-    }
-    return false;
 }
 
 void demo_check_reply(struct demo *demo, const struct shoal_reply *reply)
@@ -114,7 +105,6 @@ static void close_all(struct demo *demo)
 static void step(unsigned number, const char *what)
 {
     printf("\n%u. %s\n", number, what);
-    (void)fflush(stdout);
 }
 
 static bool run(struct demo *demo)
@@ -224,7 +214,7 @@ int main(int argc, char **argv)
     demo->prng.state = 1;
     complete = read_records(demo, argv[3]) && open_handles(demo) && run(demo);
     report(demo, complete);
-    good = complete && !demo_failed(demo);
+    good = complete && demo->breaches == 0;
     puts(good ? "\nPASSED" : "\nFAILED");
     close_all(demo);
     mem_free(demo);

@@ -59,7 +59,7 @@ struct demo {
     struct prng prng;
 
     uint64_t broken[DEMO_RULES];
-    unsigned shown;
+    uint64_t breaches; /* their sum */
 
     struct tally load, read, gets, puts, verify_all, verify_quorum, verify_alone;
     uint64_t refilled_us, refilled_keys; /* of the wiped node, from its start */
@@ -72,7 +72,6 @@ struct demo {
 /* Notes a breach; the first few are told at once. */
 void demo_broken(struct demo *demo, enum demo_rule rule, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-bool demo_failed(const struct demo *demo);
 
 /* Checks what holds of every reply. */
 void demo_check_reply(struct demo *demo, const struct shoal_reply *reply);

@@ -6,7 +6,6 @@
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/demo/demo.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 enum { DEPTH = 64, VERIFY_US = 30 * 1000 * 1000, REDO_PAUSE_MS = 200 };

@@ -9,35 +9,29 @@
 
 enum { STATUS_TIMEOUT_MS = 1000, WAIT_US = 60 * 1000 * 1000, PAUSE_MS = 100 };
 
-/* What a node says, or NULL; the caller owns it. */
-static json_t *ask(struct demo *demo, unsigned node, enum shoal_method method,
-                   struct shoal_reply *ret_reply)
+/* False: the node has not answered. The caller zeroes the reply before, and always ends it. */
+static bool ask(struct demo *demo, unsigned node, enum shoal_method method,
+                struct shoal_reply *ret_reply)
 {
     const struct shoal_request request = {
         .method = method,
         .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = STATUS_TIMEOUT_MS}};
-    json_t *json;
 
-    if (shoal_call(demo->one[node], &request, ret_reply))
-        return NULL;
-    if (!ret_reply->failed) {
-        json = json_of_packed(ret_reply->result);
-        if (method == SHOAL_STATUS)
-            shoal_reply_fini(ret_reply);
-        return json;
-    }
-    shoal_reply_fini(ret_reply);
-    return NULL;
+    return shoal_call(demo->one[node], &request, ret_reply) == 0 && !ret_reply->failed;
+}
+
+/* The caller owns it. NULL: the node has not answered. */
+static json_t *ask_status(struct demo *demo, unsigned node)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    return ask(demo, node, SHOAL_STATUS, &reply) ? json_of_packed(reply.result) : NULL;
 }
 
 static bool all_alive(const json_t *status)
 {
-    const json_t *member;
-    size_t i;
-
-    json_array_foreach(json_object_get(status, "members"), i, member)
-    {
-        if (strcmp(json_get_string(member, "state"), "alive") != 0)
+    JSON_EACH (member, json_object_get(status, "members")) {
+        if (!json_has_string(member, "state", "alive"))
             return false;
     }
     return true;
@@ -46,18 +40,14 @@ static bool all_alive(const json_t *status)
 /* How many nodes serve and see all others alive; `*ret_pending` are the copies that wait. */
 static unsigned count_good(struct demo *demo, uint64_t *ret_pending)
 {
-    struct shoal_reply reply;
     unsigned good = 0;
 
     *ret_pending = 0;
     for (unsigned i = 0; i < DEMO_NODES; i++) {
-        json_t *status = ask(demo, i, SHOAL_STATUS, &reply);
+        json_auto_t *status = ask_status(demo, i);
 
-        if (!status)
-            continue;
-        good += strcmp(json_get_string(status, "state"), "serving") == 0 && all_alive(status);
+        good += json_has_string(status, "state", "serving") && all_alive(status);
         *ret_pending += (uint64_t)json_get_number(status, "hints_pending");
-        json_decref(status);
     }
     return good;
 }
@@ -103,14 +93,10 @@ static bool wait_a_moment(struct demo *demo, uint64_t begun_us, const char *fail
 /* How far the node is behind, as this status shows it; NULL: it does not serve, or has no link. */
 static const json_t *report_of(const struct demo *demo, const json_t *status, unsigned node)
 {
-    const json_t *member;
-    size_t i;
-
-    json_array_foreach(json_object_get(status, "members"), i, member)
-    {
+    JSON_EACH (member, json_object_get(status, "members")) {
         const json_t *report = json_object_get(member, "repair");
 
-        if (strcmp(json_get_string(member, "address"), demo->addresses[node]) == 0)
+        if (json_has_string(member, "address", demo->addresses[node]))
             return json_is_object(report) ? report : NULL;
     }
     return NULL;
@@ -119,14 +105,12 @@ static const json_t *report_of(const struct demo *demo, const json_t *status, un
 bool demo_wait_zone(struct demo *demo, unsigned zone)
 {
     const uint64_t begun_us = shoal_now_us();
-    struct shoal_reply reply;
     bool ready;
 
     do {
-        json_t *status = ask(demo, zone, SHOAL_STATUS, &reply);
+        json_auto_t *status = ask_status(demo, zone);
 
         ready = report_of(demo, status, zone) && report_of(demo, status, zone + DEMO_ZONES);
-        json_decref(status);
     } while (!ready && wait_a_moment(demo, begun_us, "the nodes of a zone do not find each other"));
     return ready;
 }
@@ -134,17 +118,16 @@ bool demo_wait_zone(struct demo *demo, unsigned zone)
 bool demo_watch_refill(struct demo *demo, uint64_t begun_us)
 {
     char line[DEMO_TEXT_SIZE] = "", shown[DEMO_TEXT_SIZE] = "";
-    struct shoal_reply reply;
 
     do {
-        json_t *status = ask(demo, DEMO_WIPED, SHOAL_STATUS, &reply);
+        json_auto_t *status = ask_status(demo, DEMO_WIPED);
         const json_t *report = report_of(demo, status, DEMO_WIPED);
         const long long keys = json_get_number(status, "keys");
 
         if (report) {
             (void)snprintf(line, sizeof(line), "%6lld keys  %4lld of %lld partitions behind", keys,
-                           (long long)json_get_number(report, "behind"),
-                           (long long)json_get_number(report, "partitions"));
+                           json_get_number(report, "behind"),
+                           json_get_number(report, "partitions"));
         }
         if (strcmp(line, shown) != 0)
             printf("  %4.1f s  %s\n", (double)(shoal_now_us() - begun_us) / 1e6, line);
@@ -152,7 +135,6 @@ bool demo_watch_refill(struct demo *demo, uint64_t begun_us)
         if (report && !json_get_string(status, "catching_up")[0])
             demo->refilled_us = shoal_now_us() - begun_us;
         demo->refilled_keys = (uint64_t)keys;
-        json_decref(status);
     } while (!demo->refilled_us && wait_a_moment(demo, begun_us, "the wiped node stays behind"));
     return demo->refilled_us > 0;
 }
@@ -182,45 +164,35 @@ static void count_partitions(const struct shoal_reply *reply, unsigned *counts, 
 static void print_node(struct demo *demo, unsigned number, const json_t *members,
                        const unsigned *partitions)
 {
-    struct shoal_reply reply;
-    const json_t *member;
-    size_t i;
+    JSON_EACH (member, members) {
+        json_auto_t *status = NULL;
 
-    json_array_foreach(members, i, member)
-    {
-        json_t *status;
-
-        if (i >= DEMO_NODES ||
-            strcmp(demo->addresses[number], json_get_string(member, "address")) != 0)
+        if (member_at >= DEMO_NODES || !json_has_string(member, "address", demo->addresses[number]))
             continue;
-        status = ask(demo, number, SHOAL_STATUS, &reply);
+        status = ask_status(demo, number);
         printf("  %-8s %-5s %-10s %10u %10lld %10lld %8lld\n", json_get_string(member, "name"),
                json_get_string(member, "zone"),
-               status ? json_get_string(status, "state") : "silent", partitions[i],
-               (long long)json_get_number(status, "keys"),
-               (long long)json_get_number(status, "log_bytes") / 1024,
-               (long long)json_get_number(status, "hints_pending"));
-        json_decref(status);
+               status ? json_get_string(status, "state") : "silent", partitions[member_at],
+               json_get_number(status, "keys"), json_get_number(status, "log_bytes") / 1024,
+               json_get_number(status, "hints_pending"));
     }
 }
 
 void demo_print_ring(struct demo *demo)
 {
     unsigned counts[DEMO_NODES];
-    struct shoal_reply reply;
-    json_t *layout = ask(demo, 0, SHOAL_LAYOUT, &reply);
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    json_auto_t *layout = NULL;
 
-    if (!layout)
+    if (!ask(demo, 0, SHOAL_LAYOUT, &reply))
         return;
+    layout = json_of_packed(reply.result);
     count_partitions(&reply, counts, DEMO_NODES);
-    shoal_reply_fini(&reply);
     printf("\nThe ring: layout version %lld, %s, %lld partitions, %lld owners each\n",
-           (long long)json_get_number(layout, "version"), json_get_string(layout, "digest"),
-           (long long)json_get_number(layout, "partitions"),
-           (long long)json_get_number(layout, "owner_count"));
+           json_get_number(layout, "version"), json_get_string(layout, "digest"),
+           json_get_number(layout, "partitions"), json_get_number(layout, "owner_count"));
     printf("  %-8s %-5s %-10s %10s %10s %10s %8s\n", "node", "zone", "state", "partitions", "keys",
            "log KiB", "pending");
     for (unsigned i = 0; i < DEMO_NODES; i++)
         print_node(demo, i, json_object_get(layout, "members"), counts);
-    json_decref(layout);
 }

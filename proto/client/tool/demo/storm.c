@@ -223,7 +223,6 @@ static void print_second(struct storm *storm, uint64_t now_us)
            (now_us - storm->begun_us) / 1000000, latencies->count,
            (double)histogram_quantile(latencies, 990) / 1000, (double)latencies->max_us / 1000,
            tally_errors(&storm->second, errors, sizeof(errors)));
-    (void)fflush(stdout);
     storm->second_us += 1000000;
     storm->second = (struct tally){0};
 }
