@@ -236,10 +236,11 @@ static bool ask_more(struct read_quorum *read, enum read_outcome lack, struct ta
 static bool all_voted(const struct read_quorum *read, unsigned count)
 {
     assert(count <= read->count);
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; i < count; i++) {
         if (!is_answer(&read->targets[i]) ||
             (read->targets[i].owner && !read->targets[i].caught_up))
             return false;
+    }
     return true;
 }
 

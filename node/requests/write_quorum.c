@@ -195,10 +195,11 @@ static void apply_put_event(struct write_quorum *write, const struct write_event
         on_down(write, event->target, event->now_us, effects);
         break;
     case WRITE_HALF:
-        for (unsigned i = 0; i < write->owner_count; i++)
+        for (unsigned i = 0; i < write->owner_count; i++) {
             if (write->targets[i].state == WRITE_ASKED && !write->targets[i].stood_in &&
                 i != write->self)
                 stand_in(write, i, event->now_us, effects);
+        }
         break;
     case WRITE_DEADLINE:
         for (unsigned i = 0; i < write->count; i++)
