@@ -178,7 +178,8 @@ def test_the_recipes_work_as_written(cluster):
     python(cluster, 'sessions.py', snippet(RECIPES, 'python', '## Sessions'))
     python(cluster, 'baskets.py', snippet(RECIPES, 'python', 'with removable items'))
     python(cluster, 'conflict.py', RECIPES_IN_CONFLICT)
-    wait_until('the session expires', lambda: not node.call('get', 'sessions', 'short')['values'])
+    wait_until('the session expires',
+               lambda: not node.call('get', 'sessions', 'short', {'lww': True})['values'])
 
 
 if __name__ == '__main__':
