@@ -193,7 +193,7 @@ static bool check_served(struct formation *f, const struct formation_input *inpu
         (void)conflict(f,
                        "this node is not a member yet: run `shoal add %s` or `shoal replace` at a "
                        "member, or set `join = true`; if %.40s formed a cluster alone, see "
-                       "OPERATIONS.md",
+                       "INSTALL.md",
                        self->name, m->name);
         if (digest == 0) /* that is how every new node begins */
             f->state = FORMATION_WAITING;
