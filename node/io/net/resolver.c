@@ -7,6 +7,8 @@
 
 #include <netdb.h>
 
+/* Nodes that start together may each get the others' old addresses from a name server's cache. */
+enum { EARLY_LOOKUPS = 30 };
 enum { STOP_S = 1 };
 static const double retry_s = 2., refresh_s = 60.;
 
@@ -39,7 +41,9 @@ static void done(struct job *job)
                   resolver->seeds->at[resolver->failed_at], resolver->failed,
                   resolver->failure ? gai_strerror(resolver->failure) : "no address");
     }
-    timer_start(resolver->loop, &resolver->again, resolver->failed > 0 ? retry_s : refresh_s);
+    resolver->lookups++;
+    timer_start(resolver->loop, &resolver->again,
+                resolver->failed > 0 || resolver->lookups < EARLY_LOOKUPS ? retry_s : refresh_s);
     if (resolver->count > 0) {
         feed_event(resolver->feed,
                    (struct event){.kind = EVENT_SEEDS,

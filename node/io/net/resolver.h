@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Looks up the seeds' names on a helper thread and feeds what they resolve to (EVENT_SEEDS): soon
- * again while a name fails, else every minute, because names move. */
+ * again in the first minute and while a name fails, else every minute, because names move. */
 #pragma once
 
 #include "node/io/config/config.h"
@@ -17,6 +17,7 @@ struct resolver {
     const struct config_list *seeds; /* the caller's; does not change */
     struct worker worker;
     ev_timer again;
+    uint64_t lookups;
     struct job job;
     /* The job's, while one is under way. */
     unsigned failed;

@@ -73,6 +73,15 @@ def test_seeds_that_nobody_knows_are_told_and_tried_again(cluster):
     assert nodes[0].call('put', BUCKET, 'k', b'v', {'w': 'all'})['acks']['owners'] == 3
 
 
+def test_a_seed_that_first_resolves_to_an_old_address_is_soon_looked_up_again(cluster):
+    a, b = (cluster.add(name, expect=['a', 'b']) for name in 'ab')
+    a.settings['seed'] = f'pod.test:{b.node_port}'
+    faults = Faults(a)
+    faults.lookups_stale = 1
+    wait_whole([a.start(), b.start()])
+    assert faults.lookups_stale < 0
+
+
 def test_a_node_that_is_started_long_before_its_peers_waits_and_names_them(cluster):
     nodes = cluster.add_group('abc')
     nodes[0].start()

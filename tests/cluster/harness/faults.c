@@ -22,20 +22,21 @@
 #include <unistd.h>
 
 static struct controls {
-    int64_t syncs_fail;   /* so many of the next calls of fdatasync: EIO */
-    int64_t sync_ms;      /* each fdatasync and fsync takes so much longer */
-    int64_t reads_fail;   /* not 0: what is read at an offset, as segments are, is EIO */
-    int64_t no_nowait;    /* not 0: the file system cannot say whether a read would wait */
-    int64_t clock_s;      /* added to the wall clock */
-    int64_t refused_port; /* who connects to it is refused */
-    int64_t syncs;        /* calls of fdatasync so far */
-    int64_t reads_waited; /* reads without RWF_NOWAIT so far */
-    int64_t reads_failed; /* so far */
-    int64_t lookups_fail; /* so many of the next lookups of pod.test; then it is 127.0.0.1 */
-    int64_t write_ms;     /* each pwrite takes so much longer */
-    int64_t suspended_s;  /* added to CLOCK_BOOTTIME, but not to CLOCK_MONOTONIC or TCP's timers */
-    int64_t missing_ip;   /* not 0: no socket can be bound to this IPv4 address */
-    int64_t lookup_ms;    /* each lookup of pod.test takes so much longer */
+    int64_t syncs_fail;    /* so many of the next calls of fdatasync: EIO */
+    int64_t sync_ms;       /* each fdatasync and fsync takes so much longer */
+    int64_t reads_fail;    /* not 0: what is read at an offset, as segments are, is EIO */
+    int64_t no_nowait;     /* not 0: the file system cannot say whether a read would wait */
+    int64_t clock_s;       /* added to the wall clock */
+    int64_t refused_port;  /* who connects to it is refused */
+    int64_t syncs;         /* calls of fdatasync so far */
+    int64_t reads_waited;  /* reads without RWF_NOWAIT so far */
+    int64_t reads_failed;  /* so far */
+    int64_t lookups_fail;  /* so many of the next lookups of pod.test; then it is 127.0.0.1 */
+    int64_t write_ms;      /* each pwrite takes so much longer */
+    int64_t suspended_s;   /* added to CLOCK_BOOTTIME, but not to CLOCK_MONOTONIC or TCP's timers */
+    int64_t missing_ip;    /* not 0: no socket can be bound to this IPv4 address */
+    int64_t lookup_ms;     /* each lookup of pod.test takes so much longer */
+    int64_t lookups_stale; /* so many of the next lookups of pod.test give 127.0.0.2 */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -130,6 +131,8 @@ int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints
     (void)usleep((useconds_t)controls->lookup_ms * 1000);
     if (__atomic_fetch_sub(&controls->lookups_fail, 1, __ATOMIC_RELAXED) > 0)
         return EAI_NONAME;
+    if (__atomic_fetch_sub(&controls->lookups_stale, 1, __ATOMIC_RELAXED) > 0)
+        return next("127.0.0.2", port, hints, ret_answers);
     return next("127.0.0.1", port, hints, ret_answers);
 }
 
