@@ -37,6 +37,8 @@ const struct buffer_limits *node_buffer_limits(const struct node *node);
 /* For the admin port (node/status/observe.c): metrics, readiness, and the packed `status`. */
 void node_metrics(const struct node *node, struct metrics *ret_metrics);
 bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
+/* Why this loop has not caught up, as a constant text. NULL: it has. */
+const char *node_lacks(const struct node *node);
 void node_status(const struct node *node, struct buffer *packed);
 void node_top_samples(const struct node *node, struct buffer *samples); /* node/clients/top.h */
 

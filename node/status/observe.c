@@ -153,6 +153,22 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
     return !*why;
 }
 
+/* A loop whose partitions have no other owner can fetch nothing, so it does not count as behind. */
+const char *node_lacks(const struct node *node)
+{
+    const struct loop_report *own = &node->background.reporting.own;
+    const struct epoch_goal *goal;
+
+    if (!own->valid || node->cluster.self_member < 0)
+        return "it has not compared its data with the other owners yet";
+    goal = &node->cluster.epoch->goals[node->cluster.self_member];
+    if (goal->joining && goal->weight > 0)
+        return "it is a new member, and still copies its data; `shoal status --wait` follows that";
+    if (own->report.of[REPORT_BEHIND] > 0 && own->compared_ms != UINT64_MAX)
+        return "it is behind the other owners; `shoal repair --wait` follows that";
+    return NULL;
+}
+
 void node_status(const struct node *node, struct buffer *packed)
 {
     status_pack(node, NULL, packed);

@@ -14,6 +14,7 @@ cluster_tests = {
   'build_scripts': 'a release build is configured right',
   'client_faults': 'the clients outlast names and networks',
   'client_repeats': 'all three libraries repeat requests alike',
+  'caught_up': 'a node says when it has caught up',
   'crowds': 'crowds of clients are bounded',
   'config': 'settings come from where they should',
   'disk': 'disks that fail, fill up or hang are survived',

@@ -77,7 +77,13 @@ static enum http_status render_path(struct admin_source *source, struct bytes pa
         add_line(body, ready ? "ready" : why);
         return ready ? HTTP_OK : HTTP_UNAVAILABLE;
     }
-    add_line(body, "there are /, /metrics, /healthz, /readyz and /status");
+    if (bytes_equal(path, bytes_of_string("/caught-up"))) {
+        bool caught_up = source->caught_up(source, why);
+
+        add_line(body, caught_up ? "caught up" : why);
+        return caught_up ? HTTP_OK : HTTP_UNAVAILABLE;
+    }
+    add_line(body, "there are /, /metrics, /healthz, /readyz, /caught-up and /status");
     return HTTP_NOT_FOUND;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The admin port: a read-only HTTP/1.1 server for the dashboard, /metrics, /healthz, /readyz and
+ * The admin port: a read-only HTTP/1.1 server for the dashboard, /metrics, the probes and
  * /status (deploy/MONITORING.md). It sees the node only through snapshots from its admin_source. It
  * never blocks on one: after ADMIN_WAIT_MS it shows the previous snapshot.
  *
@@ -28,9 +28,10 @@ struct admin_source {
     struct admin *admin; /* set by admin_init: who is told */
     /* Orders a new snapshot: its number, for admin_told when it is there; 0: it is. */
     uint64_t (*ask)(struct admin_source *source, unsigned extras);
-    /* All but `ready` append text. */
+    /* All but `ready` and `caught_up` append text. */
     void (*metrics)(struct admin_source *source, struct buffer *text);
     bool (*ready)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
+    bool (*caught_up)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
     void (*status)(struct admin_source *source, struct buffer *json);
     void (*dashboard)(struct admin_source *source, struct buffer *json);
 };

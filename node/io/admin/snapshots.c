@@ -22,6 +22,7 @@ static void observe(struct loop_observer *observer, struct loop *loop)
     node_metrics(loop->node, &part->metrics);
     io_metrics_take(loop, &part->io);
     part->ready = node_ready(loop->node, part->why);
+    part->lacks = node_lacks(loop->node);
     if (extras & ADMIN_STATUS) {
         buffer_clear(&part->status);
         node_status(loop->node, &part->status);
@@ -139,6 +140,24 @@ static bool show_ready(struct admin_source *source, char ret_why[static NODE_ERR
     return ready;
 }
 
+static bool show_caught_up(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
+{
+    const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
+    const char *lacks = NULL;
+
+    if (!show_ready(source, ret_why))
+        return false;
+    for (unsigned i = 0; i < snapshots->count && !lacks; i++) {
+        struct snapshot *part = snapshots->parts[i];
+
+        (void)pthread_mutex_lock(&part->mutex);
+        lacks = part->lacks;
+        (void)pthread_mutex_unlock(&part->mutex);
+    }
+    (void)snprintf(ret_why, NODE_ERROR_SIZE, "%s", lacks ? lacks : "");
+    return !lacks;
+}
+
 static void show_metrics(struct admin_source *source, struct buffer *text)
 {
     const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
@@ -219,6 +238,7 @@ void snapshots_init(struct snapshots *snapshots, struct threads *threads)
     *snapshots = (struct snapshots){.source = {.ask = ask,
                                                .metrics = show_metrics,
                                                .ready = show_ready,
+                                               .caught_up = show_caught_up,
                                                .status = show_status,
                                                .dashboard = show_dashboard},
                                     .threads = threads,

@@ -26,6 +26,7 @@ struct snapshot {
     struct io_metrics io;
     bool ready;
     char why[NODE_ERROR_SIZE];
+    const char *lacks;    /* as node_lacks returns it */
     struct buffer status; /* packed */
     struct buffer top_samples;
 };
