@@ -10,7 +10,7 @@ import random
 import threading
 import time
 
-from harness.cluster import QUICK, Client, Refused, run, slow, wait_delivered, wait_until, wait_whole
+from harness.cluster import QUICK, Refused, run, slow, wait_delivered, wait_until, wait_whole
 
 WRITERS = 4
 ROUNDS = 4 if QUICK else 8
@@ -44,8 +44,7 @@ class Writer(threading.Thread):
         begun = time.monotonic()
         try:
             if self.client is None:
-                port = self.random.choice(self.nodes).client_port
-                self.client = Client(port, TIMEOUT_MS / 1000 + GRACE_S)
+                self.client = self.random.choice(self.nodes).connect(TIMEOUT_MS / 1000 + GRACE_S)
             return self.client.call(*request)
         except Refused as error:
             assert error.code in HONEST, error
