@@ -53,7 +53,7 @@ spec:
             # Not the pod's name, which may still resolve to its previous address. The brackets are
             # for IPv6.
             - {name: SHOAL_LISTEN_NODE, value: "[$(POD_IP)]:7501"}
-            # Clients learn this from the layout. A name outlasts restarts, and fits a certificate.
+            # Clients learn this from the layout. A name outlasts restarts.
             - {name: SHOAL_ADVERTISE_CLIENT, value: "$(SHOAL_NAME).shoal-nodes.$(POD_NAMESPACE).svc:7401"}
             # For the tool, in `kubectl exec`.
             - {name: SHOAL_TOKEN_FILE, value: /etc/shoal/secret/ops.token}

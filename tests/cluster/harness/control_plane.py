@@ -33,8 +33,8 @@ class ApiError(OSError):
 def find_programs():
     found = {name: shutil.which(name) for name in PROGRAMS}
     if missing := [name for name, path in found.items() if not path]:
-        raise Missing(f'{", ".join(missing)} not found; conda-forge has them in etcd, '
-                      'kubernetes-server and kubernetes-client')
+        raise Missing(f'{", ".join(missing)} not found; conda-forge has etcd, kubernetes-server, '
+                      'kubernetes-client and openssl: see tests/README.md, "Kubernetes"')
     return found
 
 
