@@ -159,7 +159,7 @@ static void turn(struct bench *bench, unsigned index)
         step(bench, machine, &event);
         bench->told_synced[index] = machine->written;
     }
-    for (struct node_rig_item *at = STAILQ_FIRST(&machine->inbox); at; at = STAILQ_NEXT(at, next))
+    for (struct node_rig_item *at = TAILQ_FIRST(&machine->inbox); at; at = TAILQ_NEXT(at, next))
         step(bench, machine, &at->event);
     event = (struct event){.kind = EVENT_TURN_END};
     step(bench, machine, &event);

@@ -23,7 +23,7 @@ static void test_a_node_that_is_stopped_while_it_opens_answers_peers(void **stat
     f->rig.machines[1].reads_stall = true;
     node_rig_start(&f->rig, 1);
     node_rig_run(&f->rig, 4000);
-    assert_false(STAILQ_EMPTY(&f->rig.machines[1].held)); /* it is still reading */
+    assert_false(TAILQ_EMPTY(&f->rig.machines[1].held)); /* it is still reading */
     node_rig_feed(&f->rig, 1, &stop);
     set_quorum(f, RPC_OPTION_R, RPC_QUORUM_ALL);
     get = node_rig_get(&f->rig, 0, key, &f->options);

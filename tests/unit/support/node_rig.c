@@ -59,17 +59,13 @@ static struct event read_result(const struct node_rig_machine *machine, const st
 /* Drops the held effects, except for reads. */
 static void fail_disk(struct node_rig_machine *machine)
 {
-    struct node_rig_queue reads = STAILQ_HEAD_INITIALIZER(reads);
-
-    while (!STAILQ_EMPTY(&machine->held)) {
-        struct node_rig_item *item = rig_dequeue(&machine->held);
-
+    for (struct node_rig_item *item = TAILQ_FIRST(&machine->held), *next; item; item = next) {
+        next = TAILQ_NEXT(item, next);
         if (item->effect.kind == EFFECT_DISK_READ)
-            STAILQ_INSERT_TAIL(&reads, item, next);
-        else
-            rig_item_free(item);
+            continue;
+        TAILQ_REMOVE(&machine->held, item, next);
+        rig_item_free(item);
     }
-    STAILQ_CONCAT(&machine->held, &reads);
 }
 
 static void carry_out(struct node_rig *rig, unsigned index, const struct effect *effect,
@@ -223,7 +219,7 @@ static bool release_one(struct node_rig *rig, unsigned index)
     struct node_rig_machine *machine = &rig->machines[index];
     struct node_rig_item *held;
 
-    for (held = STAILQ_FIRST(&machine->held); held; held = STAILQ_NEXT(held, next)) {
+    for (held = TAILQ_FIRST(&machine->held); held; held = TAILQ_NEXT(held, next)) {
         if (held->effect.kind == EFFECT_DISK_WRITE  ? !machine->writes_stall
             : held->effect.kind == EFFECT_DISK_READ ? !machine->reads_stall
                                                     : held->effect.after.write <= machine->written)
@@ -231,7 +227,7 @@ static bool release_one(struct node_rig *rig, unsigned index)
     }
     if (!held)
         return false;
-    STAILQ_REMOVE(&machine->held, held, node_rig_item, next);
+    TAILQ_REMOVE(&machine->held, held, next);
     if (held->effect.kind == EFFECT_DISK_WRITE)
         do_write(rig, index, held);
     else if (held->effect.kind == EFFECT_DISK_READ)
@@ -253,7 +249,7 @@ static bool settle_one(struct node_rig *rig, unsigned index)
         return false;
     if (release_one(rig, index))
         return true;
-    if (STAILQ_EMPTY(&machine->inbox))
+    if (TAILQ_EMPTY(&machine->inbox))
         return false;
     item = rig_dequeue(&machine->inbox);
     step(rig, index, &item->event);
@@ -315,8 +311,8 @@ void node_rig_init(struct node_rig *rig, unsigned count, unsigned n_max)
     rig->answered = node_rig_take;
     for (unsigned i = 0; i < count; i++) {
         disk_init(&rig->machines[i].disk, i + 1);
-        STAILQ_INIT(&rig->machines[i].inbox);
-        STAILQ_INIT(&rig->machines[i].held);
+        TAILQ_INIT(&rig->machines[i].inbox);
+        TAILQ_INIT(&rig->machines[i].held);
     }
 }
 

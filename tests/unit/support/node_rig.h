@@ -31,9 +31,9 @@ struct node_rig_item {
     struct event event;
     struct effect effect;
     uint64_t at_ms; /* when the event is due, or since when the effect waits */
-    STAILQ_ENTRY(node_rig_item) next;
+    TAILQ_ENTRY(node_rig_item) next;
 };
-STAILQ_HEAD(node_rig_queue, node_rig_item);
+TAILQ_HEAD(node_rig_queue, node_rig_item);
 
 struct node_rig_machine {
     struct node *node; /* NULL: not running */

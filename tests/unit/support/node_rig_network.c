@@ -29,15 +29,15 @@ struct node_rig_item *rig_enqueue(struct node_rig_queue *queue, struct event eve
 
     item->event = event;
     item->event.bytes.data = mem_copy(event.bytes.data, event.bytes.size);
-    STAILQ_INSERT_TAIL(queue, item, next);
+    TAILQ_INSERT_TAIL(queue, item, next);
     return item;
 }
 
 struct node_rig_item *rig_dequeue(struct node_rig_queue *queue)
 {
-    struct node_rig_item *item = STAILQ_FIRST(queue);
+    struct node_rig_item *item = TAILQ_FIRST(queue);
 
-    STAILQ_REMOVE_HEAD(queue, next);
+    TAILQ_REMOVE(queue, item, next);
     return item;
 }
 
@@ -49,7 +49,7 @@ void rig_item_free(struct node_rig_item *item)
 
 void rig_queue_clear(struct node_rig_queue *queue)
 {
-    while (!STAILQ_EMPTY(queue))
+    while (!TAILQ_EMPTY(queue))
         rig_item_free(rig_dequeue(queue));
 }
 
@@ -81,7 +81,7 @@ static void deliver_on(struct node_rig *rig, struct node_rig_link *link, unsigne
     if (rig->bytes_per_ms)
         due_ms += event->bytes.size / rig->bytes_per_ms;
     link->busy_until_ms[end] = due_ms;
-    if (!cut && STAILQ_EMPTY(&link->waiting[end]) && due_ms <= rig->now_ms)
+    if (!cut && TAILQ_EMPTY(&link->waiting[end]) && due_ms <= rig->now_ms)
         arrive(rig, link, end, event);
     else
         rig_enqueue(&link->waiting[end], *event)->at_ms = due_ms;
@@ -93,7 +93,7 @@ static void link_release(struct node_rig *rig, struct node_rig_link *link, unsig
 
     if (rig->cut[link->ends[!end]][link->ends[end]])
         return;
-    while ((item = STAILQ_FIRST(&link->waiting[end])) && item->at_ms <= rig->now_ms) {
+    while ((item = TAILQ_FIRST(&link->waiting[end])) && item->at_ms <= rig->now_ms) {
         arrive(rig, link, end, &item->event);
         rig_item_free(rig_dequeue(&link->waiting[end]));
     }
@@ -137,8 +137,8 @@ void rig_dial(struct node_rig *rig, unsigned machine, const struct effect *effec
                                    .peer = effect->to,
                                    .lane = effect->lane,
                                    .dial_ms = rig->now_ms};
-    STAILQ_INIT(&link->waiting[0]);
-    STAILQ_INIT(&link->waiting[1]);
+    TAILQ_INIT(&link->waiting[0]);
+    TAILQ_INIT(&link->waiting[1]);
     if (!rig->cut[link->ends[0]][link->ends[1]] && !rig->cut[link->ends[1]][link->ends[0]] &&
         rig->machines[link->ends[1]].node)
         dialled(rig, link);
