@@ -73,7 +73,8 @@ static void send_exchanged(struct background *background, uint64_t link, struct 
     message.flags = !background->replica->repair || repair_any_behind(background->replica->repair)
                         ? MESSAGE_BEHIND
                         : 0;
-    message.flags |= replica_recovered_lately(background->replica) ? MESSAGE_RECOVERING : 0;
+    if (replica_may_share_loss(background->replica, peers_link_node(background->peers, link)))
+        message.flags |= MESSAGE_RECOVERING;
     peers_send(background->peers, link, &message, replica_after(background->replica, synced));
 }
 

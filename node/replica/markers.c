@@ -60,10 +60,13 @@ bool replica_take_nameless_marker(struct replica *replica, const struct exchange
     return true;
 }
 
-bool replica_recovered_lately(const struct replica *replica)
+/* A recovery that ended while the asker's store was whole has fetched all that it lost later. */
+bool replica_may_share_loss(const struct replica *replica, uint64_t asker)
 {
-    return replica->catching_up ||
-           (replica->recovered_ms > 0 && replica->env->now_ms < replica->recovered_ms + LATELY_MS);
+    if (replica->catching_up)
+        return true;
+    return map_get(&replica->recovering_peers, asker) &&
+           replica->env->now_ms < replica->recovered_ms + LATELY_MS;
 }
 
 static bool others_lost_data(const struct replica *replica, unsigned partition)
@@ -96,7 +99,7 @@ void markers_check_partitions(struct replica *replica)
 
 void replica_note_recovering_peer(struct replica *replica, uint64_t id)
 {
-    if (!replica->lost_unknown_keys || map_get(&replica->recovering_peers, id))
+    if (!replica->catching_up || map_get(&replica->recovering_peers, id))
         return;
     map_set(&replica->recovering_peers, id, replica);
     markers_check_partitions(replica);

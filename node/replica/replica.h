@@ -110,7 +110,7 @@ struct replica {
     /* markers.c, damaged_names.c */
     uint64_t unmarked_until_ms;  /* an operator has given damaged keys up */
     bool lost_unknown_keys;      /* by damage; until the store has caught up */
-    struct map recovering_peers; /* by id: they cannot make up for that */
+    struct map recovering_peers; /* by id: they had lost data while this loop caught up */
     struct damaged_names damaged_names;
 
     /* write.c, mint.c */
@@ -231,8 +231,9 @@ bool replica_is_marker(struct bytes object);
 void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer);
 /* Stores a fetched record if it is a marker without a name. False: it is something else. */
 bool replica_take_nameless_marker(struct replica *replica, const struct exchange_record *record);
-/* Whether this loop catches up, or has just done so. Its answers tell the other owners. */
-bool replica_recovered_lately(const struct replica *replica);
+/* Whether this loop may lack the keys that the asker has lost: it is catching up, or has just done
+ * so while the asker was catching up too. Its answers tell the asker. */
+bool replica_may_share_loss(const struct replica *replica, uint64_t asker);
 void replica_note_recovering_peer(struct replica *replica, uint64_t id);
 /* Removes all own damaged records and markers, so that their keys count as absent. */
 void replica_give_up_damaged(struct replica *replica);

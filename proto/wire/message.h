@@ -124,7 +124,7 @@ enum message_flag {
     MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: damage, not a passing read error */
     MESSAGE_MARKED = 1 << 21,    /* READ_REPLY, unreadable: the sender has only a damage marker */
     MESSAGE_GIVE_UP = 1 << 22,   /* PING, with REPAIR: remove damaged records and markers first */
-    MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender catches up, or has just done so */
+    MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender may lack what the asker has lost */
 };
 
 /* Bits of a READ_REPLY's flags. Age n, for a request of epoch e: the object existed by the end of

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Whole nodes that have no readable copy of a key. */
+#include "node/machine.h"
 #include "tests/unit/support/node_fixture.h"
 
 enum harm { HARM_VALUE, HARM_NAME_BYTE, HARM_NAME, HARMS };
@@ -253,6 +254,60 @@ static void test_unknown_keys_are_reported_only_if_no_owner_has_kept_its_data(vo
     }
 }
 
+static void run_until_caught_up(struct fixture *f, unsigned machine)
+{
+    const struct replica *replica = &f->rig.machines[machine].node->replica;
+    const uint64_t end_ms = f->rig.now_ms + 10000;
+
+    do {
+        assert_true(f->rig.now_ms < end_ms);
+        node_rig_run(&f->rig, 100);
+    } while (replica->env->phase != NODE_SERVING || replica->catching_up);
+}
+
+/* The two others have copied from a whole store, so they have all that it loses a moment later. */
+static void test_owners_that_recovered_before_the_damage_have_kept_their_data(void **state)
+{
+    struct fixture *f = *state;
+
+    form_and_put(f, 3);
+    for (unsigned machine = 1; machine < 3; machine++) {
+        restart(f, machine, true);
+        run_until_caught_up(f, machine);
+    }
+    harm_record(f, 0, HARM_NAME);
+    restart(f, 0, false);
+    node_rig_run(&f->rig, 10000);
+    assert_string_equal(code(f, node_rig_get(&f->rig, 1, "another", NULL)), "");
+    check_ended(f, END_PUT);
+}
+
+static bool only_others_compare(void *context, unsigned from, unsigned to,
+                                const struct message *message)
+{
+    (void)context;
+    (void)to;
+    return from != 0 || message->kind != MESSAGE_EXCHANGE;
+}
+
+/* The second restart makes the damaged owner forget that it has helped them. */
+static void test_owners_that_recovered_from_the_damaged_store_have_not_kept_their_data(void **state)
+{
+    struct fixture *f = *state;
+
+    form_and_put(f, 3);
+    harm_record(f, 0, HARM_NAME);
+    f->rig.filter = only_others_compare;
+    for (unsigned machine = 0; machine < 3; machine++)
+        restart(f, machine, machine > 0);
+    run_until_caught_up(f, 1);
+    run_until_caught_up(f, 2);
+    f->rig.filter = NULL;
+    restart(f, 0, false);
+    node_rig_run(&f->rig, 10000);
+    check_gets_fail(f);
+}
+
 static bool only_first_compares(void *context, unsigned from, unsigned to,
                                 const struct message *message)
 {
@@ -332,6 +387,8 @@ int main(void)
         TEST(test_no_write_replaces_damage_while_an_owner_with_a_copy_is_away),
         TEST(test_a_whole_copy_replaces_markers),
         TEST(test_unknown_keys_are_reported_only_if_no_owner_has_kept_its_data),
+        TEST(test_owners_that_recovered_before_the_damage_have_kept_their_data),
+        TEST(test_owners_that_recovered_from_the_damaged_store_have_not_kept_their_data),
         TEST(test_a_marker_takes_the_place_of_a_destroyed_record),
         TEST(test_a_get_that_meets_damage_asks_every_owner),
         TEST(test_a_hint_replaces_the_damaged_record_of_a_sole_owner),
