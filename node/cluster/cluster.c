@@ -6,10 +6,36 @@
 
 #include <stdio.h>
 
+/* The control decides which features the cluster has, and shows them in this node's record. */
+static const char *find_lacking(const struct cluster *cluster, enum feature feature)
+{
+    const struct cluster_member *self =
+        cluster->layout ? cluster_find(cluster, cluster->env->config.node_id) : NULL;
+    const bool is_on = self && (member_cluster_features(&self->meta) & feature_bit(feature));
+
+    for (unsigned i = 0; self && i < cluster->layout->member_count; i++) {
+        const struct layout_member *member = &cluster->layout->members[i];
+        const struct cluster_member *seen = cluster_find(cluster, member->id);
+
+        if (member->removed || (seen && (member_features(&seen->meta) & feature_bit(feature))))
+            continue;
+        if (!is_on || (seen && seen->has_meta && seen->state <= GOSSIP_SUSPECT))
+            return member->name;
+    }
+    return is_on ? NULL : cluster->env->config.name;
+}
+
+static void check_features(struct cluster *cluster)
+{
+    for (unsigned feature = 0; feature < FEATURE_COUNT; feature++)
+        cluster->lacking[feature] = find_lacking(cluster, feature);
+}
+
 void cluster_init(struct cluster *cluster, const struct env *env)
 {
     *cluster = (struct cluster){.env = env, .self_member = -1};
     formation_expect(env->config.expect.at, env->config.expect.count, &cluster->expect);
+    check_features(cluster);
 }
 
 /* A neighbouring epoch with the same owners needs no waiting, so requests do not notice the step
@@ -79,6 +105,7 @@ const struct cluster_member *cluster_update(struct cluster *cluster, const struc
         member->meta = meta;
         member->has_meta = true;
     }
+    check_features(cluster);
     return member;
 }
 
@@ -102,6 +129,7 @@ void cluster_enter(struct cluster *cluster, struct epoch *epoch)
     cluster->self_member = layout_find(cluster->layout, cluster->env->config.node_id);
     cluster->all_announced = false;
     assert(cluster->self_member >= 0);
+    check_features(cluster);
 }
 
 void cluster_note_announced(struct cluster *cluster, uint64_t number)

@@ -39,7 +39,8 @@ struct cluster {
         uint64_t at_ms; /* 0: never */
         struct address address;
         char why[256];
-    } refused; /* the last link or datagram that did not fit */
+    } refused;                          /* the last link or datagram that did not fit */
+    const char *lacking[FEATURE_COUNT]; /* see cluster_lacks_feature */
 };
 
 /* Where a key belongs in one epoch. The list has the owners that reads ask, then those that only
@@ -96,6 +97,13 @@ static inline bool cluster_settled(const struct cluster *cluster)
 {
     return cluster->all_announced || cluster->epoch->number == 1 ||
            cluster->epoch->changed < cluster->epoch->number;
+}
+
+/* NULL: requests may use the feature. Else the name of a member that is not known to have it. Once
+ * the cluster has the feature, only a member that runs an older version again counts. */
+static inline const char *cluster_lacks_feature(const struct cluster *cluster, enum feature feature)
+{
+    return cluster->lacking[feature];
 }
 
 /* False: the node is no member, or this node wants it removed. */

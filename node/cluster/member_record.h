@@ -15,6 +15,7 @@
 #pragma once
 
 #include "gossip/gossip.h"
+#include "node/base/feature.h"
 #include "node/metrics/metrics.h"
 #include "proto/base/hash.h"
 #include "proto/wire/auth.h"
@@ -38,6 +39,10 @@ enum member_flag {
     MEMBER_DATES = 1 << 6,   /* its contexts carry an epoch; otherwise it cannot be added */
     MEMBER_ROOM = 1 << 7,    /* it reports its room, and knows the marks for full members */
 };
+
+/* The upper bits of the flags hold two sets of features: the node's, and its cluster's. */
+enum { MEMBER_FEATURES_SHIFT = 12, MEMBER_CLUSTER_FEATURES_SHIFT = 22 };
+static_assert(FEATURE_COUNT <= MEMBER_CLUSTER_FEATURES_SHIFT - MEMBER_FEATURES_SHIFT, "they fit");
 
 struct member_pace {
     uint64_t serial; /* the higher one is the later command; 0: there was none */
@@ -66,6 +71,16 @@ struct member_meta {
     struct member_pace pace;
     bool has_pace; /* decoded: its version knows paces */
 };
+
+static inline uint32_t member_features(const struct member_meta *meta)
+{
+    return meta->flags >> MEMBER_FEATURES_SHIFT & FEATURES_KNOWN;
+}
+
+static inline uint32_t member_cluster_features(const struct member_meta *meta)
+{
+    return meta->flags >> MEMBER_CLUSTER_FEATURES_SHIFT & FEATURES_KNOWN;
+}
 
 /* In which settings two nodes differ: bits of enum member_setting. `mine` says everything. */
 unsigned member_differs(const struct member_meta *mine, const struct member_meta *theirs);

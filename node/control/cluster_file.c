@@ -89,6 +89,7 @@ void control_persist(struct control *control)
         append_epoch(&file, control);
         (void)control_note_addresses(control);
         append_members(&file, control);
+        buffer_append_u32(&file, control->features);
     }
     small_file_replace(control->effects, NODE_FILE_CLUSTER, &file);
 }
@@ -221,6 +222,8 @@ static int load_cluster(struct control *control, struct bytes bytes, char *ret_e
         changes_read(&wanted, &control->wanted);
     if (wanted.rest.size > 0) /* older versions end here */
         read_members(&wanted, control);
+    if (wanted.rest.size > 0)
+        control->features = reader_u32(&wanted) & FEATURES_KNOWN;
     if (file.cut || wanted.failed || (file.layout.size && !control->epoch)) {
         return node_refuse(ret_error,
                            "the layout in the file \"cluster\" was written by another version of "

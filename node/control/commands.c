@@ -35,7 +35,7 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
                                .zone = meta->zone,
                                .weight = meta->weight,
                                .old_version = !(meta->flags & MEMBER_EPOCHS),
-                               .undated = !(meta->flags & MEMBER_DATES),
+                               .too_old = !control_may_join(control, meta),
                                .used = meta->layout_digest != 0,
                                .differs = meta->partitions != control->config.partitions ||
                                           meta->n_max != control->config.n_max,
@@ -186,7 +186,7 @@ static void list_joiners(const struct control *control, struct plan_command *com
 
     assert(command->verb == PLAN_ADD && command->count == 0);
     for (unsigned i = 0; i < count && command->count < room; i++) {
-        bool fits = asks_to_join(control, nodes[i].id) && !nodes[i].differs && !nodes[i].undated &&
+        bool fits = asks_to_join(control, nodes[i].id) && !nodes[i].differs && !nodes[i].too_old &&
                     control_is_stray(control, nodes[i].id) &&
                     layout_find_name(control->layout, nodes[i].name) < 0;
 

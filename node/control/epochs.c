@@ -105,6 +105,7 @@ void control_begin_epochs(struct control *control)
     control_take_agreed(control);
     control->first_store_id = control->loops[0].store_id;
     log_epoch(control);
+    (void)control_gain_features(control);
     control_persist(control);
     control_tell_first_epoch(control);
     control_publish(control);
@@ -134,6 +135,7 @@ void control_commit(struct control *control)
     if (entered) {
         log_epoch(control);
         tell_epoch(control);
+        control_check_features(control); /* the last member without one may be gone */
     }
     tell_ignored(control);
 }

@@ -80,6 +80,8 @@ struct control {
     uint64_t first_store_id;    /* of the store with which this node became a member */
     uint64_t store_accepted_in; /* an old store counts as one of this epoch (outdated.c) */
 
+    uint32_t features; /* features.c: those of the cluster; kept in the cluster file */
+
     /* epochs.c */
     struct agreement agreement;
     struct announcements announcements;
@@ -140,6 +142,12 @@ void control_commit(struct control *control); /* after each call that may change
 void control_take_agreed(struct control *control);  /* into `epoch` and `wanted` */
 void control_begin_epochs(struct control *control); /* the agreement has got its first */
 void control_tell_first_epoch(struct control *control);
+
+/* features.c */
+bool control_gain_features(struct control *control);  /* true: persist and publish them */
+void control_check_features(struct control *control); /* does all of that */
+/* Whether the node's version is recent enough to become a member. */
+bool control_may_join(const struct control *control, const struct member_meta *meta);
 
 /* outdated.c */
 void control_stay_out(struct control *control);

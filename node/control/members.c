@@ -34,6 +34,8 @@ static void describe_self(const struct control *control, struct member_meta *met
     (void)snprintf(meta->version, sizeof(meta->version), "%s", SHOAL_VERSION);
     meta->weight = config->weight;
     meta->flags = MEMBER_EPOCHS | MEMBER_DATES | MEMBER_ROOM |
+                  FEATURES_KNOWN << MEMBER_FEATURES_SHIFT |
+                  control->features << MEMBER_CLUSTER_FEATURES_SHIFT |
                   (config->join && !control->epoch ? MEMBER_JOIN : 0) |
                   (control->phase == SERVING ? MEMBER_SERVING : 0) |
                   (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
@@ -362,7 +364,7 @@ static void gossip_tells(void *context, const struct gossip_member *member)
     if (member->payload.size && member_meta_decode(member->payload, &decoded)) {
         log_differs(control, &decoded, meta);
         control_see_pace(control, &decoded);
-        if (news && (decoded.flags & (MEMBER_JOIN | MEMBER_DATES)) == MEMBER_JOIN) {
+        if (news && (decoded.flags & MEMBER_JOIN) && !control_may_join(control, &decoded)) {
             effects_log(control->effects, LOG_WARNING,
                         "join-refused name=%s reason=\"its version is too old: upgrade it\"",
                         decoded.name);
@@ -484,6 +486,7 @@ void control_gossip(struct control *control, const struct gossip_event *event)
     }
     if (control->form_due) {
         control->form_due = false;
+        control_check_features(control);
         control_form(control);
     }
 }

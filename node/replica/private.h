@@ -55,3 +55,5 @@ void late_retries_enter_epoch(struct replica *replica);
 /* history.c */
 void history_begin(struct replica *replica, const struct note *note);
 void history_note_lost(struct replica *replica);
+/* A record that needs the feature was appended in this turn: store/FORMAT names it first. */
+void replica_need_feature(struct replica *replica, enum feature feature);

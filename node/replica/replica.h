@@ -145,6 +145,7 @@ struct replica {
     struct purge_times purge_times; /* late_retries.c */
 
     /* history.c: what store/state says */
+    uint32_t store_features;     /* that store/FORMAT names */
     bool has_state;              /* the store is not new */
     bool has_served;             /* store/state has the layout */
     bool recovered;              /* the store has caught up once */

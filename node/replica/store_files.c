@@ -68,12 +68,24 @@ static struct bytes format_text(const struct replica *replica, char ret_text[sta
 
 static void persist_format(struct replica *replica)
 {
+    CLEANUP(buffer_fini) struct buffer format = {0};
     char text[FORMAT_SIZE];
+    const struct bytes head = format_text(replica, text);
 
-    assert(replica->env->config.segment_count == 0);
+    assert(replica->env->config.segment_count == 0 || replica->store_features != 0);
+    buffer_append(&format, head.data, head.size);
+    store_format_append_features(&format, replica->store_features);
     effects_add(replica->env->effects,
                 &(struct effect){.kind = EFFECT_FILE_REPLACE, .file = NODE_FILE_FORMAT},
-                format_text(replica, text));
+                buffer_bytes(&format));
+}
+
+void replica_need_feature(struct replica *replica, enum feature feature)
+{
+    if (replica->store_features & feature_bit(feature))
+        return;
+    replica->store_features |= feature_bit(feature);
+    persist_format(replica);
 }
 
 /* Joins the lines for an error message, and replaces control characters. */
@@ -104,6 +116,8 @@ static int load_format(struct replica *replica, char *ret_error)
         return node_refuse(ret_error,
                            "store/FORMAT is missing beside log segments; " NODE_STORE_LOST);
     }
+    if (!store_format_take_features(&format, &replica->store_features, ret_error))
+        return NODE_E_CONFIG;
     if (bytes_equal(format, mine))
         return 0;
     flatten(format, flat_format);

@@ -121,6 +121,19 @@ static const char *own_zone(const struct node *node)
     return self < 0 ? node->env.config.zone : node->cluster.layout->members[self].zone;
 }
 
+static void pack_features(const struct node *node, struct buffer *buffer)
+{
+    unsigned count = 0;
+
+    for (unsigned feature = 0; feature < FEATURE_COUNT; feature++)
+        count += !cluster_lacks_feature(&node->cluster, feature);
+    pack_entry_array(buffer, "features", count);
+    for (unsigned feature = 0; feature < FEATURE_COUNT; feature++) {
+        if (!cluster_lacks_feature(&node->cluster, feature))
+            pack_str(buffer, feature_name(feature));
+    }
+}
+
 void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer)
 {
     const size_t map = pack_map_begin(buffer);
@@ -137,7 +150,7 @@ void status_pack_hello(const struct node *node, const struct client *client, str
     pack_entry_array(buffer, "methods", RPC_METHOD_LAST);
     for (unsigned method = RPC_HELLO; method <= RPC_METHOD_LAST; method++)
         pack_str(buffer, rpc_method_text((enum rpc_method)method));
-    pack_entry_array(buffer, "features", 0);
+    pack_features(node, buffer);
     pack_token(client_token(&node->clients, client), buffer);
     pack_limits(node, buffer);
     pack_defaults(node, client_token(&node->clients, client), buffer);

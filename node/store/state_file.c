@@ -3,20 +3,60 @@
 
 #include <stdio.h>
 
-bool store_file_features(const char *format, char ret_error[static NODE_ERROR_SIZE])
-{
-    static const char label[] = "\nfeatures ";
-    const char *line = strstr(format, label);
+static const char features_label[] = "features";
 
-    if (!line)
+/* Takes " NAME" off the front of the text, if it is there. */
+static bool take_feature(struct bytes *text, const char *name)
+{
+    const size_t size = 1 + strlen(name);
+
+    if (text->size <= size || text->data[0] != ' ' || memcmp(text->data + 1, name, size - 1) != 0 ||
+        (text->data[size] != ' ' && text->data[size] != '\n'))
         return false;
-    line += strlen(label);
+    *text = bytes_of(text->data + size, text->size - size);
+    return true;
+}
+
+bool store_format_take_features(struct bytes *format, uint32_t *features,
+                                char ret_error[static NODE_ERROR_SIZE])
+{
+    const size_t label_size = strlen(features_label);
+    struct bytes names;
+    size_t at = 1, shown = 0;
+
+    while (at + label_size < format->size &&
+           (format->data[at - 1] != '\n' ||
+            memcmp(format->data + at, features_label, label_size) != 0))
+        at++;
+    if (at + label_size >= format->size)
+        return true;
+    names = bytes_of(format->data + at + label_size, format->size - at - label_size);
+    format->size = at;
+    for (unsigned feature = 0; feature < FEATURE_COUNT; feature++)
+        *features |= take_feature(&names, feature_name(feature)) ? feature_bit(feature) : 0;
+    if (bytes_equal(names, bytes_of_string("\n")))
+        return true;
+    while (shown < MIN(names.size, (size_t)100) && names.data[shown] >= ' ')
+        shown++;
     (void)snprintf(
         ret_error, NODE_ERROR_SIZE,
-        "store/FORMAT says that the store needs what this version of shoald does not know: "
-        "%.*s",
-        (int)MIN(strcspn(line, "\n"), (size_t)100), line);
-    return true;
+        "store/FORMAT says that the store needs what this version of shoald does not know:%.*s",
+        (int)shown, (const char *)names.data);
+    return false;
+}
+
+void store_format_append_features(struct buffer *format, uint32_t features)
+{
+    if (features == 0)
+        return;
+    buffer_append(format, features_label, strlen(features_label));
+    for (unsigned feature = 0; feature < FEATURE_COUNT; feature++) {
+        if (features & feature_bit(feature)) {
+            buffer_append_u8(format, ' ');
+            buffer_append(format, feature_name(feature), strlen(feature_name(feature)));
+        }
+    }
+    buffer_append_u8(format, '\n');
 }
 
 void store_file_encode(const struct store_file *file, struct buffer *buffer)

@@ -3,6 +3,7 @@
  * What store/state holds. */
 #pragma once
 
+#include "node/base/feature.h"
 #include "node/base/small_file.h"
 #include "node/store/store.h"
 #include "ring/epoch.h"
@@ -33,9 +34,11 @@ static inline uint64_t store_file_epoch_number(const struct store_file *file)
     return file->epoch.size > 0 ? epoch_encoded_number(file->epoch) : 1;
 }
 
-/* A line "features ..." in store/FORMAT names what a later version needs. This version knows none,
- * and must not open such a store. True: there is such a line, and `ret_error` quotes it. */
-bool store_file_features(const char *format, char ret_error[static NODE_ERROR_SIZE]);
+/* The last line of store/FORMAT may be "features" and names. Takes it off `*format`, and adds these
+ * features to the set. False: this version does not know one, and must not open the store. */
+MUST_CHECK bool store_format_take_features(struct bytes *format, uint32_t *features,
+                                           char ret_error[static NODE_ERROR_SIZE]);
+void store_format_append_features(struct buffer *format, uint32_t features);
 
 /* Appends everything but the digest at the end (small_file_end). */
 void store_file_encode(const struct store_file *file, struct buffer *buffer);

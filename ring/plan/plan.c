@@ -96,7 +96,7 @@ static const struct plan_node *newcomer_named(struct planner *planner, const cha
                name);
     } else if (count > 1) {
         refuse(planner, "%u new nodes are called '%s': give each its own name", count, name);
-    } else if (node->old_version || node->undated) {
+    } else if (node->old_version || node->too_old) {
         refuse(planner, "%s runs a version that is too old to join this cluster: upgrade it", name);
     } else if (node->differs) {
         refuse(planner, "%s has other `partitions` or `n_max` than the cluster: correct them",

@@ -39,7 +39,7 @@ struct plan_node {
     const char *name, *zone;
     uint32_t weight;
     bool old_version; /* it knows no epochs */
-    bool undated;     /* its contexts would look older than the members' horizons */
+    bool too_old;     /* to be added: its contexts have no date, or it lacks a feature */
     bool used;        /* its data directory belongs to a cluster */
     bool differs;     /* in `partitions` or `n_max` */
     bool catching_up;

@@ -19,7 +19,8 @@ foreach name : [
   'split_retry', 'store_files']
   unit_tests += {'node/' + name: node_rig_dep}
 endforeach
-foreach name : ['control_copies', 'control_epochs', 'control_founding', 'control_restores']
+foreach name : ['control_copies', 'control_epochs', 'control_features', 'control_founding',
+    'control_restores']
   unit_tests += {'node/control/' + name: control_rig_dep}
 endforeach
 foreach name : ['crc32c', 'store_index', 'store_log']

@@ -39,8 +39,9 @@ struct resharding {
     struct store_log_end log_ends[LOOPS_MAX];
     uint64_t purged_below[LOOPS_MAX], outdated_below[LOOPS_MAX];
     struct buffer format, layout, epoch;
-    unsigned part;  /* the one being copied */
-    bool misplaced; /* it has a record that belongs to another part */
+    uint32_t features; /* of all parts */
+    unsigned part;     /* the one being copied */
+    bool misplaced;    /* it has a record that belongs to another part */
     struct copied {
         uint64_t records, unreadable;
     } copied;
@@ -202,6 +203,7 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     struct store_file *sum = &resharding->state, file;
+    struct bytes format;
     char boot_id[BOOT_ID_SIZE];
     bool exists = false;
 
@@ -216,6 +218,11 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
                        index, part->path, resharding->options->from);
         return RESHARD_E_FAILED;
     }
+    format = buffer_bytes(&resharding->format);
+    if (!store_format_take_features(&format, &resharding->features, ret_error))
+        return RESHARD_E_FAILED;
+    resharding->format.size = format.size;
+    store_format_append_features(&resharding->format, resharding->features);
     boot_id_read(boot_id);
     resharding->store_ids[index] = file.store_id;
     resharding->purged_below[index] = file.purged_below;
@@ -342,8 +349,6 @@ static int check_partitions(struct resharding *resharding, char *ret_error)
 
     buffer_append_u8(&resharding->format, 0);
     resharding->format.size--;
-    if (store_file_features((const char *)resharding->format.data, ret_error))
-        return RESHARD_E_FAILED;
     (void)snprintf(line, sizeof(line), "\npartitions %u\n", resharding->options->partitions);
     if (strstr((const char *)resharding->format.data, line))
         return 0;

@@ -48,15 +48,18 @@ static int read_format(struct check *check)
     CLEANUP(buffer_fini) struct buffer text = {0};
     bool exists = false;
     int r = data_dir_read(&check->data, NODE_FILE_FORMAT, &text, &exists, check->error);
+    struct bytes format;
+    uint32_t features = 0;
     char head[32];
 
     if (r != 0)
         return r;
     buffer_append_u8(&text, 0);
+    format = bytes_of(text.data, text.size - 1);
     (void)snprintf(head, sizeof(head), "shoal store %d\n", STORE_FORMAT_VERSION);
     if (!exists)
         return refuse_check(check, "there is no store");
-    if (store_file_features((const char *)text.data, check->error))
+    if (!store_format_take_features(&format, &features, check->error))
         return NODE_E_CONFIG;
     if (strncmp((const char *)text.data, head, strlen(head)) != 0 ||
         !find_partitions((char *)text.data, &check->options.partitions))

@@ -166,6 +166,23 @@ static bool merge_state(struct resharding *resharding, unsigned loop)
     return true;
 }
 
+/* With the features of all parts. */
+static void write_format(const struct resharding *resharding, struct disk *disk)
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    char error[NODE_ERROR_SIZE];
+    struct bytes format = {0};
+    uint32_t features = 0;
+
+    for (unsigned i = resharding->machine->loops; i-- > 0;) {
+        format = disk_small(&resharding->machine->parts[MACHINE_LOOP + i].disk, NODE_FILE_FORMAT);
+        (void)!store_format_take_features(&format, &features, error);
+    }
+    buffer_append(&text, format.data, format.size);
+    store_format_append_features(&text, features);
+    disk_replace(disk, NODE_FILE_FORMAT, buffer_bytes(&text));
+}
+
 static void write_files(struct resharding *resharding, struct target *target)
 {
     CLEANUP(buffer_fini) struct buffer state = {0};
@@ -176,8 +193,7 @@ static void write_files(struct resharding *resharding, struct target *target)
     store_status(target->store, &status);
     file.purged_below = file.outdated_below = 0;
     file.log_end = status.log_end;
-    disk_replace(disk, NODE_FILE_FORMAT,
-                 disk_small(&resharding->machine->parts[MACHINE_LOOP].disk, NODE_FILE_FORMAT));
+    write_format(resharding, disk);
     store_file_encode(&file, &state);
     small_file_end(&state);
     disk_replace(disk, NODE_FILE_STATE, buffer_bytes(&state));

@@ -71,7 +71,11 @@ static void take_note(struct control_rig *rig, struct control_rig_machine *machi
         machine->drains = true;
     } else if (note.kind == NOTE_MEMBER) {
         uint64_t bit = bit_of(machine_at(&note.address));
+        struct member_meta meta;
 
+        if (note.id == control_rig_id(rig, (unsigned)(machine - rig->machines)) &&
+            member_meta_decode(bytes, &meta))
+            machine->features = member_cluster_features(&meta);
         machine->met |= bytes.size > 0 ? bit : 0;
         machine->alive &= ~bit;
         machine->alive |= bytes.size > 0 && note.state == GOSSIP_ALIVE ? bit : 0;
@@ -234,6 +238,8 @@ static void deliver(struct control_rig *rig)
             hide_flag(rig->old_id, MEMBER_EPOCHS, event.bytes);
         if (rig->undated_id)
             hide_flag(rig->undated_id, MEMBER_DATES, event.bytes);
+        if (rig->plain_id)
+            hide_flag(rig->plain_id, UINT32_MAX << MEMBER_FEATURES_SHIFT, event.bytes);
         if (rig->translates)
             event.address.port++;
         if (prng_below(&rig->prng, 100) < rig->late_percent)

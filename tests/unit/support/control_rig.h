@@ -28,8 +28,9 @@ struct control_rig_machine {
     struct note facts;       /* what its loop said last */
     /* What the control has told its loop in this run: */
     bool serving, ever_served, stays_out;
-    uint64_t met;   /* machines whose records it got: a loop would dial them */
-    uint64_t alive; /* machines that it believes alive */
+    uint64_t met;      /* machines whose records it got: a loop would dial them */
+    uint64_t alive;    /* machines that it believes alive */
+    uint32_t features; /* of the cluster, by its own record */
     struct epoch *epoch;
     uint64_t all_announced, ignore_serial;
     bool drains, restarts;
@@ -45,6 +46,7 @@ struct control_rig {
     unsigned used;       /* no machine from here on has run */
     uint64_t old_id;     /* others see this node as of a version without epochs; 0: none */
     uint64_t undated_id; /* likewise, of a version whose contexts have no epoch */
+    uint64_t plain_id;   /* likewise, of a version without features */
     unsigned n_max;      /* 0: 3 */
     unsigned lost_percent, late_percent; /* of datagrams; the second applies each millisecond */
     struct prng prng;

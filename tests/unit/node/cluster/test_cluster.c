@@ -114,6 +114,34 @@ static void test_strangers_and_ignored_members_are_not_heard(void **state)
     assert_true(cluster_listens_to(&cluster, C + 1));
 }
 
+static void show(unsigned member, enum gossip_state state, uint32_t flags)
+{
+    const struct note note = {
+        .kind = NOTE_MEMBER, .id = cluster.layout->members[member].id, .state = state};
+    CLEANUP(buffer_fini) struct buffer record = {0};
+
+    member_meta_encode(&(struct member_meta){.flags = flags, .loops = 1}, &record);
+    (void)cluster_update(&cluster, &note, buffer_bytes(&record));
+}
+
+static void test_a_feature_is_lacking_until_it_is_on_and_while_an_old_member_runs(void **state)
+{
+    const uint32_t has = FEATURES_KNOWN << MEMBER_FEATURES_SHIFT;
+    const char *name = cluster.layout->members[B].name;
+
+    (void)state;
+    show(A, GOSSIP_ALIVE, has);
+    assert_string_equal(cluster_lacks_feature(&cluster, FEATURE_REGISTERS), name);
+    show(B, GOSSIP_DEAD, 0);
+    assert_string_equal(cluster_lacks_feature(&cluster, FEATURE_REGISTERS), name);
+    show(A, GOSSIP_ALIVE, has | FEATURES_KNOWN << MEMBER_CLUSTER_FEATURES_SHIFT);
+    assert_null(cluster_lacks_feature(&cluster, FEATURE_REGISTERS));
+    show(B, GOSSIP_ALIVE, 0);
+    assert_string_equal(cluster_lacks_feature(&cluster, FEATURE_REGISTERS), name);
+    show(B, GOSSIP_ALIVE, has);
+    assert_null(cluster_lacks_feature(&cluster, FEATURE_REGISTERS));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -121,6 +149,7 @@ int main(void)
         MODULE_TEST(test_a_request_may_be_one_stable_epoch_late),
         MODULE_TEST(test_old_owners_serve_until_all_have_announced_the_change),
         MODULE_TEST(test_strangers_and_ignored_members_are_not_heard),
+        MODULE_TEST(test_a_feature_is_lacking_until_it_is_on_and_while_an_old_member_runs),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -39,6 +39,13 @@ static inline void ask(struct control_rig *rig, enum rpc_method method, const ch
     control_rig_run(rig, SOON_MS);
 }
 
+static inline void assert_refused(struct control_rig *rig, enum rpc_method method,
+                                  const char *words, const char *why)
+{
+    assert_int_equal(control_rig_ask(rig, A, method, words, 0), RPC_REFUSED);
+    assert_non_null(memmem(rig->answer.data, rig->answer.size, why, strlen(why)));
+}
+
 /* Exactly these machines are members. They serve in one stable epoch, and nothing is pending. */
 static inline bool is_settled(const struct control_rig *rig, uint64_t machines)
 {

@@ -12,13 +12,6 @@ static void assert_waits(const struct control_rig *rig, unsigned index, enum epo
     assert_int_equal(progress->waiting[0].what, what);
 }
 
-static void assert_refused(struct control_rig *rig, enum rpc_method method, const char *words,
-                           const char *why)
-{
-    assert_int_equal(control_rig_ask(rig, A, method, words, 0), RPC_REFUSED);
-    assert_non_null(memmem(rig->answer.data, rig->answer.size, why, strlen(why)));
-}
-
 static void test_stable_epochs_end_only_as_fast_as_purging_needs(void **state)
 {
     struct control_rig *rig = form(state, 3);

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides when the cluster has a feature (node/base/feature.h): all members have shown it in their
+ * records, or one member says that they have. The file `cluster` keeps the result, because gossip
+ * may not show a member that is down. This node's own record tells the loops and the others. */
+#include "node/control/machine.h"
+
+static uint32_t shown_features(const struct control *control)
+{
+    uint32_t of_all = FEATURES_KNOWN, reported = 0;
+
+    for (unsigned i = 0; i < control->layout->member_count; i++) {
+        const struct layout_member *member = &control->layout->members[i];
+        const struct member_meta *meta = map_get(&control->metas, member->id);
+
+        if (member->removed)
+            continue;
+        of_all &= meta ? member_features(meta) : 0;
+        if (meta && meta->layout_digest == control->epoch->cluster)
+            reported |= member_cluster_features(meta);
+    }
+    return (of_all | reported) & FEATURES_KNOWN;
+}
+
+bool control_gain_features(struct control *control)
+{
+    uint32_t gained;
+
+    if (control->features == FEATURES_KNOWN || !control->epoch || control->is_out ||
+        control->gave_way || control->has_twin)
+        return false;
+    gained = shown_features(control) & ~control->features;
+    control->features |= gained;
+    for (unsigned feature = 0; feature < FEATURE_COUNT; feature++) {
+        if (gained & feature_bit(feature))
+            effects_log(control->effects, LOG_INFO, "feature-on name=%s", feature_name(feature));
+    }
+    return gained != 0;
+}
+
+void control_check_features(struct control *control)
+{
+    if (!control_gain_features(control))
+        return;
+    control_persist(control);
+    control_publish(control);
+}
+
+bool control_may_join(const struct control *control, const struct member_meta *meta)
+{
+    return (meta->flags & MEMBER_DATES) && !(control->features & ~member_features(meta));
+}
