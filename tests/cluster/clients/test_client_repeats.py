@@ -13,7 +13,8 @@ from harness.cluster import run, shoal as tool
 from harness.proxy import WITHHOLD
 
 TIMEOUT_MS = 30000
-ASKED_AGAIN = 'ok', 'lost', 'garbage', 'not_ready', 'unknown', 'timeout', 'too_large'
+AHEAD_MS = 2000
+ASKED_AGAIN = 'ok', 'lost', 'garbage', 'not_ready', 'unknown', 'timeout', 'too_large', 'unknown?', 'stale@'
 
 
 def words(text):
@@ -21,12 +22,16 @@ def words(text):
             for _ in range(int(count or 1))]
 
 
-def cases():
+def cases(registers):
     lines = pathlib.Path(__file__).with_name('client_repeats.txt').read_text().splitlines()
     rows = [line.split('|') for line in lines if line and not line.startswith('#')]
     assert rows
     return [(request.strip(), words(answers), words(calls), result.strip())
-            for request, answers, calls, result in rows]
+            for request, answers, calls, result in rows if registers or not request.startswith('register_')]
+
+
+def time_of(options):
+    return int.from_bytes(options['request_id'][:6], 'big')
 
 
 class Script:
@@ -36,12 +41,18 @@ class Script:
         self.proxy, self.answers, self.calls = proxy, answers, calls
 
     def get(self, method):
-        if method not in ('get', 'put', 'delete'):
+        name = method.removeprefix('register_')
+        if name not in ('get', 'put', 'delete', 'add'):
             return None
         answer = self.answers.pop(0) if self.answers else 'ok'
-        self.calls.append((self.proxy, method, self.proxy.heard(method)[-1][-1], answer))
-        details = {} if method == 'get' else {'may_apply': answer.endswith('?')}
-        error = [answer.rstrip('?'), 'as the case says', details]
+        options = self.proxy.heard(method)[-1][-1]
+        self.calls.append((self.proxy, name, options if isinstance(options, dict) else {}, answer))
+        details = {} if name == 'get' else {'may_apply': answer.endswith('?')}
+        if '@' in answer:
+            details['after_ms'] = time_of(options) + AHEAD_MS
+        if answer == 'conflict':
+            details['version'] = 7
+        error = [answer.rstrip('?@'), 'as the case says', details]
         return {'ok': None, 'lost': WITHHOLD, 'garbage': b'\xc1'}.get(answer, error)
 
 
@@ -51,10 +62,20 @@ def word_for(method, options):
     return method + '!' * bool(options.get('retry'))
 
 
-def check(cluster, perform, column):
+def check_writes(calls):
+    writes = [(options, answer) for _, method, options, answer in calls if method != 'get']
+    assert all(options['deadline_ms'] > 0 for options, _ in writes)
+    for (one, answer), (other, _) in zip(writes, writes[1:]):
+        if answer == 'stale@':
+            assert time_of(other) > time_of(one) + AHEAD_MS
+        else:
+            assert (one['request_id'], one.get('context')) == (other['request_id'], other.get('context'))
+
+
+def check(cluster, perform, column, registers=False):
     proxies = behind_proxies(cluster, 'abcde')
     node, addresses = proxies[0].node, ','.join(proxy.address for proxy in proxies)
-    for request, answers, expected, result in cases():
+    for request, answers, expected, result in cases(registers):
         node.call('put', 'b', 'k', 'before', {'w': 3})
         calls, left = [], list(answers)
         for proxy in proxies:
@@ -63,9 +84,7 @@ def check(cluster, perform, column):
         seen = [word_for(method, options) for _, method, options, _ in calls], code, bool(may_apply)
         assert seen == (expected, result.rstrip('?').split('/')[column], result.endswith('?')), \
             (request, answers, seen)
-        writes = [options for _, method, options, _ in calls if method != 'get']
-        assert len({(options['request_id'], options.get('context')) for options in writes}) <= 1
-        assert all(options['deadline_ms'] > 0 for options in writes)
+        check_writes(calls)
         for number, (proxy, *_, answer) in enumerate(calls):
             assert answer in ASKED_AGAIN or proxy not in (call[0] for call in calls[number + 1:]), answers
 
@@ -88,8 +107,11 @@ def with_package(connect):
 def with_tool(nodes, request, context):
     command, *more = {
         'get': ['get'], 'put': ['put', 'v', '--sibling'], 'overwrite': ['put', 'v'], 'delete': ['del'],
-        'delete-read': ['del', '--context', base64.b64encode(context).decode()]}[request]
-    said = tool(command, 'b', 'k', *more, '--json', '--timeout-ms', TIMEOUT_MS,
+        'delete-read': ['del', '--context', base64.b64encode(context).decode()],
+        'register_get': ['register get'], 'register_put': ['register put', 'v'],
+        'register_add': ['register add', '1']}[request]
+    key = 'sum' if request == 'register_add' else 'k'
+    said = tool(*command.split(), 'b', key, *more, '--json', '--timeout-ms', TIMEOUT_MS,
                 variables={'SHOAL_NODES': nodes})
     error = json.loads(said.stdout).get('error', {'code': 'ok'})
     return error['code'], error.get('may_apply')
