@@ -40,6 +40,7 @@ struct node {
         struct sync_wait ended, copied;
         struct buffer held;     /* peers' requests that wait until this loop enters their epoch */
         uint64_t later_told_ms; /* of the last NOTE_LATER_EPOCH */
+        uint64_t join_until_ms; /* a new member holds requests so long; 0: none has come */
     } epochs;
     struct {
         uint64_t until_ms;

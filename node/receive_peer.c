@@ -3,7 +3,7 @@
  * Hands each request and reply of a peer to the module that it concerns. */
 #include "node/machine.h"
 
-enum { HOLD_MS = 500, HELD_BYTES_MAX = 16 << 20, LATER_TELL_MS = 20 };
+enum { HOLD_MS = 500, JOIN_MS = 3000, HELD_BYTES_MAX = 16 << 20, LATER_TELL_MS = 20 };
 
 /* --- The handlers of MESSAGE_TABLE. serve_<name> takes a peer's request. end_<name> takes the end
  * of this loop's call: `end->message` is the reply, or NULL if none will come. --- */
@@ -125,6 +125,17 @@ static const struct {
 
 /* --- dispatch --- */
 
+/* Writes need a new member from the epoch that adds it, but it must sync that epoch before it
+ * serves. A wiped node may wait for an absent member, so only the first requests are held. */
+static bool is_about_to_serve(struct node *node)
+{
+    if (node->env.phase >= NODE_SERVING || node->replica.has_served || node->cluster.is_out)
+        return false;
+    if (node->epochs.join_until_ms == 0)
+        node->epochs.join_until_ms = node->env.now_ms + JOIN_MS;
+    return node->env.now_ms < node->epochs.join_until_ms;
+}
+
 /* The sender may have entered an epoch with other owners before this loop has. True: the request
  * waits for that epoch. */
 static bool hold_for_epoch(struct node *node, uint64_t link, const struct message *request,
@@ -132,21 +143,24 @@ static bool hold_for_epoch(struct node *node, uint64_t link, const struct messag
 {
     const uint64_t number = cluster_stamp_number(request->epoch);
     const struct epoch *epoch = node->cluster.epoch;
+    const bool later = !epoch || number > epoch->number;
+    const bool joins = is_about_to_serve(node);
     struct buffer *held = &node->epochs.held;
     struct env *env = &node->env;
 
     assert(request->epoch != 0);
-    if ((epoch && number <= epoch->number) || link & LOCAL_LINK)
+    if ((!later && !joins) || link & LOCAL_LINK)
         return false;
-    if (env->now_ms >= node->epochs.later_told_ms + LATER_TELL_MS) {
+    if (later && env->now_ms >= node->epochs.later_told_ms + LATER_TELL_MS) {
         const struct note note = {
             .kind = NOTE_LATER_EPOCH, .id = peers_link_node(&node->peers, link), .epoch = number};
 
         node->epochs.later_told_ms = env->now_ms;
         note_tell(env->effects, MACHINE_CONTROL, &note, bytes_of(NULL, 0));
     }
-    if (cluster_epoch_for(&node->cluster, request) || env->now_ms >= since_ms + HOLD_MS ||
-        held->size > MIN((uint64_t)HELD_BYTES_MAX, env->limits.peer))
+    if (!joins && (cluster_epoch_for(&node->cluster, request) || env->now_ms >= since_ms + HOLD_MS))
+        return false;
+    if (held->size > MIN((uint64_t)HELD_BYTES_MAX, env->limits.peer))
         return false;
     buffer_clear(&env->scratch);
     message_encode(request, &env->scratch);
