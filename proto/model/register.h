@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The record of a register, as its owners store and exchange it (node/REGISTERS.md). All that an
+ * owner ever does to a record is register_join. register_state.h has what requests do to the state.
+ *
+ *     record   u8 2 (objects begin with 1) | promised ballot | ballot | step u64 | state, if step >
+ * 0 ballot   epoch u64 | round u64 | run u64
+ *
+ * Integers are little-endian. */
+#pragma once
+
+#include "proto/model/object.h"
+
+enum { REGISTER_FORMAT = 2, REGISTER_NAME_SIZE_MAX = 1 + BUCKET_SIZE_MAX + KEY_SIZE_MAX };
+
+/* Ballots compare in the order of these fields. All zeroes is below every ballot. */
+struct ballot {
+    uint64_t epoch, round, run;
+};
+
+/* All zeroes is the record of a register that nobody has touched. */
+struct register_record {
+    struct ballot promised; /* the owner agrees to no lower ballot */
+    struct ballot ballot;   /* under which the state was proposed */
+    uint64_t step;          /* counts the states; 0: there is none */
+    struct bytes state;     /* encoded; a view */
+};
+
+/* A register is stored and placed under the empty bucket, which no client can send, and under this
+ * key: the bucket's size (one byte), the bucket and the key. Returns a view into `room`. */
+struct bytes register_name(struct bytes bucket, struct bytes key,
+                           uint8_t room[static REGISTER_NAME_SIZE_MAX]);
+/* False: it is no such name. */
+MUST_CHECK bool register_name_split(struct bytes name, struct bytes *ret_bucket,
+                                    struct bytes *ret_key);
+
+static inline bool register_is_record(struct bytes bytes)
+{
+    return bytes.size > 0 && bytes.data[0] == REGISTER_FORMAT;
+}
+
+int ballot_compare(struct ballot a, struct ballot b);
+/* Compares the stamps: ballot, then step. One stamp names one state. */
+int register_compare_stamps(const struct register_record *a, const struct register_record *b);
+/* Whether no ballot was promised after that of the state. */
+bool register_settled(const struct register_record *record);
+/* Takes the higher promise, and the state with the higher stamp. True: `record` has changed. */
+bool register_join(struct register_record *record, const struct register_record *other);
+
+void register_encode(const struct register_record *record, struct buffer *buffer);
+/* False: the bytes are no record, or its state is malformed. */
+MUST_CHECK bool register_decode(struct bytes bytes, struct register_record *ret_record);
+bool register_has_value(const struct register_record *record); /* it may have expired */
+
+/* As object_outlook. A register has no surplus, and no node may drop its expired value alone. So
+ * only `deleted` and `end_ms` tell something. By `end_ms` the value has expired and all request ids
+ * have passed; it is UINT64_MAX also if a purge would let the version fall. */
+MUST_CHECK bool register_outlook(struct bytes bytes, struct object_outlook *ret_outlook);

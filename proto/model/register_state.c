@@ -1,0 +1,291 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/model/register_state.h"
+
+#include <stdlib.h>
+
+enum { FLAG_VALUE = 1 << 0, FLAG_AHEAD = 1 << 1, CALLER_AT = 8 };
+
+/* As it is encoded. */
+struct receipt {
+    struct request_id id;
+    uint8_t version[8], sum[8], verdict;
+};
+static_assert(sizeof(struct receipt) == 33, "receipts are copied as they lie");
+
+bool register_view_of(struct bytes encoded, struct register_view *ret_view)
+{
+    struct reader reader = {.rest = encoded};
+    const unsigned flags = reader_u8(&reader);
+
+    ret_view->has_value = flags & FLAG_VALUE;
+    ret_view->ahead = flags & FLAG_AHEAD;
+    ret_view->version = reader_u64(&reader);
+    ret_view->expires_ms = reader_u64(&reader);
+    ret_view->forgotten_ms = reader_u64(&reader);
+    ret_view->receipts = reader_bytes(&reader, reader_u8(&reader) * sizeof(struct receipt));
+    ret_view->value = reader_bytes(&reader, reader_u32(&reader));
+    return !reader.failed && reader.rest.size == 0 && flags <= (FLAG_VALUE | FLAG_AHEAD) &&
+           (ret_view->has_value || (ret_view->value.size == 0 && ret_view->expires_ms == 0));
+}
+
+/* --- receipts --- */
+
+static uint64_t time_of(const struct receipt *receipt)
+{
+    return bytes_load_big64(receipt->id.bytes) >> 16;
+}
+
+uint64_t register_latest_id_ms(uint64_t forgotten_ms, struct bytes receipts)
+{
+    const struct receipt *at = (const struct receipt *)receipts.data;
+    uint64_t latest_ms = forgotten_ms;
+
+    for (size_t i = 0; i < receipts.size / sizeof(*at); i++)
+        latest_ms = MAX(latest_ms, time_of(&at[i]));
+    return latest_ms;
+}
+
+/* The receipt of the last write of this id's caller, or NULL. */
+static struct receipt *find_receipt(const struct register_state *state, const struct request_id *id)
+{
+    struct receipt *at = (struct receipt *)state->receipts.data;
+    const uint64_t caller = bytes_load64(id->bytes + CALLER_AT);
+
+    for (size_t i = 0; i < state->receipts.size / sizeof(*at); i++) {
+        if (bytes_load64(at[i].id.bytes + CALLER_AT) == caller)
+            return &at[i];
+    }
+    return NULL;
+}
+
+static void leave_receipt(struct register_state *state, struct receipt *last,
+                          const struct request_id *id, struct register_outcome *outcome)
+{
+    struct receipt receipt = {.id = *id, .verdict = (uint8_t)outcome->verdict};
+
+    bytes_store64(receipt.version, outcome->version);
+    bytes_store64(receipt.sum, (uint64_t)outcome->sum);
+    if (last)
+        *last = receipt;
+    else
+        buffer_append(&state->receipts, &receipt, sizeof(receipt));
+    state->changed = outcome->changed = true;
+}
+
+static int later_first(const void *a, const void *b)
+{
+    return request_id_compare(&((const struct receipt *)b)->id, &((const struct receipt *)a)->id);
+}
+
+static void forget_receipts(struct register_state *state, const struct register_rules *rules)
+{
+    struct receipt *at = (struct receipt *)state->receipts.data;
+    const size_t count = state->receipts.size / sizeof(*at);
+    size_t kept = 0;
+
+    if (count > rules->receipts_max)
+        qsort(at, count, sizeof(*at), later_first);
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t id_ms = time_of(&at[i]);
+
+        if (kept < rules->receipts_max && id_ms + rules->purge_delay_ms >= rules->wall_ms)
+            at[kept++] = at[i];
+        else
+            state->forgotten_ms = MAX(state->forgotten_ms, id_ms);
+    }
+    state->receipts.size = kept * sizeof(*at);
+}
+
+/* --- numbers --- */
+
+/* Decimal digits with an optional minus, within 64 bits. */
+static enum register_verdict parse_number(struct bytes text, int64_t *ret_number)
+{
+    const bool negative = text.size > 0 && text.data[0] == '-';
+    bool overflows = false;
+
+    *ret_number = 0;
+    if (text.size == negative)
+        return REGISTER_NO_NUMBER;
+    for (size_t i = negative; i < text.size; i++) {
+        const int digit = text.data[i] - '0';
+
+        if (digit < 0 || digit > 9)
+            return REGISTER_NO_NUMBER;
+        overflows |= __builtin_mul_overflow(*ret_number, 10, ret_number);
+        overflows |= __builtin_add_overflow(*ret_number, negative ? -digit : digit, ret_number);
+    }
+    return overflows ? REGISTER_OVERFLOW : REGISTER_DONE;
+}
+
+static struct bytes format_number(struct register_state *state, int64_t number)
+{
+    char *const end = state->digits + sizeof(state->digits);
+    uint64_t rest = number < 0 ? -(uint64_t)number : (uint64_t)number;
+    char *at = end;
+
+    do {
+        *--at = (char)('0' + rest % 10);
+        rest /= 10;
+    } while (rest > 0);
+    if (number < 0)
+        *--at = '-';
+    return bytes_of(at, (size_t)(end - at));
+}
+
+static enum register_verdict compute_sum(const struct register_state *state,
+                                         const struct register_request *request, int64_t *ret_sum)
+{
+    const enum register_verdict parsed =
+        parse_number(state->has_value ? state->value : bytes_of_string("0"), ret_sum);
+
+    if (parsed != REGISTER_DONE)
+        return parsed;
+    if (__builtin_add_overflow(*ret_sum, request->amount, ret_sum))
+        return REGISTER_OVERFLOW;
+    return *ret_sum < request->min || *ret_sum > request->max ? REGISTER_OUT_OF_BOUNDS
+                                                              : REGISTER_DONE;
+}
+
+/* --- requests --- */
+
+static void remove_value(struct register_state *state)
+{
+    state->has_value = false;
+    state->value = bytes_of(NULL, 0);
+    state->expires_ms = 0;
+    state->changed = true;
+}
+
+void register_state_load(struct register_state *state, const struct register_record *record,
+                         const struct register_rules *rules)
+{
+    struct register_view view;
+
+    /* A register without a state may have been purged, with the receipts of old requests. */
+    if (!register_view_of(record->state, &view)) {
+        assert(record->step == 0);
+        view = (struct register_view){.forgotten_ms = rules->wall_ms -
+                                                      MIN(rules->wall_ms, rules->purge_delay_ms)};
+    }
+    *state = (struct register_state){.has_value = view.has_value,
+                                     .ahead = view.ahead,
+                                     .version = view.version,
+                                     .expires_ms = view.expires_ms,
+                                     .forgotten_ms = view.forgotten_ms,
+                                     .receipts = state->receipts,
+                                     .value = view.value};
+    buffer_clear(&state->receipts);
+    buffer_append(&state->receipts, view.receipts.data, view.receipts.size);
+    if (state->expires_ms != 0 && state->expires_ms <= rules->wall_ms)
+        remove_value(state);
+}
+
+static uint64_t shown_version(const struct register_state *state)
+{
+    return state->has_value ? state->version : 0;
+}
+
+static bool condition_holds(const struct register_state *state,
+                            const struct register_request *request)
+{
+    if (request->condition == REGISTER_IF_MATCH && request->match != shown_version(state))
+        return false;
+    return state->has_value ||
+           (request->condition != REGISTER_IF_EXISTS && request->action != REGISTER_TOUCH);
+}
+
+static void change_value(struct register_state *state, const struct register_request *request,
+                         int64_t sum, uint64_t wall_ms)
+{
+    if (request->action == REGISTER_DELETE) {
+        remove_value(state);
+        return;
+    }
+    if (request->action != REGISTER_ADD || !state->has_value)
+        state->expires_ms = request->ttl_ms ? wall_ms + request->ttl_ms : 0;
+    if (request->action != REGISTER_TOUCH)
+        state->value = request->action == REGISTER_ADD ? format_number(state, sum) : request->value;
+    state->has_value = true;
+}
+
+/* A purged register has lost its version. But a purge takes epochs, and each epoch has its own
+ * range of versions. A register that has left that range is ahead, and is not purged. */
+static struct register_outcome try_write(struct register_state *state,
+                                         const struct register_request *request,
+                                         const struct register_rules *rules)
+{
+    const uint64_t least = MAX(rules->epoch * rules->epoch_versions, request->after_version);
+    const uint64_t version = MAX(state->version, least) + 1;
+    struct register_outcome outcome = {.version = shown_version(state)};
+
+    if (!condition_holds(state, request))
+        outcome.verdict = REGISTER_CONFLICT;
+    else if (version > REGISTER_VERSION_MAX)
+        outcome.verdict = REGISTER_NO_VERSION;
+    else if (request->action == REGISTER_ADD)
+        outcome.verdict = compute_sum(state, request, &outcome.sum);
+    if (outcome.verdict != REGISTER_DONE)
+        return outcome;
+    change_value(state, request, outcome.sum, rules->wall_ms);
+    state->version = outcome.version = version;
+    state->ahead = version > (rules->epoch + 1) * rules->epoch_versions;
+    return outcome;
+}
+
+static bool id_is_ahead(const struct register_state *state, uint64_t id_ms, uint64_t wall_ms)
+{
+    return id_ms > wall_ms + REGISTER_ID_AHEAD_MS &&
+           id_ms > register_latest_id_ms(state->forgotten_ms, buffer_bytes(&state->receipts)) +
+                       REGISTER_ID_AHEAD_MS;
+}
+
+struct register_outcome register_state_apply(struct register_state *state,
+                                             const struct register_request *request,
+                                             const struct register_rules *rules)
+{
+    const uint64_t id_ms = request_id_unix_ms(&request->id);
+    struct register_outcome outcome;
+    struct receipt *last;
+
+    if (request->action == REGISTER_GET)
+        return (struct register_outcome){.version = shown_version(state)};
+    last = find_receipt(state, &request->id);
+    if (last && request_id_compare(&last->id, &request->id) == 0) {
+        return (struct register_outcome){.verdict = last->verdict,
+                                         .version = bytes_load64(last->version),
+                                         .sum = (int64_t)bytes_load64(last->sum)};
+    }
+    if (id_ms <= state->forgotten_ms || (last && request_id_compare(&last->id, &request->id) > 0)) {
+        return (struct register_outcome){.verdict = REGISTER_ID_TOO_OLD,
+                                         .after_ms =
+                                             MAX(state->forgotten_ms, last ? time_of(last) : 0)};
+    }
+    if (id_is_ahead(state, id_ms, rules->wall_ms))
+        return (struct register_outcome){.verdict = REGISTER_ID_AHEAD};
+    outcome = try_write(state, request, rules);
+    /* The first attempt of a refused retry may still arrive, and must be refused too. */
+    if (outcome.verdict == REGISTER_DONE || request->retry)
+        leave_receipt(state, last, &request->id, &outcome);
+    return outcome;
+}
+
+void register_state_save(struct register_state *state, const struct register_rules *rules,
+                         struct buffer *buffer)
+{
+    assert(rules->receipts_max <= UINT8_MAX && state->value.size <= UINT32_MAX);
+    forget_receipts(state, rules);
+    buffer_append_u8(buffer, (state->has_value ? FLAG_VALUE : 0) | (state->ahead ? FLAG_AHEAD : 0));
+    buffer_append_u64(buffer, state->version);
+    buffer_append_u64(buffer, state->expires_ms);
+    buffer_append_u64(buffer, state->forgotten_ms);
+    buffer_append_u8(buffer, (uint8_t)(state->receipts.size / sizeof(struct receipt)));
+    buffer_append(buffer, state->receipts.data, state->receipts.size);
+    buffer_append_u32(buffer, (uint32_t)state->value.size);
+    buffer_append(buffer, state->value.data, state->value.size);
+}
+
+void register_state_fini(struct register_state *state)
+{
+    buffer_fini(&state->receipts);
+}
