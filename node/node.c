@@ -315,7 +315,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
 
 uint64_t node_wake_ms(const struct node *node)
 {
-    uint64_t wake_ms = MIN(timers_next_ms(&node->requests.timers), peers_wake_ms(&node->peers));
+    uint64_t wake_ms = MIN(requests_wake_ms(&node->requests), peers_wake_ms(&node->peers));
 
     wake_ms = MIN(wake_ms, listing_wake_ms(&node->listing));
     return MIN(wake_ms, background_wake_ms(&node->background));

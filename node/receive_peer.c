@@ -116,6 +116,17 @@ static void end_list(struct node *node, const struct arrival *end)
     listing_reply(&node->listing, &end->call, end->message);
 }
 
+static void serve_join(struct node *node, uint64_t link, const struct message *request)
+{
+    replica_serve(&node->replica, link, request);
+}
+
+static void end_join(struct node *node, const struct arrival *end)
+{
+    if (end->call.kind == CALL_JOIN)
+        requests_joined(&node->requests, &end->call, end->message);
+}
+
 #define HANDLERS(name, link, feature, request, reply)                                              \
     [MESSAGE_KIND_OF request] = {serve_##name, end_##name},
 static const struct {
@@ -221,6 +232,8 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
     case ARRIVAL_DOWN:
         if (call == CALL_GET || call == CALL_PUT || call == CALL_FORWARD)
             requests_down(&node->requests, &arrival->call);
+        else if (call == CALL_JOIN)
+            requests_join_down(&node->requests, &arrival->call);
         break;
     case ARRIVAL_GREETED:
         if (arrival->message->flags & MESSAGE_OLDER)

@@ -59,6 +59,10 @@ struct place {
 void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                    struct bytes key, struct place *ret_place);
 
+/* The same for the register of that bucket and key. */
+void cluster_place_register(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                            struct bytes key, struct place *ret_place);
+
 /* Appends the members that own nothing, as far as there is room. They may still have records. */
 void place_add_former_owners(const struct cluster *cluster, struct place *place);
 

@@ -3,6 +3,7 @@
  * Finds the owners and fallbacks of a key: hashes it to a partition, and looks that up in the
  * epoch's layouts. ring/placement/placement.c has assigned the partitions to the members. */
 #include "node/cluster/cluster.h"
+#include "proto/model/register.h"
 
 static unsigned list_add(struct preflist *list, uint16_t member)
 {
@@ -58,6 +59,14 @@ void cluster_place(const struct cluster *cluster, struct epoch *epoch, struct by
     for (unsigned i = 0; i < ret_place->list.count && ret_place->self < 0; i++)
         if (ret_place->list.member[i] == self)
             ret_place->self = (int)i;
+}
+
+void cluster_place_register(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
+                            struct bytes key, struct place *ret_place)
+{
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+
+    cluster_place(cluster, epoch, bytes_of(NULL, 0), register_name(bucket, key, room), ret_place);
 }
 
 bool place_has_owner(const struct place *place, uint64_t id)

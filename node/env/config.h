@@ -62,6 +62,9 @@ struct node_config {
     unsigned bucket_count;
     const struct node_bucket *buckets;
 
+    /* Only tests set these, to reach the limits of registers. 0: as in register_state.h. */
+    uint32_t register_receipts_max, register_epoch_versions;
+
     /* The driver derives these from the settings. */
     unsigned loop;                                  /* the index of this loop */
     struct address node_address;                    /* links and datagrams reach this node here */

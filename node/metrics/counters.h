@@ -38,6 +38,8 @@ struct counters {
     uint64_t purged, stripped, reclaimed; /* keys */
     uint64_t repair_records, repair_failures, repair_tree_bytes, repair_record_bytes,
         handover_records;
+    uint64_t register_requests, register_retries;
+    uint64_t register_rounds[3]; /* reads, prepares, accepts */
     uint64_t slow;
     uint64_t garbage; /* clients cut off because they spoke another protocol */
     uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT]; /* of clients, answered with this code */

@@ -170,6 +170,19 @@ static void counters_text(const struct counters *c, struct buffer *text)
 {
     counter(text, "shoal_forwards_sent_total",
             "Writes handed on to an owner that coordinates them.", c->forwarded);
+    counter(text, "shoal_register_requests_total",
+            "Requests for registers that this node has carried out or handed on.",
+            c->register_requests);
+    counter(text, "shoal_register_reads_total", "Rounds that only confirmed a register's state.",
+            c->register_rounds[0]);
+    counter(text, "shoal_register_prepares_total",
+            "Rounds in which this node asked for a register's ballot.", c->register_rounds[1]);
+    counter(text, "shoal_register_accepts_total",
+            "Rounds that proposed a register's next state, each for a batch of requests.",
+            c->register_rounds[2]);
+    counter(text, "shoal_register_retries_total",
+            "Times a batch was tried again, because of another proposer or missing owners.",
+            c->register_retries);
     counter(text, "shoal_hedges_total",
             "Further replicas asked because an answer to a read was late.", c->hedges);
     counter(text, "shoal_read_repairs_total",

@@ -80,6 +80,7 @@ enum call_kind {
     CALL_PUT,
     CALL_REPAIR,
     CALL_FORWARD,
+    CALL_JOIN,
     CALL_PAGE, /* for a merged slice */
     CALL_SCAN, /* for one owner's slice */
     CALL_DROP, /* a delete for `drop` */

@@ -30,6 +30,13 @@ void replica_count_unsent(struct replica *replica, struct replica_op *op, uint64
 /* serve.c: frees those of the chain that are peers' operations. */
 void serve_free_ops(struct replica_op *op);
 
+/* join.c. The first is a `skips_read`. The second completes the reply, and returns what that must
+ * wait for. */
+bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent);
+struct after join_serve(struct replica *replica, const struct replica_op *op, int outcome,
+                        const struct store_record *found, uint64_t predecessor, struct bytes sent,
+                        struct message *reply);
+
 /* hint_intake.c: a hint arrived on this link; adds the sender's credit to the reply. */
 void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes object,
                         struct message *reply);

@@ -48,7 +48,7 @@ struct damaged_key {
     uint64_t hint_for;   /* the record is a hint for this owner; 0: an own record */
 };
 
-enum { DAMAGED_NAMES_MAX = 32 };
+enum { DAMAGED_NAMES_MAX = 32, REGISTER_WRITE_SLOTS = 1024 };
 
 /* Some of the loop's own damaged records and markers, for `status`. */
 struct damaged_names {
@@ -118,7 +118,8 @@ struct replica {
     struct buffer news;            /* struct recent_put: what the present write brings */
     struct object local, incoming; /* a record, and what a peer sent for it */
     uint64_t run;
-    uint32_t next_e; /* the next actor of this run */
+    uint32_t next_e;                                /* the next actor of this run */
+    uint64_t register_writes[REGISTER_WRITE_SLOTS]; /* by position: the last write of a register */
 
     /* serve.c, large_replies.c, hint_intake.c */
     struct replica_op *free_op; /* chained by `next` */
@@ -136,8 +137,9 @@ struct replica {
         *good_copies; /* of each partition, for `repair`; background/repair_status.c counts them */
     bool catching_up; /* some partition does not vote */
     char catching_up_why[96];
-    bool told_older;     /* by a peer, in this run */
-    bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */
+    uint64_t vote_losses; /* counts those and changes of owners; each ends this loop's ballots */
+    bool told_older;      /* by a peer, in this run */
+    bool recovery_syncs;  /* all vote again: waits until `recovery_write` is synced */
     uint64_t recovery_write;
     uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
 
@@ -213,7 +215,7 @@ bool replica_may_replace(struct replica *replica, struct bytes successor);
 /* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. */
 MUST_CHECK int replica_merge(struct replica *replica, struct replica_merge *merge,
                              const struct store_record *found);
-/* A READ or APPLY. Link 0: it is this node's own repair, and gets no reply. */
+/* A READ, APPLY or JOIN. Link 0: it is this node's own repair, and gets no reply. */
 void replica_serve(struct replica *replica, uint64_t link, const struct message *message);
 /* What a message must wait for if it shows or acknowledges what was appended up to now. */
 struct after replica_after(const struct replica *replica, bool synced);
@@ -223,6 +225,17 @@ void replica_report_damaged(struct replica *replica, const struct store_key *key
                             uint64_t hint_for);
 /* This node was asked to keep a hint: counts the outcome, and logs a refusal now and then. */
 void hint_intake_count(struct replica *replica, enum message_outcome outcome);
+
+/* --- registers (join.c) --- */
+
+/* For a `run`. 0: the record, or its absence, may take part in a round. */
+int replica_register_outcome(const struct replica *replica, const struct replica_op *op,
+                             int outcome);
+MUST_CHECK int replica_write_register(struct replica *replica, const struct store_key *key,
+                                      struct bytes encoded);
+/* What a message must wait for until this register's record is synced. */
+struct after replica_after_register(const struct replica *replica, const struct store_key *key);
+bool replica_no_room_for_register(const struct replica *replica, const struct store_key *key);
 
 /* --- damage markers (node/store/README.md) --- */
 
@@ -283,6 +296,7 @@ void horizon_advance(struct replica *replica, uint64_t epoch);
 /* --- votes --- */
 
 bool replica_votes(const struct replica *replica, const struct store_key *key);
+bool replica_votes_on_registers(const struct replica *replica, const struct store_key *key);
 struct tree_owner replica_tree_owner(const struct replica *replica);
 void votes_check(struct replica *replica); /* sets `catching_up`, and why */
 void votes_start(struct replica *replica); /* makes replica->repair, also when owners change */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Serves the READ and APPLY requests of peers. */
+ * Serves the READ, APPLY and JOIN requests of peers. */
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
@@ -10,7 +10,7 @@ enum {
     DIGEST_NOT_WORTH_SIZE = 1024, /* smaller objects are sent even where a digest would do */
 };
 
-/* An APPLY or READ of a peer, while it is under way. */
+/* A request of a peer, while it is under way. */
 struct peer_op {
     struct replica_op op;
     struct epoch *epoch; /* referenced, so that the next epoch is not announced before this ends */
@@ -196,6 +196,29 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
     peer_op_free(replica, read);
 }
 
+static bool index_answers_join(void *owner, struct replica_op *op)
+{
+    const struct peer_op *join = CONTAINER_OF(op, struct peer_op, op);
+
+    (void)owner;
+    return join_skips_read(op, join->predecessor, join->object);
+}
+
+static void serve_join(void *owner, struct replica_op *op, int outcome,
+                       const struct store_record *record)
+{
+    struct replica *replica = owner;
+    struct peer_op *join = CONTAINER_OF(op, struct peer_op, op);
+    struct message reply = {.kind = MESSAGE_JOINED, .id = join->id};
+    const struct after after =
+        join_serve(replica, op, outcome, record, join->predecessor, join->object, &reply);
+
+    note_operation(replica, join, join->object.size > 0 ? METRICS_APPLY : METRICS_READ,
+                   reply.outcome);
+    peers_send(replica->peers, join->link, &reply, after);
+    peer_op_free(replica, join);
+}
+
 static enum message_outcome check_request(const struct replica *replica,
                                           const struct message *message, const struct place *place,
                                           const struct store_key *key)
@@ -210,7 +233,7 @@ static enum message_outcome check_request(const struct replica *replica,
     if (message->kind == MESSAGE_APPLY && message->target != 0 && !store_may_hint(replica->store) &&
         message->object.size > store_size(replica->store, key))
         return MESSAGE_DISK_FULL;
-    if (message->kind == MESSAGE_APPLY && message->target == 0 && !mine)
+    if (message->kind != MESSAGE_READ && message->target == 0 && !mine)
         return MESSAGE_STALE;
     if (message->kind == MESSAGE_APPLY && message->target != 0 &&
         !place_has_owner(place, message->target))
@@ -221,7 +244,7 @@ static enum message_outcome check_request(const struct replica *replica,
 /* This node's own repairs come without a link. */
 static void send_refusal(struct replica *replica, uint64_t link, const struct message *reply)
 {
-    bool apply = reply->kind == MESSAGE_APPLIED;
+    bool apply = reply->kind != MESSAGE_READ_REPLY;
 
     assert(reply->outcome != MESSAGE_DONE);
     if (!link)
@@ -256,7 +279,11 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
     };
     if (message->predecessor || (message->flags & MESSAGE_ITEM_HASH))
         op->op.skips_read = hash_is_enough;
-    if (!apply) {
+    if (message->kind == MESSAGE_JOIN) {
+        op->op.exclusive = true;
+        op->op.skips_read = index_answers_join;
+        op->op.run = serve_join;
+    } else if (!apply) {
         op->op.deadline_ms =
             replica->env->now_ms + (message->timeout_ms ? message->timeout_ms : TIMEOUT_MS_MAX);
         op->took_before = (message->flags & MESSAGE_REQUEST_ID) &&
@@ -289,8 +316,7 @@ bool replica_aim_read(const struct replica *replica, struct store_key *key)
 
 void replica_serve(struct replica *replica, uint64_t link, const struct message *message)
 {
-    struct message reply = {.kind = message->kind == MESSAGE_APPLY ? MESSAGE_APPLIED
-                                                                   : MESSAGE_READ_REPLY,
+    struct message reply = {.kind = message_rules[message->kind].reply,
                             .id = message->id,
                             .outcome = MESSAGE_NOT_READY,
                             .store_id = replica->env->store_id};
@@ -299,7 +325,8 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     struct place place;
     struct peer_op *op;
 
-    assert(message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ);
+    assert(message->kind == MESSAGE_APPLY || message->kind == MESSAGE_READ ||
+           message->kind == MESSAGE_JOIN);
     if (!replica->cluster->layout || !replica->open ||
         (replica->env->phase != NODE_SERVING && replica->env->phase != NODE_STOPPING)) {
         send_refusal(replica, link, &reply);
@@ -338,7 +365,7 @@ void serve_free_ops(struct replica_op *op)
     while (op) {
         struct replica_op *next = op->next;
 
-        if (op->run == serve_apply || op->run == serve_read) {
+        if (op->run == serve_apply || op->run == serve_read || op->run == serve_join) {
             epoch_free(CONTAINER_OF(op, struct peer_op, op)->epoch);
             mem_free(CONTAINER_OF(op, struct peer_op, op));
         }

@@ -61,6 +61,11 @@ bool replica_votes(const struct replica *replica, const struct store_key *key)
                                      repair_votes(replica->repair, key->partition));
 }
 
+bool replica_votes_on_registers(const struct replica *replica, const struct store_key *key)
+{
+    return replica_votes(replica, key);
+}
+
 /* A loop without room cannot finish a recovery, and the change may be what makes room. Its old
  * partitions then stay without a vote, and later recover from the new owners. These have copied
  * from all old owners, unless the number of copies falls. */
@@ -117,6 +122,7 @@ void votes_start(struct replica *replica)
                                          .seed = prng_next(&replica->env->prng)};
 
     assert(replica->open);
+    replica->vote_losses++;
     replica->repair = repair_new(&config, replica->env->now_ms);
     if (former)
         repair_free(former);
@@ -139,6 +145,7 @@ static void set_lost_history(struct replica *replica, bool lost)
 static void lose_votes(struct replica *replica, struct repair_event event)
 {
     assert(event.kind == REPAIR_LOST || event.kind == REPAIR_LOST_ALL);
+    replica->vote_losses++;
     replica->recovery_syncs = false;
     votes_note(replica, event);
     if (!replica->lost_history)

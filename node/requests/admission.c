@@ -107,8 +107,8 @@ static struct peer *hop_target(struct requests *requests, const struct rpc_reque
 
     if (requests->env->config.loops == 1 || !requests->cluster->layout)
         return NULL;
-    cluster_place(requests->cluster, requests->cluster->epoch, request->bucket, request->key,
-                  &place);
+    request_place(requests, requests->cluster->epoch, request->method, request->bucket,
+                  request->key, &place);
     return other_loop_for(requests->peers, place.partition);
 }
 
@@ -355,7 +355,8 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     struct why why;
     enum rpc_error error = RPC_NOT_READY;
     int r = rpc_request_decode(message->payload, &decoded, &refusal);
-    bool fits = r == 0 && !decoded.notification && rpc_method_is(decoded.method, RPC_WRITES_KEY);
+    bool fits = r == 0 && !decoded.notification &&
+                rpc_method_is(decoded.method, RPC_WRITES_KEY | RPC_ON_REGISTER);
 
     assert(message->kind == MESSAGE_FORWARD);
     if (message->flags & MESSAGE_HOP && link & LOCAL_LINK) {

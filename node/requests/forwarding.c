@@ -3,7 +3,10 @@
  * Forwards a write to an owner, which coordinates it. If no owner can be
  * reached, the first live fallback gets it. A fallback that reaches an owner forwards it once more.
  * Otherwise its hint would be delivered at once, it would lose the right to mint, and the clock
- * would grow with every put. */
+ * would grow with every put.
+ *
+ * All requests for a register go to its first owner that is up, so that proposers rarely compete.
+ */
 #include "node/requests/request.h"
 
 #include <inttypes.h>
@@ -19,6 +22,8 @@ static int best_owner(const struct requests *requests, const struct request *req
         const struct peer *peer = request_peer(requests, request, i);
         bool tried = request->forwarding.tried & (1U << i);
 
+        if (!tried && request_on_register(request) && !request_target_down(requests, request, i))
+            return (int)i;
         if (tried || !peer_usable(peer))
             continue;
         if (best < 0 ||
@@ -68,10 +73,12 @@ static void encode_for_owner(struct requests *requests, struct request *request,
                                  .method = request->method,
                                  .bucket = request->bucket,
                                  .key = request->key,
-                                 .value = request->value};
+                                 .value = request->value,
+                                 .amount = request->amount};
 
-    assert(request_writes(request));
-    if (request_repeatable(request) && !(request->options.set & RPC_OPTION_REQUEST_ID)) {
+    assert(request_writes(request) || request_on_register(request));
+    if (request_writes(request) && request_repeatable(request) &&
+        !(request->options.set & RPC_OPTION_REQUEST_ID)) {
         request_draw_id(requests, request);
         request->options.set |= RPC_OPTION_REQUEST_ID;
     }
@@ -106,6 +113,8 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
                             " bytes); add nodes or memory",
                             config->memory_max * config->loops);
     }
+    if (request_on_register(request) && request->forwarding.refusal != MESSAGE_DISK_FULL)
+        return register_fail_missing(requests, request, RPC_UNAVAILABLE, 0);
     if (request->forwarding.refusal == MESSAGE_DISK_FULL) {
         error = RPC_DISK_FULL;
         why = "the disks of the nodes that may coordinate this write are nearly full (less than 10 "
@@ -123,7 +132,7 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
  * errors say `may_apply`. */
 static void mark_repeated(struct request *request)
 {
-    if (!request->forwarding.lost)
+    if (!request->forwarding.lost || !request_writes(request))
         return;
     assert(request->options.set & RPC_OPTION_REQUEST_ID);
     request->options.retry = true;
@@ -198,7 +207,7 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
             request->forwarding.refusal != MESSAGE_OVERLOADED && !all_owners_full(request))
             target = first_fallback(requests, request);
         if (target >= 0 && target == request->place.self)
-            return REQUEST_WRITES;
+            return request_on_register(request) ? REQUEST_PROPOSES : REQUEST_WRITES;
         if (target < 0)
             return fail_unreachable(requests, request);
     } while (!forward_to(requests, request, (unsigned)target));

@@ -13,8 +13,12 @@ void options_apply_defaults(const struct requests *requests, struct request *req
     for (unsigned i = 0; i < requests->env->config.bucket_count; i++) {
         const struct node_bucket *bucket = &requests->env->config.buckets[i];
 
-        if (bytes_equal(bytes_of_string(bucket->name), request->bucket))
-            rpc_options_copy(options, &bucket->options, bucket->options.set & ~options->set);
+        if (!bytes_equal(bytes_of_string(bucket->name), request->bucket))
+            continue;
+        rpc_options_copy(
+            options, &bucket->options,
+            bucket->options.set & ~options->set &
+                (request_on_register(request) ? RPC_OPTION_TIMEOUT_MS : RPC_OPTIONS_ALL));
     }
 }
 

@@ -65,6 +65,7 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     request->operation = operation_of(decoded->method);
     request->method = decoded->method;
     request->options = decoded->options;
+    request->amount = decoded->amount;
     own_message(request, decoded, message);
     request->place.self = -1;
     request->admission.charged = charge;
@@ -180,6 +181,8 @@ void request_release(struct requests *requests, struct request *request)
     request_unqueue(requests, request);
     request_stop_waiting(requests, request);
     abandon_calls(request);
+    if (request->stage == REQUEST_PROPOSING)
+        proposing_leave(requests, request);
     if (request->busy == 0)
         request_free(requests, request);
 }
@@ -191,10 +194,9 @@ uint32_t request_remaining_ms(const struct requests *requests, const struct requ
     return deadline > requests->env->now_ms ? (uint32_t)(deadline - requests->env->now_ms) : 1;
 }
 
-struct peer *request_peer(const struct requests *requests, const struct request *request,
-                          unsigned target)
+struct peer *requests_peer(const struct requests *requests, const struct place *place,
+                           unsigned target)
 {
-    const struct place *place = &request->place;
     int member = place->list.member[target];
 
     assert(target < place->list.count);

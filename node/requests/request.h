@@ -4,6 +4,7 @@
 #pragma once
 
 #include "node/requests/reading.h"
+#include "node/requests/registers/proposer.h"
 #include "node/requests/writing.h"
 
 /* `retry_after_ms` after an overload, and after a node was lost. */
@@ -13,6 +14,7 @@ enum request_stage {
     REQUEST_FORWARDED, /* an owner coordinates: its answer is handed back */
     REQUEST_READING,   /* a get; or the read before an overwrite, a delete or a retry */
     REQUEST_WRITING,   /* the own copy is written, then the others */
+    REQUEST_PROPOSING, /* it waits for a register's proposer on this node */
 };
 
 struct request_admission {
@@ -45,6 +47,7 @@ struct request {
     const struct operation *operation;
     struct rpc_options options;
     struct bytes bucket, key, value; /* in `block`, like the context of the options */
+    int64_t amount;
     enum rpc_method method;
     enum request_stage stage;
     unsigned n, r, w, pr, pw, dw;
@@ -78,10 +81,12 @@ struct request {
     struct write_quorum write_quorum;
     struct call *read_calls[PREFLIST_MAX], *write_calls[PREFLIST_MAX]; /* by target */
     uint64_t forwarded_us[PREFLIST_MAX]; /* for forwarding.tried; 0: nothing was sent */
+    struct request_proposing proposing;
 };
 
 /* requests.c */
 void request_begin(struct requests *requests, struct request *request);
+void request_advance(struct requests *requests, struct request *request, enum request_next next);
 
 /* admission.c, for a get that has turned out to have `size` bytes. Whether that is more than was
  * expected, and its answer would have to wait behind too many others. */
@@ -106,8 +111,8 @@ void request_wait_for_disk(struct requests *requests, struct request *request, b
 void request_stop_waiting(struct requests *requests, struct request *request);
 uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
 /* NULL: the target is this node, or is not known. */
-struct peer *request_peer(const struct requests *requests, const struct request *request,
-                          unsigned target);
+struct peer *requests_peer(const struct requests *requests, const struct place *place,
+                           unsigned target);
 bool request_target_down(const struct requests *requests, const struct request *request,
                          unsigned target);
 void request_draw_id(struct requests *requests, struct request *request);
@@ -117,9 +122,31 @@ static inline bool request_writes(const struct request *request)
     return rpc_method_is(request->method, RPC_WRITES_KEY);
 }
 
+static inline struct peer *request_peer(const struct requests *requests,
+                                        const struct request *request, unsigned target)
+{
+    return requests_peer(requests, &request->place, target);
+}
+
+static inline bool request_on_register(const struct request *request)
+{
+    return rpc_method_is(request->method, RPC_ON_REGISTER);
+}
+
+/* Where the key or register of a request belongs. */
+static inline void request_place(const struct requests *requests, struct epoch *epoch,
+                                 enum rpc_method method, struct bytes bucket, struct bytes key,
+                                 struct place *ret_place)
+{
+    if (rpc_method_is(method, RPC_ON_REGISTER))
+        cluster_place_register(requests->cluster, epoch, bucket, key, ret_place);
+    else
+        cluster_place(requests->cluster, epoch, bucket, key, ret_place);
+}
+
 static inline bool request_repeatable(const struct request *request)
 {
-    return request_writes(request) && request->operation->repeatable(&request->options);
+    return request->operation->repeatable && request->operation->repeatable(&request->options);
 }
 
 /* options.c. False: the request was answered with an error. */

@@ -22,6 +22,9 @@ static void advance(struct requests *requests, struct request *request, enum req
         case REQUEST_WRITES:
             next = writing_start(requests, request);
             break;
+        case REQUEST_PROPOSES:
+            next = proposing_start(requests, request);
+            break;
         case REQUEST_FORWARDS:
             next = forwarding_start(requests, request);
             break;
@@ -33,6 +36,11 @@ static void advance(struct requests *requests, struct request *request, enum req
             return;
         }
     }
+}
+
+void request_advance(struct requests *requests, struct request *request, enum request_next next)
+{
+    advance(requests, request, next);
 }
 
 /* --- the own store --- */
@@ -89,6 +97,7 @@ void requests_durable(struct requests *requests)
 
     wake_waiting(requests, &requests->unwritten, requests->replica->written, failed);
     wake_waiting(requests, &requests->unsynced, requests->replica->synced, failed);
+    proposers_durable(requests);
 }
 
 /* --- the beginning --- */
@@ -128,7 +137,7 @@ static bool needs_first_links(const struct requests *requests, const struct requ
         return false;
     if (request_writes(request))
         needed = MAX(request->w, MAX(request->pw, request->dw));
-    if (request->options.overwrite || !request_repeatable(request))
+    if (request->options.overwrite || !request_writes(request) || !request_repeatable(request))
         needed = MAX(needed, MAX(request->r, request->pr));
     return lacks_links(requests, request, (1U << request->place.list.owner_count) - 1, needed) ||
            (request_writes(request) &&
@@ -138,7 +147,7 @@ static bool needs_first_links(const struct requests *requests, const struct requ
 static enum request_next route(struct requests *requests, struct request *request)
 {
     assert(!request->place.epoch);
-    cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), request->bucket,
+    request_place(requests, epoch_ref(requests->cluster->epoch), request->method, request->bucket,
                   request->key, &request->place);
     for (unsigned i = 0; i < request->place.list.count; i++)
         request->read_calls[i] = request->write_calls[i] = NULL;
@@ -187,6 +196,7 @@ void requests_reply(struct requests *requests, const struct call_for *call,
     request_prefetch(TAILQ_NEXT(request, in_all), request->method); /* it began next */
     if (call->kind == CALL_FORWARD) {
         request->forwarding.call = NULL;
+        request->proposing.refusals[call->target] = (uint8_t)message->outcome;
         next = forwarding_reply(requests, request, message);
     } else if (call->kind == CALL_GET) {
         request->read_calls[call->target] = NULL;
@@ -254,13 +264,16 @@ static enum request_next fail_late(struct requests *requests, struct request *re
                             " bytes for each loop); try again later or use another",
                             requests->env->config.inflight_bytes_max);
     }
+    if (request->stage == REQUEST_PROPOSING)
+        return proposing_fail_late(requests, request);
     if (request->stage != REQUEST_FORWARDED) {
         return request_fail(requests, request, RPC_TIMEOUT, &details,
                             "this node's disk did not answer in time");
     }
     if (!request_writes(request)) {
         return request_fail(requests, request, RPC_TIMEOUT, &details,
-                            "the loop that has this key did not answer in time");
+                            "the %s that has this key did not answer in time",
+                            request->forwarding.hop ? "loop" : "owner");
     }
     details.may_apply = 1;
     return request_fail(
@@ -318,6 +331,12 @@ void requests_wake(struct requests *requests)
 
         advance(requests, request, on_request_timer(requests, request));
     }
+    proposers_wake(requests);
+}
+
+uint64_t requests_wake_ms(const struct requests *requests)
+{
+    return MIN(timers_next_ms(&requests->timers), timers_next_ms(&requests->proposers.timers));
 }
 
 void requests_init(struct requests *requests, struct replica *replica, struct clients *clients)
@@ -331,6 +350,7 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
     TAILQ_INIT(&requests->queued);
     TAILQ_INIT(&requests->unwritten);
     TAILQ_INIT(&requests->unsynced);
+    TAILQ_INIT(&requests->proposers.unsynced);
     /* Room for all requests of one client, and for some of others. */
     requests->overload.least = replica->env->config.client_requests_max * 5 / 4;
 }
@@ -339,6 +359,7 @@ void requests_fini(struct requests *requests)
 {
     struct request *request;
 
+    proposers_fini(requests);
     while ((request = TAILQ_FIRST(&requests->all))) {
         request->answered = true;
         request->busy = 0;

@@ -1,20 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The gets, puts and deletes that a loop coordinates or forwards. This module owns them, their
- * timers and their queue. Only the files at the top of node/ call it.
+ * The requests for keys and registers that a loop coordinates or forwards. This module owns them,
+ * their timers and their queue. Only the files at the top of node/ call it.
  *
  * admission.c lets a request in. requests.c takes it through forwarding.c, reading.c and
- * writing.c, and answer.c answers it. operations/ holds what is special to each method. */
+ * writing.c, or registers/, and answer.c answers it. operations/ holds what is special to each
+ * method. */
 #pragma once
 
 #include "node/base/timers.h"
 #include "node/clients/clients.h"
 #include "node/replica/replica.h"
 #include "node/requests/overload.h"
+#include "proto/model/register_state.h"
 
 #include <sys/queue.h>
 
 TAILQ_HEAD(request_queue, request);
+
+/* What the proposers of this loop's registers share (registers/proposer.h). */
+struct proposers {
+    struct map table; /* by position: struct proposer */
+    struct timers timers;
+    TAILQ_HEAD(, proposer) unsynced; /* they wait until their own record is synced */
+    uint64_t last_round;    /* the highest round of a ballot that this loop has used or seen */
+    uint64_t last_given_up; /* it no longer holds the ballots up to this round */
+    uint64_t vote_losses;   /* of the replica, when they were last given up */
+
+    /* Memory that each step uses anew. */
+    struct register_state state;
+    struct buffer proposal;
+};
 
 struct requests {
     struct env *env;
@@ -32,6 +48,7 @@ struct requests {
     struct request_queue unsynced;  /* they wait until it is synced */
     struct timers timers;
     struct overload overload;
+    struct proposers proposers;
     bool leaving;              /* the node is about to leave the cluster, and admits no more */
     uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
     uint64_t hedge_credit;     /* in thousandths of a request */
@@ -51,7 +68,7 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
 void requests_start_serving(struct requests *requests);
 void requests_fini(struct requests *requests);
 
-/* A client's get, put or delete, decoded from the event. */
+/* A client's request for one key, decoded from the event. */
 void requests_begin(struct requests *requests, struct client *client,
                     const struct rpc_request *decoded, const struct event *event);
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
@@ -67,5 +84,10 @@ void requests_reply(struct requests *requests, const struct call_for *call,
                     const struct message *message);
 void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome);
 void requests_down(struct requests *requests, const struct call_for *call);
+/* The same for a CALL_JOIN. `reply` NULL: none will come. */
+void requests_joined(struct requests *requests, const struct call_for *call,
+                     const struct message *reply);
+void requests_join_down(struct requests *requests, const struct call_for *call);
 void requests_durable(struct requests *requests); /* the disk has written or synced more */
 void requests_wake(struct requests *requests);    /* timers are due */
+uint64_t requests_wake_ms(const struct requests *requests);

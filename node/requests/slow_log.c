@@ -20,6 +20,8 @@ static const char *stage_text(const struct request *request)
         return "forwarded";
     case REQUEST_READING:
         return "reading";
+    case REQUEST_PROPOSING:
+        return "proposing";
     case REQUEST_WRITING:
         break;
     }

@@ -18,6 +18,8 @@ static void read_signed(struct reader *reader, unsigned size, struct packed *val
 {
     value->number = read_big(reader, size);
     value->type = value->number >> (8 * size - 1) ? PACKED_NEGATIVE : PACKED_UINT;
+    if (value->type == PACKED_NEGATIVE)
+        value->number |= UINT64_MAX << (8 * size - 1);
 }
 
 static void read_content(struct reader *reader, enum packed_type type, uint64_t size,
@@ -107,7 +109,7 @@ bool packed_next(struct reader *reader, struct packed *ret_value)
         return true;
     }
     if (first >= 0xe0)
-        read_head(PACKED_NEGATIVE, first, ret_value);
+        read_head(PACKED_NEGATIVE, UINT64_MAX << 8 | first, ret_value);
     else if (first <= 0x8f)
         read_head(PACKED_MAP, first & 0x0fU, ret_value);
     else if (first <= 0x9f)
@@ -160,6 +162,23 @@ void packed_float_to_uint(struct packed *value)
     number = float_of(value->bytes);
     if (number >= 0 && number <= 0x1p53 && number == (double)(uint64_t)number)
         read_head(PACKED_UINT, (uint64_t)number, value);
+}
+
+bool packed_to_int(const struct packed *value, int64_t *ret_number)
+{
+    double number;
+
+    if (value->type == PACKED_UINT || value->type == PACKED_NEGATIVE) {
+        *ret_number = (int64_t)value->number;
+        return (*ret_number < 0) == (value->type == PACKED_NEGATIVE);
+    }
+    if (value->type != PACKED_FLOAT)
+        return false;
+    number = float_of(value->bytes);
+    if (!(number >= -0x1p53 && number <= 0x1p53))
+        return false;
+    *ret_number = (int64_t)number;
+    return number == (double)*ret_number;
 }
 
 const char *packed_type_text(enum packed_type type)

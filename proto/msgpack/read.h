@@ -11,7 +11,7 @@ enum packed_type {
     PACKED_NIL,
     PACKED_BOOL,
     PACKED_UINT,     /* in whatever form, but not below 0 */
-    PACKED_NEGATIVE, /* an integer below 0 */
+    PACKED_NEGATIVE, /* an integer below 0; `number` has its two's complement */
     PACKED_FLOAT,
     PACKED_STR,
     PACKED_BIN,
@@ -78,6 +78,8 @@ static inline bool packed_is_bytes(const struct packed *value)
 /* Turns a float that is a whole number from 0 to 2^53 into a PACKED_UINT. JavaScript's encoders
  * send integers from 2^32 as floats, and some of Lua's send every number so. */
 void packed_float_to_uint(struct packed *value);
+/* False: it is neither a signed integer of 64 bits, nor a whole float from -2^53 to 2^53. */
+MUST_CHECK bool packed_to_int(const struct packed *value, int64_t *ret_number);
 
 /* Whether the bytes are exactly one value, within the limits. */
 MUST_CHECK bool packed_whole(struct bytes bytes, const struct scan_limits *limits);

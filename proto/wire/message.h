@@ -63,7 +63,11 @@ enum {
     /* The payloads are a query and a slice of node/listing/slice.h. */                            \
     ROW(list, BULK_IF_UP, 1 << 4,                                                                  \
         (LIST, 17, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
-        (LISTED, 18, F(id) | F(outcome), F(payload)))
+        (LISTED, 18, F(id) | F(outcome), F(payload)))                                              \
+    /* A round of a register. The objects are records of proto/model/register.h. */                \
+    ROW(join, INTERACTIVE, 1 << 5,                                                                 \
+        (JOIN, 19, F(id) | F(cluster_id) | F(key), F(object) | F(predecessor) | F(epoch)),         \
+        (JOINED, 20, F(id) | F(outcome), F(flags) | F(cluster_id) | F(store_id) | F(object)))
 /* clang-format on */
 
 #define MESSAGE_NUMBER(kind, number, required, optional)  MESSAGE_##kind = (number),
@@ -107,7 +111,7 @@ static inline bool message_is_reply(enum message_kind kind)
 enum message_flag {
     MESSAGE_SYNC = 1 << 0,       /* APPLY: answer when synced; APPLIED: it is synced */
     MESSAGE_DIGEST = 1 << 1,     /* READ: a digest will do; READ_REPLY: it is one */
-    MESSAGE_CAUGHT_UP = 1 << 2,  /* READ_REPLY: counts towards r and pr */
+    MESSAGE_CAUGHT_UP = 1 << 2,  /* READ_REPLY: counts towards r and pr; JOINED: it votes */
     MESSAGE_OWNER = 1 << 3,      /* READ_REPLY, APPLIED: from an owner (else from hints) */
     MESSAGE_HANDOFF = 1 << 4,    /* APPLY: delivers a hint to its owner */
     MESSAGE_REPAIR = 1 << 5,     /* APPLY: read repair, may be shed; PING: compare everything */
@@ -125,6 +129,7 @@ enum message_flag {
     MESSAGE_MARKED = 1 << 21,    /* READ_REPLY, unreadable: the sender has only a damage marker */
     MESSAGE_GIVE_UP = 1 << 22,   /* PING, with REPAIR: remove damaged records and markers first */
     MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender may lack what the asker has lost */
+    MESSAGE_AGREED = 1 << 26,     /* JOINED: the sender has the same record, or the same promise */
 };
 
 /* Bits of a READ_REPLY's flags. Age n, for a request of epoch e: the object existed by the end of

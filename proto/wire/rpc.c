@@ -19,9 +19,13 @@ static const struct {
     unsigned count;
     const char *text;
 } parameter_lists[] = {
-    [RPC_TAKES_NOTHING] = {0, "no parameters"}, [RPC_TAKES_PACKED] = {1, "one parameter"},
-    [RPC_TAKES_BUCKET] = {1, "one parameter"},  [RPC_TAKES_BUCKET_OR_NIL] = {1, "one parameter"},
-    [RPC_TAKES_KEY] = {2, "bucket, key"},       [RPC_TAKES_VALUE] = {3, "bucket, key, value"},
+    [RPC_TAKES_NOTHING] = {0, "no parameters"},
+    [RPC_TAKES_PACKED] = {1, "one parameter"},
+    [RPC_TAKES_BUCKET] = {1, "one parameter"},
+    [RPC_TAKES_BUCKET_OR_NIL] = {1, "one parameter"},
+    [RPC_TAKES_KEY] = {2, "bucket, key"},
+    [RPC_TAKES_VALUE] = {3, "bucket, key, value"},
+    [RPC_TAKES_AMOUNT] = {3, "bucket, key, amount"},
 };
 
 /* Names of future methods and options. Clients could not tell if they meant something else. */
@@ -128,6 +132,16 @@ static int decode_name(struct reader *reader, const char *what, size_t size_max,
     return 0;
 }
 
+static int decode_amount(struct reader *reader, int64_t *ret_amount,
+                         struct rpc_refusal *ret_refusal)
+{
+    struct packed amount;
+
+    if (!packed_next(reader, &amount))
+        return RPC_E_GARBAGE;
+    return rpc_decode_integer("the amount", &amount, ret_amount, ret_refusal);
+}
+
 static bool skip_nil(struct reader *reader)
 {
     struct reader behind = *reader;
@@ -153,6 +167,8 @@ static int decode_parameters(struct reader *reader, enum rpc_parameters paramete
         r = decode_name(reader, "bucket", BUCKET_SIZE_MAX, &ret_request->bucket, ret_refusal);
     if (r == 0 && count > 1)
         r = decode_name(reader, "key", KEY_SIZE_MAX, &ret_request->key, ret_refusal);
+    if (r == 0 && parameters == RPC_TAKES_AMOUNT)
+        return decode_amount(reader, &ret_request->amount, ret_refusal);
     if (r == 0 && count > 2)
         r = decode_name(reader, "value", 0, &ret_request->value, ret_refusal);
     return r;
@@ -185,6 +201,12 @@ static int decode_call(struct reader *reader, struct rpc_request *ret_request,
     r = decode_parameters(reader, parameters, ret_request, ret_refusal);
     if (r == 0 && given.number > count)
         r = rpc_options_decode(reader, ret_request->method, &ret_request->options, ret_refusal);
+    if (r == 0 && ret_request->method == RPC_REGISTER_TOUCH &&
+        !(ret_request->options.set & RPC_OPTION_TTL_MS)) {
+        return rpc_refuse(
+            ret_refusal, RPC_BAD_REQUEST,
+            "register_touch needs the option 'ttl_ms'; with 0 the value never expires");
+    }
     return r;
 }
 
@@ -246,7 +268,9 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
         pack_bin(buffer, request->bucket);
     if (count > 1)
         pack_bin(buffer, request->key);
-    if (count > 2)
+    if (method->parameters == RPC_TAKES_AMOUNT)
+        pack_int(buffer, request->amount);
+    else if (count > 2)
         pack_bin(buffer, request->value);
     if (options) {
         pack_map(buffer, (uint32_t)__builtin_popcountll(request->options.set));
@@ -265,8 +289,9 @@ void rpc_answer_begin(struct buffer *buffer, uint32_t id)
 
 static void encode_details(struct buffer *buffer, const struct rpc_details *details)
 {
-    pack_map(buffer, (uint32_t)((details->needed >= 0) + (details->got >= 0) +
-                                (details->may_apply >= 0) + (details->retry_after_ms >= 0)));
+    pack_map(buffer,
+             (uint32_t)((details->needed >= 0) + (details->got >= 0) + (details->may_apply >= 0) +
+                        (details->retry_after_ms >= 0) + (details->name != NULL)));
     if (details->needed >= 0)
         pack_entry_uint(buffer, "needed", (uint64_t)details->needed);
     if (details->got >= 0)
@@ -275,6 +300,8 @@ static void encode_details(struct buffer *buffer, const struct rpc_details *deta
         pack_entry_bool(buffer, "may_apply", details->may_apply > 0);
     if (details->retry_after_ms >= 0)
         pack_entry_uint(buffer, "retry_after_ms", (uint64_t)details->retry_after_ms);
+    if (details->name)
+        pack_entry_uint(buffer, details->name, details->number);
 }
 
 /* Up to the details, which are packed next, and then nil. */

@@ -33,6 +33,7 @@ struct rpc_request {
     uint32_t id;       /* msgid */
     enum rpc_method method;
     struct bytes bucket, key, value;
+    int64_t amount; /* of register_add */
     struct rpc_options options;
 };
 
@@ -55,7 +56,8 @@ struct rpc_request {
     X(CLOCK, "clock_skew")    /* only older nodes answer this */                                   \
     X(NOT_READY, "not_ready") /* no layout yet, or stopping */                                     \
     X(REFUSED, "refused")     /* two clusters that may not mix */                                  \
-    X(UNAUTHORIZED, "unauthorized")
+    X(UNAUTHORIZED, "unauthorized")                                                                \
+    X(CONFLICT, "conflict") /* the condition of a write to a register does not hold */
 
 enum rpc_error {
     RPC_OK = 0,
@@ -103,6 +105,8 @@ struct rpc_details { /* of a failed request; fields that are RPC_UNSAID are left
     int needed, got;
     int may_apply; /* 1: the write may still happen or have happened; 0: it has not */
     int64_t retry_after_ms;
+    const char *name; /* of one more detail, whose value is `number`; NULL: there is none */
+    uint64_t number;
 };
 #define RPC_RETRY_AFTER(ms, may)                                                                   \
     ((struct rpc_details){                                                                         \

@@ -15,6 +15,7 @@ enum rpc_parameters {
     RPC_TAKES_BUCKET_OR_NIL, /* nil stands for all buckets */
     RPC_TAKES_KEY,           /* bucket, key */
     RPC_TAKES_VALUE,         /* bucket, key, value */
+    RPC_TAKES_AMOUNT,        /* bucket, key, integer */
 };
 
 /* A method's traits also decide which options it accepts: see rpc_option_table.h. */
@@ -25,10 +26,13 @@ enum rpc_trait {
     RPC_OPERATES = 1 << 3,   /* an operator's command to the cluster; a member's refusal is final */
     RPC_PLANNED = 1 << 4,    /* changes the members, by a plan that the operator can see first */
     RPC_NEEDS_LAYOUT = 1 << 5, /* is refused before its handler runs if the node has no layout */
-    RPC_TRAITS_END = 1 << 6,
+    RPC_ON_REGISTER = 1 << 6,  /* its key names a register */
+    RPC_TRAITS_END = 1 << 7,
 
     RPC_ON_KEY = RPC_READS_KEY | RPC_WRITES_KEY, /* has a coordinator and a latency histogram */
     RPC_REPEATABLE = RPC_ON_KEY | RPC_PAGED,     /* after one node's error, another may succeed */
+    RPC_READS_REGISTER = RPC_READS_KEY | RPC_ON_REGISTER,
+    RPC_WRITES_REGISTER = RPC_WRITES_KEY | RPC_ON_REGISTER,
 };
 
 /* Columns: constant, name, role that the client's token needs, parameters, traits, handler.
@@ -55,7 +59,12 @@ enum rpc_trait {
     X(ZONE,    "zone",    ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
     X(CANCEL,  "cancel",  ADMIN, NOTHING,       RPC_OPERATES | RPC_PLANNED,      ask_control)      \
     X(HOLD,    "hold",    ADMIN, PACKED,        RPC_OPERATES | RPC_PLANNED,      ask_control)      \
-    X(PACE,    "pace",    ADMIN, PACKED,        RPC_OPERATES,                    ask_control)
+    X(PACE,    "pace",    ADMIN, PACKED,        RPC_OPERATES,                    ask_control)      \
+    X(REGISTER_GET,    "register_get",    READ,  KEY,    RPC_READS_REGISTER,    coordinate)        \
+    X(REGISTER_PUT,    "register_put",    WRITE, VALUE,  RPC_WRITES_REGISTER,   coordinate)        \
+    X(REGISTER_DELETE, "register_delete", WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
+    X(REGISTER_TOUCH,  "register_touch",  WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
+    X(REGISTER_ADD,    "register_add",    WRITE, AMOUNT, RPC_WRITES_REGISTER,   coordinate)
 /* clang-format on */
 
 enum rpc_method {

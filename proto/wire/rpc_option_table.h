@@ -13,25 +13,31 @@ enum rpc_option_type {
     OPTION_COPIES,
     OPTION_QUORUM, /* a number of copies, or an enum rpc_quorum */
     OPTION_COUNT,
-    OPTION_TIME,
+    OPTION_TIME,    /* or another number of 64 bits */
+    OPTION_INTEGER, /* any signed one of 64 bits */
     OPTION_BOOL,
     OPTION_BYTES, /* data NULL: not given, or nil */
     OPTION_ID,
 };
-#define RPC_MEMBER_COPIES int32_t
-#define RPC_MEMBER_QUORUM int32_t
-#define RPC_MEMBER_COUNT  uint32_t
-#define RPC_MEMBER_TIME   uint64_t
-#define RPC_MEMBER_BOOL   bool
-#define RPC_MEMBER_BYTES  struct bytes
-#define RPC_MEMBER_ID     struct request_id
+#define RPC_MEMBER_COPIES  int32_t
+#define RPC_MEMBER_QUORUM  int32_t
+#define RPC_MEMBER_COUNT   uint32_t
+#define RPC_MEMBER_TIME    uint64_t
+#define RPC_MEMBER_INTEGER int64_t
+#define RPC_MEMBER_BOOL    bool
+#define RPC_MEMBER_BYTES   struct bytes
+#define RPC_MEMBER_ID      struct request_id
 
 enum rpc_option_scope { RPC_PER_REQUEST, RPC_PER_BUCKET /* a bucket may give it a default */ };
 
 /* The methods that accept an option are a mask of traits and of single methods. */
-#define RPC_FOR(id)    ((uint64_t)RPC_TRAITS_END << RPC_##id)
-#define RPC_FOR_WRITES (RPC_WRITES_KEY | RPC_FOR(DROP))
-#define RPC_FOR_ALL    UINT64_MAX
+#define RPC_FOR(id)           ((uint64_t)RPC_TRAITS_END << RPC_##id)
+#define RPC_FOR_PLAIN_WRITES  (RPC_FOR(PUT) | RPC_FOR(DELETE))
+#define RPC_FOR_PLAIN         (RPC_FOR(GET) | RPC_FOR_PLAIN_WRITES)
+#define RPC_FOR_WRITE_QUORUMS (RPC_FOR_PLAIN_WRITES | RPC_FOR(DROP))
+#define RPC_FOR_CREATING      (RPC_FOR(REGISTER_PUT) | RPC_FOR(REGISTER_ADD))
+#define RPC_FOR_CONDITIONAL   (RPC_FOR_CREATING | RPC_FOR(REGISTER_DELETE) | RPC_FOR(REGISTER_TOUCH))
+#define RPC_FOR_ALL           UINT64_MAX
 static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and each method");
 
 /* Columns: constant, name, type, default, least and greatest value (of bytes: size), scope,
@@ -39,41 +45,53 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
 /* clang-format off */
 #define RPC_OPTIONS(X)                                                                             \
     /* n = 0 stands for the number of owners of the partition. */                                  \
-    X(N, n, COPIES, 0, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_ON_KEY)                                  \
-    X(R, r, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_ON_KEY | RPC_PAGED)    \
-    X(W, w, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITES)            \
-    X(PR, pr, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_ON_KEY)                                \
-    X(PW, pw, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITES)                            \
-    X(DW, dw, QUORUM, 0, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITES)                            \
-    X(SLOPPY, sloppy, BOOL, true, 0, 1, PER_BUCKET, RPC_ON_KEY)                                    \
-    X(LWW, lww, BOOL, false, 0, 1, PER_BUCKET, RPC_ON_KEY)                                         \
+    X(N, n, COPIES, 0, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_PLAIN)                               \
+    X(R, r, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_PLAIN | RPC_PAGED) \
+    X(W, w, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITE_QUORUMS)     \
+    X(PR, pr, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_PLAIN)                             \
+    X(PW, pw, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITE_QUORUMS)                     \
+    X(DW, dw, QUORUM, 0, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITE_QUORUMS)                     \
+    X(SLOPPY, sloppy, BOOL, true, 0, 1, PER_BUCKET, RPC_FOR_PLAIN)                                 \
+    X(LWW, lww, BOOL, false, 0, 1, PER_BUCKET, RPC_FOR_PLAIN)                                      \
     X(NOTFOUND_OK, notfound_ok, BOOL, false, 0, 1, PER_BUCKET, RPC_FOR(GET))                       \
     X(TIMEOUT_MS, timeout_ms, COUNT, TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX, PER_BUCKET,            \
       RPC_FOR_ALL)                                                                                 \
-    X(RETURN_BODY, return_body, BOOL, false, 0, 1, PER_REQUEST, RPC_WRITES_KEY | RPC_FOR(LIST))    \
+    X(RETURN_BODY, return_body, BOOL, false, 0, 1, PER_REQUEST,                                    \
+      RPC_FOR_PLAIN_WRITES | RPC_FOR(LIST))                                                        \
     X(HEAD, head, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                    \
-    X(EXPLAIN, explain, BOOL, false, 0, 1, PER_REQUEST, RPC_ON_KEY)                                \
-    X(CONTEXT, context, BYTES, {0}, 1, CONTEXT_TOKEN_SIZE_MAX, PER_REQUEST, RPC_ON_KEY)            \
+    X(EXPLAIN, explain, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_PLAIN)                             \
+    X(CONTEXT, context, BYTES, {0}, 1, CONTEXT_TOKEN_SIZE_MAX, PER_REQUEST, RPC_FOR_PLAIN)         \
     X(OVERWRITE, overwrite, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PUT))                          \
     X(REQUEST_ID, request_id, ID, {{0}}, 0, 0, PER_REQUEST, RPC_WRITES_KEY)                        \
     X(RETRY, retry, BOOL, false, 0, 1, PER_REQUEST, RPC_WRITES_KEY)                                \
     /* A value with ttl_ms = 0 never expires. */                                                   \
-    X(TTL_MS, ttl_ms, TIME, 0, 0, TTL_MS_MAX, PER_BUCKET, RPC_FOR(PUT))                            \
+    X(TTL_MS, ttl_ms, TIME, 0, 0, TTL_MS_MAX, PER_BUCKET,                                          \
+      RPC_FOR(PUT) | RPC_FOR_CREATING | RPC_FOR(REGISTER_TOUCH))                                   \
     X(TOKEN, token, BYTES, {0}, 1, AUTH_TOKEN_SIZE_MAX, PER_REQUEST, RPC_FOR(HELLO))               \
     /* Asks for the node's monotonic clock. deadline_ms and sent_ms are times on that clock. */    \
     X(CLOCK, clock, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))                                 \
-    X(DEADLINE_MS, deadline_ms, TIME, 0, 1, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_WRITES)             \
-    X(SENT_MS, sent_ms, TIME, 0, 1, RPC_TIME_MAX, PER_REQUEST, RPC_WRITES_KEY)                     \
+    X(DEADLINE_MS, deadline_ms, TIME, 0, 1, RPC_TIME_MAX, PER_REQUEST,                             \
+      RPC_WRITES_KEY | RPC_FOR(DROP))                                                              \
+    X(SENT_MS, sent_ms, TIME, 0, 1, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_PLAIN_WRITES)               \
     /* With lww, the write's timestamp must be higher than this. */                                \
-    X(AFTER_US, after_us, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_WRITES_KEY)                   \
+    X(AFTER_US, after_us, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_PLAIN_WRITES)             \
     /* See rpc_with_string_error. */                                                               \
     X(STRING_ERRORS, string_errors, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(HELLO))                \
     X(PLAN, plan, BOOL, false, 0, 1, PER_REQUEST, RPC_PLANNED)                                     \
-    X(FORCE, force, BOOL, false, 0, 1, PER_REQUEST, RPC_PLANNED | RPC_FOR(PUT))                    \
+    X(FORCE, force, BOOL, false, 0, 1, PER_REQUEST,                                                \
+      RPC_PLANNED | RPC_FOR(PUT) | RPC_FOR(REGISTER_PUT))                                          \
     X(LOST, lost, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(REMOVE) | RPC_FOR(REPAIR))               \
     X(PREFIX, prefix, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_PAGED)                         \
     X(CURSOR, cursor, BYTES, {0}, 0, RPC_CURSOR_SIZE_MAX, PER_REQUEST, RPC_PAGED)                  \
-    X(LIMIT, limit, COUNT, RPC_PAGE_KEYS_MAX, 1, RPC_PAGE_KEYS_MAX, PER_REQUEST, RPC_PAGED)
+    X(LIMIT, limit, COUNT, RPC_PAGE_KEYS_MAX, 1, RPC_PAGE_KEYS_MAX, PER_REQUEST, RPC_PAGED)        \
+    X(IF_ABSENT, if_absent, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_CREATING)                      \
+    X(IF_EXISTS, if_exists, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_CONDITIONAL)                   \
+    X(IF_MATCH, if_match, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_CONDITIONAL)              \
+    X(MIN, min, INTEGER, INT64_MIN, 0, 0, PER_REQUEST, RPC_FOR(REGISTER_ADD))                      \
+    X(MAX, max, INTEGER, INT64_MAX, 0, 0, PER_REQUEST, RPC_FOR(REGISTER_ADD))                      \
+    X(AFTER_VERSION, after_version, TIME, 0, 0, RPC_TIME_MAX / 2, PER_REQUEST,                     \
+      RPC_FOR(REGISTER_PUT))                                                                       \
+    X(REGISTERS, registers, BOOL, false, 0, 1, PER_REQUEST, RPC_PAGED | RPC_FOR(LOCATE))
 /* clang-format on */
 
 enum {

@@ -3,6 +3,8 @@
 
 #include "proto/model/context_token.h"
 
+#define CONDITIONS (RPC_OPTION_IF_ABSENT | RPC_OPTION_IF_EXISTS | RPC_OPTION_IF_MATCH)
+
 const struct rpc_option_row rpc_option_rows[RPC_OPTION_ROWS] = {
 #define X(id, name, type, by_default, min, max, scope, methods)                                    \
     {#name,                                                                                        \
@@ -88,7 +90,7 @@ int64_t rpc_option_number(const struct rpc_option_row *option, const struct rpc_
         return *(const bool *)field;
     if (option->type == OPTION_COUNT)
         return *(const uint32_t *)field;
-    return option->type == OPTION_TIME ? *(const int64_t *)field : *(const int32_t *)field;
+    return option->size == sizeof(int64_t) ? *(const int64_t *)field : *(const int32_t *)field;
 }
 
 void rpc_option_set_number(const struct rpc_option_row *option, struct rpc_options *options,
@@ -99,7 +101,7 @@ void rpc_option_set_number(const struct rpc_option_row *option, struct rpc_optio
     assert(option->type != OPTION_BYTES && option->type != OPTION_ID);
     if (option->type == OPTION_BOOL)
         *(bool *)field = number != 0;
-    else if (option->type == OPTION_TIME)
+    else if (option->size == sizeof(int64_t))
         *(int64_t *)field = number;
     else
         *(int32_t *)field = (int32_t)number;
@@ -152,6 +154,16 @@ static int decode_number(const struct rpc_option_row *option, const struct packe
                       "option '%s' must be a number from %llu to %llu%s; got %s", option->name,
                       (unsigned long long)option->min, (unsigned long long)option->max, or_word,
                       packed_type_text(value->type));
+}
+
+int rpc_decode_integer(const char *what, const struct packed *value, int64_t *ret_number,
+                       struct rpc_refusal *ret_refusal)
+{
+    if (packed_to_int(value, ret_number))
+        return 0;
+    return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                      "%s must be a whole number from -2^63 to 2^63 - 1; got %s", what,
+                      value->type == PACKED_UINT ? "a larger one" : packed_type_text(value->type));
 }
 
 static int decode_bytes(const struct rpc_option_row *option, const struct packed *value,
@@ -214,6 +226,8 @@ static int decode_value(const struct rpc_option_row *option, const struct packed
         return 0;
     case OPTION_BYTES:
         return decode_bytes(option, value, field, ret_refusal);
+    case OPTION_INTEGER:
+        return rpc_decode_integer(option->name, value, field, ret_refusal);
     case OPTION_ID:
         return decode_id(option, value, field, ret_refusal);
     case OPTION_QUORUM:
@@ -229,6 +243,19 @@ static int decode_value(const struct rpc_option_row *option, const struct packed
     if (r == 0)
         rpc_option_set_number(option, options, (int64_t)number);
     return r;
+}
+
+static int refuse_option(const struct rpc_option_row *option, enum rpc_method method,
+                         struct rpc_refusal *ret_refusal)
+{
+    const bool needs_register =
+        (option->bit & CONDITIONS) && !rpc_method_is(method, RPC_ON_REGISTER);
+
+    return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option '%s' has no meaning for %s%s",
+                      option->name, rpc_method_text(method),
+                      needs_register ? "; only registers have conditions: use register_put or "
+                                       "register_delete"
+                                     : "");
 }
 
 static int decode_option(struct reader *reader, enum rpc_method method, struct rpc_options *options,
@@ -253,8 +280,7 @@ static int decode_option(struct reader *reader, enum rpc_method method, struct r
     if (options->set & option->bit)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option '%s' is given twice", option->name);
     if (!(option->methods & (rpc_methods[method].traits | RPC_FOR(NO_METHOD) << method)))
-        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option '%s' has no meaning for %s",
-                          option->name, rpc_method_text(method));
+        return refuse_option(option, method, ret_refusal);
     if (!packed_next(reader, &value))
         return RPC_E_GARBAGE;
     packed_float_to_uint(&value);
@@ -288,6 +314,17 @@ static int check_counts(const struct rpc_options *options, struct rpc_refusal *r
     return 0;
 }
 
+static int check_conditions(const struct rpc_options *options, struct rpc_refusal *ret_refusal)
+{
+    if (options->if_absent + options->if_exists + ((options->set & RPC_OPTION_IF_MATCH) != 0) > 1) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "options 'if_absent', 'if_exists' and 'if_match' exclude each other");
+    }
+    if (options->min > options->max)
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'min' is more than 'max'");
+    return 0;
+}
+
 static int check_combination(const struct rpc_options *options, enum rpc_method method,
                              struct rpc_refusal *ret_refusal)
 {
@@ -305,7 +342,8 @@ static int check_combination(const struct rpc_options *options, enum rpc_method 
                           method == RPC_PUT ? "put without 'overwrite'"
                                             : "delete with a 'context'");
     }
-    return check_counts(options, ret_refusal);
+    return rpc_method_is(method, RPC_ON_REGISTER) ? check_conditions(options, ret_refusal)
+                                                  : check_counts(options, ret_refusal);
 }
 
 int rpc_options_decode(struct reader *reader, enum rpc_method method, struct rpc_options *options,
@@ -343,6 +381,9 @@ static void encode_value(const struct rpc_option_row *option, const struct rpc_o
             pack_str(buffer, rpc_quorum_word((int32_t)number));
         else
             pack_uint(buffer, (uint64_t)number);
+        break;
+    case OPTION_INTEGER:
+        pack_int(buffer, *(const int64_t *)field);
         break;
     case OPTION_BOOL:
         pack_bool(buffer, *(const bool *)field);

@@ -17,6 +17,9 @@ int rpc_refuse(struct rpc_refusal *refusal, enum rpc_error error, const char *fo
     __attribute__((format(printf, 3, 4)));
 
 bool rpc_reserved(struct bytes name);
+/* `what` names the value in the refusal. */
+MUST_CHECK int rpc_decode_integer(const char *what, const struct packed *value, int64_t *ret_number,
+                                  struct rpc_refusal *ret_refusal);
 
 /* Takes a map (nil: an empty one) and adds the options in it to the defaults in `options`. 0 or
  * enum rpc_outcome. */

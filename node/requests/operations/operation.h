@@ -14,7 +14,12 @@
 #define OPERATIONS(X)                                                                              \
     X(RPC_GET, get_operation)                                                                      \
     X(RPC_PUT, put_operation)                                                                      \
-    X(RPC_DELETE, delete_operation)
+    X(RPC_DELETE, delete_operation)                                                                \
+    X(RPC_REGISTER_GET, register_get_operation)                                                    \
+    X(RPC_REGISTER_PUT, register_put_operation)                                                    \
+    X(RPC_REGISTER_DELETE, register_delete_operation)                                              \
+    X(RPC_REGISTER_TOUCH, register_touch_operation)                                                \
+    X(RPC_REGISTER_ADD, register_add_operation)
 
 /* What a request does next. Stages do not start each other: they return this to requests.c. */
 enum request_next {
@@ -22,6 +27,7 @@ enum request_next {
     REQUEST_READS,    /* reading.c */
     REQUEST_HAS_READ, /* writing.c: the read before a write is done */
     REQUEST_WRITES,   /* writing.c: this node coordinates the write */
+    REQUEST_PROPOSES, /* registers/proposer.c: this node carries out a register's request */
     REQUEST_FORWARDS, /* forwarding.c: to the next best coordinator */
     REQUEST_DECLINES, /* forwarding.c: this node cannot coordinate; `refusal` says why */
     REQUEST_ENDS,     /* it is answered, and nothing is left to do */
@@ -40,7 +46,8 @@ struct operation {
     size_t counter; /* the offset in struct counters of the field that counts its requests */
     /* Chooses the first stage, once the key's owners and the quorums are known. */
     enum request_next (*start)(struct requests *requests, struct request *request);
-    /* Writes: whether a second coordinator may be asked while the first may still apply it. */
+    /* If it is forwarded: whether a second coordinator may be asked while the first may still apply
+     * it. */
     bool (*repeatable)(const struct rpc_options *options);
     /* Writes: whether its coordinator must read from a quorum first. */
     bool (*needs_read)(const struct rpc_options *options);

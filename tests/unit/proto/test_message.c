@@ -53,6 +53,10 @@ static struct message example(enum message_kind kind, bool full)
                (kind == MESSAGE_LAYOUT && full)) {
         message.cluster_id = 4;
         message.payload = text("layout");
+    } else if (kind == MESSAGE_JOIN) {
+        message.cluster_id = 4;
+        message.key = text("\1bk");
+        message.object = full ? text("record") : bytes_of(NULL, 0);
     } else if (kind == MESSAGE_REFUSED) {
         message.id = 0;
         message.text = text("another cluster");

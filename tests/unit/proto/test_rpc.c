@@ -329,7 +329,10 @@ static void test_wrong_options_are_named_with_what_was_expected(void **state)
 {
     static const struct bad_option bad[] = {
         {"get", "rr", "\x01", "option 'rr' is unknown"},
-        {"put", "if_absent", "\xc3", "option 'if_absent' is reserved for a later version"},
+        {"put", "scan", "\xc3", "option 'scan' is reserved for a later version"},
+        {"put", "if_absent", "\xc3",
+         "option 'if_absent' has no meaning for put; only registers have conditions: use "
+         "register_put or register_delete"},
         {"get", "w", "\x01", "option 'w' has no meaning for get"},
         {"delete", "ttl_ms", "\x01", "option 'ttl_ms' has no meaning for delete"},
         {"delete", "overwrite", "\xc3", "option 'overwrite' has no meaning for delete"},

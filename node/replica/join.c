@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An owner's part in the rounds of a register (node/REGISTERS.md): it joins what the proposer sends
+ * into its record, and says whether it agrees. */
+#include "node/replica/private.h"
+#include "proto/model/register.h"
+
+struct after replica_after_register(const struct replica *replica, const struct store_key *key)
+{
+    const uint64_t write = replica->register_writes[key->position % REGISTER_WRITE_SLOTS];
+
+    return write > replica->synced ? (struct after){.write = write, .synced = true}
+                                   : (struct after){0};
+}
+
+int replica_register_outcome(const struct replica *replica, const struct replica_op *op,
+                             int outcome)
+{
+    if (replica->disk_failed || replica->disk_stalled)
+        return replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
+    if (op->marked) /* the lost record may have had a promise */
+        return STORE_E_UNREADABLE;
+    return outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD ? 0 : outcome;
+}
+
+bool replica_no_room_for_register(const struct replica *replica, const struct store_key *key)
+{
+    return store_key_memory(replica->store) > replica->env->limits.key_bytes &&
+           store_size(replica->store, key) == 0;
+}
+
+int replica_write_register(struct replica *replica, const struct store_key *key,
+                           struct bytes encoded)
+{
+    struct store_record stored = {.key = *key, .object = encoded};
+    struct register_record record;
+
+    assert(key->space == STORE_OWN);
+    if (!register_decode(encoded, &record))
+        return STORE_E_UNREADABLE;
+    stored.essential = !register_has_value(&record);
+    return replica_write(replica, &stored);
+}
+
+/* A proposal is newer than the record that it was made from, and so replaces it. */
+bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent)
+{
+    struct register_record record;
+
+    return sent.size == 0 ||
+           (op->item_hash == predecessor && register_decode(sent, &record) && record.step > 0);
+}
+
+static struct bytes encode(struct replica *replica, const struct register_record *record)
+{
+    buffer_clear(&replica->env->scratch);
+    register_encode(record, &replica->env->scratch);
+    return buffer_bytes(&replica->env->scratch);
+}
+
+static int join_record(struct replica *replica, const struct replica_op *op, struct bytes encoded,
+                       const struct store_record *found, struct message *reply)
+{
+    struct register_record own = {0}, sent;
+    bool changes;
+
+    if (!register_decode(encoded, &sent) || (found && !register_decode(found->object, &own)))
+        return STORE_E_UNREADABLE;
+    if (!found && replica_no_room_for_register(replica, &op->key))
+        return REPLICA_E_MEMORY;
+    if (ballot_compare(own.promised, sent.promised) > 0) {
+        reply->object = encode(replica, &(struct register_record){.promised = own.promised});
+        return 0;
+    }
+    reply->flags |= MESSAGE_AGREED;
+    changes = register_join(&own, &sent);
+    if (sent.step == 0) /* a prepare */
+        encoded = reply->object = encode(replica, &own);
+    return changes ? replica_write_register(replica, &op->key, encoded) : 0;
+}
+
+struct after join_serve(struct replica *replica, const struct replica_op *op, int outcome,
+                        const struct store_record *found, uint64_t predecessor, struct bytes sent,
+                        struct message *reply)
+{
+    const bool absent = outcome == STORE_E_ABSENT;
+    int r = replica_register_outcome(replica, op, outcome);
+
+    if (r == 0 && sent.size > 0)
+        r = join_record(replica, op, sent, found, reply);
+    else if (r == 0 && absent == (predecessor == 0) && op->item_hash == predecessor)
+        reply->flags |= MESSAGE_AGREED;
+    reply->outcome = replica_outcome(replica, r);
+    if (r != 0) {
+        reply->object = bytes_of(NULL, 0);
+        return (struct after){0};
+    }
+    if (replica_votes_on_registers(replica, &op->key))
+        reply->flags |= MESSAGE_CAUGHT_UP;
+    /* Also in a read: a power loss must not take back what a client has seen. */
+    return replica_after_register(replica, &op->key);
+}

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The five methods of registers: what each asks of the state, and its answers and errors. The first
+ * owner that is up carries them out (registers/proposer.h). */
+#include "node/requests/request.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static enum request_next register_start(struct requests *requests, struct request *request)
+{
+    const char *old = cluster_lacks_feature(requests->cluster, FEATURE_REGISTERS);
+
+    if (old && request->forwarded_here) /* this node may learn of the upgrade a moment later */
+        return request_refuse(requests, request, MESSAGE_NOT_READY);
+    if (old) {
+        return request_fail(requests, request, RPC_REFUSED, &RPC_NOT_APPLIED,
+                            "registers work once all members have them; upgrade the member %s, or "
+                            "start it if it is down",
+                            old);
+    }
+    request->options.sloppy = false;
+    memset(request->proposing.refusals, MESSAGE_DONE, sizeof(request->proposing.refusals));
+    request_arm(requests, request);
+    return request->forwarded_here ? REQUEST_PROPOSES : REQUEST_FORWARDS;
+}
+
+void register_request_of(const struct request *request, struct register_request *ret_request)
+{
+    static_assert(RPC_REGISTER_ADD - RPC_REGISTER_GET == REGISTER_ADD, "both have the same order");
+    const struct rpc_options *options = &request->options;
+
+    *ret_request = (struct register_request){
+        .action = (enum register_action)(request->method - RPC_REGISTER_GET),
+        .condition = options->if_exists ? REGISTER_IF_EXISTS : REGISTER_ALWAYS,
+        .match = options->if_match,
+        .id = options->request_id,
+        .retry = options->retry,
+        .value = request->value,
+        .ttl_ms = options->ttl_ms,
+        .after_version = options->after_version,
+        .amount = request->amount,
+        .min = options->min,
+        .max = options->max};
+    if (options->if_absent || (options->set & RPC_OPTION_IF_MATCH))
+        ret_request->condition = REGISTER_IF_MATCH;
+}
+
+/* --- answers --- */
+
+/* With the head of the answer's map, which counts `version` and `layout`, too. */
+void register_describe(const struct register_state *state, struct buffer *entries)
+{
+    pack_map(entries, 3 + (state->expires_ms != 0));
+    pack_str(entries, "value");
+    if (state->has_value)
+        pack_bin(entries, state->value);
+    else
+        pack_nil(entries);
+    if (state->expires_ms != 0)
+        pack_entry_uint(entries, "expires_ms", state->expires_ms);
+}
+
+static enum request_next answer_done(struct requests *requests, struct request *request,
+                                     struct bytes shown)
+{
+    struct buffer *answer = answer_begin(requests, request);
+
+    if (request->method == RPC_REGISTER_GET)
+        pack_raw(answer, shown);
+    else
+        pack_map(answer, 2 + (request->method == RPC_REGISTER_ADD));
+    if (request->method == RPC_REGISTER_ADD) {
+        pack_str(answer, "value");
+        pack_int(answer, request->proposing.outcome.sum);
+    }
+    pack_entry_uint(answer, "version", request->proposing.outcome.version);
+    pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
+    request_answer(requests, request, answer);
+    return REQUEST_ENDS;
+}
+
+static enum request_next fail_for_id(struct requests *requests, struct request *request)
+{
+    struct rpc_details details = RPC_NOT_APPLIED;
+
+    if (request->proposing.outcome.verdict == REGISTER_ID_AHEAD) {
+        return request_fail(
+            requests, request, RPC_BAD_REQUEST, &details,
+            "`request_id` must begin with the Unix time in milliseconds; its time is "
+            "more than a minute ahead of this node's clock");
+    }
+    details.name = "after_ms";
+    details.number = MAX(request->proposing.outcome.after_ms, requests->env->wall_ms);
+    if (request->options.retry) {
+        return request_fail(requests, request, RPC_UNKNOWN, &details,
+                            "the register no longer knows whether this write was applied; read it");
+    }
+    return request_fail(requests, request, RPC_STALE, &details,
+                        "`request_id` is too old for this register, and nothing was changed; send "
+                        "the write with a new id, whose time is later than after_ms");
+}
+
+static enum request_next fail_conflict(struct requests *requests, struct request *request)
+{
+    const struct register_outcome *outcome = &request->proposing.outcome;
+    struct rpc_details details = RPC_NOT_APPLIED;
+
+    details.name = "version";
+    details.number = outcome->version;
+    if (outcome->verdict == REGISTER_OUT_OF_BOUNDS) {
+        return request_fail(requests, request, RPC_CONFLICT, &details,
+                            "the sum would be %" PRId64 ", which is %s", outcome->sum,
+                            outcome->sum < request->options.min ? "below min" : "above max");
+    }
+    if (outcome->version == 0)
+        return request_fail(requests, request, RPC_CONFLICT, &details, "the register has no value");
+    return request_fail(requests, request, RPC_CONFLICT, &details,
+                        "the register has a value, with version %" PRIu64, outcome->version);
+}
+
+enum request_next register_answer(struct requests *requests, struct request *request,
+                                  struct bytes shown)
+{
+    const enum register_verdict verdict = request->proposing.outcome.verdict;
+    const char *why = "the register has reached the highest version, 2^53 - 1";
+
+    if (verdict == REGISTER_DONE)
+        return answer_done(requests, request, shown);
+    if (verdict == REGISTER_ID_TOO_OLD || verdict == REGISTER_ID_AHEAD)
+        return fail_for_id(requests, request);
+    /* A retry has left a receipt, so no attempt of this write can be applied any more. */
+    request->options.retry = request->forwarding.lost = false;
+    if (verdict == REGISTER_CONFLICT || verdict == REGISTER_OUT_OF_BOUNDS)
+        return fail_conflict(requests, request);
+    if (verdict == REGISTER_NO_NUMBER)
+        why =
+            "the register's value is no number: it must be decimal digits, with or without a minus";
+    if (verdict == REGISTER_OVERFLOW)
+        why = "the sum would overflow: it must be from -2^63 to 2^63 - 1";
+    return request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED, "%s", why);
+}
+
+/* --- missing owners --- */
+
+/* NULL: nothing is known against this owner. */
+static const char *why_missing(const struct requests *requests, const struct request *request,
+                               unsigned owner, bool silent)
+{
+    if (request_target_down(requests, request, owner) &&
+        place_member(&request->place, owner)->id != requests->env->config.node_id)
+        return "cannot be reached";
+    switch (request->proposing.refusals[owner]) {
+    case MESSAGE_ABSENT:
+        return "must first compare its data with all other owners (see shoald --trust-store)";
+    case MESSAGE_UNREADABLE:
+        return "cannot read its copy";
+    case MESSAGE_OVERLOADED:
+        return "is overloaded";
+    case MESSAGE_DISK_FULL:
+        return "has a full disk";
+    case MESSAGE_DISK_FAILED:
+        return "has a failed disk";
+    case MESSAGE_MEMORY_FULL:
+        return "has no memory for new keys";
+    default:
+        return silent ? "has not answered" : NULL;
+    }
+}
+
+enum request_next register_fail_missing(struct requests *requests, struct request *request,
+                                        enum rpc_error error, uint32_t silent)
+{
+    struct rpc_details details = RPC_RETRY_AFTER(RETRY_SOON_MS, false);
+    const unsigned owners = request->place.list.owner_count;
+    char missing[RPC_MESSAGE_SIZE_MAX] = "";
+
+    details.needed = (int)owners / 2 + 1;
+    details.got = (int)owners;
+    for (unsigned i = 0; i < request->place.writers; i++) {
+        const char *why = why_missing(requests, request, i, silent & (UINT32_C(1) << i));
+        const size_t size = strlen(missing);
+
+        if (!why)
+            continue;
+        details.got -= i < owners;
+        (void)snprintf(missing + size, sizeof(missing) - size, "; %s %s",
+                       place_member(&request->place, i)->name, why);
+    }
+    return request_fail(requests, request, error, &details,
+                        "this register needs %d of its %u owners%s%s", details.needed, owners,
+                        request->place.other_owners ? ", and a majority of those it moves between"
+                                                    : "",
+                        missing[0] ? missing : "; they are not ready, or cannot reach each other");
+}
+
+/* --- the operations --- */
+
+static bool always(const struct rpc_options *options)
+{
+    (void)options;
+    return true;
+}
+
+static bool never(const struct rpc_options *options)
+{
+    return !always(options);
+}
+
+/* Only the proposer can draw an id that is not too old for the register. */
+static bool has_id(const struct rpc_options *options)
+{
+    return options->set & RPC_OPTION_REQUEST_ID;
+}
+
+static void register_prepare_forward(const struct requests *requests, const struct request *request,
+                                     struct buffer *scratch, struct rpc_options *onward)
+{
+    (void)requests;
+    (void)scratch;
+    onward->set &= ~RPC_OPTION_SENT_MS;
+    if (!request_writes(request))
+        onward->set &= RPC_OPTION_TIMEOUT_MS;
+}
+
+#define REGISTER_OPERATION(is_repeatable, takes_space)                                             \
+    {                                                                                              \
+        .counter = offsetof(struct counters, register_requests), .start = register_start,          \
+        .repeatable = (is_repeatable), .needs_read = never,                                        \
+        .prepare_forward = register_prepare_forward, .needs_space = (takes_space)                  \
+    }
+
+const struct operation register_get_operation = REGISTER_OPERATION(always, false);
+const struct operation register_put_operation = REGISTER_OPERATION(has_id, true);
+const struct operation register_delete_operation = REGISTER_OPERATION(has_id, false);
+const struct operation register_touch_operation = REGISTER_OPERATION(has_id, false);
+const struct operation register_add_operation = REGISTER_OPERATION(has_id, true);

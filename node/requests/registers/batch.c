@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The requests that a proposer carries out together. All of them wait at the same time, so any
+ * order is linearizable: the writes apply in the order of their arrival, and the gets after them.
+ */
+#include "node/requests/registers/private.h"
+
+enum { BATCH_REQUESTS_MAX = 512 }; /* each write searches the receipts of those before it */
+
+/* A request that arrives later must wait for a round that begins after it. */
+void batch_take(struct proposer *proposer)
+{
+    struct request *request;
+
+    assert(TAILQ_EMPTY(&proposer->batch));
+    for (unsigned i = 0; i < BATCH_REQUESTS_MAX && (request = TAILQ_FIRST(&proposer->waiting));
+         i++) {
+        TAILQ_REMOVE(&proposer->waiting, request, proposing.in_queue);
+        TAILQ_INSERT_TAIL(&proposer->batch, request, proposing.in_queue);
+        request->proposing.in_batch = true;
+    }
+}
+
+void batch_put_back(struct proposer *proposer)
+{
+    struct request *request;
+
+    while ((request = TAILQ_LAST(&proposer->batch, request_queue))) {
+        TAILQ_REMOVE(&proposer->batch, request, proposing.in_queue);
+        TAILQ_INSERT_HEAD(&proposer->waiting, request, proposing.in_queue);
+        request->proposing.in_batch = false;
+    }
+}
+
+void batch_remove(struct proposer *proposer, struct request *request)
+{
+    TAILQ_REMOVE(request->proposing.in_batch ? &proposer->batch : &proposer->waiting, request,
+                 proposing.in_queue);
+    request->proposing.proposer = NULL;
+}
+
+static struct request *take_first(struct proposer *proposer)
+{
+    struct request *request = TAILQ_FIRST(&proposer->batch);
+
+    if (request)
+        batch_remove(proposer, request);
+    return request;
+}
+
+/* After a pause of the process, their timers may fire later. */
+void batch_fail_late(struct requests *requests, struct proposer *proposer)
+{
+    struct request *next = TAILQ_FIRST(&proposer->batch), *request;
+
+    while ((request = next)) {
+        next = TAILQ_NEXT(request, proposing.in_queue);
+        if (requests->env->now_ms >= request->deadline_ms) {
+            batch_remove(proposer, request);
+            request_advance(requests, request, proposing_fail_late(requests, request));
+        }
+    }
+}
+
+/* --- applying --- */
+
+static struct register_rules rules_of(const struct requests *requests,
+                                      const struct proposer *proposer)
+{
+    const struct node_config *config = &requests->env->config;
+
+    return (struct register_rules){
+        .wall_ms = requests->env->wall_ms,
+        .purge_delay_ms = config->purge_delay_ms,
+        .epoch = proposer->place.epoch->number,
+        .epoch_versions = config->register_epoch_versions ? config->register_epoch_versions
+                                                          : REGISTER_EPOCH_VERSIONS,
+        .receipts_max =
+            config->register_receipts_max ? config->register_receipts_max : REGISTER_RECEIPTS_MAX};
+}
+
+/* A write without an id needs one, in case its round must be repeated. The memory of a request
+ * serves one request at a time, so it can be a caller. */
+static void draw_id(struct requests *requests, struct request *request, uint64_t forgotten_ms)
+{
+    const uint64_t id_ms = MAX(requests->env->wall_ms, forgotten_ms + 1);
+    uint8_t *const drawn = request->proposing.drawn.bytes;
+    uint64_t last = bytes_load_big64(drawn);
+
+    if (last == 0 || last >> 16 > id_ms) {
+        bytes_store64(drawn + 8, prng_next(&requests->env->prng));
+        last = 0;
+    }
+    bytes_store_big64(drawn, MAX(id_ms << 16, last + 1));
+    request->options.request_id = request->proposing.drawn;
+}
+
+static void apply_each(struct requests *requests, struct proposer *proposer,
+                       const struct register_rules *rules, bool writes)
+{
+    struct register_state *state = &requests->proposers.state;
+    struct request *request;
+
+    TAILQ_FOREACH(request, &proposer->batch, proposing.in_queue)
+    {
+        struct register_request asked;
+
+        if (request_writes(request) != writes)
+            continue;
+        if (writes && !(request->options.set & RPC_OPTION_REQUEST_ID))
+            draw_id(requests, request, state->forgotten_ms);
+        if (!writes && proposer->shown.size == 0)
+            register_describe(state, &proposer->shown);
+        register_request_of(request, &asked);
+        request->proposing.outcome = register_state_apply(state, &asked, rules);
+    }
+}
+
+bool batch_apply(struct requests *requests, struct proposer *proposer,
+                 const struct register_record *record)
+{
+    const struct register_rules rules = rules_of(requests, proposer);
+
+    buffer_clear(&proposer->shown);
+    register_state_load(&requests->proposers.state, record, &rules);
+    apply_each(requests, proposer, &rules, true);
+    apply_each(requests, proposer, &rules, false);
+    return requests->proposers.state.changed;
+}
+
+void batch_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer)
+{
+    const struct register_rules rules = rules_of(requests, proposer);
+
+    register_state_save(&requests->proposers.state, &rules, buffer);
+}
+
+/* Even if this round fails, a later one may find the proposal and build on it. So from now on
+ * these writes count as retries of a lost attempt. */
+void batch_mark_proposed(struct proposer *proposer)
+{
+    struct request *request;
+
+    TAILQ_FOREACH(request, &proposer->batch, proposing.in_queue)
+    {
+        if (!request->proposing.outcome.changed)
+            continue;
+        request->forwarding.lost = request->options.retry = true;
+        request->options.set |= RPC_OPTION_REQUEST_ID | RPC_OPTION_RETRY;
+    }
+}
+
+/* --- ending --- */
+
+void batch_answer(struct requests *requests, struct proposer *proposer)
+{
+    struct request *request;
+
+    while ((request = take_first(proposer))) {
+        request_advance(requests, request,
+                        register_answer(requests, request, buffer_bytes(&proposer->shown)));
+    }
+}
+
+void batch_decline(struct requests *requests, struct proposer *proposer, enum message_outcome why)
+{
+    struct request *request;
+
+    while ((request = take_first(proposer))) {
+        request->forwarding.refusal = why;
+        request->proposing.refusals[request->place.self] = (uint8_t)why;
+        request_advance(requests, request, REQUEST_DECLINES);
+    }
+}
+
+void batch_fail_without_quorum(struct requests *requests, struct proposer *proposer)
+{
+    struct request *request;
+
+    while ((request = take_first(proposer))) {
+        if (request->place.epoch->changed == proposer->place.epoch->changed)
+            memcpy(request->proposing.refusals, proposer->round.refusals, PREFLIST_MAX);
+        request_advance(requests, request,
+                        register_fail_missing(requests, request, RPC_UNAVAILABLE, 0));
+    }
+}

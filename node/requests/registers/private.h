@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the files of this folder share. */
+#pragma once
+
+#include "node/requests/registers/round.h"
+#include "node/requests/request.h"
+
+enum proposer_phase {
+    PROPOSER_LOCKS,  /* waits for its own record */
+    PROPOSER_ASKS,   /* a round is under way */
+    PROPOSER_PAUSES, /* after a round has failed */
+};
+
+/* It exists only while it has requests. All else that it knows is in this node's own record. */
+struct proposer {
+    struct proposer *next; /* of another register at the same position */
+    struct request_queue waiting, batch;
+    enum proposer_phase phase;
+    struct replica_op op; /* its key has the register's stored name */
+    struct timer timer;
+    unsigned failures;     /* of turns in a row */
+    uint64_t turn_ms;      /* how long the last turn took */
+    uint64_t no_quorum_ms; /* since when turns have found no quorum; 0: the last one did */
+    bool has_led;          /* the last turn ended with an accepted proposal */
+    bool outbid;           /* an owner has promised a higher ballot than the own record shows */
+
+    /* A turn is one attempt to carry out a batch. */
+    struct place place; /* its epoch is referenced during a turn, and NULL otherwise */
+    uint64_t began_ms;
+    uint64_t vote_losses; /* of the replica, when the turn began */
+    struct ballot ballot;
+    struct buffer promised; /* the newest record among the replies to a prepare */
+    struct buffer shown;    /* what the batch's gets are answered */
+
+    /* The present round. */
+    struct round round;
+    uint64_t predecessor; /* the item hash of the own record before the round; 0: none */
+    uint32_t unasked;     /* a read asks these owners only if the others do not suffice */
+    struct call *calls[PREFLIST_MAX];
+    uint64_t own_write; /* this node agrees when that write is synced; 0: it does not wait */
+    TAILQ_ENTRY(proposer) in_unsynced;
+
+    uint8_t name[];
+};
+
+/* proposer.c: the round has had a reply. */
+void proposer_step(struct requests *requests, struct proposer *proposer);
+
+/* batch.c */
+void batch_take(struct proposer *proposer);
+void batch_put_back(struct proposer *proposer);
+void batch_remove(struct proposer *proposer, struct request *request);
+void batch_fail_late(struct requests *requests, struct proposer *proposer);
+/* Sets the outcomes. True: the batch changes the state, which is then in `proposers.state`. */
+bool batch_apply(struct requests *requests, struct proposer *proposer,
+                 const struct register_record *record);
+/* Appends that state. */
+void batch_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer);
+void batch_mark_proposed(struct proposer *proposer);
+void batch_answer(struct requests *requests, struct proposer *proposer);
+void batch_decline(struct requests *requests, struct proposer *proposer, enum message_outcome why);
+void batch_fail_without_quorum(struct requests *requests, struct proposer *proposer);
+
+/* asking.c */
+bool asking_reaches_quorum(const struct requests *requests, const struct place *place);
+/* This node has stored `record` already. It is empty for a read. */
+void asking_begin(struct requests *requests, struct proposer *proposer, enum round_kind kind,
+                  struct bytes record);
+void asking_widen(struct requests *requests, struct proposer *proposer); /* to all owners */
+void asking_end(struct requests *requests, struct proposer *proposer);

@@ -1,0 +1,445 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Takes each batch of a register through its rounds:
+ *
+ *   1. A batch that changes nothing needs a read round: a quorum has the same, settled record.
+ *   2. Otherwise, or if that fails, the proposer prepares a ballot, unless it still holds one.
+ *   3. It applies the batch to the newest state, and has the result accepted.
+ *
+ * After a failure it pauses, and begins again with all requests that wait by then. */
+#include "node/requests/registers/private.h"
+#include "proto/base/memory.h"
+
+enum {
+    WIDEN_MS = 10,      /* then a read asks all owners */
+    OBJECTION_MS = 20,  /* after one objection, the other replies may take this long */
+    NO_QUORUM_MS = 200, /* an owner that has just started or entered an epoch is ready by then */
+    PAUSE_MS_MAX = 250,
+    PROPOSAL_KEPT_MAX = 64 << 10,
+};
+
+static void take_record(void *owner, struct replica_op *op, int outcome,
+                        const struct store_record *found);
+
+/* --- the table --- */
+
+static uint64_t slot_of(uint64_t position)
+{
+    return position ? position : 1;
+}
+
+static void lock_record(struct requests *requests, struct proposer *proposer)
+{
+    proposer->phase = PROPOSER_LOCKS;
+    replica_begin(requests->replica, &proposer->op);
+}
+
+static struct proposer *find_or_add(struct requests *requests, const struct store_key *key)
+{
+    struct proposer *first = map_get(&requests->proposers.table, slot_of(key->position));
+    struct proposer *proposer = first;
+
+    while (proposer && !bytes_equal(proposer->op.key.key, key->key))
+        proposer = proposer->next;
+    if (proposer)
+        return proposer;
+    proposer = mem_resize(NULL, 1, sizeof(*proposer) + key->key.size);
+    *proposer = (struct proposer){
+        .next = first,
+        .op = {.key = *key, .exclusive = true, .owner = requests, .run = take_record}};
+    memcpy(proposer->name, key->key.data, key->key.size);
+    proposer->op.key.key.data = proposer->name;
+    TAILQ_INIT(&proposer->waiting);
+    TAILQ_INIT(&proposer->batch);
+    map_set(&requests->proposers.table, slot_of(key->position), proposer);
+    lock_record(requests, proposer);
+    return proposer;
+}
+
+static void proposer_free(struct proposer *proposer)
+{
+    buffer_fini(&proposer->promised);
+    buffer_fini(&proposer->shown);
+    mem_free(proposer);
+}
+
+static void remove_proposer(struct requests *requests, struct proposer *proposer)
+{
+    const uint64_t slot = slot_of(proposer->op.key.position);
+    struct proposer *first = map_remove(&requests->proposers.table, slot), **link = &first;
+
+    while (*link != proposer)
+        link = &(*link)->next;
+    *link = proposer->next;
+    if (first)
+        map_set(&requests->proposers.table, slot, first);
+    proposer_free(proposer);
+}
+
+/* --- turns --- */
+
+static void begin_turn(struct requests *requests, struct proposer *proposer)
+{
+    struct proposers *proposers = &requests->proposers;
+
+    cluster_place(requests->cluster, epoch_ref(requests->cluster->epoch), bytes_of(NULL, 0),
+                  proposer->op.key.key, &proposer->place);
+    proposer->began_ms = requests->env->now_ms;
+    proposer->vote_losses = requests->replica->vote_losses;
+    /* After a loss the own record may be an older one, and its next step may have been used. */
+    if (proposers->vote_losses != proposer->vote_losses)
+        proposers->last_given_up = proposers->last_round;
+    proposers->vote_losses = proposer->vote_losses;
+    batch_take(proposer);
+}
+
+/* It may free the proposer. */
+static void end_turn(struct requests *requests, struct proposer *proposer, uint64_t pause_ms)
+{
+    asking_end(requests, proposer);
+    batch_put_back(proposer);
+    buffer_clear(&proposer->promised);
+    epoch_free(TAKE(proposer->place.epoch));
+    if (TAILQ_EMPTY(&proposer->waiting)) {
+        remove_proposer(requests, proposer);
+    } else if (pause_ms == 0) {
+        lock_record(requests, proposer);
+    } else {
+        proposer->phase = PROPOSER_PAUSES;
+        timers_set(&requests->proposers.timers, &proposer->timer, requests->env->now_ms + pause_ms);
+    }
+}
+
+/* The pause is random and grows, so that one of two proposers gets through. */
+static void fail_turn(struct requests *requests, struct proposer *proposer)
+{
+    const uint64_t longest_ms = (2 * proposer->turn_ms + 4) << MIN(proposer->failures, 6U);
+
+    requests->env->counters.register_retries++;
+    proposer->failures++;
+    proposer->has_led = false;
+    end_turn(requests, proposer,
+             1 + prng_next(&requests->env->prng) % MIN(longest_ms, (uint64_t)PAUSE_MS_MAX));
+}
+
+static void decline_turn(struct requests *requests, struct proposer *proposer,
+                         enum message_outcome why)
+{
+    batch_decline(requests, proposer, why);
+    end_turn(requests, proposer, 0);
+}
+
+/* --- rounds --- */
+
+static struct buffer *encode_proposal(struct requests *requests,
+                                      const struct register_record *record)
+{
+    struct buffer *buffer = &requests->proposers.proposal;
+
+    if (buffer->capacity > PROPOSAL_KEPT_MAX)
+        buffer_fini(buffer);
+    buffer_clear(buffer);
+    register_encode(record, buffer);
+    return buffer;
+}
+
+/* The own record changes before any other. Else an owner could agree, lose its store, and refill it
+ * while nobody has the record; its reply would still count. False: the turn has ended. */
+static bool write_own(struct requests *requests, struct proposer *proposer, struct bytes record)
+{
+    const int r = replica_write_register(requests->replica, &proposer->op.key, record);
+
+    if (r != 0)
+        decline_turn(requests, proposer, replica_outcome(requests->replica, r));
+    return r == 0;
+}
+
+static void begin_round(struct requests *requests, struct proposer *proposer, enum round_kind kind,
+                        struct bytes record)
+{
+    asking_begin(requests, proposer, kind, record);
+    if (proposer->unasked) {
+        timers_set(&requests->proposers.timers, &proposer->timer, requests->env->now_ms + WIDEN_MS);
+    }
+    proposer_step(requests, proposer);
+}
+
+/* No other process uses this run, and this one never uses a round again. */
+static void prepare(struct requests *requests, struct proposer *proposer,
+                    struct register_record *own)
+{
+    struct proposers *proposers = &requests->proposers;
+    struct register_record promise;
+
+    proposers->last_round = MAX(proposers->last_round, own->promised.round) + 1;
+    proposer->ballot = (struct ballot){.epoch = proposer->place.epoch->number,
+                                       .round = proposers->last_round,
+                                       .run = requests->replica->run};
+    proposer->outbid = false;
+    promise = (struct register_record){.promised = proposer->ballot};
+    if (!register_join(own, &promise)) { /* its promise is of an epoch that has not begun here */
+        fail_turn(requests, proposer);
+        return;
+    }
+    if (write_own(requests, proposer, buffer_bytes(encode_proposal(requests, own))))
+        begin_round(requests, proposer, ROUND_PREPARE,
+                    buffer_bytes(encode_proposal(requests, &promise)));
+}
+
+/* The batch has just been applied to `base`. */
+static void propose(struct requests *requests, struct proposer *proposer,
+                    const struct register_record *base)
+{
+    const struct register_record head = {
+        .promised = base->promised, .ballot = base->promised, .step = base->step + 1};
+    struct buffer *proposal = encode_proposal(requests, &head);
+
+    proposer->ballot = base->promised;
+    batch_save(requests, proposer, proposal);
+    if (!write_own(requests, proposer, buffer_bytes(proposal)))
+        return;
+    batch_mark_proposed(proposer);
+    begin_round(requests, proposer, ROUND_ACCEPT, buffer_bytes(proposal));
+}
+
+static void propose_after_prepare(struct requests *requests, struct proposer *proposer,
+                                  struct register_record *own)
+{
+    struct register_record newest;
+
+    if (register_decode(buffer_bytes(&proposer->promised), &newest))
+        (void)register_join(own, &newest);
+    if (ballot_compare(own->promised, proposer->ballot) != 0) {
+        fail_turn(requests, proposer);
+        return;
+    }
+    (void)batch_apply(requests, proposer, own);
+    propose(requests, proposer, own);
+}
+
+static bool holds_ballot(const struct requests *requests, const struct proposer *proposer,
+                         const struct register_record *own)
+{
+    return register_settled(own) && own->ballot.run == requests->replica->run &&
+           own->ballot.round > requests->proposers.last_given_up && !proposer->outbid;
+}
+
+/* A copy with a higher promise may have come by anti-entropy, and so proves no acceptance. */
+static bool may_read(const struct proposer *proposer, const struct register_record *own, bool found)
+{
+    return register_settled(own) && found == (proposer->predecessor != 0);
+}
+
+static enum message_outcome check_own(const struct requests *requests,
+                                      const struct proposer *proposer, int outcome)
+{
+    const struct place *place = &proposer->place;
+
+    outcome = replica_register_outcome(requests->replica, &proposer->op, outcome);
+    if (requests->cluster->is_out || place->self < 0 || place->self >= (int)place->list.owner_count)
+        return MESSAGE_STALE;
+    if (outcome != 0)
+        return replica_outcome(requests->replica, outcome);
+    if (!replica_votes_on_registers(requests->replica, &proposer->op.key))
+        return MESSAGE_ABSENT;
+    return asking_reaches_quorum(requests, place) ? MESSAGE_DONE : MESSAGE_NOT_READY;
+}
+
+static bool has_lost_vote(const struct requests *requests, const struct proposer *proposer)
+{
+    return proposer->vote_losses != requests->replica->vote_losses;
+}
+
+/* Runs at the beginning of a turn, after a failed read round, and after a successful prepare. */
+static void take_record(void *owner, struct replica_op *op, int outcome,
+                        const struct store_record *found)
+{
+    struct requests *requests = owner;
+    struct proposer *proposer = CONTAINER_OF(op, struct proposer, op);
+    const bool begins = !proposer->place.epoch;
+    struct register_record own = {0};
+    enum message_outcome refusal;
+    bool changes;
+
+    if (begins)
+        begin_turn(requests, proposer);
+    batch_fail_late(requests, proposer);
+    if (TAILQ_EMPTY(&proposer->batch) || has_lost_vote(requests, proposer)) {
+        end_turn(requests, proposer, 0);
+        return;
+    }
+    if (found && !register_decode(found->object, &own))
+        outcome = STORE_E_UNREADABLE;
+    refusal = check_own(requests, proposer, outcome);
+    if (refusal != MESSAGE_DONE) {
+        decline_turn(requests, proposer, refusal);
+        return;
+    }
+    proposer->predecessor = found ? store_item_hash(requests->replica->store, &op->key) : 0;
+    if (!begins && proposer->round.kind == ROUND_PREPARE) {
+        propose_after_prepare(requests, proposer, &own);
+        return;
+    }
+    changes = batch_apply(requests, proposer, &own);
+    if (begins && !changes && may_read(proposer, &own, found != NULL))
+        begin_round(requests, proposer, ROUND_READ, bytes_of(NULL, 0));
+    else if (holds_ballot(requests, proposer, &own))
+        propose(requests, proposer, &own);
+    else if (proposer->has_led) /* another proposer has just prepared: it goes first */
+        fail_turn(requests, proposer);
+    else
+        prepare(requests, proposer, &own);
+}
+
+static void succeed(struct requests *requests, struct proposer *proposer)
+{
+    proposer->failures = 0;
+    proposer->has_led = proposer->round.kind == ROUND_ACCEPT;
+    batch_answer(requests, proposer);
+    end_turn(requests, proposer, 0);
+}
+
+static void lack_quorum(struct requests *requests, struct proposer *proposer)
+{
+    if (proposer->no_quorum_ms == 0)
+        proposer->no_quorum_ms = requests->env->now_ms;
+    if (requests->env->now_ms >= proposer->no_quorum_ms + NO_QUORUM_MS)
+        batch_fail_without_quorum(requests, proposer);
+    fail_turn(requests, proposer);
+}
+
+static void end_round(struct requests *requests, struct proposer *proposer,
+                      enum round_result result)
+{
+    const enum round_kind kind = proposer->round.kind;
+
+    asking_end(requests, proposer);
+    proposer->turn_ms = requests->env->now_ms - proposer->began_ms;
+    if (result != ROUND_NO_QUORUM)
+        proposer->no_quorum_ms = 0;
+    if (has_lost_vote(requests, proposer))
+        end_turn(requests, proposer, 0);
+    else if (result == ROUND_NO_QUORUM)
+        lack_quorum(requests, proposer);
+    else if (result == ROUND_AGREED && kind != ROUND_PREPARE)
+        succeed(requests, proposer);
+    else if (result == ROUND_AGREED || kind == ROUND_READ)
+        lock_record(requests, proposer);
+    else
+        fail_turn(requests, proposer);
+}
+
+void proposer_step(struct requests *requests, struct proposer *proposer)
+{
+    const struct round *round = &proposer->round;
+    enum round_result result;
+
+    if (proposer->unasked &&
+        !round_is_quorum(round, (round->agreed | round->open) & ~proposer->unasked)) {
+        timers_cancel(&requests->proposers.timers, &proposer->timer);
+        asking_widen(requests, proposer);
+    }
+    result = round_result(round);
+    if (result != ROUND_OPEN) {
+        end_round(requests, proposer, result);
+    } else if ((round->objected & ~round->without_vote) && proposer->timer.place == 0) {
+        timers_set(&requests->proposers.timers, &proposer->timer,
+                   requests->env->now_ms + OBJECTION_MS);
+    }
+}
+
+void proposers_wake(struct requests *requests)
+{
+    struct timer *timer;
+
+    while ((timer = timers_pop(&requests->proposers.timers, requests->env->now_ms))) {
+        struct proposer *proposer = CONTAINER_OF(timer, struct proposer, timer);
+
+        if (proposer->phase == PROPOSER_PAUSES) {
+            lock_record(requests, proposer);
+        } else if (proposer->unasked) {
+            asking_widen(requests, proposer);
+            proposer_step(requests, proposer);
+        } else {
+            end_round(requests, proposer, ROUND_REJECTED);
+        }
+    }
+}
+
+/* --- requests --- */
+
+static enum message_outcome check_room(const struct requests *requests,
+                                       const struct request *request, const struct store_key *key)
+{
+    if (!request->operation->needs_space)
+        return MESSAGE_DONE;
+    if (store_space_limit(requests->replica->store) >= SPACE_LIMIT_CLIENT)
+        return MESSAGE_DISK_FULL;
+    return replica_no_room_for_register(requests->replica, key) ? MESSAGE_MEMORY_FULL
+                                                                : MESSAGE_DONE;
+}
+
+enum request_next proposing_start(struct requests *requests, struct request *request)
+{
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+    const struct store_key key = replica_key(&request->place, bytes_of(NULL, 0),
+                                             register_name(request->bucket, request->key, room));
+    struct proposer *proposer;
+
+    request->forwarding.refusal =
+        place_is_own(&request->place) ? check_room(requests, request, &key) : MESSAGE_STALE;
+    if (request->forwarding.refusal != MESSAGE_DONE)
+        return REQUEST_DECLINES;
+    proposer = find_or_add(requests, &key);
+    request->stage = REQUEST_PROPOSING;
+    request->proposing.proposer = proposer;
+    request->proposing.in_batch = false;
+    TAILQ_INSERT_TAIL(&proposer->waiting, request, proposing.in_queue);
+    return REQUEST_WAITS;
+}
+
+enum request_next proposing_fail_late(struct requests *requests, struct request *request)
+{
+    const struct proposer *proposer = request->proposing.proposer;
+    uint32_t silent = 0;
+
+    if (proposer && proposer->phase == PROPOSER_LOCKS)
+        silent = UINT32_C(1) << request->place.self;
+    else if (proposer && proposer->phase == PROPOSER_ASKS &&
+             proposer->place.epoch->changed == request->place.epoch->changed)
+        silent = proposer->round.open & ~proposer->unasked;
+    return register_fail_missing(requests, request, RPC_TIMEOUT, silent);
+}
+
+/* A round has no timeout of its own: it ends with the last request of its batch. */
+void proposing_leave(struct requests *requests, struct request *request)
+{
+    struct proposer *proposer = request->proposing.proposer;
+
+    if (!proposer)
+        return;
+    batch_remove(proposer, request);
+    if (proposer->phase == PROPOSER_ASKS && TAILQ_EMPTY(&proposer->batch))
+        end_turn(requests, proposer, 0);
+}
+
+void proposers_fini(struct requests *requests)
+{
+    struct proposers *proposers = &requests->proposers;
+
+    MAP_FOR_EACH (struct proposer, first, &proposers->table) {
+        for (struct proposer *proposer = first, *next; proposer; proposer = next) {
+            next = proposer->next;
+            asking_end(requests, proposer);
+            batch_put_back(proposer);
+            while (!TAILQ_EMPTY(&proposer->waiting))
+                batch_remove(proposer, TAILQ_FIRST(&proposer->waiting));
+            epoch_free(proposer->place.epoch);
+            proposer_free(proposer);
+        }
+    }
+    map_fini(&proposers->table);
+    timers_fini(&proposers->timers);
+    register_state_fini(&proposers->state);
+    buffer_fini(&proposers->proposal);
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The stage in which an owner carries out the requests for a register (node/REGISTERS.md). Each
+ * register with requests has a proposer, which takes all that wait as one batch.
+ *
+ *     proposer.c   the queue, and the rounds that each batch needs
+ *     batch.c      applies a batch to a record, and answers or declines its requests
+ *     asking.c     sends a round's messages, and takes the replies
+ *     round.c      decides when a round has succeeded or failed */
+#pragma once
+
+#include "node/requests/operations/operation.h"
+
+/* A request's part. Unlike the other parts, it is not zeroed for a new request. */
+struct request_proposing {
+    struct proposer *proposer; /* in the stage REQUEST_PROPOSING; NULL: it has left */
+    TAILQ_ENTRY(request) in_queue;
+    bool in_batch;
+    struct register_outcome outcome; /* if the present round succeeds */
+    struct request_id drawn;         /* the last id that was drawn for a request in this memory */
+    uint8_t refusals[PREFLIST_MAX];  /* why each owner could not help, as in struct round */
+};
+
+enum request_next proposing_start(struct requests *requests, struct request *request);
+enum request_next proposing_fail_late(struct requests *requests, struct request *request);
+void proposing_leave(struct requests *requests, struct request *request); /* it is released */
+
+void proposers_durable(struct requests *requests);
+void proposers_wake(struct requests *requests);
+void proposers_fini(struct requests *requests);
+
+/* operations/register.c */
+void register_request_of(const struct request *request, struct register_request *ret_request);
+/* Packs what gets show of the state. */
+void register_describe(const struct register_state *state, struct buffer *entries);
+/* Answers with the request's outcome. `shown`: from register_describe. */
+enum request_next register_answer(struct requests *requests, struct request *request,
+                                  struct bytes shown);
+/* Answers with an error that names the missing owners. `silent`: they have not replied, by bit. */
+enum request_next register_fail_missing(struct requests *requests, struct request *request,
+                                        enum rpc_error error, uint32_t silent);
