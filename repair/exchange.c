@@ -18,15 +18,23 @@ void exchange_fini(struct exchange *exchange)
 
 bool exchange_record_next(struct reader *reader, struct exchange_record *ret_record)
 {
+    struct bytes bucket, key;
+
     *ret_record = (struct exchange_record){.bucket = reader_bytes(reader, reader_u8(reader))};
     if (ret_record->bucket.size == 0) {
         ret_record->position = reader_u64(reader);
         return !reader->failed;
     }
     ret_record->key = reader_bytes(reader, reader_u16(reader));
+    if (ret_record->key.size == 0) {
+        ret_record->bucket.size = 0;
+        ret_record->key = reader_bytes(reader, reader_u16(reader));
+    }
     ret_record->object = reader_bytes(reader, reader_u32(reader));
-    return !reader->failed && ret_record->key.size > 0 && ret_record->key.size <= KEY_SIZE_MAX &&
-           ret_record->object.size > 0;
+    if (reader->failed || ret_record->object.size == 0)
+        return false;
+    return ret_record->bucket.size > 0 ? ret_record->key.size <= KEY_SIZE_MAX
+                                       : register_name_split(ret_record->key, &bucket, &key);
 }
 
 static void begin_question(const struct tree_view *view, enum exchange_question kind,

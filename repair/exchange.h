@@ -5,7 +5,7 @@
  * pace and knows when it has everything. proto/NODE_PROTOCOL.md has the bytes. */
 #pragma once
 
-#include "proto/model/object.h"
+#include "proto/model/register.h"
 #include "repair/tree.h"
 
 enum exchange_question {
@@ -29,7 +29,8 @@ struct exchange_batch {
     uint64_t bytes;
 };
 
-/* `object` empty: the other owner could not read what it has at `position`. */
+/* `object` empty: the other owner could not read what it has at `position`. Else `bucket` empty:
+ * the key is the name of a register. */
 struct exchange_record {
     uint64_t position;
     struct bytes bucket, key, object;

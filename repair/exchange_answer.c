@@ -12,12 +12,18 @@ enum {
 
 void exchange_record_append(struct buffer *answer, const struct exchange_record *record)
 {
-    assert((record->bucket.size == 0) == (record->object.size == 0));
-    buffer_append_u8(answer, (uint8_t)record->bucket.size);
-    if (record->bucket.size == 0) {
+    static const uint8_t register_follows[] = {1, 0, 0, 0}; /* a bucket with an empty key */
+
+    assert((record->key.size == 0) == (record->object.size == 0));
+    if (record->key.size == 0) {
+        buffer_append_u8(answer, 0);
         buffer_append_u64(answer, record->position);
         return;
     }
+    if (record->bucket.size == 0)
+        buffer_append(answer, register_follows, sizeof(register_follows));
+    else
+        buffer_append_u8(answer, (uint8_t)record->bucket.size);
     buffer_append(answer, record->bucket.data, record->bucket.size);
     buffer_append_u16(answer, (uint16_t)record->key.size);
     buffer_append(answer, record->key.data, record->key.size);

@@ -48,6 +48,13 @@ static uint64_t period_ms(const struct purge *purge)
     return (purge->config.delay_ms + PURGE_PERIODS - 1) / PURGE_PERIODS;
 }
 
+/* An absent register refuses request ids that are older than the delay. Its record must outlast the
+ * ids by that much, and by as much again for a clock that is behind. */
+static uint64_t linger_ms(const struct purge *purge)
+{
+    return 2 * (uint64_t)purge->config.delay_ms;
+}
+
 static unsigned partner_count(const struct purge *purge)
 {
     return (unsigned)(purge->partners.size / sizeof(struct tree_owner));
@@ -326,6 +333,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
         .kind = purge->kind,
         .cut.sequence = MIN(purge_mark_of(purge, purge->k), purge_delayed(purge).sequence),
         .cut.wall_ms = purge->held_known ? purge->earliest_ms : purge_wall_ms(purge),
+        .linger_ms = linger_ms(purge),
         .next = round->next,
         .work = BUDGET_SEARCH_WORK,
     };
@@ -474,8 +482,10 @@ static void advance_since(struct purge *purge)
         purge->since_ms = purge->oldest_ms;
     }
     purge->oldest_ms = purge->now_ms;
-    *oldest = (struct purge_search){
-        .kind = PURGE_ERASE, .cut = {mark_log(purge), purge->wall_ms}, .last = UINT64_MAX};
+    *oldest = (struct purge_search){.kind = PURGE_ERASE,
+                                    .cut = {mark_log(purge), purge->wall_ms},
+                                    .linger_ms = linger_ms(purge),
+                                    .last = UINT64_MAX};
 }
 
 void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool announced)

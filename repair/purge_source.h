@@ -30,6 +30,7 @@ enum purge_match { PURGE_DIFFERENT, PURGE_SAME, PURGE_ABSENT, PURGE_SAME_UNCONFI
 struct purge_search {
     enum purge_kind kind;
     struct purge_cut cut;
+    uint64_t linger_ms;  /* a register stays so long after its end */
     uint64_t next, last; /* the positions that are left */
     bool done;
     unsigned work; /* entries that may still be visited, about */

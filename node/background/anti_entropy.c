@@ -90,6 +90,18 @@ static void end_answer(struct background *background, struct repair_batch *batch
     repair_batch_free(background, batch);
 }
 
+/* An older version cannot store registers. It is told that they cannot be read, so that it never
+ * counts as caught up without them. */
+static bool is_withheld(const struct background *background, const struct repair_batch *batch,
+                        int outcome, const struct store_record *found)
+{
+    const struct replica *replica = background->replica;
+
+    return (found ? store_key_is_register(&found->key)
+                  : outcome == STORE_E_UNREADABLE && replica_unreadable_is_register(replica)) &&
+           !(peers_link_features(background->peers, batch->link) & MESSAGE_FEATURE_REGISTERS);
+}
+
 /* A damaged record is sent as a marker. One that the disk refuses to read may be whole: the asker
  * must not count this comparison. */
 static void append_to_answer(void *owner, struct replica_op *op, int outcome,
@@ -100,7 +112,9 @@ static void append_to_answer(void *owner, struct replica_op *op, int outcome,
     struct exchange_record record = {.position = op->key.position};
 
     assert(batch->waiting > 0);
-    if (found && batch->bytes.size + found->object.size < ANSWER_SIZE_MAX)
+    if (is_withheld(background, batch, outcome, found))
+        outcome = STORE_E_REFUSED;
+    else if (found && batch->bytes.size + found->object.size < ANSWER_SIZE_MAX)
         record = (struct exchange_record){0, found->key.bucket, found->key.key, found->object};
     if (outcome == STORE_E_UNREADABLE)
         replica_append_marker(background->replica, op->key.position, &batch->bytes);

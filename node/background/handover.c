@@ -60,6 +60,13 @@ static bool handover_is_outdated(const struct background *background,
     return batch->epoch->changed != background->cluster->epoch->changed;
 }
 
+/* An older version would close the link at the name of a register. */
+static bool can_take(const struct peer *peer, const struct message *message)
+{
+    return peer_usable(peer) && (message->kind != MESSAGE_APPLY || message->bucket.size > 0 ||
+                                 (peer->features & MESSAGE_FEATURE_REGISTERS));
+}
+
 /* Calls each owner that reads ask, and each that they will ask. The second pass sends records
  * only to the first owner. */
 static void call_owners(struct background *background, struct call_for call,
@@ -81,8 +88,8 @@ static void call_owners(struct background *background, struct call_for call,
             continue;
         if (epoch->from->members[member].removed && !layout_owns(epoch->to, partition, member))
             continue; /* it never answers, and a new owner takes its place */
-        if (peer_usable(peer) && peers_call(background->peers, peer, call, message,
-                                            replica_after(background->replica, false)))
+        if (can_take(peer, message) && peers_call(background->peers, peer, call, message,
+                                                  replica_after(background->replica, false)))
             batch->waiting++;
         else
             batch->failed = true;

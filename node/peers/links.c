@@ -103,6 +103,13 @@ uint64_t peers_link_node(const struct peers *peers, uint64_t link)
     return found ? found->node_id : 0;
 }
 
+uint64_t peers_link_features(const struct peers *peers, uint64_t link)
+{
+    const struct link *found = map_get(&peers->links, link);
+
+    return found ? found->features : 0;
+}
+
 void peers_link_up(struct peers *peers, const struct event *event)
 {
     struct lane *lane = find_dialled(peers, event);
@@ -242,6 +249,7 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
     link->greeted = true;
     link->node_id = message->node_id;
     link->of_member = cluster_listens_to(peers->cluster, link->node_id);
+    link->features = message->features;
     hello_remember(peers, message);
     if (message->features & MESSAGE_FEATURE_AES)
         effects_signal(peers->env->effects, EFFECT_LINK_AES, link->id);

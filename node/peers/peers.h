@@ -173,6 +173,7 @@ struct peer *peer_find(const struct peers *peers, uint64_t id, unsigned loop);
 struct peer *peer_of(const struct peers *peers, uint64_t id);
 /* The node at the other end; 0: the link is gone. */
 uint64_t peers_link_node(const struct peers *peers, uint64_t link);
+uint64_t peers_link_features(const struct peers *peers, uint64_t link); /* of its hello */
 /* The local loop that has this partition; NULL: this loop has it. */
 struct peer *other_loop_for(struct peers *peers, unsigned partition);
 /* The same, but never NULL: a loop can send messages to itself. */

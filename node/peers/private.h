@@ -11,9 +11,10 @@ struct link {
     uint64_t id;
     struct lane *lane; /* NULL: the other side has dialled */
     bool greeted;
-    bool of_member;   /* cluster_listens_to the other side */
-    uint64_t node_id; /* of its hello */
-    uint64_t proven;  /* the id that the other side's key proves; 0: nothing does */
+    bool of_member;    /* cluster_listens_to the other side */
+    uint64_t node_id;  /* of its hello */
+    uint64_t features; /* of its hello, too */
+    uint64_t proven;   /* the id that the other side's key proves; 0: nothing does */
     uint64_t opened_ms;
     struct address address;
 };

@@ -29,7 +29,7 @@ void replica_append_marker(const struct replica *replica, uint64_t position, str
                                      .object = bytes_of(empty_object, sizeof(empty_object))};
     uint8_t key[sizeof(position)];
 
-    if (marker.bucket.size == 0) {
+    if (marker.key.size == 0) {
         bytes_store64(key, position);
         marker.bucket = bytes_of(nameless_bucket, sizeof(nameless_bucket));
         marker.key = bytes_of(key, sizeof(key));

@@ -55,7 +55,7 @@ struct damaged_names {
     struct damaged_name {
         struct tree_item item;
         struct buffer names; /* bucket, then key; empty: they are destroyed */
-        size_t bucket_size;
+        size_t bucket_size;  /* 0 for a register */
     } at[DAMAGED_NAMES_MAX];
     unsigned count;
     uint64_t position, resume_ms; /* where and when the search goes on */
@@ -104,7 +104,8 @@ struct replica {
     uint64_t next_tag;
     struct latency disk_latency;
     struct damaged_key damaged;
-    /* During a `run` with STORE_E_UNREADABLE: the record's name, empty if that is destroyed. */
+    /* During a `run` with STORE_E_UNREADABLE: the record's name; the key is empty if it is
+     * destroyed. */
     struct bytes unreadable_bucket, unreadable_key;
 
     /* markers.c, damaged_names.c */
@@ -212,7 +213,8 @@ bool replica_may_fetch(const struct replica *replica, const struct replica_merge
                        const struct store_record *found);
 /* Whether a successor of an own record may replace it unread. Decodes it into replica->incoming. */
 bool replica_may_replace(struct replica *replica, struct bytes successor);
-/* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. */
+/* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. For a
+ * register both are its records. The object must not lie in env->scratch. */
 MUST_CHECK int replica_merge(struct replica *replica, struct replica_merge *merge,
                              const struct store_record *found);
 /* A READ, APPLY or JOIN. Link 0: it is this node's own repair, and gets no reply. */
@@ -241,6 +243,11 @@ bool replica_no_room_for_register(const struct replica *replica, const struct st
 
 /* Between nodes, the empty object stands for a damaged record. */
 bool replica_is_marker(struct bytes object);
+/* During a `run` with STORE_E_UNREADABLE. */
+static inline bool replica_unreadable_is_register(const struct replica *replica)
+{
+    return replica->unreadable_bucket.size == 0 && replica->unreadable_key.size > 0;
+}
 /* During a `run` with STORE_E_UNREADABLE: what to send in place of the record. */
 void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer);
 /* Stores a fetched record if it is a marker without a name. False: it is something else. */

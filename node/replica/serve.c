@@ -92,8 +92,9 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
     struct message reply = {
         .kind = MESSAGE_APPLIED, .id = apply->id, .store_id = replica->env->store_id};
     /* A hint has no vote, so any intact object may replace a damaged one. A record that the disk
-     * refuses to read (STORE_E_REFUSED) is not damaged. A marker changes no record. */
-    bool replace = outcome == STORE_E_UNREADABLE &&
+     * refuses to read (STORE_E_REFUSED) is not damaged. A marker changes no record. Only
+     * anti-entropy replaces a damaged register, because it takes the partition's vote first. */
+    bool replace = outcome == STORE_E_UNREADABLE && !store_key_is_register(&op->key) &&
                    ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT ||
                     replica_is_marker(apply->object));
     struct replica_merge merge = {.key = &op->key,
@@ -131,7 +132,7 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
         peers_send(replica->peers, apply->link, &reply,
                    replica_after(replica, r == 0 && (apply->flags & MESSAGE_SYNC)));
     }
-    if (r == STORE_E_UNREADABLE)
+    if (r == STORE_E_UNREADABLE && !store_key_is_register(&op->key))
         replica_report_damaged(replica, &op->key, 0);
     peer_op_free(replica, apply);
 }
@@ -154,8 +155,8 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
         .kind = MESSAGE_READ_REPLY, .id = read->id, .store_id = replica->env->store_id};
     struct object *object = &replica->local;
     bool ask_request = read->flags & MESSAGE_REQUEST_ID;
-    bool digest =
-        (read->flags & MESSAGE_DIGEST) && record && record->object.size > DIGEST_NOT_WORTH_SIZE;
+    bool digest = (read->flags & MESSAGE_DIGEST) && record &&
+                  record->object.size > DIGEST_NOT_WORTH_SIZE && op->key.bucket.size > 0;
 
     assert(!op->exclusive);
     if (replica->disk_failed || replica->env->now_ms >= op->deadline_ms) {

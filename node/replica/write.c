@@ -18,8 +18,10 @@ int replica_write(struct replica *replica, const struct store_record *record)
     assert(record->key.space == STORE_HINT || record->target_count == 0);
     if (r == 0 && write)
         replica->appended = write;
-    if (record->key.bucket.size == 0)
+    if (record->key.bucket.size == 0 && r == 0) {
         replica->register_writes[record->key.position % REGISTER_WRITE_SLOTS] = replica->appended;
+        replica_need_feature(replica, FEATURE_REGISTERS);
+    }
     return r;
 }
 
@@ -32,6 +34,8 @@ int replica_mark(struct replica *replica, const struct store_key *key)
         r = store_put_marker(replica->store, key, &write);
     if (r == 0 && write)
         replica->appended = write;
+    if (r == 0 && store_key_is_register(key))
+        replica_need_feature(replica, FEATURE_REGISTERS);
     return r;
 }
 
@@ -219,6 +223,40 @@ bool replica_may_replace(struct replica *replica, struct bytes successor)
     return true;
 }
 
+/* For a damaged copy elsewhere, an owner that votes and lacks the register stores no marker: it
+ * knows that it has agreed to no state. It stores the lowest promise, which then replaces the
+ * damaged copy like any other record. */
+static int merge_register(struct replica *replica, struct replica_merge *merge,
+                          const struct store_record *found)
+{
+    struct register_record joined = {0}, incoming = {.promised.run = 1};
+    const bool is_marker = replica_is_marker(merge->object);
+    struct bytes encoded = merge->object;
+    int r;
+
+    buffer_clear(&replica->news);
+    if (merge->key->space != STORE_OWN)
+        return STORE_E_REFUSED;
+    if (is_marker &&
+        !(store_lacks(replica->store, merge->key) && replica_votes(replica, merge->key)))
+        return found ? 0 : replica_mark(replica, merge->key);
+    if ((!is_marker && !register_decode(encoded, &incoming)) || encoded.size > OBJECT_SIZE_MAX ||
+        (found && !register_decode(found->object, &joined)))
+        return STORE_E_UNREADABLE;
+    if (!register_join(&joined, &incoming))
+        return 0;
+    if (register_has_value(&joined) && replica_no_room_for_register(replica, merge->key))
+        return REPLICA_E_MEMORY;
+    if (is_marker || register_join(&incoming, &joined)) { /* else the peer's bytes are reused */
+        buffer_clear(&replica->env->scratch);
+        register_encode(&joined, &replica->env->scratch);
+        encoded = buffer_bytes(&replica->env->scratch);
+    }
+    r = replica_write_register(replica, merge->key, encoded);
+    merge->changed = r == 0;
+    return r;
+}
+
 int replica_merge(struct replica *replica, struct replica_merge *merge,
                   const struct store_record *found)
 {
@@ -230,6 +268,8 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     int r;
 
     assert(!(merge->replaces && found));
+    if (record.key.bucket.size == 0)
+        return merge_register(replica, merge, found);
     if (!decode_both(replica, found, merge))
         return STORE_E_UNREADABLE;
     if (!found && record.key.space == STORE_OWN && object_empty(incoming))

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The names of damaged keys in `status`. A loop's status holds as many as fit: for each the sizes
- * of bucket (1 byte) and key (2), then both. A size of 0 ends the list. */
+ * of key (2 bytes) and bucket (1), then bucket and key as they are stored. An empty key ends the
+ * list. */
 #include "node/status/status.h"
 
 void damaged_keys_observe(const struct node *node, struct loop_status *status)
@@ -12,11 +13,11 @@ void damaged_keys_observe(const struct node *node, struct loop_status *status)
     for (unsigned i = 0; i < names->count; i++) {
         const struct damaged_name *name = &names->at[i];
 
-        if (name->bucket_size == 0 || !store_is_damaged(node->replica.store, &name->item) ||
+        if (name->names.size == 0 || !store_is_damaged(node->replica.store, &name->item) ||
             list.size + 3 + name->names.size > sizeof(status->damaged_keys))
             continue;
-        buffer_append_u8(&list, (uint8_t)name->bucket_size);
         buffer_append_u16(&list, (uint16_t)(name->names.size - name->bucket_size));
+        buffer_append_u8(&list, (uint8_t)name->bucket_size);
         buffer_append(&list, name->names.data, name->names.size);
     }
     if (list.size > 0)
@@ -30,16 +31,20 @@ static unsigned pack_names(const struct loop_status *status, const struct auth_t
     struct reader reader = {.rest = bytes_of(status->damaged_keys, sizeof(status->damaged_keys))};
     unsigned count = 0;
 
-    for (size_t bucket_size; (bucket_size = reader_u8(&reader)) > 0;) {
-        const size_t key_size = reader_u16(&reader);
-        const struct bytes bucket = reader_bytes(&reader, bucket_size);
-        const struct bytes key = reader_bytes(&reader, key_size);
+    for (size_t key_size; (key_size = reader_u16(&reader)) > 0;) {
+        struct bytes bucket = reader_bytes(&reader, reader_u8(&reader));
+        struct bytes key = reader_bytes(&reader, key_size);
+        const bool is_register = bucket.size == 0;
 
+        if (is_register && !register_name_split(key, &bucket, &key))
+            continue;
         if (token && !auth_reaches(token, bucket))
             continue;
-        pack_map(buffer, 2);
+        pack_map(buffer, 2 + is_register);
         pack_entry_bin(buffer, "bucket", bucket);
         pack_entry_bin(buffer, "key", key);
+        if (is_register)
+            pack_entry_bool(buffer, "register", true);
         count++;
     }
     return count;

@@ -26,8 +26,8 @@
  *   `waiting_strip` (live keys with old metadata), `suspect` (unconfirmed records).
  * - `hints_pending`, `log_bytes`, `segments`, `corrupt_bytes`: of the store.
  * - `unreadable_keys`: damaged records and damage markers.
- * - `damaged_keys`: their `bucket` and `key`, up to 32 or 2 KiB for each loop. The admin port shows
- *   none.
+ * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or 2
+ * KiB for each loop. The admin port shows none.
  * - `catching_up`: nil, or why it refills its store.
  * - `partitions_degraded`, `partitions_below_quorum`: partitions of the cluster in which not all
  *   owners, or no majority, are reachable, have a working disk and are not behind.

@@ -47,6 +47,12 @@ struct entry *store_nameless_marker(const struct store *store, const struct stor
     return entry ? entry : store_state_find(store, &marker);
 }
 
+bool store_lacks(const struct store *store, const struct store_key *key)
+{
+    return !store_state_find(store, key) &&
+           (store->unreadable == 0 || !store_nameless_marker(store, key));
+}
+
 void store_remove_nameless_marker(struct store *store, const struct store_key *key)
 {
     struct entry *entry = store_nameless_marker(store, key);

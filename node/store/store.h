@@ -13,6 +13,7 @@
 
 #include "node/base/effect.h"
 #include "proto/model/object.h"
+#include "proto/model/register.h"
 #include "proto/model/version_vector.h"
 #include "repair/purge_source.h"
 
@@ -44,6 +45,12 @@ struct store_key {
     uint32_t fingerprint; /* by store_expect, valid while the store lives; 0: not known */
     bool nameless;        /* a read of a struct tree_item: position and fingerprint alone find it */
 };
+
+/* The key is then the register's name. With an empty key, too, damage has destroyed the name. */
+static inline bool store_key_is_register(const struct store_key *key)
+{
+    return key->bucket.size == 0 && key->key.size > 0;
+}
 
 /* One record. Views are borrowed: from the caller when put, from the store when read (until its
  * next call). */
@@ -217,6 +224,9 @@ void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t p
 /* The tree_hash of an own record's object, from the index. 0: only store_read can say what is
  * there. */
 uint64_t store_item_hash(const struct store *store, const struct store_key *key);
+
+/* Whether store_read would find neither a record nor damage nor a marker. */
+bool store_lacks(const struct store *store, const struct store_key *key);
 
 /* What the record takes on disk; 0: there is none. */
 uint64_t store_size(const struct store *store, const struct store_key *key);

@@ -2,6 +2,7 @@
 #include "proto/wire/message.h"
 
 #include "proto/base/hash.h"
+#include "proto/model/register.h"
 #include "proto/msgpack/read.h"
 
 /* ROW(key on the wire, member of struct message, type, min, max). Keys ascend. A bound that depends
@@ -16,7 +17,7 @@
     ROW(6, timeout_ms, U32, 0, 60000)                                                              \
     ROW(7, store_id, U64, 0, UINT64_MAX)                                                           \
     ROW(8, bucket, BYTES, 1, BUCKET_SIZE_MAX)                                                      \
-    ROW(9, key, BYTES, 1, KEY_SIZE_MAX)                                                            \
+    ROW(9, key, BYTES, 1, REGISTER_NAME_SIZE_MAX)                                                  \
     ROW(10, object, BYTES, 1, FRAME_SIZE_MAX)                                                      \
     ROW(11, payload, BYTES, 1, FRAME_SIZE_MAX)                                                     \
     ROW(12, digest, HASH, 0, 0)                                                                    \
@@ -114,6 +115,14 @@ static bool printable(struct bytes text, enum field_type type)
 
 static const struct request_id no_id; /* stands for none */
 
+/* A register is never a hint. */
+static bool names_register(const struct message *message)
+{
+    struct bytes bucket, key;
+
+    return register_name_split(message->key, &bucket, &key) && message->target == 0;
+}
+
 /* Checks the rules that concern several fields. `present`: the fields that the message carries. */
 static ALWAYS_INLINE bool consistent(enum message_kind kind, const struct message *message,
                                      field_set present)
@@ -131,6 +140,9 @@ static ALWAYS_INLINE bool consistent(enum message_kind kind, const struct messag
     }
     if (kind == MESSAGE_FORWARDED)
         return ((present & F(payload)) != 0) == (message->outcome == MESSAGE_DONE);
+    if ((kind == MESSAGE_APPLY || kind == MESSAGE_READ || kind == MESSAGE_JOIN) &&
+        !(present & F(bucket) ? message->key.size <= KEY_SIZE_MAX : names_register(message)))
+        return false;
     if (kind == MESSAGE_READ && message->flags & MESSAGE_REQUEST_ID)
         return request_id_compare(&message->request_id, &no_id) != 0;
     return true;

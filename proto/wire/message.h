@@ -33,14 +33,15 @@ enum {
         (PONG, 4, F(id), F(payload) | F(clock_ms) | F(wall_ms)))                                   \
     /* Merges an object into a replica. With `target`, a fallback keeps it as a hint. */           \
     ROW(apply, INTERACTIVE, 0,                                                                     \
-        (APPLY, 5, F(id) | F(cluster_id) | F(bucket) | F(key) | F(object),                         \
-         F(flags) | F(target) | F(predecessor) | F(timeout_ms) | F(request_id) | F(epoch)),        \
+        (APPLY, 5, F(id) | F(cluster_id) | F(key) | F(object),                                     \
+         F(bucket) | F(flags) | F(target) | F(predecessor) | F(timeout_ms) | F(request_id) |       \
+         F(epoch)),                                                                                \
         (APPLIED, 6, F(id) | F(outcome) | F(store_id),                                             \
          F(flags) | F(cluster_id) | F(digest) | F(credit) | F(pause_ms)))                          \
     /* A reply that is DONE has the object or its digest. */                                       \
     ROW(read, INTERACTIVE, 0,                                                                      \
-        (READ, 7, F(id) | F(cluster_id) | F(bucket) | F(key),                                      \
-         F(flags) | F(timeout_ms) | F(request_id) | F(epoch)),                                     \
+        (READ, 7, F(id) | F(cluster_id) | F(key),                                                  \
+         F(bucket) | F(flags) | F(timeout_ms) | F(request_id) | F(epoch)),                         \
         (READ_REPLY, 8, F(id) | F(outcome),                                                        \
          F(flags) | F(cluster_id) | F(store_id) | F(object) | F(digest) | F(epoch)))               \
     /* The payloads are a client's request and, if the reply is DONE, the answer to it. */         \
@@ -65,7 +66,7 @@ enum {
         (LIST, 17, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
         (LISTED, 18, F(id) | F(outcome), F(payload)))                                              \
     /* A round of a register. The objects are records of proto/model/register.h. */                \
-    ROW(join, INTERACTIVE, 1 << 5,                                                                 \
+    ROW(join, INTERACTIVE, MESSAGE_FEATURE_REGISTERS,                                              \
         (JOIN, 19, F(id) | F(cluster_id) | F(key), F(object) | F(predecessor) | F(epoch)),         \
         (JOINED, 20, F(id) | F(outcome), F(flags) | F(cluster_id) | F(store_id) | F(object)))
 /* clang-format on */
@@ -84,7 +85,8 @@ enum message_kind {
 
 /* The bits of a hello's `features`. */
 enum {
-    MESSAGE_FEATURE_AES = 1 << 1, /* the sender can decrypt AES-GCM */
+    MESSAGE_FEATURE_AES = 1 << 1,       /* the sender can decrypt AES-GCM */
+    MESSAGE_FEATURE_REGISTERS = 1 << 5, /* it can store their records */
     MESSAGE_FEATURES_OF_REQUESTS = 0 MESSAGE_TABLE(MESSAGE_FEATURE),
 };
 
@@ -163,8 +165,8 @@ struct message {
     uint64_t wall_ms;    /* HELLO, PONG: the sender's Unix time; 0: not told */
     uint64_t store_id;
     uint32_t credit, pause_ms; /* APPLIED of a hint: struct handoff_credit */
-    struct bytes bucket, key;
-    struct bytes object;  /* encoded */
+    struct bytes bucket, key;  /* without a bucket, the key is the name of a register */
+    struct bytes object;       /* encoded */
     uint64_t predecessor; /* APPLY: item hash of the object that this one was made from; 0: none */
     struct bytes payload;
     struct hash128 digest;

@@ -37,6 +37,13 @@ enum entry_flag {
     ENTRY_UNCONFIRMED = 1 << 7, /* PURGE_UNCONFIRMED: nobody may read it */
 };
 
+/* No flag is left for registers. One that can be purged has ENTRY_DELETED without ENTRY_ENDS, and
+ * also ENTRY_SURPLUS if it has a value until `due_s`. Any other looks like a key without expiry. */
+enum {
+    ENTRY_DEAD_REGISTER = ENTRY_DELETED,
+    ENTRY_EXPIRING_REGISTER = ENTRY_DELETED | ENTRY_SURPLUS
+};
+
 struct entry {
     uint64_t position;
     uint64_t hash; /* tree_hash of the object */

@@ -32,6 +32,22 @@ void store_candidates_reset(struct store_candidates *candidates)
 
 /* --- Entries --- */
 
+static bool is_register(const struct entry *entry)
+{
+    return (entry->flags & (ENTRY_DELETED | ENTRY_ENDS)) == ENTRY_DELETED;
+}
+
+/* A register that may never be purged waits for nothing, even if it has no value. */
+static void describe_register(struct entry *entry, struct bytes object)
+{
+    struct object_outlook outlook;
+
+    if (!register_outlook(object, &outlook) || outlook.end_ms >= (NEVER - 1) * UINT64_C(1000))
+        return;
+    entry->flags |= outlook.deleted ? ENTRY_DEAD_REGISTER : ENTRY_EXPIRING_REGISTER;
+    entry->due_s = (uint32_t)((outlook.end_ms + 999) / 1000);
+}
+
 void store_candidates_describe(struct entry *entry, struct bytes object)
 {
     const bool hint = entry->flags & ENTRY_HINT;
@@ -42,8 +58,13 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
     entry->due_s = NEVER;
     if (hint) /* it is not purged, but its values expire */
         entry->flags |= ENTRY_ENDS;
-    if ((entry->flags & ENTRY_UNREADABLE) || !object_outlook(object, &outlook) ||
-        (hint && outlook.deleted))
+    if (entry->flags & ENTRY_UNREADABLE)
+        return;
+    if (!object_outlook(object, &outlook)) {
+        describe_register(entry, object);
+        return;
+    }
+    if (hint && outlook.deleted)
         return;
     if (outlook.deleted)
         entry->flags |= ENTRY_DELETED;
@@ -58,6 +79,12 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
         entry->due_s = (uint32_t)((due_ms + 999) / 1000);
 }
 
+/* Whether it has a value that lives until `due_s`. */
+static bool awaits_expiry(const struct entry *entry)
+{
+    return !(entry->flags & ENTRY_DUE) && (entry->flags & ENTRY_EXPIRING_REGISTER) != ENTRY_DELETED;
+}
+
 /* PURGE_KINDS: it waits for nothing. */
 static enum purge_kind kind_of(const struct entry *entry)
 {
@@ -66,6 +93,8 @@ static enum purge_kind kind_of(const struct entry *entry)
     if (!(entry->flags & (ENTRY_DELETED | ENTRY_SURPLUS | ENTRY_DUE)) ||
         (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT)))
         return PURGE_KINDS;
+    if (is_register(entry))
+        return awaits_expiry(entry) ? PURGE_KINDS : PURGE_ERASE;
     if ((entry->flags & ENTRY_ENDS) && (entry->flags & (ENTRY_DELETED | ENTRY_DUE)))
         return PURGE_ERASE;
     return PURGE_STRIP;
@@ -132,7 +161,7 @@ void store_candidates_count(struct store *store, const struct entry *entry, bool
         candidates->expired.count += one;
         range->expired |= added;
     }
-    if (added && entry->due_s != NEVER && !(entry->flags & (ENTRY_DELETED | ENTRY_DUE))) {
+    if (added && entry->due_s != NEVER && awaits_expiry(entry)) {
         range->due_s = MIN(range->due_s, entry->due_s);
         candidates->due_s = MIN(candidates->due_s, entry->due_s);
     }
@@ -220,11 +249,14 @@ static uint64_t count_waiting(void *context, enum purge_kind kind)
 
 static bool is_ripe(const struct entry *entry, const struct purge_search *search)
 {
+    const uint64_t wall_ms = search->cut.wall_ms -
+                             (is_register(entry) ? MIN(search->cut.wall_ms, search->linger_ms) : 0);
+
     assert(entry->position <= search->last);
     if (search->kind == PURGE_UNCONFIRMED)
         return true;
     return entry->sequence < search->cut.sequence &&
-           ((entry->due_s != NEVER && entry->due_s <= search->cut.wall_ms / 1000) ||
+           ((entry->due_s != NEVER && entry->due_s <= wall_ms / 1000) ||
             (search->kind == PURGE_STRIP && (entry->flags & ENTRY_SURPLUS)));
 }
 

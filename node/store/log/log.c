@@ -72,6 +72,11 @@ static size_t header_size_of(size_t targets, size_t bucket, size_t key)
     return LOG_RECORD_SIZE + 8 * targets + bucket + key;
 }
 
+static size_t key_size_max(size_t bucket_size)
+{
+    return bucket_size > 0 ? (size_t)KEY_SIZE_MAX : (size_t)REGISTER_NAME_SIZE_MAX;
+}
+
 size_t log_record_size(const struct store_record *record)
 {
     return align(
@@ -159,7 +164,7 @@ void log_append_record(struct buffer *buffer, struct log_place place,
     uint8_t *bytes, *at;
 
     assert(key->bucket.size <= BUCKET_SIZE_MAX);
-    assert(key->key.size <= KEY_SIZE_MAX);
+    assert(key->key.size <= key_size_max(key->bucket.size));
     assert(key->partition <= UINT16_MAX);
     assert(stored->target_count <= STORE_TARGETS_MAX);
     assert(stored->object.size <= LOG_OBJECT_SIZE_MAX);
@@ -197,7 +202,7 @@ int log_measure_record(struct bytes bytes, struct log_record *ret_record)
     target_count = data[RECORD_TARGET_COUNT];
     key_size = load_integer(data + RECORD_KEY_SIZE, 2);
     object_size = bytes_load32(data + RECORD_OBJECT_SIZE);
-    if (key_size > KEY_SIZE_MAX || target_count > STORE_TARGETS_MAX ||
+    if (key_size > key_size_max(bucket_size) || target_count > STORE_TARGETS_MAX ||
         object_size > LOG_OBJECT_SIZE_MAX)
         return LOG_E_DAMAGED;
     *ret_record = (struct log_record){

@@ -13,7 +13,7 @@ enum {
     LOG_ALIGN = 8,        /* batches and records begin at multiples of it */
     LOG_BATCH_SIZE = 48,  /* a batch's header */
     LOG_RECORD_SIZE = 48, /* the fixed part of a record's header */
-    LOG_HEADER_SIZE_MAX = LOG_RECORD_SIZE + 8 * STORE_TARGETS_MAX + BUCKET_SIZE_MAX + KEY_SIZE_MAX,
+    LOG_HEADER_SIZE_MAX = LOG_RECORD_SIZE + 8 * STORE_TARGETS_MAX + REGISTER_NAME_SIZE_MAX,
     LOG_OBJECT_SIZE_MAX = 64 << 20,
     LOG_LISTED_SIZE = 16, /* one segment in a LOG_SEGMENTS record */
     LOG_PURGED_SIZE = 12, /* one key in a LOG_PURGE record */

@@ -286,6 +286,33 @@ static void test_fields_out_of_bounds_are_garbage(void **state)
     buffer_fini(&buffer);
 }
 
+/* A read; without `bucket_size` it has no bucket. The key's first byte is `first`. */
+static bool read_decodes(size_t bucket_size, uint8_t first, size_t key_size)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    const uint8_t name[2048] = {first};
+
+    pack_map(&buffer, 4 + (bucket_size > 0));
+    pack_raw(&buffer, bytes_of("\x00\x07\x01\x01\x04\x01\x09", 7));
+    pack_bin(&buffer, bytes_of(name, key_size));
+    if (bucket_size > 0) {
+        pack_uint(&buffer, 8);
+        pack_bin(&buffer, bytes_of(name, bucket_size));
+    }
+    return decodes(&buffer);
+}
+
+static void test_only_the_name_of_a_register_has_no_bucket_and_a_longer_key(void **state)
+{
+    (void)state;
+    assert_true(read_decodes(1, 255, 1024));
+    assert_false(read_decodes(1, 255, 1025));
+    assert_true(read_decodes(0, 255, 1280));
+    assert_false(read_decodes(0, 255, 1281));
+    assert_false(read_decodes(0, 255, 256));
+    assert_false(read_decodes(0, 0, 10));
+}
+
 static void test_a_reply_carries_what_its_flags_and_outcome_say(void **state)
 {
     (void)state;
@@ -363,6 +390,7 @@ int main(void)
         cmocka_unit_test(test_what_a_later_version_adds_is_skipped),
         cmocka_unit_test(test_what_is_no_message_is_garbage),
         cmocka_unit_test(test_fields_out_of_bounds_are_garbage),
+        cmocka_unit_test(test_only_the_name_of_a_register_has_no_bucket_and_a_longer_key),
         cmocka_unit_test(test_a_reply_carries_what_its_flags_and_outcome_say),
         cmocka_unit_test(test_a_digest_of_zero_is_sent),
         cmocka_unit_test(test_every_damaged_byte_is_survived),

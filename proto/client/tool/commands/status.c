@@ -18,7 +18,7 @@ static void print_damaged_keys(const json_t *status)
         printf("  %-14s", "damaged key");
         tool_print_name(json_get_string(key, "bucket"));
         tool_print_name(json_get_string(key, "key"));
-        (void)fputc('\n', stdout);
+        puts(json_is_true(json_object_get(key, "register")) ? " (register)" : "");
     }
     if (keys && more > 0) {
         printf("  damaged keys   %lld without a name here; where names were destroyed, a partition "

@@ -176,7 +176,12 @@ static void test_sizes_beyond_the_limits_are_damage(void **state)
     (void)state;
     assert_int_equal(log_measure_record(bytes_of(bytes, sizeof(bytes)), &record), 0);
     assert_int_equal(record.size, LOG_RECORD_SIZE);
-    bytes[41] = 5; /* a key of 1280 bytes */
+    bytes[41] = 5; /* a key of 1280 bytes: only a register, which has no bucket, may have it */
+    assert_int_equal(log_measure_record(bytes_of(bytes, sizeof(bytes)), &record), 0);
+    bytes[46] = 1;
+    assert_int_equal(log_measure_record(bytes_of(bytes, sizeof(bytes)), &record), LOG_E_DAMAGED);
+    bytes[46] = 0;
+    bytes[40] = 1;
     assert_int_equal(log_measure_record(bytes_of(bytes, sizeof(bytes)), &record), LOG_E_DAMAGED);
     bytes[41] = 0;
     bytes[39] = 5; /* an object of 80 MiB */

@@ -273,6 +273,25 @@ static void test_a_missing_last_part_is_noticed_though_no_state_tells_the_number
     check(fixture, 4, &file);
 }
 
+static void test_a_feature_of_one_part_is_that_of_all(void **state)
+{
+    const struct bytes format = bytes_of_string("x\npartitions 8\ny\nfeatures registers\n");
+    struct fixture *fixture = *state;
+    CLEANUP(buffer_fini) struct buffer text = {0};
+    struct data_dir part;
+    bool exists;
+
+    write_parts(fixture, 2, &plain);
+    assert_int_equal(data_dir_open_loop(&fixture->data, 0, 2, &part, fixture->error), 0);
+    assert_int_equal(data_dir_replace(&part, NODE_FILE_FORMAT, format), 0);
+    data_dir_close(&part);
+    assert_int_equal(deal(fixture, 3), 0);
+    assert_int_equal(data_dir_open_loop(&fixture->data, 2, 3, &part, fixture->error), 0);
+    assert_int_equal(data_dir_read(&part, NODE_FILE_FORMAT, &text, &exists, fixture->error), 0);
+    data_dir_close(&part);
+    assert_true(bytes_equal(buffer_bytes(&text), format));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -287,6 +306,7 @@ int main(void)
         TEST(test_a_start_that_some_parts_saw_is_no_older_copy),
         TEST(test_lost_history_of_one_part_is_that_of_all),
         TEST(test_a_part_of_a_machine_that_crashed_tells_of_it),
+        TEST(test_a_feature_of_one_part_is_that_of_all),
         TEST(test_damage_is_never_taken_for_absence),
         TEST(test_bytes_between_records_that_are_damaged_are_lost_history),
         TEST(test_a_copy_that_could_not_read_all_takes_no_place),
