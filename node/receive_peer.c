@@ -238,6 +238,7 @@ static void on_arrival(struct node *node, const struct arrival *arrival)
     case ARRIVAL_GREETED:
         if (arrival->message->flags & MESSAGE_OLDER)
             votes_told_older(&node->replica, arrival->message->name);
+        trust_greeted(&node->replica, arrival->message);
         layout_fetch_tick(node);
         break;
     case ARRIVAL_LINK_GONE:

@@ -45,12 +45,21 @@ static void forget_comparisons(struct coverage *coverage, unsigned partition)
     memset(row_of(coverage, partition), 0, coverage->layout->owner_count * sizeof(uint64_t));
 }
 
+void coverage_doubt(struct coverage *coverage, unsigned partition)
+{
+    if (coverage_oldest_ms(coverage, partition) == UINT64_MAX)
+        return;
+    set_flag(&coverage->partitions[partition].doubted, &coverage->doubted, true);
+    forget_comparisons(coverage, partition);
+}
+
 void coverage_lose(struct coverage *coverage, unsigned partition)
 {
     if (!owns(coverage, partition))
         return;
     set_flag(&coverage->partitions[partition].recovering, &coverage->recovering, true);
     forget_comparisons(coverage, partition);
+    coverage_doubt(coverage, partition);
 }
 
 void coverage_away(struct coverage *coverage)
@@ -65,11 +74,16 @@ void coverage_away(struct coverage *coverage)
 static void complete(struct coverage *coverage, struct coverage_partition *partition)
 {
     assert(!coverage->unsettled && !partition->spoiled); /* else it may still lack writes */
+    if (partition->doubted && coverage->appended)
+        partition->fetched = *coverage->appended;
+    set_flag(&partition->doubted, &coverage->doubted, false);
     set_flag(&partition->recovering, &coverage->recovering, false);
     set_flag(&partition->uncopied, &coverage->uncopied, false);
 }
 
-void coverage_inherit(struct coverage *coverage, const struct coverage *former)
+/* If copying ends before a partition is copied, an earlier process has reported the copy, and this
+ * store may be older. */
+void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying)
 {
     assert(coverage->layout->parameters.partitions == former->layout->parameters.partitions);
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
@@ -77,6 +91,9 @@ void coverage_inherit(struct coverage *coverage, const struct coverage *former)
 
         if (former->partitions[p].recovering)
             coverage_lose(coverage, p);
+        if (former->partitions[p].doubted || (former->partitions[p].uncopied && !copying))
+            coverage_doubt(coverage, p);
+        coverage->partitions[p].fetched = former->partitions[p].fetched;
         set_flag(&coverage->partitions[p].stale, &coverage->stale,
                  former->partitions[p].stale && !alone);
     }
@@ -125,8 +142,8 @@ void coverage_end(struct coverage *coverage, struct tree_owner other, struct tre
             continue;
         row_of(coverage, p)[place] = begun_ms;
         set_flag(&partition->stale, &coverage->stale, false);
-        if ((partition->recovering || partition->uncopied) && !coverage->unsettled &&
-            coverage_oldest_ms(coverage, p) > 0)
+        if ((partition->recovering || partition->doubted || partition->uncopied) &&
+            !coverage->unsettled && coverage_oldest_ms(coverage, p) > 0)
             complete(coverage, partition);
     }
 }

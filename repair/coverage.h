@@ -5,6 +5,8 @@
  *   - A partition that has lost data votes again when it was compared with every other owner since.
  *     If it has no other owner it never does.
  *   - After the node was away, a partition is stale until it was compared with one other owner.
+ *   - A partition that has lost data, or may be from a backup, is doubted until it was compared
+ * with every other owner since. It does not vote on registers meanwhile.
  *   - A new owner has copied a partition when it has compared it with every other owner, old and
  *     new. Like a vote, that needs comparisons which began after all members announced the epoch.
  */
@@ -17,23 +19,27 @@ struct coverage {
     struct tree_owner self;
     uint64_t *compared_ms; /* [partition][place]: when the last comparison began; 0: none counts */
     struct coverage_partition {
-        bool recovering, stale, uncopied;
+        uint64_t fetched; /* the store's last write when its doubt ended */
+        bool recovering, doubted, stale, uncopied;
         bool spoiled; /* the comparison under way does not count for it */
     } * partitions;
-    unsigned owned, recovering, stale, incoming, uncopied; /* partitions */
+    unsigned owned, recovering, doubted, stale, incoming, uncopied; /* partitions */
+    const uint64_t *appended; /* the number of the store's last write; may be NULL */
     bool unsettled;
 };
 
 void coverage_init(struct coverage *coverage, const struct layout *layout, struct tree_owner self);
 void coverage_fini(struct coverage *coverage);
 
-/* The owners have changed. Partitions that were recovering or stale stay so. */
-void coverage_inherit(struct coverage *coverage, const struct coverage *former);
+/* The owners have changed. Partitions that were recovering, doubted or stale stay so. */
+void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying);
 /* What this loop does not own in `from` must be copied. */
 void coverage_expect(struct coverage *coverage, const struct layout *from);
 bool coverage_settle(struct coverage *coverage); /* false: it was settled already */
 
 void coverage_lose(struct coverage *coverage, unsigned partition); /* nothing if it is not owned */
+void coverage_doubt(struct coverage *coverage,
+                    unsigned partition); /* nor if it has no other owner */
 void coverage_away(struct coverage *coverage);
 
 /* A comparison begins; it ended, and this loop has all that `other` had in the range at `begun_ms`.

@@ -19,8 +19,9 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
     tree_unite(config->layout, config->next ? config->next : config->layout, &repair->owners);
     coverage_init(&repair->coverage, &repair->owners, config->self);
     repair->coverage.unsettled = config->unsettled;
+    repair->coverage.appended = config->appended;
     if (config->former)
-        coverage_inherit(&repair->coverage, &config->former->coverage);
+        coverage_inherit(&repair->coverage, &config->former->coverage, config->copying);
     if (config->copying)
         coverage_expect(&repair->coverage, config->layout);
     repair->exchange.view = (struct tree_view){
@@ -82,6 +83,13 @@ static void hurry_all(struct repair *repair)
 {
     for (unsigned i = 0; i < repair->partner_count; i++)
         hurry(&repair->partners[i]);
+}
+
+static void doubt_all(struct repair *repair)
+{
+    for (unsigned p = 0; p < repair->owners.parameters.partitions; p++)
+        coverage_doubt(&repair->coverage, p);
+    hurry_all(repair);
 }
 
 static void partner_up(struct repair *repair, struct tree_owner owner)
@@ -167,7 +175,7 @@ static void begin_comparing(struct repair *repair)
 {
     const unsigned copies = priority_find(repair);
     const struct partner *partner = &repair->partners[repair->turn];
-    const bool exact = partner->exact || repair->coverage.recovering > 0 ||
+    const bool exact = partner->exact || repair->coverage.doubted > 0 ||
                        repair->coverage.uncopied > 0 || repair->audit == AUDIT_RUNNING;
 
     repair->stage = STAGE_COMPARING;
@@ -201,7 +209,8 @@ static void begin_turn(struct repair *repair)
                                 .round_trip_ms = REPAIR_INTERVAL_MS};
     repair->stage = STAGE_ROOT;
     repair->exchange.view.other = partner->owner;
-    exchange_ask_root(&repair->exchange.view, !lacks_data(repair) && !partner->exact,
+    exchange_ask_root(&repair->exchange.view,
+                      !lacks_data(repair) && !partner->exact && repair->coverage.doubted == 0,
                       &repair->question);
 }
 
@@ -344,6 +353,9 @@ static void take_event(struct repair *repair, const struct repair_event *event,
             coverage_lose(&repair->coverage, p);
         hurry_all(repair);
         break;
+    case REPAIR_DOUBT:
+        doubt_all(repair);
+        break;
     case REPAIR_AWAY:
         coverage_away(&repair->coverage);
         hurry_all(repair);
@@ -438,6 +450,31 @@ int repair_answer(const struct repair *repair, struct bytes question,
 bool repair_votes(const struct repair *repair, unsigned partition)
 {
     return !repair->coverage.partitions[partition].recovering;
+}
+
+bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t synced)
+{
+    const struct coverage_partition *own = &repair->coverage.partitions[partition];
+
+    return !own->doubted && synced >= own->fetched;
+}
+
+bool repair_trusts_all(const struct repair *repair, uint64_t synced)
+{
+    const struct coverage *coverage = &repair->coverage;
+
+    if (coverage->doubted > 0 || coverage->uncopied > 0 || coverage->owned == 0)
+        return false;
+    for (unsigned p = 0; p < repair->owners.parameters.partitions; p++) {
+        if (!repair_trusts(repair, p, synced))
+            return false;
+    }
+    return true;
+}
+
+unsigned repair_doubted(const struct repair *repair)
+{
+    return repair->coverage.doubted;
 }
 
 enum repair_audit repair_audit(const struct repair *repair)

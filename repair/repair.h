@@ -23,6 +23,7 @@ struct repair_config {
     struct tree_source source; /* borrowed, like the budget */
     struct budget *budget;
     const uint8_t *good_copies; /* of each partition, as far as is known; borrowed, too */
+    const uint64_t *appended;   /* the number of the store's last write; borrowed, or NULL */
     uint64_t seed;
 };
 
@@ -38,6 +39,7 @@ enum repair_event_kind {
     REPAIR_DOWN,       /* partner */
     REPAIR_LOST,       /* partition: it lacks data that it had */
     REPAIR_LOST_ALL,
+    REPAIR_DOUBT,   /* the store may be from a backup */
     REPAIR_AWAY,    /* this node may have missed writes */
     REPAIR_DEMAND,  /* an operator wants everything compared now */
     REPAIR_SETTLED, /* every member has announced the epoch */
@@ -91,6 +93,11 @@ MUST_CHECK int repair_answer(const struct repair *repair, struct bytes question,
 
 bool repair_votes(const struct repair *repair, unsigned partition);
 bool repair_all_vote(const struct repair *repair);
+/* Whether the partition is not doubted, and the records fetched for that are within `synced`. */
+bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t synced);
+/* The same for all partitions. False while the loop has none, or has not copied its new ones. */
+bool repair_trusts_all(const struct repair *repair, uint64_t synced);
+unsigned repair_doubted(const struct repair *repair); /* partitions */
 enum repair_audit repair_audit(const struct repair *repair);
 /* Whether reads may switch to the new owners as far as this loop is concerned. */
 bool repair_copied(const struct repair *repair);

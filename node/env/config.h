@@ -70,6 +70,7 @@ struct node_config {
     struct address node_address;                    /* links and datagrams reach this node here */
     char client_host_port[NODE_ADVERTISE_SIZE_MAX]; /* clients that route reach it here */
     bool has_seeds;
+    bool trust_store;           /* --trust-store: this start is no restore */
     const uint8_t *cluster_key; /* CLUSTER_KEY_SIZE bytes, or NULL for insecure = true */
     struct bytes auth_file;     /* content of client_auth_file; data NULL: clients need no token */
     struct {
@@ -87,6 +88,7 @@ struct node_config {
     bool aes;                                           /* this machine can open AES records */
     char boot_id[64];                                   /* of this machine's boot; "" if unknown */
     struct bytes cluster_file, format_file, state_file; /* data NULL: there is none */
+    bool state_copied, log_copied;                      /* as in node/io/disk/originals.h */
     unsigned segment_count;
     const struct store_segment *segments;
 };

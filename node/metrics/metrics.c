@@ -30,6 +30,7 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
         sum->purge_since_ms = part->purge_since_ms;
     sum->purge_blocker = MAX(sum->purge_blocker, part->purge_blocker);
     sum->space_limit = MAX(sum->space_limit, part->space_limit);
+    sum->doubt = MAX(sum->doubt, part->doubt);
     for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)
         sum->routed_around[i] |= part->routed_around[i];
     if (!sum->catching_up[0])
@@ -373,6 +374,9 @@ static void whole_text(const struct metrics *m, struct buffer *text)
     gauge(text, "shoal_store_catching_up",
           "1 while this node refills partitions that have lost data.",
           m->load.catching_up[0] != '\0');
+    gauge(text, "shoal_register_partitions_waiting",
+          "Partitions that must be compared with their other owners before they vote on registers.",
+          m->load.doubted);
     gauge(text, "shoal_disk_failed", "1 once the disk failed: no writes any more.",
           m->load.disk_failed > 0);
     gauge(text, "shoal_tokens_stale",

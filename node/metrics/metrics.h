@@ -34,9 +34,11 @@ struct loop_status {
     uint64_t hints, hint_bytes;
     uint64_t purge_waiting, strip_waiting, unconfirmed, purged;
     uint64_t disk_failed, machine_crashed; /* loops */
+    uint64_t doubted;                      /* partitions that do not vote on registers */
     struct report_copies copies;
     /* These do not. */
     uint64_t space_limit;                            /* enum store_space_limit */
+    uint64_t doubt;                                  /* enum doubt */
     uint64_t purge_since_ms, purge_blocker;          /* as in struct purge_status */
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */

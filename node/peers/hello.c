@@ -15,9 +15,58 @@ struct last_hello {
     bool older; /* that process runs on an older copy of its data directory */
 };
 
-void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_id)
+static uint64_t known_start(const struct peers *peers, uint64_t id, unsigned loop)
 {
-    const struct last_hello *greeter = greeter_id ? map_get(&peers->last_hellos, greeter_id) : NULL;
+    const uint64_t *start = map_get(&peers->starts, peer_key(id, loop));
+
+    return start ? *start : 0;
+}
+
+/* Of two processes with the same count the first is remembered: the second runs on a copy. */
+static void remember_start(struct peers *peers, uint64_t id, unsigned loop, uint64_t start)
+{
+    uint64_t *known = map_get(&peers->starts, peer_key(id, loop));
+
+    if (start / INCARNATION_STEP <= known_start(peers, id, loop) / INCARNATION_STEP)
+        return;
+    if (!known) {
+        known = mem_alloc(sizeof(*known));
+        map_set(&peers->starts, peer_key(id, loop), known);
+    }
+    *known = start;
+}
+
+void peers_save_starts(const struct peers *peers, struct buffer *buffer)
+{
+    const struct layout *layout = peers->cluster->layout;
+
+    for (unsigned i = 0; layout && i < layout->member_count; i++) {
+        for (unsigned loop = 0; !layout->members[i].removed && loop < LOOPS_MAX; loop++) {
+            const uint64_t start = known_start(peers, layout->members[i].id, loop);
+
+            if (start == 0)
+                continue;
+            buffer_append_u64(buffer, layout->members[i].id);
+            buffer_append_u8(buffer, (uint8_t)loop);
+            buffer_append_u64(buffer, start);
+        }
+    }
+}
+
+void peers_load_starts(struct peers *peers, struct bytes saved)
+{
+    for (struct reader reader = {.rest = saved}; reader.rest.size > 0 && !reader.failed;) {
+        const uint64_t id = reader_u64(&reader);
+        const unsigned loop = reader_u8(&reader);
+
+        remember_start(peers, id, loop, reader_u64(&reader));
+    }
+}
+
+void hello_send(struct peers *peers, const struct link *link, const struct message *greeting)
+{
+    const struct last_hello *greeter =
+        greeting ? map_get(&peers->last_hellos, greeting->node_id) : NULL;
     struct message hello = {
         .kind = MESSAGE_HELLO,
         .features =
@@ -27,6 +76,9 @@ void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_i
         .version_max = LINK_VERSION,
         .node_id = peers->env->config.node_id,
         .incarnation = peers->env->incarnation,
+        .start = peers->env->start,
+        .known_start = greeting ? known_start(peers, greeting->node_id, greeting->loop)
+                                : known_start(peers, link->lane->peer->id, link->lane->peer->loop),
         .store_id = peers->env->store_id,
         .name = bytes_of_string(peers->env->config.name),
         .cluster = bytes_of_string(peers->env->config.cluster_name),
@@ -206,12 +258,14 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
 
 /* Each start raises the incarnation by INCARNATION_STEP. If it has not risen, the node runs on a
  * restored data directory and lacks writes that it acknowledged. */
-void hello_remember(struct peers *peers, const struct message *hello)
+void hello_remember(struct peers *peers, const struct link *link, const struct message *hello)
 {
     const struct cluster_member *member = cluster_find(peers->cluster, hello->node_id);
     struct last_hello *last = map_get(&peers->last_hellos, hello->node_id);
 
     assert(hello->node_id != peers->env->config.node_id);
+    if (link->lane) /* the peer has had this loop's hello, so it has counted its start */
+        remember_start(peers, hello->node_id, hello->loop, hello->start);
     if (!member || (last && last->incarnation == hello->incarnation))
         return;
     if (!last) {

@@ -134,7 +134,7 @@ void peers_link_up(struct peers *peers, const struct event *event)
         return;
     lane->link = link->id;
     lane->dialling = false;
-    hello_send(peers, link, 0);
+    hello_send(peers, link, NULL);
 }
 
 static void report_refusal(struct peers *peers, const struct address *address, struct bytes why)
@@ -250,13 +250,13 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
     link->node_id = message->node_id;
     link->of_member = cluster_listens_to(peers->cluster, link->node_id);
     link->features = message->features;
-    hello_remember(peers, message);
+    hello_remember(peers, link, message);
     if (message->features & MESSAGE_FEATURE_AES)
         effects_signal(peers->env->effects, EFFECT_LINK_AES, link->id);
     peers_queue(peers,
                 (struct arrival){.kind = ARRIVAL_GREETED, .link = link->id, .message = message});
     if (!link->lane) {
-        hello_send(peers, link, message->node_id);
+        hello_send(peers, link, message);
         return;
     }
     peers->reached = true;

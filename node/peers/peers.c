@@ -79,4 +79,5 @@ void peers_fini(struct peers *peers)
     map_free_values(&peers->table);
     map_free_values(&peers->links);
     map_free_values(&peers->last_hellos);
+    map_free_values(&peers->starts);
 }

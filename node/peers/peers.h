@@ -145,6 +145,7 @@ struct peers {
     struct member_peers *by_member; /* by index in the layout */
     struct map links;               /* the driver's number: struct link */
     struct map last_hellos;         /* by node id */
+    struct map starts;              /* peer_key: uint64_t, the latest start of that loop */
     uint64_t link_refused_log_ms;   /* not before */
 
     struct call **calls; /* by slot */
@@ -233,6 +234,11 @@ struct effect *peers_send(struct peers *peers, uint64_t link, const struct messa
                           struct after after);
 /* False: the last ping is too recent or unanswered, or there is no link. */
 bool lane_ping(struct peers *peers, struct lane *lane, uint32_t flags);
+
+/* --- the members' latest starts, for store/state --- */
+
+void peers_save_starts(const struct peers *peers, struct buffer *buffer);
+void peers_load_starts(struct peers *peers, struct bytes saved);
 
 /* --- for the files at the top of node/ --- */
 

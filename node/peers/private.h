@@ -41,12 +41,12 @@ void lane_dial(struct peers *peers, struct lane *lane);
 void lane_close(struct peers *peers, struct lane *lane); /* its calls are lost */
 void links_check_hellos(struct peers *peers);
 
-/* hello.c. `greeter_id`: the node whose hello this answers, or 0. */
-void hello_send(struct peers *peers, const struct link *link, uint64_t greeter_id);
+/* hello.c. `greeting`: the hello that this one answers, or NULL. */
+void hello_send(struct peers *peers, const struct link *link, const struct message *greeting);
 /* False: `ret_why` names the field that differs, and both values. */
 MUST_CHECK bool hello_check(const struct peers *peers, const struct link *link,
                             const struct message *hello, char ret_why[static LINK_REFUSAL_SIZE]);
-void hello_remember(struct peers *peers, const struct message *hello);
+void hello_remember(struct peers *peers, const struct link *link, const struct message *hello);
 
 /* clocks.c. `answer`: a hello or pong, to a message that was sent at `asked_ms`. */
 void peer_clock_sample(struct peers *peers, struct peer *peer, const struct message *answer,

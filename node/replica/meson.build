@@ -14,6 +14,7 @@ replica_lib = static_library('replica',
   'records.c',
   'replica.c',
   'serve.c',
+  'trust.c',
   'votes.c',
   'write.c',
   dependencies: [peers_dep])

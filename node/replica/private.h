@@ -56,6 +56,12 @@ void damaged_names_fini(struct damaged_names *names);
 void horizon_enter_epoch(struct replica *replica);
 void horizon_tick(struct replica *replica);
 
+/* trust.c */
+struct store_file;
+void trust_load(struct replica *replica, const struct store_file *file);
+void trust_begin(struct replica *replica);
+void trust_tick(struct replica *replica);
+
 /* late_retries.c */
 void late_retries_enter_epoch(struct replica *replica);
 

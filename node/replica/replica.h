@@ -72,6 +72,15 @@ struct horizon {
     uint64_t entered[4]; /* marks of the log, by the epoch's number */
 };
 
+/* Why partitions must be compared before they vote on registers. A later one is graver. */
+enum doubt { DOUBT_NONE, DOUBT_EARLIER, DOUBT_CRASHED, DOUBT_COPIED, DOUBT_OLDER, DOUBT_LOST };
+
+struct trust {
+    enum doubt doubt; /* never DOUBT_LOST: `catching_up` says that */
+    uint64_t starts;  /* as in store/state */
+    bool objected;    /* a member knew a later start than this one */
+};
+
 /* When this loop last agreed to purge a key. */
 struct purge_times {
     uint32_t *slots_s;        /* monotonic seconds, by the last bits of the position; 0: never */
@@ -144,6 +153,7 @@ struct replica {
     uint64_t recovery_write;
     uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
 
+    struct trust trust;
     struct horizon horizon;
     struct purge_times purge_times; /* late_retries.c */
 
@@ -315,6 +325,13 @@ void votes_told_older(struct replica *replica, struct bytes peer_name);
 /* Whether reads may switch to the new owners as far as this loop is concerned. */
 bool votes_copied(const struct replica *replica);
 void votes_tick(struct replica *replica);
+
+/* --- trust after a start --- */
+
+void trust_greeted(struct replica *replica, const struct message *hello);
+/* How many partitions do not vote on registers yet, and why. */
+unsigned trust_waiting(const struct replica *replica, enum doubt *ret_why);
+const char *trust_explain(enum doubt doubt); /* the cause and the remedy; "" for DOUBT_NONE */
 
 /* --- for the files at the top of node/ --- */
 

@@ -16,6 +16,7 @@ void replica_save_state(struct replica *replica, bool clean)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0}, epoch = {0};
+    CLEANUP(buffer_fini) struct buffer peer_starts = {0};
     struct store_status status = {.log_end = replica->log_end};
     struct store_file file = {.store_id = replica->env->store_id,
                               .incarnation = replica->env->incarnation,
@@ -33,6 +34,10 @@ void replica_save_state(struct replica *replica, bool clean)
     file.horizon = replica->horizon.epoch;
     file.entered_wall_ms = replica->purge_times.entered_wall_ms;
     file.log_end = status.log_end;
+    file.trusted = replica->trust.doubt == DOUBT_NONE;
+    file.starts = replica->trust.starts;
+    peers_save_starts(replica->peers, &peer_starts);
+    file.peer_starts = buffer_bytes(&peer_starts);
     if (replica->has_served && replica->cluster->layout) {
         layout_encode(replica->cluster->epoch->from, &layout);
         epoch_encode(replica->cluster->epoch, &epoch);
@@ -168,6 +173,7 @@ static int load_state(struct replica *replica, char *ret_error)
     replica->machine_crashed =
         !file.clean && strcmp(file.boot_id, replica->env->config.boot_id) != 0;
     replica->crash_unnoted = replica->machine_crashed;
+    trust_load(replica, &file);
     return 0;
 }
 
@@ -199,6 +205,7 @@ void history_begin(struct replica *replica, const struct note *note)
 
     if (!replica->has_state && note->store_id)
         replica->env->store_id = note->store_id;
+    trust_begin(replica);
     votes_check(replica);
     if (!replica->env->config.format_file.data)
         persist_format(replica);

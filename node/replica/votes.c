@@ -61,9 +61,17 @@ bool replica_votes(const struct replica *replica, const struct store_key *key)
                                      repair_votes(replica->repair, key->partition));
 }
 
+/* With one copy of each key there is no other owner to compare with. */
 bool replica_votes_on_registers(const struct replica *replica, const struct store_key *key)
 {
-    return replica_votes(replica, key);
+    const struct epoch *epoch = replica->cluster->epoch;
+
+    if (!replica_votes(replica, key))
+        return false;
+    if (replica->repair)
+        return repair_trusts(replica->repair, key->partition, replica->synced);
+    return replica->trust.doubt == DOUBT_NONE ||
+           (epoch && epoch->from->owner_count == 1 && epoch->to->owner_count == 1);
 }
 
 /* A loop without room cannot finish a recovery, and the change may be what makes room. Its old
@@ -119,6 +127,7 @@ void votes_start(struct replica *replica)
                                          .source = store_tree_source(replica->store),
                                          .budget = &replica->env->budget,
                                          .good_copies = replica->good_copies,
+                                         .appended = &replica->appended,
                                          .seed = prng_next(&replica->env->prng)};
 
     assert(replica->open);
@@ -130,6 +139,10 @@ void votes_start(struct replica *replica)
         votes_note(replica, (struct repair_event){.kind = REPAIR_LOST_ALL});
     else if (replica->has_state)
         votes_note(replica, (struct repair_event){.kind = REPAIR_AWAY});
+    if (!former && replica->trust.doubt != DOUBT_NONE)
+        votes_note(replica, (struct repair_event){.kind = REPAIR_DOUBT});
+    if (repair_doubted(replica->repair) > 0)
+        replica->trust.doubt = MAX(replica->trust.doubt, (enum doubt)DOUBT_EARLIER);
     markers_check_partitions(replica);
 }
 
@@ -222,6 +235,7 @@ void votes_tick(struct replica *replica)
     assert(replica->repair);
     mark_lost_keys(replica);
     horizon_tick(replica);
+    trust_tick(replica);
     if (!replica->catching_up || !repair_all_vote(replica->repair) ||
         store_purge_source(replica->store).waiting(replica->store, PURGE_UNCONFIRMED) > 0)
         return;

@@ -56,6 +56,7 @@ uint64_t loops_purge_waiting_ms(const struct node *node, const struct loop_statu
 static void observe_store(const struct node *node, struct loop_status *status)
 {
     struct store_status store;
+    enum doubt doubt;
 
     if (!node->replica.store)
         return;
@@ -76,6 +77,8 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->hint_bytes = store.hint_bytes;
     status->space_limit = store_space_limit(node->replica.store);
     status->memory_bytes = replica_memory(&node->replica);
+    status->doubted = trust_waiting(&node->replica, &doubt);
+    status->doubt = doubt;
 }
 
 void loops_own_status(const struct node *node, struct loop_status *status)

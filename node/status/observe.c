@@ -153,6 +153,26 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
     return !*why;
 }
 
+/* While a member is away the comparison may never end, and must not hold up a rolling restart. */
+static bool registers_vote_soon(const struct node *node)
+{
+    const struct layout *layout = node->cluster.layout;
+    enum doubt why;
+
+    if (trust_waiting(&node->replica, &why) == 0)
+        return false;
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const struct cluster_member *member = cluster_find(&node->cluster, layout->members[i].id);
+        const struct peer *peer = peer_of(&node->peers, layout->members[i].id);
+
+        if (!layout->members[i].removed &&
+            (!member || member->state != GOSSIP_ALIVE ||
+             (peer_usable(peer) && !peer_serves(peer, MESSAGE_EXCHANGE))))
+            return false;
+    }
+    return true;
+}
+
 /* A loop whose partitions have no other owner can fetch nothing, so it does not count as behind. */
 const char *node_lacks(const struct node *node)
 {
@@ -166,6 +186,8 @@ const char *node_lacks(const struct node *node)
         return "it is a new member, and still copies its data; `shoal status --wait` follows that";
     if (own->report.of[REPORT_BEHIND] > 0 && own->compared_ms != UINT64_MAX)
         return "it is behind the other owners; `shoal repair --wait` follows that";
+    if (registers_vote_soon(node))
+        return "it does not vote on registers yet; `shoal status` says why";
     return NULL;
 }
 

@@ -29,6 +29,8 @@
  * - `damaged_keys`: their `bucket` and `key`, and `register: true` for a register; up to 32 or 2
  * KiB for each loop. The admin port shows none.
  * - `catching_up`: nil, or why it refills its store.
+ * - `register_partitions_waiting`, `registers_wait`: how many of its partitions do not vote on
+ *   registers yet; nil, or the cause and the remedy.
  * - `partitions_degraded`, `partitions_below_quorum`: partitions of the cluster in which not all
  *   owners, or no majority, are reachable, have a working disk and are not behind.
  * - `disk_failed`, `disk_full`: it forwards all writes; it forwards puts and takes deletes.

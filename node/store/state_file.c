@@ -84,6 +84,10 @@ void store_file_encode(const struct store_file *file, struct buffer *buffer)
     buffer_append_u64(buffer, file->horizon);
     buffer_append_u64(buffer, file->entered_wall_ms);
     buffer_append_u64(buffer, file->outdated_below);
+    buffer_append_u8(buffer, file->trusted);
+    buffer_append_u64(buffer, file->starts);
+    buffer_append_u32(buffer, (uint32_t)file->peer_starts.size);
+    buffer_append(buffer, file->peer_starts.data, file->peer_starts.size);
 }
 
 int store_file_decode(struct bytes bytes, struct store_file *ret_file)
@@ -121,6 +125,11 @@ int store_file_decode(struct bytes bytes, struct store_file *ret_file)
         file.entered_wall_ms = reader_u64(&reader);
     if (reader.rest.size > 0)
         file.outdated_below = reader_u64(&reader);
+    if (reader.rest.size > 0) {
+        file.trusted = reader_u8(&reader);
+        file.starts = reader_u64(&reader);
+        file.peer_starts = reader_bytes(&reader, reader_u32(&reader));
+    }
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STORE_FILE_E_CUT;
     if (boot.size > 0)

@@ -25,6 +25,9 @@ struct store_file {
     bool recovered; /* it was compared with all other owners: the layout need not name its id */
     struct bytes layout; /* encoded: under which the node served from this store; empty: none */
     struct bytes epoch;  /* encoded: the last one that the loop confirmed; empty: none */
+    bool trusted;        /* no start since the last comparison may have been a restore */
+    uint64_t starts;     /* those in which the loop met a member */
+    struct bytes peer_starts; /* as peers_save_starts encodes them */
     char boot_id[STORE_BOOT_SIZE];
 };
 

@@ -41,7 +41,9 @@
     ROW(30, credit, U32, 0, UINT32_MAX)                                                            \
     ROW(31, pause_ms, U32, 0, 60000)                                                               \
     ROW(32, predecessor, U64, 0, UINT64_MAX)                                                       \
-    ROW(33, epoch, U64, 0, UINT64_MAX)
+    ROW(33, epoch, U64, 0, UINT64_MAX)                                                             \
+    ROW(34, start, U64, 0, UINT64_C(1) << 62)                                                      \
+    ROW(35, known_start, U64, 0, UINT64_C(1) << 62)
 
 #define FIELD_NUMBER(key, member, type, min, max) FIELD_##member = (key),
 enum field { FIELD_TABLE(FIELD_NUMBER) FIELD_END };
@@ -80,7 +82,8 @@ static const struct {
     [MESSAGE_HELLO] = {F(version_min) | F(version_max) | F(node_id) | F(name) | F(cluster) |
                            F(partitions) | F(n_max) | F(store_id) | F(incarnation),
                        F(features) | F(purge_round) | F(expect) | F(cluster_id) | F(flags) |
-                           F(loop) | F(loops) | F(clock_ms) | F(wall_ms)},
+                           F(loop) | F(loops) | F(clock_ms) | F(wall_ms) | F(start) |
+                           F(known_start)},
     [MESSAGE_REFUSED] = {F(text), 0},
     MESSAGE_TABLE(ROW_FIELDS)};
 

@@ -176,6 +176,8 @@ struct message {
     uint32_t version_min, version_max;
     uint64_t features;
     uint64_t node_id, incarnation, purge_round;
+    uint64_t start,
+        known_start; /* of the sending loop; the receiver's latest, as far as is known */
     struct bytes name, cluster;
     uint32_t partitions, n_max;
     struct bytes expect;  /* sorted names, each ended by '\n'; empty: none */

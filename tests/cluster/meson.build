@@ -46,6 +46,7 @@ cluster_tests = {
   'python_client': 'the Python client keeps the rules',
   'python_places': 'the Python client works wherever programs call it',
   'released': 'data of released versions opens whole',
+  'register_restarts': 'registers tell a restart from a restore',
   'repair_view': 'operators see and demand repair',
   'requests': 'requests keep their promises',
   'room': 'members change within the room on their disks',

@@ -51,6 +51,7 @@ struct config_arguments {
     const char *argument;
     const char *config_file; /* NULL: none */
     struct auth_file_order token;
+    bool trust_store; /* no setting, so that no file or variable makes it permanent */
 };
 
 /* Fills in the defaults; `host_name` is the default of `name`. */

@@ -272,15 +272,11 @@ static const struct {
     enum config_action action;
     bool has_argument;
 } actions[] = {
-    {"help", ACTION_HELP, false},
-    {"version", ACTION_VERSION, false},
-    {"make_key", ACTION_MAKE_KEY, true},
-    {"print_config", ACTION_PRINT_CONFIG, false},
-    {"check", ACTION_CHECK, true},
-    {"config", ACTION_RUN, true},
-    {"make_token", ACTION_MAKE_TOKEN, true},
-    {"allow", ACTION_RUN, true},
-    {"bucket", ACTION_RUN, true},
+    {"help", ACTION_HELP, false},        {"version", ACTION_VERSION, false},
+    {"make_key", ACTION_MAKE_KEY, true}, {"print_config", ACTION_PRINT_CONFIG, false},
+    {"check", ACTION_CHECK, true},       {"config", ACTION_RUN, true},
+    {"trust_store", ACTION_RUN, false},  {"make_token", ACTION_MAKE_TOKEN, true},
+    {"allow", ACTION_RUN, true},         {"bucket", ACTION_RUN, true},
 };
 
 /* One flag and its value, wherever that is. */
@@ -393,6 +389,8 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
             continue;
         if (strcmp(flag.key, "config") == 0) {
             read.config_file = flag.value;
+        } else if (strcmp(flag.key, "trust_store") == 0) {
+            read.trust_store = true;
         } else if (strcmp(flag.key, "allow") == 0) {
             read.token.allow = flag.value;
         } else if (strcmp(flag.key, "bucket") == 0) {

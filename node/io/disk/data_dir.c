@@ -2,6 +2,7 @@
 #include "node/io/disk/data_dir.h"
 
 #include "node/io/clock.h"
+#include "node/io/disk/originals.h"
 #include "node/io/disk/segment_pool.h"
 #include "node/io/disk/store_places.h"
 #include "node/io/disk/store_switch.h"
@@ -189,10 +190,12 @@ static int write_all(int fd, struct bytes bytes)
     return 0;
 }
 
-static int write_synced(int fd, struct bytes bytes)
+static int write_synced(int fd, struct bytes bytes, bool marked)
 {
     int r = write_all(fd, bytes);
 
+    if (marked)
+        originals_mark(fd);
     if (r == 0 && fsync(fd) < 0)
         r = -errno;
     if (close(fd) < 0 && r == 0)
@@ -230,7 +233,7 @@ static int replace(struct data_dir *data, enum node_file file, struct bytes byte
     fd = openat(directory, fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    r = write_synced(fd, bytes);
+    r = write_synced(fd, bytes, file == NODE_FILE_STATE);
     if (r < 0)
         return r;
     if (renameat(directory, fresh, directory, data_dir_file_name(file)) < 0 || fsync(directory) < 0)
@@ -279,7 +282,7 @@ int secret_file_create(int directory, const char *path, struct bytes bytes)
     fd = openat(directory, fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0400);
     if (fd < 0)
         return -errno;
-    r = write_synced(fd, bytes);
+    r = write_synced(fd, bytes, false);
     if (r == 0 && linkat(directory, fresh, directory, path, 0) < 0)
         r = -errno;
     (void)unlinkat(directory, fresh, 0);

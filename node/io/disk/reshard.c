@@ -262,6 +262,8 @@ static int write_files(const struct resharding *resharding, struct target *targe
     store_status(target->store, &status);
     file.log_end = status.log_end;
     file.loops = resharding->options->to;
+    file.trusted = false; /* the new files would hide that the old ones were copies */
+    file.peer_starts = bytes_of(NULL, 0);
     file.layout = buffer_bytes(&resharding->layout);
     file.epoch = buffer_bytes(&resharding->epoch);
     store_file_encode(&file, &state);

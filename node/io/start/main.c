@@ -131,6 +131,7 @@ static int act(const struct config_arguments *arguments, struct config *config)
         return print_config(config);
     if (config_check(config, error) != 0)
         return fail(error);
+    config->node.trust_store = arguments->trust_store;
     log_start((enum log_level)config->node.log_level);
     log_warnings(&config->warnings);
     do

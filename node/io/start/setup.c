@@ -4,6 +4,7 @@
 #include "node/io/admin/snapshots.h"
 #include "node/io/clock.h"
 #include "node/io/config/auth_file.h"
+#include "node/io/disk/originals.h"
 #include "node/io/disk/reshard.h"
 #include "node/io/disk/segments.h"
 #include "node/io/disk/store_parts.h"
@@ -182,6 +183,9 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
         return node_refuse(ret_error, "%s/store cannot be listed: %s", setup->data.path,
                            strerror(-r));
     }
+    node->state_copied = originals_state_copied(store->data.store);
+    node->log_copied =
+        originals_log_copied(store->data.store, store->segments, node->segment_count);
     r = sync_store(store, node, ret_error);
     if (r == 0 && node->state_file.data && node->state_file.size == 0)
         r = remake_state(store, node, ret_error);

@@ -174,6 +174,7 @@ bool driver_replace(struct driver *driver, struct driver_part *part, const struc
         prng_chance(&driver->prng, knobs->sync_fails_per_million))
         return false;
     disk_replace(&part->disk, (enum node_file)effect->file, bytes);
+    part->state_copied &= effect->file != NODE_FILE_STATE;
     return true;
 }
 

@@ -68,6 +68,7 @@ struct driver_part {
     struct machine *machine;
     unsigned number; /* MACHINE_CONTROL, or MACHINE_LOOP + the loop's */
     struct disk disk;
+    bool state_copied; /* store/state was restored, and not written since */
 
     /* the process; all of it ends with it */
     struct control *control; /* of MACHINE_CONTROL; NULL: none runs */
@@ -104,6 +105,7 @@ struct machine {
     const char *name;
     uint8_t host;                 /* its address is 10.0.0.host; 0: none */
     bool joins;                   /* the setting `join` */
+    bool trust_store;             /* --trust-store, for the next start */
     bool retired;                 /* it is not started again */
     unsigned seeds[DRIVER_NODES]; /* machines; their names are resolved when it starts */
     unsigned key_step;            /* of key rotation: what its key file holds (driver/keys.c) */
@@ -235,6 +237,8 @@ void driver_move(struct driver *driver, unsigned index);
 void driver_clone(struct driver *driver, unsigned index);
 /* Puts the copy that driver_clone made back: all of it, or only the store. No process. */
 void driver_restore(struct driver *driver, unsigned index, bool whole);
+/* The same, as the rollback of a disk snapshot: the files do not show that they are copies. */
+void driver_roll_back(struct driver *driver, unsigned index, bool whole);
 void driver_damage(struct driver *driver, unsigned index); /* one place in its store; no process */
 void driver_freeze(struct driver *driver, unsigned index, uint64_t until_us);
 /* As driver_freeze, but CLOCK_MONOTONIC and the timers stand still, too. In a virtual machine that

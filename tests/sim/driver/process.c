@@ -70,6 +70,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
             machine->index % DRIVER_NODES < driver->config.nodes ? driver->config.nodes : 0,
         .join = machine->joins,
         .has_seeds = true,
+        .trust_store = machine->trust_store,
         .siblings_max = driver->config.siblings_max,
         .epoch_ms = driver->config.epoch_ms,
         .purge_delay_ms = driver->config.purge_delay_ms,
@@ -118,6 +119,7 @@ static int make_part(struct driver *driver, struct driver_part *part, struct nod
                          part->changes);
     config->format_file = disk_small(&part->disk, NODE_FILE_FORMAT);
     config->state_file = disk_small(&part->disk, NODE_FILE_STATE);
+    config->state_copied = part->state_copied;
     config->segment_count = disk_segments(&part->disk, segments);
     config->segments = segments;
     r = node_new(config, &part->node, ret_error);
@@ -168,6 +170,7 @@ void driver_start(struct driver *driver, unsigned index)
     set_outdated_stores_aside(driver, machine);
     machine->memory_max = machine->knobs.memory_max;
     configure(driver, machine, &config);
+    machine->trust_store = false;
     machine->running = true;
     for (unsigned i = 0; i < part_count(machine) && r == 0; i++)
         r = make_part(driver, &machine->parts[i], &config, error);
@@ -278,11 +281,13 @@ void driver_clone(struct driver *driver, unsigned index)
     clone->loops = original->loops;
     clone->knobs = original->knobs;
     clone->key_step = original->key_step;
-    for (unsigned i = 0; i < DRIVER_PARTS_MAX; i++)
+    for (unsigned i = 0; i < DRIVER_PARTS_MAX; i++) {
         disk_copy(&clone->parts[i].disk, &original->parts[i].disk);
+        clone->parts[i].state_copied = true;
+    }
 }
 
-void driver_restore(struct driver *driver, unsigned index, bool whole)
+void driver_roll_back(struct driver *driver, unsigned index, bool whole)
 {
     const struct machine *backup = &driver->machines[DRIVER_NODES + index];
     struct machine *machine = &driver->machines[index];
@@ -295,6 +300,13 @@ void driver_restore(struct driver *driver, unsigned index, bool whole)
     }
     machine->store_harmed = true;
     driver->hooks.lost(driver->hooks.context, index, true, 1);
+}
+
+void driver_restore(struct driver *driver, unsigned index, bool whole)
+{
+    driver_roll_back(driver, index, whole);
+    for (unsigned i = MACHINE_LOOP; i < DRIVER_PARTS_MAX; i++)
+        driver->machines[index].parts[i].state_copied = true;
 }
 
 void driver_damage(struct driver *driver, unsigned index)

@@ -192,6 +192,8 @@ static void write_files(struct resharding *resharding, struct target *target)
 
     store_status(target->store, &status);
     file.purged_below = file.outdated_below = 0;
+    file.trusted = false;
+    file.peer_starts = bytes_of(NULL, 0);
     file.log_end = status.log_end;
     write_format(resharding, disk);
     store_file_encode(&file, &state);

@@ -302,7 +302,7 @@ static void test_a_loop_that_stops_before_it_begins_does_not_say_that_it_has(voi
 
 static void test_a_state_that_does_not_say_how_far_the_log_is_synced_is_read(void **state)
 {
-    const size_t news = sizeof(struct store_log_end) + 2 * sizeof(uint32_t) + 34; /* and the rest */
+    const size_t news = sizeof(struct store_log_end) + 3 * sizeof(uint32_t) + 43; /* and the rest */
     const struct store_file file = {.incarnation = 7, .log_end = {.segment = 3, .offset = 4096}};
     struct store_file read;
 

@@ -44,6 +44,11 @@ static void print_alarms(const json_t *status, const json_t *layout)
     }
     if (catching_up[0])
         printf("  catching up    %s\n", catching_up);
+    if (json_get_number(status, "register_partitions_waiting")) {
+        printf("  registers      %lld partitions do not vote yet: %s\n",
+               json_get_number(status, "register_partitions_waiting"),
+               json_get_string(status, "registers_wait"));
+    }
     if (json_get_number(status, "partitions_degraded"))
         printf("  degraded       %lld partitions have an owner that is unreachable or behind\n",
                json_get_number(status, "partitions_degraded"));

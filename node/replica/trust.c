@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Whether a start may be a restore. An owner that has gone back to a backup and one that lags would
+ * be a majority without a write that was acknowledged. So a store in doubt votes on registers only
+ * where it was compared with all other owners. repair/README.md lists the evidence. */
+#include "node/replica/private.h"
+#include "node/store/state_file.h"
+
+static enum doubt doubt_at_start(const struct node_config *config, const struct store_file *file)
+{
+    if (!file->trusted)
+        return DOUBT_EARLIER;
+    if (config->state_copied || (!file->clean && config->log_copied))
+        return DOUBT_COPIED;
+    /* A snapshot of a running node's disk looks like a power loss. */
+    if (!file->clean && (!config->boot_id[0] || strcmp(file->boot_id, config->boot_id) != 0))
+        return DOUBT_CRASHED;
+    return DOUBT_NONE;
+}
+
+void trust_load(struct replica *replica, const struct store_file *file)
+{
+    assert(!replica->repair);
+    replica->trust.starts = file->starts;
+    if (!replica->env->config.trust_store)
+        replica->trust.doubt = doubt_at_start(&replica->env->config, file);
+    peers_load_starts(replica->peers, file->peer_starts);
+}
+
+/* The low bits tell processes apart that began with the same count. */
+void trust_begin(struct replica *replica)
+{
+    struct env *env = replica->env;
+
+    assert(env->incarnation != 0);
+    env->start =
+        (replica->trust.starts + 1) * INCARNATION_STEP + env->incarnation % INCARNATION_STEP;
+    if (env->config.trust_store && env->config.loop == 0) {
+        effects_log(env->effects, LOG_WARNING,
+                    "store-trusted hint=\"if this store is a restored copy, registers can lose "
+                    "writes; leave --trust-store out at the next start\"");
+    }
+}
+
+static void doubt_all(struct replica *replica)
+{
+    replica->trust.doubt = DOUBT_OLDER;
+    replica->vote_losses++;
+    votes_note(replica, (struct repair_event){.kind = REPAIR_DOUBT});
+}
+
+/* A start counts only once a member could object to it. Otherwise a restored store would outrun
+ * the members' memory by restarting. The count and the objection are stored together. */
+void trust_greeted(struct replica *replica, const struct message *hello)
+{
+    const struct env *env = replica->env;
+    const uint64_t own = env->start / INCARNATION_STEP;
+    const uint64_t known = hello->known_start / INCARNATION_STEP;
+    const bool objects = known >= own && hello->known_start != env->start &&
+                         !replica->trust.objected && !env->config.trust_store;
+
+    if (env->phase == NODE_STOPPED || cluster_is_stray(replica->cluster, hello->node_id) ||
+        (!objects && replica->trust.starts >= MAX(own, known)))
+        return;
+    replica->trust.starts = MAX(replica->trust.starts, MAX(own, known));
+    replica->trust.objected |= objects;
+    if (objects && replica->trust.doubt == DOUBT_NONE)
+        doubt_all(replica);
+    replica_save_state(replica, false);
+}
+
+/* A restored node may enter later epochs before it has compared anything. So the doubt lasts until
+ * the loop has partitions, and has copied those that are new. */
+void trust_tick(struct replica *replica)
+{
+    if (replica->trust.doubt == DOUBT_NONE || !repair_trusts_all(replica->repair, replica->synced))
+        return;
+    replica->trust.doubt = DOUBT_NONE;
+    replica_save_state(replica, false);
+}
+
+unsigned trust_waiting(const struct replica *replica, enum doubt *ret_why)
+{
+    const struct cluster *cluster = replica->cluster;
+    const bool is_asked = replica->repair && cluster->layout->members[cluster->self_member].weight;
+    const unsigned count = is_asked ? repair_doubted(replica->repair) : 0;
+
+    *ret_why = count == 0 ? DOUBT_NONE : replica->catching_up ? DOUBT_LOST : replica->trust.doubt;
+    return count;
+}
+
+#define COMPARE                                                                                    \
+    "; a partition votes when it was compared with all its other owners, so start those or "       \
+    "remove them"
+#define OR_TRUST "; if the store was not restored, `shoald --trust-store` skips that"
+
+const char *trust_explain(enum doubt doubt)
+{
+    static const char *const texts[] = {
+        [DOUBT_NONE] = "",
+        [DOUBT_EARLIER] = "the store was not compared since an upgrade, a change of loops or of "
+                          "owners, or a doubtful start" COMPARE OR_TRUST,
+        [DOUBT_CRASHED] = "the machine went down without a clean stop, or its disk is a "
+                          "snapshot" COMPARE OR_TRUST,
+        [DOUBT_COPIED] = "the store's files are copies" COMPARE OR_TRUST,
+        [DOUBT_OLDER] = "a member knew a later start of this node" COMPARE OR_TRUST,
+        [DOUBT_LOST] = "the store is new or has lost data" COMPARE,
+    };
+
+    assert(doubt < ARRAY_SIZE(texts));
+    return texts[doubt];
+}
