@@ -34,9 +34,12 @@ def c_files():
     return sorted(str(path.relative_to(ROOT)) for path in files)
 
 
-def check_format(path):
-    result = run(['clang-format-14', '--dry-run', '-Werror', path])
-    return result.returncode == 0, f'{path}: differs from what clang-format-14 -i makes of it'
+def misformatted(files: list[str]) -> list[str]:
+    """Starting clang-format takes longer than a file does, so only a failed list is split."""
+    if run(['clang-format-14', '--dry-run', '-Werror', *files]).returncode == 0:
+        return []
+    half = len(files) // 2
+    return misformatted(files[:half]) + misformatted(files[half:]) if half else files
 
 
 def script_checks() -> list[list[str]]:
@@ -100,25 +103,28 @@ def changed_files():
 def main():
     build = pathlib.Path(sys.argv[1]).resolve()
     (build / 'lint').mkdir(exist_ok=True)
+    os.environ.setdefault('GLIBC_TUNABLES', 'glibc.malloc.hugetlb=1')  # huge pages speed up the analyser
     files = c_files()
     commands = compile_commands(build)
     # A file that nothing compiles is found out here too: it is not linted, so it is reported.
     forgotten = [path for path in files if path.endswith('.c') and path not in commands]
     linted = set(commands) & (changed_files() if '--changed' in sys.argv else set(files))
+    unformatted = misformatted(files)
 
-    failed = len(forgotten)
+    failed = len(forgotten) + len(unformatted)
     for path in forgotten:
         print(f'{path}: no meson.build compiles it')
+    for path in unformatted:
+        print(f'{path}: differs from what clang-format-14 -i makes of it')
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        checks = [pool.submit(check_format, path) for path in files]
-        checks += [pool.submit(check_tidy, build, path, commands[path]) for path in sorted(linted)]
+        checks = [pool.submit(check_tidy, build, path, commands[path]) for path in sorted(linted)]
         checks += [pool.submit(check_script, command) for command in script_checks()]
         for check in checks:
             good, output = check.result()
             if not good:
                 failed += 1
                 print('\n'.join(output.splitlines()[:LINES_SHOWN]))
-    print(f'{len(checks) + len(forgotten) - failed} passed, {failed} failed')
+    print(f'{len(files) + len(checks) + len(forgotten) - failed} passed, {failed} failed')
     return failed != 0
 
 

@@ -152,21 +152,21 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
     if (code ~ /(^|[^A-Za-z0-9_])goto[^A-Za-z0-9_]/) breach("goto")
 }'
 
+# Reads paths. The pattern for commands does not match itself.
+# shellcheck disable=SC2016  # An awk program.
 check_files()
 {
-    local file lines
-    while IFS= read -r file; do
-        case $file in
-        *.json | *.hex | */corpus/* | */LICENSE | deploy/.env) continue ;;
-        esac
-        head -n 3 "$file" | grep -q 'SPDX-License-Identifier: Apache-2\.0' ||
-            echo "$file:1: no SPDX line"
-        # The pattern does not match itself.
-        grep -nHE 'pkil[l]|killal[l]' "$file" | sed -E 's/^([^:]*:[0-9]+):.*/\1: ends processes by name/'
-        [[ $file == *.md ]] && continue
-        lines=$(wc -l <"$file")
-        ((lines <= 600)) || echo "$file:$lines: longer than 600 lines"
-    done
+    sed -E '/[.](json|hex)$|[/]corpus[/]|[/]LICENSE$|^deploy[/][.]env$/d' | xargs -r -d '\n' awk '
+        FNR <= 3 && /SPDX-License-Identifier: Apache-2[.]0/ { licensed[FILENAME] }
+        /pkil[l]|killal[l]/ { print FILENAME ":" FNR ": ends processes by name" }
+        { lines[FILENAME] = FNR }
+        END {
+            for (i = 1; i < ARGC; i++) {
+                file = ARGV[i]
+                if (!(file in licensed)) print file ":1: no SPDX line"
+                if (lines[file] > 600 && file !~ /[.]md$/) print file ":" lines[file] ": longer than 600 lines"
+            }
+        }'
 }
 
 # Reads paths. A label is a capital R, a hyphen and a lower-case word.
