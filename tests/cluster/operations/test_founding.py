@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node that has lost its disk forms no second cluster, and scripts need not wait for gossip."""
+import itertools
 import shutil
 import subprocess
 
+from harness.changes import command, repeating
 from harness.cluster import (SHOAL, SLOW_S, environment, free_port, refused, run, shoal, wait_until,
                              wait_whole)
 from harness.faults import Faults
@@ -94,6 +96,20 @@ def test_add_waits_for_a_node_that_starts_later(cluster):
         second = cluster.add('b', seed=first.settings['seed'], **SMALL).start()
         assert tool.wait(SLOW_S) == 0, tool.stderr.read()
     wait_whole([first, second])
+
+
+def test_writes_wait_for_a_new_member_that_is_slow_to_sync_its_first_epoch(cluster):
+    old, = cluster.start('a', n_max=1, **SMALL)
+    new = cluster.add('b', seed=f'127.0.0.1:{old.node_port}', n_max=1, **SMALL)
+    faults, keys = Faults(new), map(str, itertools.count())
+    new.start()
+    wait_until('a knows b', lambda: [each['name'] for each in old.status()['members']].count('b'))
+    faults.sync_ms = 400
+    with old.connect() as client:
+        with repeating(lambda: client.call('put', 'b', next(keys), 'v', {'timeout_ms': 20000})):
+            command(old, 'add b')
+            wait_until('b serves', lambda: new.status()['epoch'])
+            faults.sync_ms = 0
 
 
 if __name__ == '__main__':

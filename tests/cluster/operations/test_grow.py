@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Members are added, removed and replaced while clients work."""
-import itertools
 import json
 import re
 import subprocess
@@ -8,9 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from clients.test_tool_output import on_terminal
 from harness.changes import (check_members, command, filled, grow_and_shrink, move_twice, newcomers,
-                             plain_load, repeating, wait_away)
+                             plain_load, wait_away)
 from harness.cluster import SHOAL, environment, free_port, refused, run, shoal, wait_until, wait_whole
-from harness.faults import Faults
 from operations import test_loops
 from operations.test_admin import metrics
 
@@ -196,20 +194,6 @@ def test_weights_zones_holds_and_mistakes(cluster):
                          ('remove a', 'no member would be left'), ('cancel', 'no change'),
                          (f'weight {many} --plan --force', "'n0'"), (f'weight {many} x=1', 'too many')]:
         assert cause in command(node, words, code=2), words
-
-
-def test_writes_wait_for_a_new_member_that_is_slow_to_sync_its_first_epoch(cluster):
-    old, = cluster.start('a', n_max=1, **SMALL)
-    new = cluster.add('b', seed=f'127.0.0.1:{old.node_port}', n_max=1, **SMALL)
-    faults, keys = Faults(new), map(str, itertools.count())
-    new.start()
-    wait_until('a knows b', lambda: [each['name'] for each in old.status()['members']].count('b'))
-    faults.sync_ms = 400
-    with old.connect() as client:
-        with repeating(lambda: client.call('put', 'b', next(keys), 'v', {'timeout_ms': 20000})):
-            command(old, 'add b')
-            wait_until('b serves', lambda: new.status()['epoch'])
-            faults.sync_ms = 0
 
 
 def test_libshoal_outlives_all_its_seeds(cluster):
