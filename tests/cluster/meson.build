@@ -45,6 +45,7 @@ cluster_tests = {
   'purge': 'dead keys are purged',
   'python_client': 'the Python client keeps the rules',
   'python_places': 'the Python client works wherever programs call it',
+  'registers': 'registers answer as documented',
   'released': 'data of released versions opens whole',
   'register_restarts': 'registers tell a restart from a restore',
   'repair_view': 'operators see and demand repair',
@@ -65,7 +66,7 @@ executable('libshoal_user', 'clients/libshoal_user.c', link_with: libshoal, buil
   include_directories: include_directories('../../proto/client'), override_options: 'c_std=c99')
 # `tests/run --quick` runs these, and leaves out the suite `slow`.
 quick_tests = ['admin', 'auth', 'client_repeats', 'config', 'damage', 'founding', 'kill', 'limits',
-  'listing', 'manual', 'members', 'protocol', 'purge', 'python_client', 'released', 'requests',
+  'listing', 'manual', 'members', 'protocol', 'purge', 'python_client', 'registers', 'released', 'requests',
   'restores', 'tool', 'wipe']
 # These need the machine for themselves.
 soak_tests = {

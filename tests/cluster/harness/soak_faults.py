@@ -3,7 +3,8 @@
 keys are purged; `tests/cluster/soak` runs them.
 
 Every read is checked against what was acknowledged. After each round the load stops, and every key
-is read once from all its owners. They must agree at this first read, so read repair cannot help."""
+is read once from all its owners. They must agree at this first read, so read repair cannot help.
+Other writers share some registers, whose histories must be linearizable."""
 import collections
 import contextlib
 import dataclasses
@@ -15,6 +16,7 @@ import sys
 import threading
 import time
 
+from harness import register_history
 from harness.cluster import Client, Refused, patiently, run, wait_until, wait_whole
 from operations import test_loops
 
@@ -218,10 +220,11 @@ def newly_purged(nodes):
     return sum(PURGED.values()) - before
 
 
-def one_round(nodes, keys, seconds):
+def one_round(nodes, keys, registers, seconds):
     """Has each kind of fault at least once. Returns how many there were, and how many writes."""
     writers = [Writer(nodes, keys[number::WRITERS]) for number in range(WRITERS)]
-    for writer in writers:
+    everybody = writers + [register_history.Writer(nodes, registers.histories) for _ in range(WRITERS)]
+    for writer in everybody:
         writer.start()
     end, counts = time.monotonic() + seconds, collections.Counter()
     more = iter(lambda: random.choice(FAULTS) if time.monotonic() < end else None, None)
@@ -233,12 +236,12 @@ def one_round(nodes, keys, seconds):
         counts[fault.__name__] += 1
         print(fault.__name__, '+'.join(node.name for node in victims), end=', ', flush=True)
     last_fault = time.monotonic()
-    for writer in writers:
+    for writer in everybody:
         writer.over.set()
-    for writer in writers:
+    for writer in everybody:
         writer.join()
         assert writer.fault is None, writer.fault
-        counts['write'] += writer.acked
+    counts['write'] = sum(writer.acked for writer in writers)
     assert counts['write'] > 0
     wait_whole(nodes)
     patiently(nodes[0].call, 'hold', 600000)  # a purge would make replicas differ for a moment
@@ -246,15 +249,18 @@ def one_round(nodes, keys, seconds):
     live = check_replicas(random.choice(nodes), keys)
     print(f'all identical by {time.monotonic() - last_fault:.1f} s', flush=True)
     patiently(nodes[0].call, 'hold', 0)
-    check_purged(nodes, live)
+    counts['register write'] = registers.end_round(random.choice(nodes))
+    assert counts['register write'] > 0
+    check_purged(nodes, live + registers.LIVE)
     return counts
 
 
 def soak(cluster, seconds, key_count):
     nodes, keys = start(cluster, key_count)
+    registers = register_history.Registers(nodes[0])
     end, counts = time.monotonic() + seconds, collections.Counter()
     while time.monotonic() < end:
-        counts += one_round(nodes, keys, min(seconds, ROUND_S))
+        counts += one_round(nodes, keys, registers, min(seconds, ROUND_S))
         counts['round'] += 1
     print('#', ', '.join(f'{count} {name}s' for name, count in sorted(counts.items())))
 
