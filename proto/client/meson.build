@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 client_lib = static_library('shoal_client',
-  'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c', 'lib/outcome.c',
+  'lib/callers.c', 'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c',
+  'lib/lock/lease.c', 'lib/lock/locks.c', 'lib/outcome.c',
   'lib/page.c', 'lib/pending.c', 'lib/pick.c', 'lib/read_first.c', 'lib/refresh.c', 'lib/reply.c',
   'lib/route.c', 'lib/timing.c',
   include_directories: root, dependencies: [proto_dep, dep_msgpack],
@@ -8,7 +9,7 @@ client_lib = static_library('shoal_client',
 client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
 
 client_io_lib = static_library('shoal_client_io',
-  'io/call.c', 'io/shoal.c', 'io/socket.c',
+  'io/call.c', 'io/lock.c', 'io/shoal.c', 'io/socket.c',
   include_directories: root, dependencies: client_dep, gnu_symbol_visibility: 'hidden')
 client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: client_dep)
 
@@ -16,7 +17,7 @@ client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: clien
 libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib], link_with: proto_lib,
   dependencies: [dep_msgpack, dep_sodium], version: meson.project_version(), soversion: '0.1',
   install: true)
-install_headers('shoal.h')
+install_headers('shoal.h', 'shoal_register.h')
 meson.add_install_script('ldconfig.sh')
 libdir = get_option('prefix') / get_option('libdir')
 libshoal_a = custom_target('libshoal.a', output: 'libshoal.a',
@@ -62,4 +63,5 @@ unit_tests += {
   'proto/client/client': client_dep, 'proto/client/client_cluster': client_dep,
   'proto/client/client_repeat': client_dep, 'proto/client/client_reply': client_dep,
   'proto/client/client_route': client_dep, 'proto/client/client_tool': tool_dep,
+  'proto/client/client_lease': client_dep, 'proto/client/client_register': client_dep,
   'proto/client/client_write': client_dep}

@@ -25,7 +25,8 @@
  *         shoal_reply_fini(&seen);
  *     } while (again);
  *
- * The whole of it, with its errors, is proto/client/examples/blocking.c in the source.
+ * The whole of it, with its errors, is proto/client/examples/blocking.c in the source. For
+ * conditional writes, exact counters and locks, see shoal_register.h.
  *
  * HOW IT WORKS. A handle is told of a few nodes. It connects when there is work, learns the layout
  * from whoever answers (unless `no_routing`), and sends each request to an owner of its key:
@@ -166,7 +167,13 @@ enum shoal_method {
     SHOAL_ZONE,    /* {name: zone, ...} */
     SHOAL_CANCEL,  /* nothing */
     SHOAL_HOLD,    /* milliseconds */
-    SHOAL_PACE     /* of background work on all members: "gentle", "normal" or "fast", likewise */
+    SHOAL_PACE,    /* of background work on all members: "gentle", "normal" or "fast", likewise */
+    /* These are for struct shoal_register_request only (shoal_register.h). */
+    SHOAL_REGISTER_GET,    /* bucket, key */
+    SHOAL_REGISTER_PUT,    /* bucket, key, value */
+    SHOAL_REGISTER_DELETE, /* bucket, key */
+    SHOAL_REGISTER_TOUCH,  /* bucket, key: sets the expiry of a register that exists */
+    SHOAL_REGISTER_ADD     /* bucket, key, amount: adds to decimal digits, or to 0 if absent */
 };
 
 /* A view of bytes that belong to somebody else. */
@@ -223,6 +230,8 @@ enum shoal_option {
     SHOAL_OPTION_PLAN = 1 << 24,  /* change nothing, only answer with the plan */
     SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost; put: pass size limits */
     SHOAL_OPTION_LOST = 1 << 26,  /* remove: give the nodes up; repair: the damaged keys */
+    /* Has no member. list, drop, locate: of registers instead of plain keys. */
+    SHOAL_OPTION_REGISTERS = 1 << 27,
     /* Has no member. The read before an `overwrite` or a delete is left to the node, which saves a
      * round trip. Danger: if the request is repeated, its first attempt may arrive after the reply
      * (though within the timeout) and remove a newer value. */
@@ -360,6 +369,7 @@ struct shoal_reply {
  *     not_ready, refused                                   another node, or read the message
  *     unknown_method                                       the node is older than the library
  *     unauthorized                                         another token (shoal_config)
+ *     conflict                                             a register's condition failed
  *
  * Treat a code that you do not know as `unknown`. */
 

@@ -1,7 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The blocking calls, written with the others. */
-#include "proto/client/shoal.h"
+#include "proto/client/io/handle.h"
+
+/* Ends: every request gets a reply by its deadline. */
+static int await(struct shoal *shoal, uint64_t id, struct shoal_reply *ret_reply)
+{
+    int r = 0;
+
+    while (r == 0 && !shoal_take(shoal, id, ret_reply))
+        r = shoal_step(shoal, -1);
+    return r;
+}
 
 int shoal_call(struct shoal *shoal, const struct shoal_request *request,
                struct shoal_reply *ret_reply)
@@ -12,10 +22,7 @@ int shoal_call(struct shoal *shoal, const struct shoal_request *request,
     if (!ret_reply)
         return SHOAL_E_ARGUMENT;
     r = shoal_submit(shoal, request, &id);
-    /* Ends: every request gets a reply by its deadline. */
-    while (r == 0 && !shoal_take(shoal, id, ret_reply))
-        r = shoal_step(shoal, -1);
-    return r;
+    return r ? r : await(shoal, id, ret_reply);
 }
 
 static int call(struct shoal *shoal, struct shoal_request *request,
@@ -50,4 +57,149 @@ int shoal_delete(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_by
     struct shoal_request request = {.method = SHOAL_DELETE, .bucket = bucket, .key = key};
 
     return call(shoal, &request, options, ret_reply);
+}
+
+int shoal_register_call(struct shoal *shoal, const struct shoal_register_request *request,
+                        struct shoal_reply *ret_reply)
+{
+    uint64_t id = 0;
+    int r;
+
+    if (!ret_reply)
+        return SHOAL_E_ARGUMENT;
+    r = shoal_register_submit(shoal, request, &id);
+    return r ? r : await(shoal, id, ret_reply);
+}
+
+static int call_register(struct shoal *shoal, struct shoal_register_request *request,
+                         const struct shoal_register_options *options,
+                         struct shoal_reply *ret_reply)
+{
+    if (options)
+        request->options = *options;
+    return shoal_register_call(shoal, request, ret_reply);
+}
+
+int shoal_register_get(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+                       const struct shoal_register_options *options, struct shoal_reply *ret_reply)
+{
+    struct shoal_register_request request = {
+        .method = SHOAL_REGISTER_GET, .bucket = bucket, .key = key};
+
+    return call_register(shoal, &request, options, ret_reply);
+}
+
+int shoal_register_put(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+                       struct shoal_bytes value, const struct shoal_register_options *options,
+                       struct shoal_reply *ret_reply)
+{
+    struct shoal_register_request request = {
+        .method = SHOAL_REGISTER_PUT, .bucket = bucket, .key = key, .value = value};
+
+    return call_register(shoal, &request, options, ret_reply);
+}
+
+int shoal_register_delete(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+                          const struct shoal_register_options *options,
+                          struct shoal_reply *ret_reply)
+{
+    struct shoal_register_request request = {
+        .method = SHOAL_REGISTER_DELETE, .bucket = bucket, .key = key};
+
+    return call_register(shoal, &request, options, ret_reply);
+}
+
+int shoal_register_touch(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+                         const struct shoal_register_options *options,
+                         struct shoal_reply *ret_reply)
+{
+    struct shoal_register_request request = {
+        .method = SHOAL_REGISTER_TOUCH, .bucket = bucket, .key = key};
+
+    return call_register(shoal, &request, options, ret_reply);
+}
+
+int shoal_register_add(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+                       int64_t amount, const struct shoal_register_options *options,
+                       struct shoal_reply *ret_reply)
+{
+    struct shoal_register_request request = {
+        .method = SHOAL_REGISTER_ADD, .bucket = bucket, .key = key, .amount = amount};
+
+    return call_register(shoal, &request, options, ret_reply);
+}
+
+/* One get and at most one write. */
+static int modify_once(struct shoal *shoal, struct shoal_register_request write,
+                       shoal_modifier modifier, void *context, struct shoal_reply *ret_reply)
+{
+    const struct shoal_register_options timeout = {.timeout_ms = write.options.timeout_ms};
+    CLEANUP(shoal_reply_fini) struct shoal_reply seen = {0};
+    enum shoal_change change = SHOAL_CHANGE_NONE;
+    struct shoal_register old;
+    const int r = shoal_register_get(shoal, write.bucket, write.key, &timeout, &seen);
+
+    if (r)
+        return r;
+    old = shoal_register_of(&seen);
+    if (!seen.failed)
+        change = modifier(context, &old, &write.value);
+    if ((unsigned)change > SHOAL_CHANGE_DELETE)
+        return SHOAL_E_ARGUMENT;
+    if (change == SHOAL_CHANGE_NONE || (change == SHOAL_CHANGE_DELETE && !old.exists)) {
+        *ret_reply = seen;
+        ret_reply->may_apply = seen.failed ? 0 : -1;
+        seen.memory = NULL;
+        return 0;
+    }
+    if (change == SHOAL_CHANGE_DELETE) {
+        write.method = SHOAL_REGISTER_DELETE;
+        write.value = shoal_view(NULL, 0);
+        write.options.ttl_ms = 0;
+    }
+    write.options.version = old.version;
+    return shoal_register_call(shoal, &write, ret_reply);
+}
+
+static int step_until(struct shoal *shoal, uint64_t end_us)
+{
+    int r = 0;
+
+    for (uint64_t now_us = shoal_now_us(); r == 0 && now_us < end_us; now_us = shoal_now_us())
+        r = shoal_step(shoal, (int)((end_us - now_us + 999) / 1000));
+    return r;
+}
+
+int shoal_register_modify(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+                          shoal_modifier modifier, void *context,
+                          const struct shoal_register_options *options,
+                          struct shoal_reply *ret_reply)
+{
+    const uint32_t timeout_ms =
+        options && options->timeout_ms ? options->timeout_ms : SHOAL_TIMEOUT_MS_DEFAULT;
+    const uint64_t end_us = shoal_now_us() + (uint64_t)timeout_ms * 1000;
+    const struct shoal_register_request write = {
+        .method = SHOAL_REGISTER_PUT,
+        .bucket = bucket,
+        .key = key,
+        .options = {.condition = SHOAL_IF_MATCH,
+                    .ttl_ms = options ? options->ttl_ms : 0,
+                    .timeout_ms = timeout_ms}};
+
+    if (!modifier || !ret_reply)
+        return SHOAL_E_ARGUMENT;
+    for (unsigned conflicts = 0;; conflicts++) {
+        int r = modify_once(shoal, write, modifier, context, ret_reply);
+        uint64_t again_us;
+
+        if (r || strcmp(ret_reply->code, rpc_error_text(RPC_CONFLICT)) != 0)
+            return r;
+        again_us = shoal_now_us() + lease_pause_us(&shoal->prng, conflicts);
+        if (again_us >= end_us)
+            return 0;
+        shoal_reply_fini(ret_reply);
+        r = step_until(shoal, again_us);
+        if (r)
+            return r;
+    }
 }

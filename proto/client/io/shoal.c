@@ -6,8 +6,7 @@
 
 #include "proto/base/hash.h"
 #include "proto/base/memory.h"
-#include "proto/client/io/socket.h"
-#include "proto/client/lib/client.h"
+#include "proto/client/io/handle.h"
 
 #include <errno.h>
 #include <sys/epoll.h>
@@ -27,17 +26,6 @@ struct connection {
     uint64_t link; /* the machine's name for it: places are used again, links are not */
     bool connecting;
     uint32_t watched; /* epoll events */
-};
-
-struct shoal {
-    struct client client;
-    struct client_effects effects;
-    int epoll_fd;
-    bool numeric_only;
-    struct socket_names names;
-    unsigned count;
-    struct connection *connections;
-    uint8_t *input; /* READ_SIZE */
 };
 
 static uint64_t read_us(clockid_t clock)
@@ -97,6 +85,8 @@ int shoal_open(const struct shoal_config *config, struct shoal **ret_shoal)
         return r;
     }
     shoal->numeric_only = config->numeric_only;
+    shoal->prng.state = bytes_load64(machine.entropy);
+    shoal->locks = (struct locks){.client = &shoal->client, .effects = &shoal->effects};
     shoal->input = mem_alloc(READ_SIZE);
     *ret_shoal = shoal;
     return 0;
@@ -113,6 +103,7 @@ void shoal_close(struct shoal *shoal)
     }
     (void)close(shoal->epoll_fd);
     socket_names_fini(&shoal->names);
+    locks_fini(&shoal->locks);
     client_fini(&shoal->client);
     client_effects_fini(&shoal->effects);
     mem_free(shoal->connections);
@@ -257,6 +248,15 @@ static void carry_out_all(struct shoal *shoal)
     shoal->effects.count = 0;
 }
 
+/* Nodes refuse a register's request id that is far from their time, and the clock may be set while
+ * the handle is open. */
+static void follow_wall_clock(struct shoal *shoal)
+{
+    const uint64_t wall_us = read_us(CLOCK_REALTIME);
+
+    shoal->client.callers.epoch_us = wall_us - shoal_now_us();
+}
+
 int shoal_submit(struct shoal *shoal, const struct shoal_request *request, uint64_t *ret_id)
 {
     uint64_t id = 0;
@@ -265,6 +265,22 @@ int shoal_submit(struct shoal *shoal, const struct shoal_request *request, uint6
     if (!shoal || !request)
         return SHOAL_E_ARGUMENT;
     r = client_submit(&shoal->client, request, shoal_now_us(), &shoal->effects, &id);
+    if (r == 0 && ret_id)
+        *ret_id = id;
+    return r;
+}
+
+int shoal_register_submit(struct shoal *shoal, const struct shoal_register_request *request,
+                          uint64_t *ret_id)
+{
+    const uint64_t now_us = shoal_now_us();
+    uint64_t id = 0;
+    int r;
+
+    if (!shoal || !request)
+        return SHOAL_E_ARGUMENT;
+    follow_wall_clock(shoal);
+    r = client_submit_register(&shoal->client, request, now_us, &shoal->effects, &id);
     if (r == 0 && ret_id)
         *ret_id = id;
     return r;
@@ -324,7 +340,7 @@ int shoal_wait_ms(const struct shoal *shoal)
 
     if (!shoal)
         return -1;
-    wake_us = client_wake_us(&shoal->client);
+    wake_us = MIN(client_wake_us(&shoal->client), locks_wake_us(&shoal->locks));
     if (shoal->effects.count)
         return 0;
     if (wake_us == UINT64_MAX)
@@ -355,6 +371,11 @@ int shoal_step(struct shoal *shoal, int wait_ms)
     }
     if (client_wake_us(&shoal->client) <= shoal_now_us()) {
         step(shoal, (struct client_event){.kind = CLIENT_TICK});
+        carry_out_all(shoal);
+    }
+    if (locks_wake_us(&shoal->locks) <= shoal_now_us()) {
+        follow_wall_clock(shoal);
+        locks_step(&shoal->locks, shoal_now_us());
         carry_out_all(shoal);
     }
     return 0;

@@ -4,6 +4,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/lib/dispatch.h"
 #include "proto/client/lib/greeting.h"
+#include "proto/client/lib/pick.h"
 #include "proto/client/lib/refresh.h"
 #include "proto/client/lib/timing.h"
 #include "proto/wire/auth.h"
@@ -32,6 +33,7 @@ int client_init(struct client *client, const struct client_config *config)
     client->token = config->token ? mem_string(config->token) : NULL;
     endpoints_init(&client->endpoints, config->lanes);
     pending_init(&client->pending);
+    callers_init(&client->callers, bytes_load64(config->entropy + 8), config->epoch_us);
     for (unsigned i = 0; i < config->node_count; i++) {
         const int index = endpoints_add(&client->endpoints, config->nodes[i]);
 
@@ -47,6 +49,7 @@ void client_fini(struct client *client)
 {
     endpoints_fini(&client->endpoints);
     pending_fini(&client->pending);
+    callers_fini(&client->callers);
     route_fini(&client->route);
     mem_free(client->token);
 }
@@ -255,6 +258,28 @@ static uint64_t check_link(struct client_turn *turn, unsigned index, struct link
     return UINT64_MAX;
 }
 
+/* Repeating a register's request is always safe, so it does not wait until its silent node is given
+ * up, if another is ready. Returns when to look again. */
+static uint64_t divert(struct client_turn *turn, struct pending *pending)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+    unsigned index = 0;
+    struct link *link = endpoints_link(endpoints, pending->link, &index);
+    uint64_t due_us;
+
+    if (!link || !link->probe_us || !dispatch_may_repeat(turn, pending))
+        return UINT64_MAX;
+    due_us = link->probe_us + CLIENT_DIVERT_US;
+    pending->avoid = (int)index;
+    /* Asked first, because it dials another node if need be. */
+    if (!pick_expects_another(turn, pending) || turn->now_us < due_us)
+        return turn->now_us < due_us ? due_us : UINT64_MAX;
+    link->under_way--;
+    link->under_way_bytes -= pending->size;
+    dispatch_lost(turn, pending, index, "fell silent");
+    return UINT64_MAX;
+}
+
 static uint64_t check_pending(struct client_turn *turn, struct pending *pending)
 {
     const bool sent = pending->state == PENDING_SENT;
@@ -272,6 +297,11 @@ static uint64_t check_pending(struct client_turn *turn, struct pending *pending)
             link->under_way_bytes -= pending->size;
         }
         return UINT64_MAX;
+    }
+    if (sent && pending_on_register(pending)) {
+        const uint64_t due_us = divert(turn, pending);
+
+        return MIN(due_us, pending->state == PENDING_SENT ? over_us : pending->deadline_us);
     }
     if (pending->state != PENDING_PAUSED)
         return over_us;
@@ -300,10 +330,19 @@ static void tick(struct client_turn *turn)
     }
 }
 
+static void begin(struct client_turn *turn, const struct pending *pending)
+{
+    struct client *client = turn->client;
+
+    client->layout_wanted |= turn->now_us >= client->refresh_us;
+    dispatch_wake(client, pending->deadline_us);
+    refresh_ask(turn);
+    dispatch_waiting(turn);
+}
+
 int client_submit(struct client *client, const struct shoal_request *request, uint64_t now_us,
                   struct client_effects *effects, uint64_t *ret_id)
 {
-    struct client_turn turn = {client, effects, now_us};
     struct pending *pending;
     int r;
 
@@ -316,11 +355,49 @@ int client_submit(struct client *client, const struct shoal_request *request, ui
     *ret_id = pending->id;
     /* Fixed now: a repeated attempt must not overtake writes that were submitted later. */
     pending->request.options.after_us = client->timestamp_us;
-    client->layout_wanted |= now_us >= client->refresh_us;
-    dispatch_wake(client, pending->deadline_us);
-    refresh_ask(&turn);
-    dispatch_waiting(&turn);
+    begin(&(struct client_turn){client, effects, now_us}, pending);
     return 0;
+}
+
+static uint16_t gate_of(const struct rpc_request *request)
+{
+    static const uint8_t seed[HASH_KEY_SIZE];
+
+    return (uint16_t)(1 + ring_position(seed, request->bucket, request->key) % (CLIENT_GATES - 1));
+}
+
+static int submit_register(struct client_turn turn, const struct shoal_register_request *request,
+                           bool hidden, uint64_t *ret_id)
+{
+    struct shoal_request plain;
+    struct pending *pending;
+    int r;
+
+    r = pending_check_register(request, &plain);
+    if (r)
+        return r;
+    r = pending_add(&turn.client->pending, &plain, turn.now_us, &pending);
+    if (r)
+        return r;
+    *ret_id = pending->id;
+    pending->hidden = hidden;
+    pending_set_register(pending, request);
+    if (pending_writes(pending) && !hidden)
+        pending->gate = gate_of(&pending->request);
+    begin(&turn, pending);
+    return 0;
+}
+
+int client_submit_register(struct client *client, const struct shoal_register_request *request,
+                           uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
+{
+    return submit_register((struct client_turn){client, effects, now_us}, request, false, ret_id);
+}
+
+int client_submit_hidden(struct client *client, const struct shoal_register_request *request,
+                         uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
+{
+    return submit_register((struct client_turn){client, effects, now_us}, request, true, ret_id);
 }
 
 void client_step(struct client *client, const struct client_event *event,

@@ -5,9 +5,9 @@
  *
  * It dials nodes when there is work, greets them with `hello` (a stopped process accepts
  * connections too), asks one for the layout, and sends each request to an owner of its key: writes
- * to the best owner that answers, reads to the owners in turn. Where no owner answers, any node
- * will do: it hands the request on. A node that is silent while it owes answers is asked with
- * `ping`, and given up a second later.
+ * and registers to the best owner that answers, reads to the owners in turn. Where no owner
+ * answers, any node will do: it hands the request on. A node that is silent while it owes answers
+ * is asked with `ping`, and given up a second later.
  *
  * What is repeated, unless a request says `once`: reads, when their link breaks; writes, only under
  * their request id and with `retry`, when their link breaks or the coordinator is
@@ -24,6 +24,7 @@ enum {
     CLIENT_GREET_US = 1000 * 1000,    /* to answer the greeting */
     CLIENT_SILENCE_US = 300 * 1000,   /* of a link that owes answers, before it is asked */
     CLIENT_PROBE_US = 1000 * 1000,    /* to answer that */
+    CLIENT_DIVERT_US = 300 * 1000,    /* to answer that, before registers try another node */
     CLIENT_IDLE_US = 1000 * 1000,     /* a link that was idle so long may have been dropped */
     CLIENT_NEXT_US = 500 * 1000,      /* to connect or greet, while a name has untried addresses */
     CLIENT_GRACE_US = 500 * 1000,     /* past a request's deadline, for the answer's way home */
@@ -33,6 +34,9 @@ enum {
     CLIENT_REFRESH_SOON_US = 2000 * 1000, /* the same for a layout that lacks addresses */
     CLIENT_SHUN_US = 5000 * 1000, /* for which other nodes are preferred to one that refused */
     CLIENT_CLUSTER_ID_SIZE = 17,
+    /* A register keeps 128 outcomes, so writes in greater number would push out each other's. */
+    CLIENT_REGISTER_WRITES_MAX = 64,
+    CLIENT_GATES = 4096,
     CLIENT_DIALS_MAX = 3, /* in each CLIENT_SILENCE_US, while no node answers */
 };
 
@@ -91,10 +95,12 @@ struct client {
     uint8_t entropy[REQUEST_ID_SIZE];
     uint64_t epoch_us;
     uint64_t request_serial;
-    unsigned turn;        /* whose turn it is, where any node will do */
-    unsigned layout_turn; /* the endpoint that is asked for the layout next */
-    uint64_t refresh_us;  /* from then on a request makes the layout wanted */
-    uint64_t layout_us;   /* not to be asked for before */
+    struct callers callers;
+    uint8_t gates[CLIENT_GATES]; /* writes under way, by the hash of their register */
+    unsigned turn;               /* whose turn it is, where any node will do */
+    unsigned layout_turn;        /* the endpoint that is asked for the layout next */
+    uint64_t refresh_us;         /* from then on a request makes the layout wanted */
+    uint64_t layout_us;          /* not to be asked for before */
     bool layout_wanted;
     uint64_t wake_us; /* not later than anything is due */
 };
@@ -109,6 +115,13 @@ MUST_CHECK int client_expect_cluster(struct client *client, const char *cluster_
 /* Takes a request. An outcome of enum shoal_outcome, -ENOMEM, or 0. */
 MUST_CHECK int client_submit(struct client *client, const struct shoal_request *request,
                              uint64_t now_us, struct client_effects *effects, uint64_t *ret_id);
+MUST_CHECK int client_submit_register(struct client *client,
+                                      const struct shoal_register_request *request, uint64_t now_us,
+                                      struct client_effects *effects, uint64_t *ret_id);
+/* The same for a lock. The reply is left in the list `hidden`, where client_take does not look. */
+MUST_CHECK int client_submit_hidden(struct client *client,
+                                    const struct shoal_register_request *request, uint64_t now_us,
+                                    struct client_effects *effects, uint64_t *ret_id);
 void client_step(struct client *client, const struct client_event *event,
                  struct client_effects *effects);
 uint64_t client_wake_us(const struct client *client); /* UINT64_MAX: nothing will be due */

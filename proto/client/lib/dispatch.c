@@ -68,6 +68,15 @@ static void give_request_id(struct client *client, struct rpc_options *options, 
     options->set |= RPC_OPTION_REQUEST_ID;
 }
 
+static void give_caller_id(struct client *client, struct pending *pending, uint64_t now_us)
+{
+    struct rpc_options *options = &pending->request.options;
+
+    if (!(options->set & RPC_OPTION_REQUEST_ID))
+        options->request_id = callers_draw(&client->callers, &pending->caller, now_us);
+    options->set |= RPC_OPTION_REQUEST_ID;
+}
+
 static bool has_deadline(const struct pending *pending)
 {
     return pending_sends_write(pending) || pending->request.method == RPC_DROP;
@@ -79,7 +88,9 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     const uint64_t left_us = pending->deadline_us - turn->now_us;
 
     assert(turn->now_us < pending->deadline_us);
-    if (pending_writes(pending))
+    if (pending_writes(pending) && pending_on_register(pending))
+        give_caller_id(turn->client, pending, turn->now_us);
+    else if (pending_writes(pending))
         give_request_id(turn->client, options, turn->now_us);
     read_first_decide(pending, link);
     if (has_deadline(pending)) {
@@ -116,6 +127,30 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
 }
 
+/* False: too many writes of its register are under way. */
+static bool admit(struct client *client, struct pending *pending)
+{
+    if (pending->gate == 0 || pending->admitted)
+        return true;
+    pending->admitted = client->gates[pending->gate] < CLIENT_REGISTER_WRITES_MAX;
+    client->gates[pending->gate] += pending->admitted;
+    return pending->admitted;
+}
+
+/* A write has ended. The one that has waited longest for its register takes its place. */
+static void admit_next(struct client_turn *turn, uint16_t gate)
+{
+    struct pending_table *table = &turn->client->pending;
+    struct pending *next = pending_at(table, table->paused.first);
+
+    if (turn->client->gates[gate]-- < CLIENT_REGISTER_WRITES_MAX)
+        return;
+    while (next && (next->gate != gate || next->admitted))
+        next = pending_at(table, next->next);
+    if (next && admit(turn->client, next))
+        pending_move(table, next, PENDING_WAITING);
+}
+
 static void finish(struct client_turn *turn, struct pending *pending)
 {
     pending->reply.id = pending->id;
@@ -126,13 +161,17 @@ static void finish(struct client_turn *turn, struct pending *pending)
     if (pending->reply.failed && pending->request.method == RPC_DROP &&
         (pending->attempts > 1 || pending->reply.may_apply < 0))
         pending->reply.may_apply = pending->attempts > 0;
-    pending->reply.attempts = pending->attempts + pending->read_repeats;
+    pending->reply.attempts = pending->attempts + pending->read_repeats + pending->stale_ids;
     pending->reply.latency_us = turn->now_us - pending->submitted_us;
     if (pending_writes(pending))
         memcpy(pending->reply.request_id, pending->request.options.request_id.bytes,
                REQUEST_ID_SIZE);
+    if (pending->reply.may_apply != 1) /* else a later id would bar a retry by hand */
+        callers_return(&turn->client->callers, &pending->caller);
     turn->client->pending.reply_bytes += pending->reply.result.size;
     pending_move(&turn->client->pending, pending, PENDING_DONE);
+    if (pending->admitted)
+        admit_next(turn, pending->gate);
 }
 
 __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
@@ -236,6 +275,10 @@ void dispatch_waiting(struct client_turn *turn)
             dispatch_expired(turn, pending);
             continue;
         }
+        if (!admit(turn->client, pending)) {
+            dispatch_pause(turn, pending, pending->deadline_us - turn->now_us);
+            continue;
+        }
         link = pick_link(turn, pending);
         if (link)
             send_on(turn, pending, link);
@@ -264,7 +307,7 @@ static void repeat(struct client_turn *turn, struct pending *pending, unsigned i
         dispatch_pause(turn, pending, (uint64_t)CLIENT_PAUSE_US << (shift - 1));
 }
 
-static bool may_repeat(const struct client_turn *turn, const struct pending *pending)
+bool dispatch_may_repeat(const struct client_turn *turn, const struct pending *pending)
 {
     return !pending->once && pending->attempts < PENDING_ATTEMPTS_MAX &&
            turn->now_us < pending->deadline_us;
@@ -321,7 +364,7 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
         turn->client->layout_us = MIN(turn->client->layout_us, turn->now_us + CLIENT_PAUSE_US);
     }
     shun(&turn->client->endpoints.at[index], error, turn->now_us);
-    if (!may_repeat(turn, pending))
+    if (!dispatch_may_repeat(turn, pending))
         return false;
     if (error_rules[error].repeat == AFTER_PAUSE) {
         repeat(turn, pending, index, false);
@@ -334,6 +377,37 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
         turn->now_us + MIN((pending->deadline_us - turn->now_us) / 4, (uint64_t)CLIENT_GREET_US);
     pending_move(&turn->client->pending, pending, PENDING_WAITING);
     return true;
+}
+
+/* A first attempt was refused for its old id. The write begins anew under a later one. */
+static bool renew_id(struct client_turn *turn, struct pending *pending, uint64_t after_ms)
+{
+    if (after_ms == 0 || pending->maybe_applied || !pending_writes(pending))
+        return false;
+    callers_pass(&turn->client->callers, after_ms, turn->now_us);
+    if (pending->once || turn->now_us >= pending->deadline_us)
+        return false;
+    pending->request.options.set &= ~RPC_OPTION_REQUEST_ID;
+    pending->stale_ids += pending->attempts;
+    pending->attempts = 0;
+    pending_clear_reply(pending);
+    pending_move(&turn->client->pending, pending, PENDING_WAITING);
+    return true;
+}
+
+/* As try_again, with the errors that mean something else for a register. */
+static bool try_register_again(struct client_turn *turn, struct pending *pending, unsigned index,
+                               struct link *link, enum rpc_error error, uint64_t after_ms)
+{
+    if (error == RPC_STALE)
+        return renew_id(turn, pending, after_ms);
+    if (error == RPC_CONFLICT) /* the outcome of all attempts */
+        pending->maybe_applied = false;
+    if (error == RPC_BAD_REQUEST) /* perhaps for an id that is too far ahead */
+        callers_trust_clock(&turn->client->callers);
+    if (error == RPC_REFUSED || error == RPC_UNKNOWN_METHOD || (error == RPC_UNKNOWN && after_ms))
+        return false;
+    return try_again(turn, pending, index, link, error);
 }
 
 /* Answers that are not taken may be large. A single one is always kept. */
@@ -357,9 +431,14 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
-    if (response->failed && others_may_help(pending, rpc_error_of(response->code)) &&
-        try_again(turn, pending, index, link, rpc_error_of(response->code)))
+    if (response->failed && pending_on_register(pending)) {
+        if (try_register_again(turn, pending, index, link, rpc_error_of(response->code),
+                               notes.after_ms))
+            return;
+    } else if (response->failed && others_may_help(pending, rpc_error_of(response->code)) &&
+               try_again(turn, pending, index, link, rpc_error_of(response->code))) {
         return;
+    }
     if (notes.layout && notes.layout != client->route.digest) {
         client->layout_wanted = true;
         greeting_saw_layout(turn, link, notes.layout);
@@ -379,7 +458,7 @@ void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned i
         return;
     }
     pending->maybe_applied |= pending_sends_write(pending);
-    if (may_repeat(turn, pending)) {
+    if (dispatch_may_repeat(turn, pending)) {
         repeat(turn, pending, index, true);
         return;
     }

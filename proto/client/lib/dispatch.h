@@ -31,6 +31,7 @@ void dispatch_waiting(struct client_turn *turn);
 /* Ends a request with what the node answered, or has it repeated. */
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
                      struct link *link, const struct rpc_response *response);
+bool dispatch_may_repeat(const struct client_turn *turn, const struct pending *pending);
 /* Its link broke: repeats it, or fails it. */
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
                    const char *reason);

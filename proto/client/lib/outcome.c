@@ -13,7 +13,8 @@ const char *shoal_outcome_text(int outcome)
                          "under way or not taken yet",
         [SHOAL_E_SIZE] = "a bucket has 1 to 255 bytes, a key 1 to 1024, a value at most 8 MiB",
         [SHOAL_E_OPTIONS] = "an option is out of its range (timeout_ms: 1 to 60,000; n and the "
-                            "quorums: up to 255), or given but not named in `set`",
+                            "quorums: up to 255; a lock's ttl_ms: 100 to 86,400,000), or given but "
+                            "not named in `set`",
         [SHOAL_E_ARGUMENT] = "an argument is missing, or there is no such method",
     };
 

@@ -10,9 +10,10 @@
 enum {
     PLACE_BITS = 15,
     /* The bits of shoal.h that mean the same in struct rpc_options. No other bit passes between the
-     * two masks, so the protocol's options may use the bit of SHOAL_OPTION_NODE_READS too. */
+     * two masks, so the protocol's options may use the bits of OPTIONS_OWN too. */
     OPTIONS_SHARED =
         (2 * SHOAL_OPTION_TTL_MS - 1) | SHOAL_OPTION_PLAN | SHOAL_OPTION_FORCE | SHOAL_OPTION_LOST,
+    OPTIONS_OWN = SHOAL_OPTION_NODE_READS | SHOAL_OPTION_REGISTERS,
 };
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
@@ -23,10 +24,12 @@ static_assert((int)SHOAL_OPTION_N == (int)RPC_OPTION_N &&
                   (int)SHOAL_OPTION_LOST == (int)RPC_OPTION_LOST &&
                   (int)SHOAL_OPTION_CONTEXT == (int)RPC_OPTION_CONTEXT,
               "the library's option bits are the protocol's");
-static_assert(!((int)OPTIONS_SHARED & (int)SHOAL_OPTION_NODE_READS), "except this one");
+static_assert(!((int)OPTIONS_SHARED & (int)OPTIONS_OWN), "except these");
 static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL,
               "its quorum words are the protocol's");
-static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE,
+static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE &&
+                  (int)SHOAL_REGISTER_GET == (int)RPC_REGISTER_GET &&
+                  (int)SHOAL_REGISTER_ADD == (int)RPC_REGISTER_ADD,
               "and its methods");
 static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
 static_assert((int)SHOAL_BUCKET_SIZE_MAX == (int)BUCKET_SIZE_MAX &&
@@ -37,8 +40,8 @@ void pending_init(struct pending_table *table)
 {
     const struct pending_list empty = {PENDING_NONE, PENDING_NONE, 0};
 
-    *table =
-        (struct pending_table){.free = empty, .waiting = empty, .paused = empty, .done = empty};
+    *table = (struct pending_table){
+        .free = empty, .waiting = empty, .paused = empty, .done = empty, .hidden = empty};
 }
 
 void pending_fini(struct pending_table *table)
@@ -57,9 +60,9 @@ static uint16_t place_of(const struct pending_table *table, const struct pending
     return (uint16_t)(pending - table->at);
 }
 
-static struct pending_list *list_of(struct pending_table *table, enum pending_state state)
+static struct pending_list *list_of(struct pending_table *table, const struct pending *pending)
 {
-    switch (state) {
+    switch (pending->state) {
     case PENDING_FREE:
         return &table->free;
     case PENDING_WAITING:
@@ -67,7 +70,7 @@ static struct pending_list *list_of(struct pending_table *table, enum pending_st
     case PENDING_PAUSED:
         return &table->paused;
     case PENDING_DONE:
-        return &table->done;
+        return pending->hidden ? &table->hidden : &table->done;
     case PENDING_SENT:
         break;
     }
@@ -76,7 +79,7 @@ static struct pending_list *list_of(struct pending_table *table, enum pending_st
 
 static void leave(struct pending_table *table, struct pending *pending)
 {
-    struct pending_list *list = list_of(table, pending->state);
+    struct pending_list *list = list_of(table, pending);
 
     if (!list)
         return;
@@ -93,7 +96,7 @@ static void leave(struct pending_table *table, struct pending *pending)
 
 static void enter(struct pending_table *table, struct pending *pending, bool at_front)
 {
-    struct pending_list *list = list_of(table, pending->state);
+    struct pending_list *list = list_of(table, pending);
     const uint16_t place = place_of(table, pending);
 
     if (!list)
@@ -146,7 +149,8 @@ static int check_sizes(const struct shoal_request *request)
     if (request->bucket.size > SHOAL_BUCKET_SIZE_MAX || request->key.size > SHOAL_KEY_SIZE_MAX ||
         request->value.size > SHOAL_VALUE_SIZE_MAX || context->size > SHOAL_VALUE_SIZE_MAX)
         return SHOAL_E_SIZE;
-    if ((takes(request, RPC_TAKES_KEY) || takes(request, RPC_TAKES_VALUE)) &&
+    if ((takes(request, RPC_TAKES_KEY) || takes(request, RPC_TAKES_VALUE) ||
+         takes(request, RPC_TAKES_AMOUNT)) &&
         (request->bucket.size == 0 || request->key.size == 0))
         return SHOAL_E_SIZE;
     return 0;
@@ -173,8 +177,7 @@ int pending_check(const struct shoal_request *request)
     r = check_sizes(request);
     if (r)
         return r;
-    if ((options->set & ~(uint32_t)(OPTIONS_SHARED | SHOAL_OPTION_NODE_READS)) ||
-        forgotten(options))
+    if ((options->set & ~(uint32_t)(OPTIONS_SHARED | OPTIONS_OWN)) || forgotten(options))
         return SHOAL_E_OPTIONS;
     for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
         if (counts[i] < SHOAL_ALL || counts[i] > RPC_COPIES_MAX)
@@ -185,6 +188,63 @@ int pending_check(const struct shoal_request *request)
     if ((options->set & SHOAL_OPTION_TIMEOUT_MS) && options->timeout_ms == 0)
         return SHOAL_E_OPTIONS;
     return 0;
+}
+
+int pending_check_register(const struct shoal_register_request *request,
+                           struct shoal_request *ret_plain)
+{
+    static const uint8_t no_id[REQUEST_ID_SIZE];
+    const struct shoal_register_options *options = &request->options;
+    struct shoal_request plain = {
+        .method = request->method,
+        .bucket = request->bucket,
+        .key = request->key,
+        .value = request->value,
+        .options = {.ttl_ms = options->ttl_ms, .timeout_ms = options->timeout_ms},
+        .tag = request->tag,
+        .once = request->once};
+
+    if ((unsigned)request->method < SHOAL_REGISTER_GET ||
+        (unsigned)request->method > SHOAL_REGISTER_ADD)
+        return SHOAL_E_ARGUMENT;
+    if ((unsigned)options->condition > SHOAL_IF_MATCH ||
+        (options->version && options->condition != SHOAL_IF_MATCH) ||
+        (options->min && !options->has_min) || (options->max && !options->has_max) ||
+        options->timeout_ms > SHOAL_TIMEOUT_MS_MAX)
+        return SHOAL_E_OPTIONS;
+    if (options->timeout_ms)
+        plain.options.set |= SHOAL_OPTION_TIMEOUT_MS;
+    if (options->ttl_ms || request->method == SHOAL_REGISTER_TOUCH)
+        plain.options.set |= SHOAL_OPTION_TTL_MS;
+    if (memcmp(options->retry_of, no_id, REQUEST_ID_SIZE) != 0) {
+        memcpy(plain.options.request_id, options->retry_of, REQUEST_ID_SIZE);
+        plain.options.retry = true;
+        plain.options.set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
+    }
+    *ret_plain = plain;
+    return check_sizes(&plain);
+}
+
+void pending_set_register(struct pending *pending, const struct shoal_register_request *request)
+{
+    static const uint64_t conditions[] = {[SHOAL_IF_ABSENT] = RPC_OPTION_IF_ABSENT,
+                                          [SHOAL_IF_EXISTS] = RPC_OPTION_IF_EXISTS,
+                                          [SHOAL_IF_MATCH] = RPC_OPTION_IF_MATCH};
+    const struct shoal_register_options *from = &request->options;
+    struct rpc_options *options = &pending->request.options;
+
+    pending->read = READ_NONE;
+    pending->request.amount = request->amount;
+    options->if_absent = from->condition == SHOAL_IF_ABSENT;
+    options->if_exists = from->condition == SHOAL_IF_EXISTS;
+    options->if_match = from->version;
+    options->min = from->min;
+    options->max = from->max;
+    options->force = from->force;
+    options->after_version = from->after_version;
+    options->set |= conditions[from->condition] | (from->has_min ? RPC_OPTION_MIN : 0) |
+                    (from->has_max ? RPC_OPTION_MAX : 0) | (from->force ? RPC_OPTION_FORCE : 0) |
+                    (from->after_version ? RPC_OPTION_AFTER_VERSION : 0);
 }
 
 static struct bytes copy_part(uint8_t **at, struct shoal_bytes part)
@@ -213,6 +273,9 @@ static void copy_options(struct rpc_options *options, const struct shoal_options
     options->plan = from->set & SHOAL_OPTION_PLAN;
     options->force = from->set & SHOAL_OPTION_FORCE;
     options->lost = from->set & SHOAL_OPTION_LOST;
+    options->registers = from->set & SHOAL_OPTION_REGISTERS;
+    if (options->registers)
+        options->set |= RPC_OPTION_REGISTERS;
     options->ttl_ms = from->ttl_ms;
     if (from->set & SHOAL_OPTION_TIMEOUT_MS)
         options->timeout_ms = from->timeout_ms;
@@ -340,6 +403,11 @@ bool pending_is_page(const struct pending *pending)
 bool pending_writes(const struct pending *pending)
 {
     return rpc_method_is(pending->request.method, RPC_WRITES_KEY);
+}
+
+bool pending_on_register(const struct pending *pending)
+{
+    return rpc_method_is(pending->request.method, RPC_ON_REGISTER);
 }
 
 void pending_clear_reply(struct pending *pending)

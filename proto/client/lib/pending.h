@@ -4,7 +4,9 @@
  * wait, that pause before they are repeated, and that are answered. Bookkeeping only. */
 #pragma once
 
+#include "proto/client/lib/callers.h"
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_register.h"
 #include "proto/wire/rpc.h"
 
 enum {
@@ -46,8 +48,14 @@ struct pending {
     int avoid;          /* endpoint that failed it last; -1: none */
     bool maybe_applied; /* a write that was sent and got no answer, or `unknown` */
     bool once;          /* never to be repeated */
+    bool hidden;        /* a lock's: its reply goes to the list `hidden` instead of `done` */
     unsigned attempts;
     unsigned clock_waits; /* for the clock of `link`, since the last attempt (timing.h) */
+
+    struct caller caller; /* of a register's write, from its first attempt to its end */
+    uint16_t gate;        /* of a register's write: its index in `gates`; else 0 */
+    bool admitted;        /* it is counted there */
+    unsigned stale_ids;   /* attempts under earlier ids; they are not in `attempts` */
 
     enum pending_read read;
     unsigned read_repeats;
@@ -71,7 +79,7 @@ struct pending_table {
     uint64_t bytes;       /* of the requests, under way and done */
     uint64_t reply_bytes; /* of the results that wait to be taken */
     struct pending *at;
-    struct pending_list free, waiting, paused, done;
+    struct pending_list free, waiting, paused, done, hidden;
     uint64_t serial;
 };
 
@@ -80,6 +88,12 @@ void pending_fini(struct pending_table *table);
 
 /* Whether a request can be sent at all: 0, or an outcome of enum shoal_outcome. */
 MUST_CHECK int pending_check(const struct shoal_request *request);
+
+/* The same for a register. `ret_plain` is the part of it that pending_add takes. */
+MUST_CHECK int pending_check_register(const struct shoal_register_request *request,
+                                      struct shoal_request *ret_plain);
+/* Adds the other part. */
+void pending_set_register(struct pending *pending, const struct shoal_register_request *request);
 
 /* A place for a request, copied, in PENDING_WAITING and at the end of that list. SHOAL_E_FULL: the
  * table is full, by number or by bytes. -ENOMEM. Pointers to other places die. */
@@ -99,7 +113,8 @@ void pending_take(struct pending_table *table, struct pending *pending,
                   struct shoal_reply *ret_reply);
 
 bool pending_is_page(const struct pending *pending); /* a list or a drop */
-bool pending_writes(const struct pending *pending);  /* put or delete */
+bool pending_writes(const struct pending *pending);  /* one key or register */
+bool pending_on_register(const struct pending *pending);
 /* Empties the reply for the answer to the next attempt. */
 void pending_clear_reply(struct pending *pending);
 

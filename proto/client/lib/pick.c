@@ -52,8 +52,10 @@ static struct link *pick_owner(struct client_turn *turn, const struct pending *p
 
     if (!client->routing || client->route.partitions == 0 || request->bucket.size == 0)
         return NULL;
-    owners = route_owners(&client->route, request->bucket, request->key);
-    first = pending_writes(pending) ? 0 : client->turn++;
+    owners = pending_on_register(pending)
+                 ? route_register_owners(&client->route, request->bucket, request->key)
+                 : route_owners(&client->route, request->bucket, request->key);
+    first = pending_writes(pending) || pending_on_register(pending) ? 0 : client->turn++;
     for (unsigned i = 0; i < client->route.owner_count; i++) {
         const uint16_t owner = owners[(first + i) % client->route.owner_count];
         const int index = client->route.nodes[owner].endpoint;

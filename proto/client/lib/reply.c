@@ -2,6 +2,7 @@
 #include "proto/client/lib/reply.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/lib/callers.h"
 #include "proto/msgpack/tree.h"
 
 enum { MESSAGE_SIZE_MAX = 1024 }; /* of a sentence in an error; longer ones are cut */
@@ -116,6 +117,31 @@ static void measure_explains(const msgpack_object *explains, struct parts *parts
     }
 }
 
+static bool read_sum(const msgpack_object *result, int64_t *ret_sum)
+{
+    const msgpack_object *value = unpack_find(result, "value");
+
+    if (!value || (value->type != MSGPACK_OBJECT_NEGATIVE_INTEGER &&
+                   (value->type != MSGPACK_OBJECT_POSITIVE_INTEGER || value->via.u64 > INT64_MAX)))
+        return false;
+    *ret_sum = value->via.i64;
+    return true;
+}
+
+static bool is_register_result(enum shoal_method method, const msgpack_object *result)
+{
+    const msgpack_object *value = unpack_find(result, "value");
+    struct bytes bytes;
+    uint64_t version;
+    int64_t sum;
+
+    if (!unpack_uint(unpack_find(result, "version"), UINT64_MAX, &version))
+        return false;
+    if (method == SHOAL_REGISTER_GET)
+        return unpack_bytes(value, &bytes) || (value && value->type == MSGPACK_OBJECT_NIL);
+    return method != SHOAL_REGISTER_ADD || read_sum(result, &sum);
+}
+
 /* False: the answer is malformed. It must not be used in part: its reader would replace a missing
  * value unseen, or take a get without values for "not found". */
 static bool measure(enum shoal_method method, bool head, const msgpack_object *result,
@@ -128,6 +154,8 @@ static bool measure(enum shoal_method method, bool head, const msgpack_object *r
     *parts = (struct parts){.head = head};
     if (result->type != MSGPACK_OBJECT_MAP)
         return false;
+    if (rpc_method_is((enum rpc_method)method, RPC_ON_REGISTER))
+        return is_register_result(method, result);
     if (!wanted && method != SHOAL_PUT && method != SHOAL_DELETE)
         return true;
     measure_explains(find_array(result, "explain"), parts);
@@ -258,12 +286,31 @@ struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_respon
         fill_result(reply, response->result, &unpacked.root);
     } else {
         reply_fail(reply, "malformed", node, "the answer is not what the protocol says");
-        if (reply->method == SHOAL_PUT || reply->method == SHOAL_DELETE)
+        if (rpc_method_is((enum rpc_method)reply->method, RPC_WRITES_KEY))
             reply->may_apply = 1;
         return (struct reply_notes){0};
     }
     return (struct reply_notes){find_note(&unpacked.root, "layout", UINT64_MAX),
-                                find_note(&unpacked.root, "timestamp_us", RPC_TIME_MAX)};
+                                find_note(&unpacked.root, "timestamp_us", RPC_TIME_MAX),
+                                find_note(&unpacked.root, "after_ms", CALLERS_TIME_MS_MAX)};
+}
+
+struct shoal_register shoal_register_of(const struct shoal_reply *reply)
+{
+    CLEANUP(unpacked_fini) struct unpacked unpacked = {0};
+    struct shoal_register found = {0};
+    struct bytes value;
+
+    if (!reply || reply->result.size == 0 ||
+        !unpack_part(&unpacked, bytes_of(reply->result.data, reply->result.size)))
+        return found;
+    found.version = find_note(&unpacked.root, "version", UINT64_MAX);
+    found.expires_ms = find_note(&unpacked.root, "expires_ms", UINT64_MAX);
+    found.exists = unpack_bytes(unpack_find(&unpacked.root, "value"), &value);
+    if (found.exists)
+        found.value = shoal_view(value.data, value.size);
+    (void)read_sum(&unpacked.root, &found.sum);
+    return found;
 }
 
 void reply_fail(struct shoal_reply *reply, const char *code, const char *node, const char *message)
@@ -274,4 +321,15 @@ void reply_fail(struct shoal_reply *reply, const char *code, const char *node, c
     reply->failed = true;
     memcpy(reply->code, code, strlen(code) + 1);
     (void)take_memory(reply, &none, bytes_of(NULL, 0), bytes_of_string(message), node);
+}
+
+bool reply_may_pass(const struct shoal_reply *failure)
+{
+    static const char *const codes[] = {"unreachable", "unavailable", "incomplete", "timeout",
+                                        "unknown",     "overloaded",  "not_ready"};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(codes); i++)
+        if (strcmp(failure->code, codes[i]) == 0)
+            return true;
+    return false;
 }

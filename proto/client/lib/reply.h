@@ -4,6 +4,7 @@
 #pragma once
 
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_register.h"
 #include "proto/wire/rpc.h"
 
 /* Everything unknown or empty; `ok` for reply_fail or reply_fill, and for shoal_reply_fini. */
@@ -13,6 +14,7 @@ void reply_init(struct shoal_reply *reply, enum shoal_method method);
 struct reply_notes {
     uint64_t layout;       /* digest of the layout that the node answered under */
     uint64_t timestamp_us; /* of an lww write */
+    uint64_t after_ms;     /* a register refuses request ids up to this time */
 };
 
 /* Fills in what the node answered, as rpc_response_decode found it. Copies `response`, whose views
@@ -24,3 +26,5 @@ struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_respon
 
 /* A failure of the client's own. */
 void reply_fail(struct shoal_reply *reply, const char *code, const char *node, const char *message);
+
+bool reply_may_pass(const struct shoal_reply *failure); /* waiting may help */

@@ -2,6 +2,7 @@
 #include "proto/client/lib/route.h"
 
 #include "proto/base/memory.h"
+#include "proto/model/register.h"
 #include "proto/msgpack/tree.h"
 
 #include <stdio.h>
@@ -157,4 +158,12 @@ const uint16_t *route_owners(const struct route *route, struct bytes bucket, str
                     (64 - (unsigned)__builtin_ctz(route->partitions));
     assert(partition < route->partitions);
     return &route->owners[partition * route->owner_count];
+}
+
+const uint16_t *route_register_owners(const struct route *route, struct bytes bucket,
+                                      struct bytes key)
+{
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+
+    return route_owners(route, bytes_of(NULL, 0), register_name(bucket, key, room));
 }

@@ -38,3 +38,5 @@ void route_fini(struct route *route);
 
 /* The owners of a key: `route->owner_count` indexes into nodes. There must be a route. */
 const uint16_t *route_owners(const struct route *route, struct bytes bucket, struct bytes key);
+const uint16_t *route_register_owners(const struct route *route, struct bytes bucket,
+                                      struct bytes key);

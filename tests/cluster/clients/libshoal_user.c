@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <shoal.h>
+#include <shoal_register.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -356,6 +357,89 @@ static void part_memory(const char *node)
     shoal_close(shoal);
 }
 
+struct race {
+    struct shoal *rival;
+    int calls, interruptions;
+    enum shoal_change change;
+    char text[32];
+};
+
+/* Appends a character, while another client changes the register. */
+static enum shoal_change append(void *context, const struct shoal_register *old,
+                                struct shoal_bytes *ret_value)
+{
+    struct race *race = context;
+    struct shoal_reply reply = {0};
+
+    if (race->calls++ < race->interruptions)
+        CHECK(shoal_register_add(race->rival, shoal_text("b"), shoal_text("k"), 1, NULL, &reply) ==
+              0);
+    shoal_reply_fini(&reply);
+    (void)snprintf(race->text, sizeof(race->text), "%.*s0", (int)old->value.size,
+                   old->exists ? (const char *)old->value.data : "");
+    *ret_value = shoal_text(race->text);
+    return race->change;
+}
+
+static void part_modify(const char *node)
+{
+    const struct shoal_bytes bucket = shoal_text("b"), key = shoal_text("k");
+    const struct shoal_register_options briefly = {.timeout_ms = 1000};
+    struct race race = {.rival = open_handle(node), .interruptions = 2, .change = SHOAL_CHANGE_PUT};
+    struct shoal *shoal = open_handle(node);
+    struct shoal_reply reply = {0};
+
+    CHECK(shoal_register_modify(shoal, bucket, key, append, &race, NULL, &reply) == 0);
+    CHECK(!reply.failed && race.calls == 3);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_register_add(shoal, bucket, key, 1, NULL, &reply) == 0);
+    CHECK(shoal_register_of(&reply).sum == 21);
+    shoal_reply_fini(&reply);
+    race.change = SHOAL_CHANGE_NONE;
+    CHECK(shoal_register_modify(shoal, bucket, key, append, &race, NULL, &reply) == 0);
+    CHECK(reply.method == SHOAL_REGISTER_GET && shoal_register_of(&reply).value.size == 2);
+    shoal_reply_fini(&reply);
+    race.change = SHOAL_CHANGE_DELETE;
+    CHECK(shoal_register_modify(shoal, bucket, key, append, &race, NULL, &reply) == 0);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_register_get(shoal, bucket, key, NULL, &reply) == 0);
+    CHECK(!reply.failed && !shoal_register_of(&reply).exists);
+    shoal_reply_fini(&reply);
+    race.change = SHOAL_CHANGE_PUT;
+    race.interruptions = INT_MAX;
+    CHECK(shoal_register_modify(shoal, bucket, key, append, &race, &briefly, &reply) == 0);
+    CHECK(strcmp(reply.code, "conflict") == 0 && reply.may_apply == 0);
+    shoal_reply_fini(&reply);
+    shoal_close(race.rival);
+    shoal_close(shoal);
+}
+
+static void part_locks(const char *node)
+{
+    const struct shoal_bytes bucket = shoal_text("b"), key = shoal_text("lock");
+    struct shoal *shoal = open_handle(node);
+    struct shoal_lock *first = NULL, *busy = NULL, *next = NULL;
+    struct shoal_reply reply;
+
+    CHECK(shoal_lock_open(shoal, bucket, key, NULL, 0, &first) == 0 && shoal_lock_wait(first) == 0);
+    CHECK(shoal_lock_state(first) == SHOAL_LOCK_HELD &&
+          shoal_lock_until_us(first) > shoal_now_us());
+    CHECK(shoal_lock_open(shoal, bucket, key, NULL, -1, &next) == 0);
+    CHECK(shoal_lock_open(shoal, bucket, key, NULL, 20, &busy) == 0 && shoal_lock_wait(busy) == 0);
+    CHECK(shoal_lock_state(busy) == SHOAL_LOCK_BUSY && shoal_lock_token(busy) == 0);
+    shoal_lock_release(first);
+    CHECK(shoal_lock_wait(next) == 0 && shoal_lock_wait(first) == 0);
+    CHECK(shoal_lock_state(first) == SHOAL_LOCK_RELEASED);
+    CHECK(shoal_lock_token(next) > shoal_lock_token(first));
+    shoal_lock_release(next);
+    CHECK(shoal_step(shoal, 0) == 0);
+    shoal_lock_close(next); /* while its delete is under way */
+    while (shoal_under_way(shoal) > 0)
+        CHECK(shoal_step(shoal, -1) == 0);
+    CHECK(!shoal_next(shoal, &reply));
+    shoal_close(shoal); /* frees the other two */
+}
+
 int main(int argc, char **argv)
 {
     static const struct {
@@ -363,7 +447,8 @@ int main(int argc, char **argv)
         void (*run)(const char *node);
     } parts[] = {
         {"arguments", part_arguments},   {"options", part_options}, {"fork", part_fork},
-        {"neighbours", part_neighbours}, {"memory", part_memory},
+        {"neighbours", part_neighbours}, {"memory", part_memory},   {"modify", part_modify},
+        {"locks", part_locks},
     };
 
     for (unsigned i = 0; argc == 3 && i < sizeof(parts) / sizeof(parts[0]); i++) {

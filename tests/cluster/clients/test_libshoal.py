@@ -76,8 +76,9 @@ def installed():
 
 
 def declared():
-    """The functions of the header, without those that are written out in it."""
-    text = re.sub(r'/\*.*?\*/', '', (CLIENT / 'shoal.h').read_text(), flags=re.S)
+    """The functions of the headers, without those that are written out in them."""
+    text = ''.join(header.read_text() for header in CLIENT.glob('shoal*.h'))
+    text = re.sub(r'/\*.*?\*/', '', text, flags=re.S)
     text = re.sub(r'static inline.*?\n}\n', '', text, flags=re.S)
     return set(re.findall(r'\b(shoal_\w+)\(', text))
 
@@ -112,7 +113,7 @@ def test_what_is_installed_is_complete(_):
 
 def test_the_header_is_c99_and_cxx(_):
     source = installed().directory / 'header.c'
-    source.write_text('#include <shoal.h>\n'
+    source.write_text('#include <shoal.h>\n#include <shoal_register.h>\n'
                       'int main(void) { return shoal_version()[0] == 0 || shoal_text(0).size; }\n')
     installed().run(installed().compile(source, '-std=c99', *STRICT, '-Wstrict-prototypes'))
     cxx = shutil.which('clang++') or shutil.which('g++')
@@ -137,6 +138,13 @@ def test_mistakes_are_answered_with_errors(_):
 
 def test_options_go_out_and_answers_come_in(cluster):
     user('options', cluster.start('abc')[0].address)
+
+
+def test_registers_are_modified_and_locked(cluster):
+    node = cluster.start('a')[0]
+    wait_until('registers work', lambda: node.call('register_get', 'b', 'k'))
+    user('modify', node.address)
+    user('locks', node.address)
 
 
 def test_the_library_is_a_good_neighbour(cluster):

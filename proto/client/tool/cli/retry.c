@@ -7,17 +7,6 @@
 
 enum { TELL_US = 10 * 1000 * 1000 };
 
-bool retry_may_pass(const struct shoal_reply *failure)
-{
-    static const char *const codes[] = {"unreachable", "unavailable", "incomplete", "timeout",
-                                        "unknown",     "overloaded",  "not_ready"};
-
-    for (unsigned i = 0; i < ARRAY_SIZE(codes); i++)
-        if (strcmp(failure->code, codes[i]) == 0)
-            return true;
-    return false;
-}
-
 bool retry_repeats(struct patience *patience, const struct tool *tool,
                    const struct shoal_reply *reply, uint64_t *failing_us)
 {
@@ -31,7 +20,7 @@ bool retry_repeats(struct patience *patience, const struct tool *tool,
     now_us = shoal_now_us();
     if (*failing_us == 0)
         *failing_us = now_us;
-    if (!patience->reached || !retry_may_pass(reply) || interrupted() ||
+    if (!patience->reached || !reply_may_pass(reply) || interrupted() ||
         now_us >= *failing_us + tool->arguments.retry_seconds * 1000000)
         return false;
     if (patience->told_us == 0 || now_us >= patience->told_us + TELL_US) {

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "proto/client/lib/reply.h"
 #include "proto/client/tool/cli/tool.h"
 #include "proto/client/tool/commands/key_limits.h"
 
@@ -18,7 +19,6 @@ struct patience {          /* of a job; all zeroes at first */
 /* Call it with each reply. `*failing_us` belongs to the request, and begins as 0. */
 bool retry_repeats(struct patience *patience, const struct tool *tool,
                    const struct shoal_reply *reply, uint64_t *failing_us);
-bool retry_may_pass(const struct shoal_reply *failure); /* waiting may help */
 
 /* As shoal_call, but repeats the request. */
 MUST_CHECK int retry_call(struct patience *patience, const struct tool *tool,

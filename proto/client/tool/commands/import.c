@@ -298,7 +298,7 @@ static void take_failure(struct import *import, struct job *job, const struct sh
         print_refusal(import, job, reply->code, reply->message);
     }
     job->fate = FATE_REFUSED;
-    if (may_apply || (job->written > 0 && (retry_may_pass(reply) || !take_back(import, job))))
+    if (may_apply || (job->written > 0 && (reply_may_pass(reply) || !take_back(import, job))))
         job->fate = FATE_UNCERTAIN;
     job_end(import, job);
 }

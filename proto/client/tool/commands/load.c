@@ -216,7 +216,7 @@ static void watch_cluster(struct load *load, const struct shoal_reply *reply, bo
 {
     const uint64_t now_us = shoal_now_us();
 
-    if (!reply->failed || !retry_may_pass(reply)) {
+    if (!reply->failed || !reply_may_pass(reply)) {
         load->failing_us = 0;
     } else if (first_attempt) {
         load->failing_us = load->failing_us ? load->failing_us : now_us;
@@ -245,7 +245,7 @@ static void take_reply(struct load *load, const struct shoal_reply *reply)
         count_stored(load, entry, reply);
     } else {
         count_failed(load, entry);
-        load->impatient |= retry_may_pass(reply);
+        load->impatient |= reply_may_pass(reply);
         if (load->tally.failed <= ERRORS_SHOWN) {
             (void)fprintf(stderr, "line %" PRIu64 ": ", entry->line);
             tool_print_failure(reply);

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the files of libshoal's driver share. */
+#pragma once
+
+#include "proto/client/io/socket.h"
+#include "proto/client/lib/lock/locks.h"
+
+struct shoal {
+    struct client client;
+    struct client_effects effects;
+    struct locks locks;
+    struct prng prng; /* for the pauses of shoal_register_modify */
+    int epoll_fd;
+    bool numeric_only;
+    struct socket_names names;
+    unsigned count;
+    struct connection *connections;
+    uint8_t *input;
+};

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The request ids of writes to registers: 48 bits of Unix milliseconds, 16 bits of serial number,
+ * and 8 bytes that name a caller. A caller has one write under way at a time, and its ids grow. A
+ * register keeps the last outcome of few callers only, so they are reused, the last freed first. */
+#pragma once
+
+#include "proto/model/request_id.h"
+
+#define CALLERS_TIME_MS_MAX (UINT64_C(1) << 47) /* so that later times still fit into an id */
+
+struct caller {
+    uint64_t name;
+    uint64_t last; /* the first half of its last id; 0: this is no caller */
+};
+
+struct callers {
+    uint64_t next_name;
+    uint64_t epoch_us;      /* the Unix time at which `now_us` was 0, by this machine's clock */
+    uint64_t told_epoch_us; /* the same, at least, as nodes have told it */
+    unsigned count, capacity;
+    struct caller *idle;
+};
+
+void callers_init(struct callers *callers, uint64_t entropy, uint64_t epoch_us);
+void callers_fini(struct callers *callers);
+
+/* The next id of `caller`. If that is all zeros, one is taken from the pool first. */
+struct request_id callers_draw(struct callers *callers, struct caller *caller, uint64_t now_us);
+/* Its write has ended. Leaves `caller` all zeros, which it may be already. */
+void callers_return(struct callers *callers, struct caller *caller);
+
+/* Later ids have a time above `after_ms`, and stay that far ahead of this machine's clock. */
+void callers_pass(struct callers *callers, uint64_t after_ms, uint64_t now_us);
+void callers_trust_clock(struct callers *callers); /* undoes that */

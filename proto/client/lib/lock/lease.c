@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/lock/lease.h"
+
+enum { PAUSE_US_FIRST = 2000, DOUBLINGS_MAX = 7 };
+
+uint64_t lease_pause_us(struct prng *prng, unsigned earlier)
+{
+    const uint64_t bound_us = (uint64_t)PAUSE_US_FIRST << MIN(earlier, (unsigned)DOUBLINGS_MAX);
+
+    return 1 + prng_below(prng, MIN(bound_us, (uint64_t)LEASE_PAUSE_US_MAX));
+}
+
+void lease_init(struct lease *lease, uint64_t ttl_ms, int64_t wait_ms, uint64_t seed,
+                uint64_t now_us)
+{
+    const bool limited = wait_ms >= 0 && wait_ms < INT64_MAX / 1000;
+
+    *lease =
+        (struct lease){.state = SHOAL_LOCK_WAITING,
+                       .ttl_us = ttl_ms * 1000,
+                       .wait_until_us = limited ? now_us + (uint64_t)wait_ms * 1000 : UINT64_MAX,
+                       .prng = {seed}};
+}
+
+static bool ended(const struct lease *lease)
+{
+    return lease->state >= SHOAL_LOCK_RELEASED;
+}
+
+/* The last tenth is a margin for the difference between the nodes' clocks. */
+static uint64_t end_us(const struct lease *lease)
+{
+    return lease->since_us + lease->ttl_us - lease->ttl_us / 10;
+}
+
+uint64_t lease_until_us(const struct lease *lease)
+{
+    return lease->state == SHOAL_LOCK_HELD ? end_us(lease) : 0;
+}
+
+void lease_check(struct lease *lease, uint64_t now_us)
+{
+    if (lease->state == SHOAL_LOCK_HELD && now_us >= end_us(lease))
+        lease->state = SHOAL_LOCK_LOST;
+}
+
+uint64_t lease_wake_us(const struct lease *lease)
+{
+    const uint64_t due_us = lease->asked || ended(lease) ? UINT64_MAX : lease->due_us;
+
+    return lease->state == SHOAL_LOCK_HELD ? MIN(due_us, end_us(lease)) : due_us;
+}
+
+static enum shoal_method next_method(const struct lease *lease)
+{
+    if (lease->must_read)
+        return SHOAL_REGISTER_GET;
+    if (lease->state == SHOAL_LOCK_RELEASING)
+        return SHOAL_REGISTER_DELETE;
+    return lease->version ? SHOAL_REGISTER_TOUCH : SHOAL_REGISTER_PUT;
+}
+
+bool lease_ask(struct lease *lease, uint64_t now_us, struct shoal_register_request *request)
+{
+    struct shoal_register_options *options = &request->options;
+
+    lease_check(lease, now_us);
+    if (ended(lease) || lease->asked || now_us < lease->due_us)
+        return false;
+    request->method = lease->asked = next_method(lease);
+    lease->asked_us = now_us;
+    if (request->method == SHOAL_REGISTER_GET)
+        return true;
+    options->condition = lease->version ? SHOAL_IF_MATCH : SHOAL_IF_ABSENT;
+    options->version = lease->version;
+    options->ttl_ms = request->method == SHOAL_REGISTER_DELETE ? 0 : lease->ttl_us / 1000;
+    return true;
+}
+
+static void pause_briefly(struct lease *lease, uint64_t now_us)
+{
+    const uint64_t pause_us = lease_pause_us(&lease->prng, lease->pauses++);
+
+    if (lease->state == SHOAL_LOCK_WAITING)
+        lease->due_us = MIN(now_us + pause_us, lease->wait_until_us);
+    else
+        lease->due_us = now_us + MIN(pause_us, lease->ttl_us / 20);
+}
+
+static void succeeded(struct lease *lease, enum shoal_method method, uint64_t version,
+                      uint64_t now_us)
+{
+    if (lease->version == 0)
+        lease->token = version;
+    lease->version = version;
+    lease->must_read = false;
+    lease->due_us = now_us;
+    if (method == SHOAL_REGISTER_GET) /* it tells nothing about the expiry: a write follows */
+        return;
+    lease->in_doubt = false;
+    lease->pauses = 0;
+    lease->since_us = lease->asked_us;
+    if (method == SHOAL_REGISTER_DELETE)
+        lease->state = SHOAL_LOCK_RELEASED;
+    /* A put that took long is renewed first, so that the holder does not begin near the end. */
+    if (lease->state == SHOAL_LOCK_WAITING &&
+        (method == SHOAL_REGISTER_TOUCH || now_us < lease->since_us + lease->ttl_us / 3)) {
+        lease->state = SHOAL_LOCK_HELD;
+        lease->granted = true;
+    }
+    if (lease->state == SHOAL_LOCK_HELD)
+        lease->due_us = lease->since_us + lease->ttl_us / 3;
+}
+
+/* The register does not name this holder. */
+static void found_gone(struct lease *lease, enum lease_outcome outcome, uint64_t now_us)
+{
+    lease->version = 0;
+    lease->must_read = lease->in_doubt = false;
+    if (lease->state == SHOAL_LOCK_WAITING && now_us < lease->wait_until_us)
+        pause_briefly(lease, now_us);
+    else if (lease->state == SHOAL_LOCK_WAITING)
+        lease->state = outcome == LEASE_ABSENT ? SHOAL_LOCK_FAILED : SHOAL_LOCK_BUSY;
+    else if (lease->state == SHOAL_LOCK_RELEASING && (!lease->granted || now_us >= end_us(lease)))
+        lease->state = SHOAL_LOCK_RELEASED; /* it may have expired after the holder's work */
+    else
+        lease->state = SHOAL_LOCK_LOST;
+}
+
+static void failed(struct lease *lease, enum shoal_method method, const struct lease_answer *answer,
+                   uint64_t now_us)
+{
+    const bool patient =
+        answer->outcome == LEASE_TROUBLE && lease->reached && now_us < lease->wait_until_us;
+
+    if (answer->may_apply)
+        lease->must_read = lease->in_doubt = true;
+    if (lease->state == SHOAL_LOCK_HELD) {
+        pause_briefly(lease, now_us);
+    } else if (lease->state == SHOAL_LOCK_RELEASING) {
+        if (method == SHOAL_REGISTER_DELETE || method == SHOAL_REGISTER_GET)
+            lease->state = SHOAL_LOCK_FAILED;
+    } else if (patient || (answer->may_apply && method == SHOAL_REGISTER_PUT)) {
+        pause_briefly(lease, now_us);
+    } else {
+        lease->state = SHOAL_LOCK_FAILED;
+    }
+}
+
+static void skip_needless_release(struct lease *lease)
+{
+    if (lease->state == SHOAL_LOCK_RELEASING && !lease->asked && !lease->must_read &&
+        lease->version == 0)
+        lease->state = SHOAL_LOCK_RELEASED;
+}
+
+void lease_answer(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
+{
+    const enum shoal_method method = lease->asked;
+
+    assert(method);
+    lease->asked = 0;
+    lease_check(lease, now_us);
+    if (ended(lease))
+        return;
+    lease->reached |= answer->outcome < LEASE_TROUBLE;
+    if (answer->outcome == LEASE_DONE)
+        succeeded(lease, method, answer->version, now_us);
+    else if (answer->outcome >= LEASE_TROUBLE)
+        failed(lease, method, answer, now_us);
+    else if (lease->in_doubt && method != SHOAL_REGISTER_GET)
+        lease->must_read = true; /* the conflict may be with its own late write */
+    else
+        found_gone(lease, answer->outcome, now_us);
+    skip_needless_release(lease);
+}
+
+void lease_release(struct lease *lease, uint64_t now_us)
+{
+    lease_check(lease, now_us);
+    if (ended(lease))
+        return;
+    lease->state = SHOAL_LOCK_RELEASING;
+    lease->due_us = now_us;
+    skip_needless_release(lease);
+}
