@@ -45,7 +45,8 @@ tool_lib = static_library('shoal_tool',
 tool_dep = declare_dependency(link_with: tool_lib, dependencies: [client_io_dep, packed_json_dep])
 
 shoal = executable('shoal', commit_c,
-  'tool/cli/main.c', 'tool/cli/retry.c',
+  'io/guard.c', 'io/signals.c', 'tool/cli/main.c', 'tool/cli/retry.c',
+  'tool/commands/lock.c', 'tool/commands/register.c',
   'tool/commands/bench.c', 'tool/commands/change.c', 'tool/commands/change_view.c',
   'tool/commands/change_wait.c', 'tool/commands/cluster_key.c', 'tool/commands/get_put.c',
   'tool/commands/import.c', 'tool/commands/list.c', 'tool/commands/load.c',

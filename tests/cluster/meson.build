@@ -46,6 +46,7 @@ cluster_tests = {
   'python_client': 'the Python client keeps the rules',
   'python_places': 'the Python client works wherever programs call it',
   'registers': 'registers answer as documented',
+  'register_tool': 'the tool changes registers and holds locks',
   'released': 'data of released versions opens whole',
   'register_restarts': 'registers tell a restart from a restore',
   'repair_view': 'operators see and demand repair',

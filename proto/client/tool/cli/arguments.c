@@ -42,6 +42,31 @@ static bool parse_number(const struct flag *flag, const char *text, uint64_t *re
                     flag->type == FLAG_QUORUM ? " or one, quorum, all" : "", text);
 }
 
+bool arguments_integer(const char *text, int64_t *ret_number)
+{
+    const char *digits = text + (*text == '-' || *text == '+');
+    char *end = NULL;
+
+    errno = 0;
+    *ret_number = strtoll(text, &end, 10);
+    return *digits >= '0' && *digits <= '9' && !*end && !errno;
+}
+
+static bool parse_integer(const struct flag *flag, const char *text, struct integer_flag *ret_flag)
+{
+    uint64_t number = 0;
+
+    ret_flag->given = true;
+    if (flag->max == 0) {
+        return arguments_integer(text, &ret_flag->value) ||
+               complain("--%s takes an integer of 64 bits, not '%s'", flag->name, text);
+    }
+    if (!parse_number(flag, text, &number))
+        return false;
+    ret_flag->value = (int64_t)number;
+    return true;
+}
+
 static bool parse_quorum(const struct flag *flag, const char *text, int32_t *ret_quorum)
 {
     uint64_t number;
@@ -113,6 +138,8 @@ static bool set_value(struct arguments *arguments, const struct flag *flag, cons
             return false;
         *(uint32_t *)field = (uint32_t)number;
         return true;
+    case FLAG_INTEGER:
+        return parse_integer(flag, text, field);
     case FLAG_NODE:
         return add_node(arguments, text);
     case FLAG_CONTEXT:
@@ -216,7 +243,8 @@ static bool check(struct arguments *arguments, uint64_t seen)
         if ((seen & UINT64_C(1) << i) && !(help_flags[i].commands & 1U << arguments->command))
             return complain("--%s has no meaning for %s", help_flags[i].name, command->name);
     }
-    if (arguments->positional_count < command->min)
+    if (arguments->positional_count < command->min ||
+        (arguments->command == COMMAND_LOCK && !arguments->program))
         return complain("usage: shoal %s %s", command->name, command->arguments);
     if (arguments->command == COMMAND_PUT &&
         (arguments->positional_count == 3) == (arguments->file != NULL)) {
@@ -261,6 +289,13 @@ static void set_defaults(struct arguments *arguments)
     arguments->options.sloppy = true;
 }
 
+static bool looks_like_flag(const struct arguments *arguments, const char *word)
+{
+    if (word[0] != '-' || word[1] == '\0')
+        return false;
+    return arguments->command != COMMAND_REGISTER || word[1] < '0' || word[1] > '9'; /* an amount */
+}
+
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)
 {
     bool flags_over = false;
@@ -268,9 +303,15 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
 
     set_defaults(arguments);
     for (int i = 1; i < argc; i++) {
-        const bool flag = !flags_over && argv[i][0] == '-' && argv[i][1] != '\0';
+        const bool flag = !flags_over && looks_like_flag(arguments, argv[i]);
+        const bool dashes = strcmp(argv[i], "--") == 0;
 
-        if (flag && strcmp(argv[i], "--") == 0) {
+        if (arguments->command == COMMAND_LOCK && arguments->positional_count == 2 &&
+            (dashes || !flag)) {
+            arguments->program = i + dashes < argc ? argv + i + dashes : NULL;
+            break;
+        }
+        if (flag && dashes) {
             flags_over = true;
             continue;
         }

@@ -6,12 +6,15 @@
 
 #include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_register.h"
 
 enum command {
     COMMAND_NONE,
     COMMAND_GET,
     COMMAND_PUT,
     COMMAND_DEL,
+    COMMAND_REGISTER,
+    COMMAND_LOCK,
     COMMAND_STATUS,
     COMMAND_LOCATE,
     COMMAND_HEALTH,
@@ -33,7 +36,23 @@ enum command {
     COMMAND_HOLD,
 };
 
-enum exit_code { TOOL_OK = 0, TOOL_NOT_FOUND = 1, TOOL_ERROR = 2, TOOL_SIBLINGS = 3 };
+enum exit_code {
+    TOOL_OK = 0,
+    TOOL_NOT_FOUND = 1,
+    TOOL_ERROR = 2,
+    TOOL_SIBLINGS = 3,
+    TOOL_CONFLICT = 4,
+    /* `shoal lock` passes on its command's exit code, so its own are those that few programs use.
+     */
+    TOOL_LOCK_BUSY = 123,
+    TOOL_LOCK_LOST = 124,
+    TOOL_LOCK_ERROR = 125,
+};
+
+struct integer_flag {
+    bool given;
+    int64_t value;
+};
 
 enum { ARGUMENTS_POSITIONAL_MAX = 120 }; /* as many names as a request takes */
 
@@ -53,6 +72,13 @@ struct arguments {
     bool sibling;          /* put: no overwrite */
     const char *file, *token_file;
 
+    bool if_absent, if_exists; /* register */
+    struct integer_flag if_match, min, max;
+
+    struct integer_flag wait_ms; /* lock */
+    const char *holder;
+    char *const *program; /* and its arguments, with NULL at the end */
+
     const char *format, *delimiter, *key; /* load; NULL: not given */
     bool header;
 
@@ -71,6 +97,9 @@ struct arguments {
 MUST_CHECK bool arguments_parse(struct arguments *arguments, int argc, char *const *argv,
                                 const char *nodes);
 void arguments_fini(struct arguments *arguments);
+
+/* False: the text is no decimal integer of 64 bits. */
+MUST_CHECK bool arguments_integer(const char *text, int64_t *ret_number);
 
 /* Prints what there is, or one command in detail. */
 void arguments_help(enum command command);

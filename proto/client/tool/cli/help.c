@@ -7,6 +7,8 @@ enum {
     C_GET = 1 << COMMAND_GET,
     C_PUT = 1 << COMMAND_PUT,
     C_DEL = 1 << COMMAND_DEL,
+    C_REGISTER = 1 << COMMAND_REGISTER,
+    C_LOCK = 1 << COMMAND_LOCK,
     C_LOAD = 1 << COMMAND_LOAD,
     C_LIST = 1 << COMMAND_LIST,
     C_DROP = 1 << COMMAND_DROP,
@@ -48,6 +50,28 @@ const struct command_text help_commands[] = {
     [COMMAND_DEL] =
         {"del", "BUCKET KEY", 2, 2, "deletes a key (also: delete)",
          "With --context it deletes only the values that were read with that context.\n"},
+    [COMMAND_REGISTER] =
+        {"register", "get|put|del|add|touch BUCKET KEY [VALUE]", 3, 4,
+         "reads or changes a register, atomically",
+         "A register has one value and a version, and needs a majority of its owners.\n"
+         "Registers are apart from plain keys, even if they have the same name.\n"
+         "  get BUCKET KEY          prints the value; --json and --verbose add the version\n"
+         "  put BUCKET KEY VALUE    prints the new version; '-' or --file as for shoal put\n"
+         "  del BUCKET KEY          deletes it\n"
+         "  add BUCKET KEY AMOUNT   adds an integer, and prints the sum; absent counts as 0\n"
+         "  touch BUCKET KEY        sets the expiry to --ttl-ms, and prints the new version\n"
+         "A write takes at most one condition. For add, --ttl-ms counts only if it creates\n"
+         "the register.\n"
+         "Exit code 0: done; 1: not found (get); 2: error; 4: conflict, nothing was changed.\n"},
+    [COMMAND_LOCK] =
+        {"lock", "BUCKET KEY -- COMMAND...", 2, 2, "runs a command while it holds a lock",
+         "Waits for the lock, starts COMMAND without a shell, renews the lock, and releases\n"
+         "it at the end. SHOAL_FENCING_TOKEN tells COMMAND a number that is higher than that\n"
+         "of every earlier holder. Signals are passed on. If the lock is lost or cannot be\n"
+         "renewed, COMMAND and its children get SIGTERM, and SIGKILL before it expires.\n"
+         "--ttl-ms is 100 to 86400000, by default 10000.\n"
+         "The exit code is that of COMMAND, or 123: another holder has the lock; 124: it was\n"
+         "lost; 125: error; 126: COMMAND cannot be run; 127: it was not found.\n"},
     [COMMAND_STATUS] =
         {"status", "", 0, 0, "shows one node and the members it knows",
          "Asks the first node that answers, and another if that one was removed.\n"
@@ -112,7 +136,10 @@ const struct command_text help_commands[] = {
          "  mixed    gets, and puts that overwrite\n"
          "  get      only gets\n"
          "  insert   puts of new keys, in order\n"
-         "  update   puts with the context of the key's previous put, or else of a get\n"},
+         "  update   puts with the context of the key's previous put, or else of a get\n"
+         "  register-get, register-add   gets of registers, or additions of 1\n"
+         "  register-put   puts with if_match of the last version seen. Conflicts are\n"
+         "                 counted apart; with --keys 1 all requests contend\n"},
     [COMMAND_KEY] =
         {"key", "add|use|remove FILE [SUCCESSOR | ID]", 2, 3,
          "replaces the cluster's key while all nodes run",
@@ -214,8 +241,9 @@ const struct flag help_flags[] = {
      "read first and replace that: the default, except for import"},
     {"sibling", FLAG_ON, C_PUT | C_LOAD | C_BENCH, ARGUMENT(sibling), 0, 0, 0, NULL,
      "replace nothing: add the value beside the others"},
-    {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH, OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0,
-     UINT64_C(3155760000000), "MS", "the value expires after this time; 0: never"},
+    {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH | C_REGISTER | C_LOCK, OPTION(ttl_ms),
+     SHOAL_OPTION_TTL_MS, 0, UINT64_C(3155760000000), "MS",
+     "the value expires after this time; 0: never"},
     {"after-us", FLAG_NUMBER, C_PUT | C_DEL | C_LOAD, ARGUMENT(after_us), 0, 0, UINT64_C(1) << 53,
      "US", "lww: win over the write that had this timestamp_us"},
     {"request-id", FLAG_REQUEST_ID, C_PUT | C_DEL, 0, SHOAL_OPTION_REQUEST_ID, 0, 0, "BASE64",
@@ -223,7 +251,23 @@ const struct flag help_flags[] = {
     {"retry", FLAG_ON, C_PUT | C_DEL, OPTION(retry), SHOAL_OPTION_RETRY, 0, 0, NULL,
      "this may have been done under --request-id before"},
 
-    {"file", FLAG_TEXT, C_PUT, ARGUMENT(file), 0, 0, 0, "FILE", "take the value from a file"},
+    {"if-absent", FLAG_ON, C_REGISTER, ARGUMENT(if_absent), 0, 0, 0, NULL,
+     "put, add: only if the register has no value"},
+    {"if-exists", FLAG_ON, C_REGISTER, ARGUMENT(if_exists), 0, 0, 0, NULL,
+     "write only if it has one"},
+    {"if-match", FLAG_INTEGER, C_REGISTER, ARGUMENT(if_match), 0, 0, UINT64_C(1) << 53, "VERSION",
+     "write only if it has this version; 0: if it is absent"},
+    {"min", FLAG_INTEGER, C_REGISTER, ARGUMENT(min), 0, 0, 0, "NUMBER",
+     "add: a lower sum is a conflict"},
+    {"max", FLAG_INTEGER, C_REGISTER, ARGUMENT(max), 0, 0, 0, "NUMBER",
+     "add: a higher sum is a conflict"},
+    {"wait-ms", FLAG_INTEGER, C_LOCK, ARGUMENT(wait_ms), 0, 0, UINT64_C(3155760000000), "MS",
+     "wait at most so long for the lock; 0: try once (no limit)"},
+    {"holder", FLAG_TEXT, C_LOCK, ARGUMENT(holder), 0, 0, 0, "NAME",
+     "names this holder in the register (host and process id)"},
+
+    {"file", FLAG_TEXT, C_PUT | C_REGISTER, ARGUMENT(file), 0, 0, 0, "FILE",
+     "take the value from a file"},
     {"delimiter", FLAG_TEXT, C_LOAD, ARGUMENT(delimiter), 0, 0, 0, "C",
      "the character between fields; '\\t' is a tab"},
     {"format", FLAG_TEXT, C_LOAD, ARGUMENT(format), 0, 0, 0, "FORMAT",
@@ -263,8 +307,7 @@ const struct flag help_flags[] = {
      "size of values (100)"},
     {"gets", FLAG_NUMBER, C_BENCH, ARGUMENT(get_percent), 0, 0, 100, "PERCENT",
      "how many of the requests are gets (50)"},
-    {"mode", FLAG_TEXT, C_BENCH, ARGUMENT(mode), 0, 0, 0, "MODE",
-     "mixed, insert, update or get (mixed)"},
+    {"mode", FLAG_TEXT, C_BENCH, ARGUMENT(mode), 0, 0, 0, "MODE", "one of the modes above (mixed)"},
     {"runs", FLAG_ON, C_BENCH, ARGUMENT(runs), 0, 0, 0, NULL,
      "a run for each line of standard input, which has the run's flags"},
     {"bucket", FLAG_TEXT, C_BENCH, ARGUMENT(bucket), 0, 0, 0, "BUCKET",
@@ -315,6 +358,7 @@ void arguments_help(enum command command)
             print_flag(&help_flags[i]);
     }
     puts("\nQUORUM is a number, or one, quorum or all.\n"
-         "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get).\n"
+         "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get);\n"
+         "4 conflict (register). shoal lock has its own.\n"
          "Without --node, the tool uses SHOAL_NODES: HOST:PORT,HOST:PORT,...");
 }

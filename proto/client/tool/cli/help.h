@@ -20,6 +20,7 @@ enum flag_type {
     FLAG_QUORUM,   /* int32_t */
     FLAG_NUMBER,   /* uint64_t */
     FLAG_NUMBER32, /* uint32_t, or int32_t with a maximum that fits */
+    FLAG_INTEGER,  /* struct integer_flag; it may be negative unless it has a maximum */
     FLAG_NODE,
     FLAG_CONTEXT,
     FLAG_REQUEST_ID,

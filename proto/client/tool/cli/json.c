@@ -22,6 +22,9 @@ static json_t *json_of_error(const struct shoal_reply *reply)
         (void)json_object_set_new(error, "may_apply", json_boolean(reply->may_apply));
     if (reply->retry_after_ms >= 0)
         (void)json_object_set_new(error, "retry_after_ms", json_integer(reply->retry_after_ms));
+    if (strcmp(reply->code, "conflict") == 0)
+        (void)json_object_set_new(error, "version",
+                                  json_integer((json_int_t)shoal_register_of(reply).version));
     return error;
 }
 

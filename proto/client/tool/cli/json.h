@@ -5,6 +5,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_register.h"
 #include "proto/msgpack/json.h"
 
 /* A loop that declares `element`, and its index `element_at`. What is no array has no elements. */

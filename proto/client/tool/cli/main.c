@@ -56,6 +56,10 @@ static const char *advice(const struct shoal_reply *reply)
         return "shoal status names damaged keys; put or delete each, or give all up with shoal "
                "repair --lost --wait";
     }
+    if (reply->method >= SHOAL_REGISTER_GET && reply->may_apply == 1)
+        return "read the register to see";
+    if (reply->method >= SHOAL_REGISTER_GET && strcmp(code, "unavailable") == 0)
+        return "try again when a majority of the owners is up";
     if (reply->method == SHOAL_LIST && strcmp(code, "unavailable") == 0)
         return "try again when more nodes answer; --r 1 needs fewer, but may miss recent changes";
     if (reply->method == SHOAL_DROP && reply->retry_after_ms >= 0)
@@ -146,17 +150,18 @@ static const struct {
     enum exit_code (*run)(struct tool *tool);
     bool routes; /* it learns the layout, and sends each request to an owner of its key */
 } commands[] = {
-    [COMMAND_GET] = {tool_get, true},        [COMMAND_PUT] = {tool_put, true},
-    [COMMAND_DEL] = {tool_del, true},        [COMMAND_LOAD] = {tool_load, true},
-    [COMMAND_LIST] = {tool_list, true},      [COMMAND_DROP] = {tool_drop, true},
-    [COMMAND_EXPORT] = {tool_export, true},  [COMMAND_IMPORT] = {tool_import, true},
-    [COMMAND_BENCH] = {tool_bench, true},    [COMMAND_STATUS] = {tool_status, false},
-    [COMMAND_LOCATE] = {tool_locate, false}, [COMMAND_HEALTH] = {tool_health, false},
-    [COMMAND_TOP] = {tool_top, false},       [COMMAND_KEY] = {tool_key, false},
-    [COMMAND_REPAIR] = {tool_repair, false}, [COMMAND_ADD] = {tool_change, false},
-    [COMMAND_REMOVE] = {tool_change, false}, [COMMAND_REPLACE] = {tool_change, false},
-    [COMMAND_WEIGHT] = {tool_change, false}, [COMMAND_ZONE] = {tool_change, false},
-    [COMMAND_CANCEL] = {tool_change, false}, [COMMAND_HOLD] = {tool_change, false},
+    [COMMAND_GET] = {tool_get, true},           [COMMAND_PUT] = {tool_put, true},
+    [COMMAND_DEL] = {tool_del, true},           [COMMAND_LOAD] = {tool_load, true},
+    [COMMAND_LIST] = {tool_list, true},         [COMMAND_DROP] = {tool_drop, true},
+    [COMMAND_EXPORT] = {tool_export, true},     [COMMAND_IMPORT] = {tool_import, true},
+    [COMMAND_BENCH] = {tool_bench, true},       [COMMAND_STATUS] = {tool_status, false},
+    [COMMAND_LOCATE] = {tool_locate, false},    [COMMAND_HEALTH] = {tool_health, false},
+    [COMMAND_TOP] = {tool_top, false},          [COMMAND_KEY] = {tool_key, false},
+    [COMMAND_REPAIR] = {tool_repair, false},    [COMMAND_ADD] = {tool_change, false},
+    [COMMAND_REMOVE] = {tool_change, false},    [COMMAND_REPLACE] = {tool_change, false},
+    [COMMAND_WEIGHT] = {tool_change, false},    [COMMAND_ZONE] = {tool_change, false},
+    [COMMAND_CANCEL] = {tool_change, false},    [COMMAND_HOLD] = {tool_change, false},
+    [COMMAND_REGISTER] = {tool_register, true}, [COMMAND_LOCK] = {tool_lock, true},
 };
 
 /* Replaces the text by its first line that is neither blank nor a comment. */
@@ -239,5 +244,7 @@ int main(int argc, char **argv)
     if (!terminal_end())
         code = TOOL_ERROR;
     interrupt_deliver();
-    return (int)code;
+    if (code == TOOL_ERROR && tool.arguments.command == COMMAND_LOCK)
+        return TOOL_LOCK_ERROR;
+    return code == TOOL_OK ? tool.program_code : (int)code;
 }

@@ -13,11 +13,14 @@ struct tool {
     struct arguments arguments;
     struct shoal *shoal;
     const char *token; /* of --token-file; NULL: none */
+    int program_code;  /* lock: the exit code of its command, which replaces TOOL_OK */
 };
 
 enum exit_code tool_get(struct tool *tool);
 enum exit_code tool_put(struct tool *tool);
 enum exit_code tool_del(struct tool *tool);
+enum exit_code tool_register(struct tool *tool);
+enum exit_code tool_lock(struct tool *tool);
 enum exit_code tool_locate(struct tool *tool);
 enum exit_code tool_status(struct tool *tool);
 enum exit_code tool_health(struct tool *tool);
@@ -63,6 +66,11 @@ enum exit_code tool_refused(int outcome); /* of shoal_open, shoal_submit, shoal_
 
 /* Opens a file for reading; "-" is standard input. NULL: the cause was printed. */
 FILE *tool_open_input(const char *name);
+
+/* Reads the value of a put from --file, or else from `word`, where "-" is standard input. False:
+ * the cause was printed. */
+MUST_CHECK bool tool_read_value(const struct tool *tool, const char *word, struct buffer *value);
+void tool_print_value(struct shoal_bytes value); /* a terminal gets a newline after it */
 
 /* Sends the request with the flags' options and waits for the reply. Unless it returns TOOL_OK, it
  * has printed what went wrong. The caller zeroes the reply before, and always ends it. */

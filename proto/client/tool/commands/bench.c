@@ -21,7 +21,15 @@ enum {
     CONTEXT_SIZE_MAX = 127, /* of those that are remembered */
 };
 
-enum bench_mode { MODE_MIXED, MODE_INSERT, MODE_UPDATE, MODE_GET };
+enum bench_mode {
+    MODE_MIXED,
+    MODE_INSERT,
+    MODE_UPDATE,
+    MODE_GET,
+    MODE_REGISTER_GET,
+    MODE_REGISTER_PUT,
+    MODE_REGISTER_ADD,
+};
 
 /* What a key's last answer carried. */
 struct context {
@@ -36,10 +44,12 @@ struct bench {
     struct prng prng;
     struct context *contexts; /* by key */
     uint64_t context_count;
+    uint64_t *versions; /* of registers, by key: the highest seen in this process */
+    uint64_t version_count;
     uint64_t inserted; /* keys, by MODE_INSERT */
     uint8_t *value;
     unsigned places;
-    uint64_t sent, not_found, siblings;
+    uint64_t sent, not_found, siblings, conflicts;
     uint64_t begun_us, end_us;
     struct tally gets, puts;
 };
@@ -122,6 +132,45 @@ static uint64_t tag_of(const struct bench *bench, uint64_t key)
     return MIN(late_us, (uint64_t)UINT32_MAX) << 32 | MIN(key, (uint64_t)UINT32_MAX);
 }
 
+static int submit_register(struct bench *bench, const struct shoal_request *plain)
+{
+    struct shoal_register_request request = {.method = SHOAL_REGISTER_GET,
+                                             .bucket = plain->bucket,
+                                             .key = plain->key,
+                                             .options.timeout_ms = plain->options.timeout_ms,
+                                             .tag = tag_of(bench, plain->tag)};
+
+    if (bench->mode != MODE_REGISTER_GET)
+        request.options.ttl_ms = plain->options.ttl_ms;
+    if (bench->mode == MODE_REGISTER_ADD) {
+        request.method = SHOAL_REGISTER_ADD;
+        request.amount = 1;
+    } else if (bench->mode == MODE_REGISTER_PUT) {
+        request.method = SHOAL_REGISTER_PUT;
+        request.value = (struct shoal_bytes){bench->value, bench->arguments->value_size};
+        request.options.condition = SHOAL_IF_MATCH;
+        request.options.version = bench->versions[plain->tag];
+    }
+    return shoal_register_submit(bench->tool->shoal, &request, NULL);
+}
+
+static void take_register_reply(struct bench *bench, const struct shoal_reply *reply)
+{
+    const bool conflict = strcmp(reply->code, "conflict") == 0;
+    const struct shoal_register found = shoal_register_of(reply);
+
+    if (conflict)
+        bench->conflicts++;
+    else
+        tally_add(reply->method == SHOAL_REGISTER_GET ? &bench->gets : &bench->puts, reply);
+    bench->not_found += reply->method == SHOAL_REGISTER_GET && !reply->failed && !found.exists;
+    if (reply->method == SHOAL_REGISTER_PUT && (conflict || !reply->failed)) {
+        uint64_t *version = &bench->versions[(uint32_t)reply->tag];
+
+        *version = found.version ? MAX(*version, found.version) : 0; /* 0: it has expired */
+    }
+}
+
 static int submit(struct bench *bench)
 {
     const struct arguments *arguments = bench->arguments;
@@ -134,6 +183,11 @@ static int submit(struct bench *bench)
         bench->mode == MODE_INSERT ? bench->inserted : prng_below(&bench->prng, arguments->keys);
     (void)snprintf(key, sizeof(key), "key%013" PRIu64, request.tag);
     request.key = shoal_text(key);
+    if (bench->mode >= MODE_REGISTER_GET) {
+        r = submit_register(bench, &request);
+        bench->sent += r == 0;
+        return r;
+    }
     if (bench->mode == MODE_UPDATE)
         make_update(bench, &request);
     else if (bench->mode == MODE_GET ||
@@ -156,7 +210,10 @@ static void take_replies(struct bench *bench)
 
     while (shoal_next(bench->tool->shoal, &reply)) {
         reply.latency_us += reply.tag >> 32;
-        tally_add(reply.method == SHOAL_GET ? &bench->gets : &bench->puts, &reply);
+        if (reply.method >= SHOAL_REGISTER_GET)
+            take_register_reply(bench, &reply);
+        else
+            tally_add(reply.method == SHOAL_GET ? &bench->gets : &bench->puts, &reply);
         if (reply.method == SHOAL_GET && !reply.failed) {
             bench->not_found += reply.value_count == 0;
             bench->siblings += reply.value_count > 1;
@@ -246,10 +303,10 @@ static void report(const struct bench *bench)
     tally_join(&all, &bench->puts);
     if (bench->arguments->json) {
         json_print(json_pack(
-            "{s:f, s:o, s:o, s:o, s:I, s:I}", "seconds", seconds, "gets",
+            "{s:f, s:o, s:o, s:o, s:I, s:I, s:I}", "seconds", seconds, "gets",
             json_of_tally(&bench->gets, seconds), "puts", json_of_tally(&bench->puts, seconds),
             "all", json_of_tally(&all, seconds), "not_found", (json_int_t)bench->not_found,
-            "siblings", (json_int_t)bench->siblings));
+            "siblings", (json_int_t)bench->siblings, "conflicts", (json_int_t)bench->conflicts));
         return;
     }
     print_line("gets", &bench->gets, seconds);
@@ -257,6 +314,8 @@ static void report(const struct bench *bench)
     print_line("all", &all, seconds);
     printf("%.1f s, %u under way; gets that found nothing %" PRIu64 ", siblings %" PRIu64 "\n",
            seconds, bench->places, bench->not_found, bench->siblings);
+    if (bench->mode == MODE_REGISTER_PUT)
+        printf("conflicts, which are not among the puts: %" PRIu64 "\n", bench->conflicts);
 }
 
 static bool mode_of(const char *name, enum bench_mode *ret_mode)
@@ -264,7 +323,10 @@ static bool mode_of(const char *name, enum bench_mode *ret_mode)
     static const char *const names[] = {[MODE_MIXED] = "mixed",
                                         [MODE_INSERT] = "insert",
                                         [MODE_UPDATE] = "update",
-                                        [MODE_GET] = "get"};
+                                        [MODE_GET] = "get",
+                                        [MODE_REGISTER_GET] = "register-get",
+                                        [MODE_REGISTER_PUT] = "register-put",
+                                        [MODE_REGISTER_ADD] = "register-add"};
 
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
         if (strcmp(name, names[i]) == 0) {
@@ -294,22 +356,35 @@ static bool make_room(struct bench *bench, uint64_t keys)
     return true;
 }
 
+static bool make_room_for_versions(struct bench *bench, uint64_t keys)
+{
+    if (bench->mode != MODE_REGISTER_PUT || keys <= bench->version_count)
+        return true;
+    if (!mem_available(keys * sizeof(*bench->versions)))
+        return false;
+    mem_free(bench->versions); /* conflicts tell them again */
+    bench->versions = mem_alloc(keys * sizeof(*bench->versions));
+    bench->version_count = keys;
+    return true;
+}
+
 static enum exit_code run_once(struct bench *bench, const struct arguments *arguments)
 {
     uint64_t seconds = arguments->seconds;
     int r;
 
     if (!mode_of(arguments->mode, &bench->mode))
-        return tool_complain("--mode takes mixed, insert, update or get, not '%s'",
+        return tool_complain("--mode takes mixed, insert, update, get, register-get, register-put "
+                             "or register-add, not '%s'",
                              arguments->mode);
     if (seconds == 0 && arguments->requests == 0)
         seconds = SECONDS_DEFAULT;
     bench->arguments = arguments;
-    if (!make_room(bench, arguments->keys))
+    if (!make_room(bench, arguments->keys) || !make_room_for_versions(bench, arguments->keys))
         return tool_complain("there is no memory for the contexts of so many --keys");
     bench->places = (unsigned)(bench->tool->arguments.connections *
                                bench->tool->arguments.node_count * arguments->depth);
-    bench->sent = bench->not_found = bench->siblings = 0;
+    bench->sent = bench->not_found = bench->siblings = bench->conflicts = 0;
     bench->gets = bench->puts = (struct tally){0};
     bench->value = mem_resize(bench->value, MAX(arguments->value_size, UINT64_C(1)), 1);
     for (size_t i = 0; i < arguments->value_size; i++)
@@ -362,6 +437,7 @@ enum exit_code tool_bench(struct tool *tool)
     bench->prng.state = shoal_now_us();
     code = tool->arguments.runs ? run_lines(bench) : run_once(bench, &tool->arguments);
     mem_free(bench->contexts);
+    mem_free(bench->versions);
     mem_free(bench->value);
     return code;
 }

@@ -15,7 +15,7 @@ static void print_context(struct shoal_bytes context)
     (void)fprintf(stderr, "%.*s", (int)text.size, (const char *)text.data);
 }
 
-static void print_value(struct shoal_bytes value)
+void tool_print_value(struct shoal_bytes value)
 {
     (void)fwrite(value.data, 1, value.size, stdout);
     if (terminal_is(stdout))
@@ -25,12 +25,12 @@ static void print_value(struct shoal_bytes value)
 static void print_values(const struct shoal_reply *reply)
 {
     if (reply->value_count == 1) {
-        print_value(reply->values[0]);
+        tool_print_value(reply->values[0]);
         return;
     }
     for (unsigned i = 0; i < reply->value_count; i++) {
         printf("%u) ", i + 1);
-        print_value(reply->values[i]);
+        tool_print_value(reply->values[i]);
         if (!terminal_is(stdout))
             (void)fputc('\n', stdout);
     }
@@ -179,22 +179,23 @@ static bool read_value(const char *name, struct buffer *value)
     return good;
 }
 
+bool tool_read_value(const struct tool *tool, const char *word, struct buffer *value)
+{
+    if (tool->arguments.file || strcmp(word, "-") == 0)
+        return read_value(tool->arguments.file ? tool->arguments.file : word, value);
+    buffer_append(value, word, strlen(word));
+    return true;
+}
+
 enum exit_code tool_put(struct tool *tool)
 {
     struct arguments *arguments = &tool->arguments;
     struct shoal_request request = {.method = SHOAL_PUT};
     CLEANUP(buffer_fini) struct buffer value = {0};
-    const char *file = arguments->file;
 
-    if (!file && strcmp(arguments->positional[2], "-") == 0)
-        file = "-";
-    if (file) {
-        if (!read_value(file, &value))
-            return TOOL_ERROR;
-        request.value = (struct shoal_bytes){value.data, value.size};
-    } else {
-        request.value = shoal_text(arguments->positional[2]);
-    }
+    if (!tool_read_value(tool, arguments->positional[2], &value))
+        return TOOL_ERROR;
+    request.value = (struct shoal_bytes){value.data, value.size};
     if (!arguments->sibling && !arguments->options.context.size) {
         arguments->options.overwrite = true;
         arguments->options.set |= SHOAL_OPTION_OVERWRITE;
