@@ -177,7 +177,8 @@ static void answer_layout(struct node *node, struct client_call *call)
 
 static void answer_locate(struct node *node, struct client_call *call)
 {
-    status_pack_locate(node, call->request->bucket, call->request->key, result_of(call));
+    status_pack_locate(node, call->request->bucket, call->request->key,
+                       call->request->options.registers, result_of(call));
 }
 
 static void dispatch(struct node *node, struct client_call *call)

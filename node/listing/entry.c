@@ -19,12 +19,28 @@ static bool last_write_wins(const struct page_entry *entry, const struct node_co
     return true;
 }
 
+static void read_register(struct page_entry *entry, uint64_t wall_ms)
+{
+    const struct register_view *state = &entry->state;
+    struct register_record record;
+    const bool decoded = register_decode(entry->record.object, &record) &&
+                         register_view_of(record.state, &entry->state);
+
+    assert(decoded); /* the merge has checked it */
+    entry->shown_count =
+        state->has_value && (state->expires_ms == 0 || state->expires_ms > wall_ms);
+}
+
 bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice)
 {
     bool decoded;
 
     if (!slice_next(slice, &entry->record))
         return false;
+    if (entry->is_register) {
+        read_register(entry, env->wall_ms);
+        return true;
+    }
     decoded = object_decode(&entry->object, entry->record.object);
     assert(decoded); /* the merge has checked it */
     if (entry->shown_capacity <= entry->object.version_count) {
@@ -46,16 +62,37 @@ static void pack_version(const struct version *version, bool lww, struct buffer 
         pack_entry_bool(buffer, "lww", true);
 }
 
+/* A register that was deleted or has expired shows the value nil, and its last version. */
+static void pack_register(const struct page_entry *entry, struct buffer *buffer)
+{
+    const bool expires = entry->shown_count > 0 && entry->state.expires_ms != 0;
+
+    pack_entry_array(buffer, "values", 1);
+    pack_map(buffer, 2U + expires);
+    pack_str(buffer, "value");
+    if (entry->shown_count > 0)
+        pack_bin(buffer, entry->state.value);
+    else
+        pack_nil(buffer);
+    pack_entry_uint(buffer, "version", entry->state.version);
+    if (expires)
+        pack_entry_uint(buffer, "expires_ms", entry->state.expires_ms);
+}
+
 void entry_pack(const struct page_entry *entry, bool values, struct buffer *buffer)
 {
     const struct version *winner = NULL;
 
-    assert(entry->shown_count > 0);
+    assert(entry->shown_count > 0 || entry->is_register);
     pack_map(buffer, 2U + values);
     pack_entry_bin(buffer, "bucket", entry->record.bucket);
     pack_entry_bin(buffer, "key", entry->record.key);
     if (!values)
         return;
+    if (entry->is_register) {
+        pack_register(entry, buffer);
+        return;
+    }
     (void)object_shown(&entry->object, 0, true, &winner);
     pack_entry_array(buffer, "values", entry->shown_count);
     for (unsigned i = 0; i < entry->shown_count; i++) {
@@ -68,10 +105,24 @@ void entry_pack(const struct page_entry *entry, bool values, struct buffer *buff
 /* A tombstone that some owners lack may be of a delete that missed its quorum: it is repeated. */
 bool entry_needs_delete(const struct page_entry *entry)
 {
+    if (entry->is_register)
+        return entry->shown_count > 0 || entry->record.differs;
     for (unsigned i = 0; i < entry->object.version_count; i++)
         if (!(entry->object.versions[i].flags & VERSION_DELETED))
             return true;
     return entry->record.differs && !object_empty(&entry->object);
+}
+
+static void encode_register_delete(const struct page_entry *entry, struct buffer *buffer)
+{
+    const struct rpc_request request = {
+        .method = RPC_REGISTER_DELETE,
+        .bucket = entry->record.bucket,
+        .key = entry->record.key,
+        .options = {.set = RPC_OPTION_IF_MATCH,
+                    .if_match = entry->shown_count > 0 ? entry->state.version : 0}};
+
+    rpc_request_encode(&request, buffer);
 }
 
 void entry_encode_delete(const struct page_entry *entry, const struct env *env,
@@ -85,6 +136,10 @@ void entry_encode_delete(const struct page_entry *entry, const struct env *env,
                                   .options = *drop};
 
     assert(!drop->lww);
+    if (entry->is_register) {
+        encode_register_delete(entry, buffer);
+        return;
+    }
     context_of(&context, &entry->object);
     context_token_encode(&env->keys, request.bucket, request.key, &context, &encoded);
     request.options.context = buffer_bytes(&encoded);

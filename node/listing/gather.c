@@ -220,6 +220,7 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
     gather->partition = layout_partition(layout, query.first);
     gather->one_bucket = query.bucket.size > 0;
     gather->merge.first = query.first;
+    gather->merge.registers = query.registers;
     gather->merge.owner_count = layout->owner_count;
     gather->merge.needed =
         MIN((unsigned)rpc_quorum_of(query.r, layout->owner_count), layout->owner_count);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/merge.h"
 
+#include "proto/model/register.h"
+
 #include <stdlib.h>
 
 unsigned merge_count(const struct merge *merge, enum merge_owner state)
@@ -41,15 +43,24 @@ void merge_hedge(struct merge *merge)
             merge->owners[i] = MERGE_LATE;
 }
 
-static bool is_well_formed(struct bytes slice, uint64_t first)
+static bool is_register_with_state(struct bytes bytes)
 {
+    struct register_record record;
+
+    return register_decode(bytes, &record) && record.step > 0;
+}
+
+static bool is_well_formed(const struct merge *merge, struct bytes slice)
+{
+    const uint64_t first = merge->first;
     CLEANUP(object_fini) struct object object = {0};
     struct reader reader = slice_records(slice);
     struct slice_record record;
 
     for (unsigned count = 1; slice_next(&reader, &record); count++) {
         if (count > SLICE_RECORDS_MAX || record.position < first ||
-            !object_decode(&object, record.object))
+            !(merge->registers ? is_register_with_state(record.object)
+                               : object_decode(&object, record.object)))
             return false;
     }
     return !reader.failed && slice_last(slice) >= first;
@@ -58,7 +69,7 @@ static bool is_well_formed(struct bytes slice, uint64_t first)
 void merge_answer(struct merge *merge, unsigned owner, struct bytes slice)
 {
     assert(merge->owners[owner] == MERGE_ASKED || merge->owners[owner] == MERGE_LATE);
-    merge->owners[owner] = is_well_formed(slice, merge->first) ? MERGE_ANSWERED : MERGE_REFUSED;
+    merge->owners[owner] = is_well_formed(merge, slice) ? MERGE_ANSWERED : MERGE_REFUSED;
     if (merge->owners[owner] == MERGE_ANSWERED)
         buffer_append(&merge->slices[owner], slice.data, slice.size);
 }
@@ -116,6 +127,22 @@ static struct bytes join_copies(const struct slice_record *copies, size_t count,
     return buffer_bytes(scratch);
 }
 
+/* The slices carry no promises, so the join is the copy with the highest stamp. */
+static struct bytes newest_register(const struct slice_record *copies, size_t count)
+{
+    struct register_record joined = {0}, copy;
+    struct bytes newest = {0};
+
+    for (size_t i = 0; i < count; i++) {
+        const bool decoded = register_decode(copies[i].object, &copy);
+
+        assert(decoded);
+        if (register_join(&joined, &copy))
+            newest = copies[i].object;
+    }
+    return newest;
+}
+
 bool merge_result(const struct merge *merge, struct buffer *ret_slice,
                   struct slice_record *ret_oversized)
 {
@@ -135,8 +162,10 @@ bool merge_result(const struct merge *merge, struct buffer *ret_slice,
         for (; end < count && compare_keys(&record, &all[end]) == 0; end++)
             equal += bytes_equal(record.object, all[end].object);
         record.differs = equal < answers;
-        if (equal < end - at)
-            record.object = join_copies(&all[at], end - at, &scratch);
+        if (equal < end - at) {
+            record.object = merge->registers ? newest_register(&all[at], end - at)
+                                             : join_copies(&all[at], end - at, &scratch);
+        }
         if (at > 0 && all[at - 1].position < record.position &&
             ret_slice->size + record.object.size > SLICE_BYTES) {
             slice_shorten(ret_slice, slice_end_between(all[at - 1].position, record.position));

@@ -13,10 +13,11 @@
 enum merge_owner { MERGE_UNASKED, MERGE_ASKED, MERGE_LATE, MERGE_ANSWERED, MERGE_REFUSED };
 enum merge_state { MERGE_WAITS, MERGE_DONE, MERGE_FAILED };
 
-/* To begin, set the first three members and leave the rest zero. */
+/* To begin, set the members up to `registers` and leave the rest zero. */
 struct merge {
     uint64_t first;
     unsigned needed, owner_count;
+    bool registers;                             /* the slices have registers, not objects */
     enum merge_owner owners[LAYOUT_OWNERS_MAX]; /* the best first */
     struct buffer slices[LAYOUT_OWNERS_MAX];
 };

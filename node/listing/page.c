@@ -4,6 +4,7 @@
  * until the page is full. If it fails after some progress, the client gets that progress. */
 #include "node/listing/private.h"
 #include "proto/base/memory.h"
+#include "proto/msgpack/read.h"
 #include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>
@@ -37,16 +38,18 @@ struct page {
     struct {
         struct call *call;
         bool live;
+        uint64_t version; /* of a register, as it was listed */
     } deletes[SLICE_RECORDS_MAX * LAYOUT_OWNERS_MAX];
     uint8_t names[]; /* for `query` */
 };
 
-/* --- cursors: a ring position, and a checksum that binds it to cluster, bucket and prefix --- */
+/* --- cursors: a ring position, and a checksum that binds it to the cluster and the query --- */
 
 static uint64_t cursor_check(const struct listing *listing, const struct slice_query *query)
 {
     return tree_mix(query->first, ring_position(listing->cluster->layout->parameters.ring_seed,
-                                                query->bucket, query->prefix));
+                                                query->bucket, query->prefix) +
+                                      query->registers);
 }
 
 static bool cursor_open(const struct listing *listing, struct bytes cursor,
@@ -210,8 +213,36 @@ static void begin_delete(struct listing *listing, struct page *page, const struc
     message.payload = buffer_bytes(&listing->env->scratch);
     page->deletes[index].call = hop(listing, (struct call_for){CALL_DROP, page, index}, &message);
     page->deletes[index].live = entry->shown_count > 0;
+    page->deletes[index].version = entry->state.version;
     page->deletes_waiting += page->deletes[index].call != NULL;
     page->deleted = true;
+}
+
+static uint64_t version_in(struct bytes details)
+{
+    struct reader reader = {.rest = details};
+    struct packed map, value;
+    struct bytes name;
+
+    if (!packed_next(&reader, &map))
+        return 0;
+    while (packed_bytes(&reader, &name) && packed_next(&reader, &value)) {
+        if (bytes_equal(name, bytes_of_string("version")))
+            return value.number;
+    }
+    return 0;
+}
+
+/* A register that was deleted or written meanwhile stays as it is. But a lower version means that
+ * the slice showed a write which never reached a majority, in place of the value to delete. */
+static void take_conflict(struct page *page, uint64_t listed_version, struct bytes details)
+{
+    const uint64_t version = version_in(details);
+
+    if (version > 0 && version < listed_version) {
+        (void)rpc_refuse(&page->failure, RPC_UNAVAILABLE,
+                         "a register had an unfinished write, and was not deleted; try again");
+    }
 }
 
 void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer)
@@ -223,6 +254,8 @@ void page_take_delete(struct listing *listing, const struct call_for *call, stru
     page->deletes[call->target].call = NULL;
     if (rpc_response_decode(answer, &response) != 0) {
         (void)rpc_refuse(&page->failure, RPC_UNKNOWN, "a delete got no answer");
+    } else if (response.failed && rpc_error_of(response.code) == RPC_CONFLICT) {
+        take_conflict(page, page->deletes[call->target].version, response.result);
     } else if (response.failed) {
         const enum rpc_error error = rpc_error_of(response.code);
 
@@ -259,7 +292,7 @@ static bool page_has_room(const struct page *page, const struct page_entry *entr
 /* A cursor cannot point between two keys of one position, so these go into the same page. */
 static void take_entries(struct listing *listing, struct page *page, struct bytes slice)
 {
-    CLEANUP(entry_fini) struct page_entry entry = {0};
+    CLEANUP(entry_fini) struct page_entry entry = {.is_register = page->query.registers};
     const bool drops = page->request.method == RPC_DROP;
     struct reader reader = slice_records(slice);
     uint64_t taken = page->last; /* the position of the last entry, or the end of the last slice */
@@ -268,7 +301,8 @@ static void take_entries(struct listing *listing, struct page *page, struct byte
     page->last = slice_last(slice);
     while (entry_next(&entry, listing->env, &reader)) {
         if (!auth_reaches(&page->token, entry.record.bucket) ||
-            !(drops ? entry_needs_delete(&entry) : entry.shown_count > 0))
+            !(drops ? entry_needs_delete(&entry)
+                    : entry.shown_count > 0 || page->request.options.deleted))
             continue;
         if (entry.record.position != taken && !page_has_room(page, &entry)) {
             page->last = entry.record.position - 1;
@@ -312,6 +346,19 @@ static uint64_t pages_max(const struct env *env, const struct page *page)
     return page->query.values ? MIN(fitting, (uint64_t)PAGES_MAX) : PAGES_MAX;
 }
 
+/* An export takes `refused` for "there are no registers", so a node that only waits to learn of the
+ * feature must not say it. */
+static int check_feature(const struct listing *listing, struct rpc_refusal *why)
+{
+    const char *old = cluster_lacks_feature(listing->cluster, FEATURE_REGISTERS);
+
+    if (!old)
+        return 0;
+    return rpc_refuse(why,
+                      strcmp(old, listing->env->config.name) == 0 ? RPC_NOT_READY : RPC_REFUSED,
+                      REGISTERS_LACKING_TEXT, old);
+}
+
 /* Not 0: page->failure says why it cannot begin. */
 static int admit(const struct listing *listing, struct page *page,
                  const struct rpc_options *options)
@@ -325,10 +372,12 @@ static int admit(const struct listing *listing, struct page *page,
     }
     if (env->phase != NODE_SERVING)
         return rpc_refuse(why, RPC_NOT_READY, "this node is not serving; use another");
+    if (options->registers && check_feature(listing, why) != 0)
+        return RPC_E_REFUSED;
     if (!cursor_open(listing, options->cursor, &page->query)) {
         return rpc_refuse(why, RPC_BAD_REQUEST,
                           "`cursor` is not one that this cluster gave out for this bucket and "
-                          "prefix");
+                          "prefix, and for this kind of key");
     }
     if (options->r > (int32_t)listing->cluster->layout->owner_count) {
         return rpc_refuse(why, RPC_BAD_REQUEST, "`r` is %d, but each key has %u copies", options->r,
@@ -365,7 +414,8 @@ void listing_begin(struct listing *listing, struct client *client,
         bytes_of(NULL, 0);
     if (token)
         page->token = *token;
-    page->query = (struct slice_query){.r = options->r, .values = options->return_body};
+    page->query = (struct slice_query){
+        .r = options->r, .values = options->return_body, .registers = options->registers};
     page->query.bucket = bytes_place(&names, request->bucket);
     page->query.prefix = bytes_place(&names, options->prefix);
     page->deadline_ms = listing->env->now_ms + options->timeout_ms;

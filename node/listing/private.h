@@ -3,6 +3,7 @@
 
 #include "node/listing/listing.h"
 #include "node/listing/slice.h"
+#include "proto/model/register_state.h"
 
 struct page;
 struct gather;
@@ -24,10 +25,13 @@ void scans_fini(struct listing *listing);
 
 /* entry.c: one merged record as a client sees it. */
 struct page_entry {
+    bool is_register; /* set before the first entry_next */
     struct slice_record record;
-    struct object object;
+    unsigned shown_count;       /* live values */
+    struct register_view state; /* of a register */
+    struct object object;       /* of a plain key */
     const struct version **shown;
-    unsigned shown_count, shown_capacity;
+    unsigned shown_capacity;
 };
 
 /* Takes the next record of a merged slice. False: there is none. */

@@ -69,21 +69,59 @@ static void scan_end(struct listing *listing, struct scan *scan)
     scan_free(listing, scan);
 }
 
-/* False: the record cannot be sent. */
-static bool add_to_slice(struct listing *listing, struct scan *scan, struct slice_record record)
+/* Replaces `bytes` with a view into the scratch buffer. False: they are no object. */
+static bool strip_values(struct listing *listing, struct bytes *bytes)
 {
     struct object *object = &listing->object;
 
-    if (!slice_query_matches(&scan->query, record.bucket, record.key))
+    if (!object_decode(object, *bytes))
+        return false;
+    for (unsigned i = 0; i < object->version_count; i++)
+        object->versions[i].value.size = 0;
+    buffer_clear(&listing->env->scratch);
+    object_encode(object, &listing->env->scratch);
+    *bytes = buffer_bytes(&listing->env->scratch);
+    return true;
+}
+
+/* The same for a register. A listing needs neither its promise nor its receipts. Without a state,
+ * nothing is left of it. */
+static bool strip_register(struct listing *listing, bool keeps_value, struct bytes *bytes)
+{
+    struct buffer *stripped = &listing->env->scratch;
+    struct register_record record;
+    struct register_view view;
+
+    if (!register_decode(*bytes, &record))
+        return false;
+    buffer_clear(stripped);
+    if (register_view_of(record.state, &view)) {
+        struct register_state state = {.has_value = view.has_value,
+                                       .version = view.version,
+                                       .expires_ms = view.expires_ms,
+                                       .value = keeps_value ? view.value : bytes_of(NULL, 0)};
+
+        record.promised = record.ballot;
+        record.state = bytes_of(NULL, 0);
+        register_encode(&record, stripped);
+        register_state_save(&state, &(struct register_rules){0}, stripped);
+    }
+    *bytes = buffer_bytes(stripped);
+    return true;
+}
+
+/* False: the record cannot be sent. */
+static bool add_to_slice(struct listing *listing, struct scan *scan, struct slice_record record)
+{
+    if (!slice_query_matches(&scan->query, &record.bucket, &record.key))
         return true;
-    if (!scan->query.values) {
-        if (!object_decode(object, record.object))
+    if (scan->query.registers) {
+        if (!strip_register(listing, scan->query.values, &record.object))
             return false;
-        for (unsigned i = 0; i < object->version_count; i++)
-            object->versions[i].value.size = 0;
-        buffer_clear(&listing->env->scratch);
-        object_encode(object, &listing->env->scratch);
-        record.object = buffer_bytes(&listing->env->scratch);
+        if (record.object.size == 0)
+            return true;
+    } else if (!scan->query.values && !strip_values(listing, &record.object)) {
+        return false;
     }
     if (scan->slice.size + record.object.size > SLICE_SIZE_MAX)
         return false;
@@ -102,9 +140,10 @@ static void scan_record(void *owner, struct replica_op *op, int outcome,
     const struct replica *replica = ((struct listing *)owner)->replica;
     bool whole = outcome == STORE_E_ABSENT;
 
-    if (outcome == STORE_E_UNREADABLE && replica->unreadable_bucket.size > 0) {
-        whole =
-            !slice_query_matches(&scan->query, replica->unreadable_bucket, replica->unreadable_key);
+    if (outcome == STORE_E_UNREADABLE && replica->unreadable_key.size > 0) {
+        struct bytes bucket = replica->unreadable_bucket, key = replica->unreadable_key;
+
+        whole = !slice_query_matches(&scan->query, &bucket, &key);
     } else if (found) {
         whole = add_to_slice(owner, scan,
                              (struct slice_record){position, false, found->key.bucket,
@@ -135,6 +174,12 @@ static unsigned count_fitting(const struct tree_item *items, unsigned count, uns
     return fitting;
 }
 
+/* Every export asks for registers first. That reads nothing from a store that never had one. */
+static bool may_have_matches(const struct listing *listing, const struct slice_query *query)
+{
+    return !query->registers || listing->replica->store_features & feature_bit(FEATURE_REGISTERS);
+}
+
 /* Begins the reads; they end in a later step. */
 static struct scan *scan_new(struct listing *listing, const struct slice_query *query)
 {
@@ -143,7 +188,9 @@ static struct scan *scan_new(struct listing *listing, const struct slice_query *
     const struct tree_range rest = {query->first,
                                     (unsigned)__builtin_ctz(layout->parameters.partitions)};
     struct tree_item items[SLICE_RECORDS_MAX + 1];
-    const unsigned found = source.items(source.context, rest, items, query->records_max + 1);
+    const unsigned found = may_have_matches(listing, query)
+                               ? source.items(source.context, rest, items, query->records_max + 1)
+                               : 0;
     const unsigned count = count_fitting(items, found, query->records_max);
     const size_t size = sizeof(struct scan) + count * sizeof(struct scan_read);
     struct scan *scan = mem_alloc(size);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/slice.h"
 
+#include "proto/model/register.h"
+
 static void append_names(struct buffer *bytes, struct bytes bucket, struct bytes key)
 {
     assert(bucket.size <= BUCKET_SIZE_MAX && key.size <= KEY_SIZE_MAX);
@@ -26,6 +28,8 @@ void slice_query_encode(const struct slice_query *query, struct buffer *bytes)
     buffer_append_u32(bytes, (uint32_t)query->r);
     buffer_append_u8(bytes, query->values);
     append_names(bytes, query->bucket, query->prefix);
+    if (query->registers)
+        buffer_append_u8(bytes, 1);
 }
 
 bool slice_query_decode(struct bytes bytes, struct slice_query *ret_query)
@@ -38,13 +42,18 @@ bool slice_query_decode(struct bytes bytes, struct slice_query *ret_query)
     ret_query->r = (int32_t)reader_u32(&reader);
     ret_query->values = reader_u8(&reader) != 0;
     read_names(&reader, &ret_query->bucket, &ret_query->prefix);
+    ret_query->registers = reader.rest.size > 0 && reader_u8(&reader) != 0;
     return !reader.failed && ret_query->records_max > 0;
 }
 
-bool slice_query_matches(const struct slice_query *query, struct bytes bucket, struct bytes key)
+bool slice_query_matches(const struct slice_query *query, struct bytes *bucket, struct bytes *key)
 {
-    return (query->bucket.size == 0 || bytes_equal(query->bucket, bucket)) &&
-           bytes_equal(query->prefix, bytes_of(key.data, MIN(key.size, query->prefix.size)));
+    if (query->registers != (bucket->size == 0))
+        return false;
+    if (query->registers && !register_name_split(*key, bucket, key))
+        return false;
+    return (query->bucket.size == 0 || bytes_equal(query->bucket, *bucket)) &&
+           bytes_equal(query->prefix, bytes_of(key->data, MIN(key->size, query->prefix.size)));
 }
 
 uint64_t slice_last(struct bytes slice)

@@ -2,7 +2,8 @@
  *
  * A slice holds all matching records, tombstones included, in a range of ring positions within one
  * partition. The asker says where it begins, and the sender where it ends
- * (proto/NODE_PROTOCOL.md). */
+ * (proto/NODE_PROTOCOL.md). It has either plain keys or registers, under the names that clients
+ * use. */
 #pragma once
 
 #include "proto/wire/message.h"
@@ -19,6 +20,7 @@ struct slice_query {
     int32_t r;                   /* a number or an enum rpc_quorum; owners ignore it */
     bool values;                 /* false: the versions come with empty values */
     struct bytes bucket, prefix; /* empty: any */
+    bool registers;              /* in place of plain keys */
 };
 
 struct slice_record {
@@ -30,7 +32,9 @@ struct slice_record {
 /* Replaces `bytes`. */
 void slice_query_encode(const struct slice_query *query, struct buffer *bytes);
 MUST_CHECK bool slice_query_decode(struct bytes bytes, struct slice_query *ret_query);
-bool slice_query_matches(const struct slice_query *query, struct bytes bucket, struct bytes key);
+/* Whether the query asks for the record that is stored under these names. If so, it replaces them
+ * with the names that clients use. */
+bool slice_query_matches(const struct slice_query *query, struct bytes *bucket, struct bytes *key);
 
 /* A slice begins with its last position, a u64. Readers ignore records that lie behind it. */
 uint64_t slice_last(struct bytes slice);

@@ -218,12 +218,15 @@ static void pack_locations(const struct node *node, const struct place *place, u
 }
 
 void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
-                        struct buffer *buffer)
+                        bool of_register, struct buffer *buffer)
 {
     struct place place;
 
     assert(node->cluster.epoch);
-    cluster_place(&node->cluster, node->cluster.epoch, bucket, key, &place);
+    if (of_register)
+        cluster_place_register(&node->cluster, node->cluster.epoch, bucket, key, &place);
+    else
+        cluster_place(&node->cluster, node->cluster.epoch, bucket, key, &place);
     pack_map(buffer, 5);
     pack_entry_uint(buffer, "partition", place.partition);
     pack_entry_uint(buffer, "position", place.position);

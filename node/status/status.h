@@ -119,7 +119,7 @@ void status_pack_hello(const struct node *node, const struct client *client, str
 void status_pack(const struct node *node, const struct client *client, struct buffer *buffer);
 void status_pack_layout(const struct node *node, struct buffer *buffer);
 void status_pack_locate(const struct node *node, struct bytes bucket, struct bytes key,
-                        struct buffer *buffer);
+                        bool of_register, struct buffer *buffer);
 /* An entry of a map: "keys" and the ids, the primary first. */
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer);
 

@@ -90,8 +90,9 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(MIN, min, INTEGER, INT64_MIN, 0, 0, PER_REQUEST, RPC_FOR(REGISTER_ADD))                      \
     X(MAX, max, INTEGER, INT64_MAX, 0, 0, PER_REQUEST, RPC_FOR(REGISTER_ADD))                      \
     X(AFTER_VERSION, after_version, TIME, 0, 0, RPC_TIME_MAX / 2, PER_REQUEST,                     \
-      RPC_FOR(REGISTER_PUT))                                                                       \
-    X(REGISTERS, registers, BOOL, false, 0, 1, PER_REQUEST, RPC_PAGED | RPC_FOR(LOCATE))
+      RPC_FOR(REGISTER_PUT) | RPC_FOR(REGISTER_DELETE))                                            \
+    X(REGISTERS, registers, BOOL, false, 0, 1, PER_REQUEST, RPC_PAGED | RPC_FOR(LOCATE))           \
+    X(DELETED, deleted, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LIST))
 /* clang-format on */
 
 enum {

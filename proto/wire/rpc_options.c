@@ -328,6 +328,13 @@ static int check_conditions(const struct rpc_options *options, struct rpc_refusa
 static int check_combination(const struct rpc_options *options, enum rpc_method method,
                              struct rpc_refusal *ret_refusal)
 {
+    if (options->deleted && !options->registers)
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'deleted' needs 'registers'");
+    if (options->registers && options->set & (RPC_OPTION_W | RPC_OPTION_PW | RPC_OPTION_DW)) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "options 'w', 'pw' and 'dw' have no meaning for registers: a majority of "
+                          "the owners syncs each delete");
+    }
     if (options->overwrite && options->context.data) {
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "options 'overwrite' and 'context' exclude each other: a context "

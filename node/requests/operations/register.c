@@ -15,9 +15,7 @@ static enum request_next register_start(struct requests *requests, struct reques
         return request_refuse(requests, request, MESSAGE_NOT_READY);
     if (old) {
         return request_fail(requests, request, RPC_REFUSED, &RPC_NOT_APPLIED,
-                            "registers work once all members have them; upgrade the member %s, or "
-                            "start it if it is down",
-                            old);
+                            REGISTERS_LACKING_TEXT, old);
     }
     request->options.sloppy = false;
     memset(request->proposing.refusals, MESSAGE_DONE, sizeof(request->proposing.refusals));

@@ -15,6 +15,8 @@ struct walk {
     enum rpc_method method;
     struct bytes cursor; /* data NULL: at the beginning, or the end */
     uint64_t keys, dropped;
+    bool registers;
+    int32_t r; /* 0: the default */
 };
 
 static const char *await(struct fixture *f, uint32_t request)
@@ -46,8 +48,12 @@ static struct fixture *filled(void **state)
 
 static uint32_t ask_page(struct fixture *f, unsigned machine, const struct walk *walk)
 {
-    const struct rpc_options options = {
-        .set = RPC_OPTION_CURSOR | RPC_OPTION_LIMIT, .cursor = walk->cursor, .limit = LIMIT};
+    const struct rpc_options options = {.set = RPC_OPTION_CURSOR | RPC_OPTION_LIMIT |
+                                               RPC_OPTION_REGISTERS | (walk->r ? RPC_OPTION_R : 0),
+                                        .cursor = walk->cursor,
+                                        .limit = LIMIT,
+                                        .registers = walk->registers,
+                                        .r = walk->r};
 
     return node_rig_ask(&f->rig, machine, walk->method, &options);
 }
@@ -304,6 +310,179 @@ static void test_a_late_drop_deletes_nothing(void **state)
     assert_int_equal(listed(f, 0), ALL);
 }
 
+/* --- registers: the only one is "k" --- */
+
+#define THE_REGISTER (UINT64_C(1) << ('k' - 'A'))
+
+struct register_owners {
+    unsigned first, second, third; /* machines */
+};
+
+static void put_register(struct fixture *f, unsigned machine, const char *value)
+{
+    assert_string_equal(await(f, node_rig_put_register(&f->rig, machine, "k", text(value))), "");
+}
+
+static struct register_owners with_register(struct fixture *f)
+{
+    const struct cluster *cluster;
+    struct place place;
+    unsigned machines[3];
+
+    form(f, 3, 3);
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true;
+    cluster = &f->rig.machines[0].node->cluster;
+    cluster_place_register(cluster, cluster->epoch, text("b"), text("k"), &place);
+    for (unsigned i = 0; i < ARRAY_SIZE(machines); i++)
+        machines[i] = (unsigned)(place_member(&place, i)->id - node_rig_id(0));
+    put_register(f, 0, "first value");
+    node_rig_run(&f->rig, 1000);
+    return (struct register_owners){machines[0], machines[1], machines[2]};
+}
+
+static uint64_t listed_registers(struct fixture *f, unsigned machine, int32_t r)
+{
+    struct walk walk = {.method = RPC_LIST, .registers = true, .r = r};
+
+    assert_string_equal(walk_on(f, machine, &walk), "");
+    return walk.keys;
+}
+
+static int64_t register_version(struct fixture *f, unsigned machine)
+{
+    const uint32_t get = node_rig_ask(&f->rig, machine, RPC_REGISTER_GET, NULL);
+
+    assert_string_equal(await(f, get), "");
+    return node_rig_number(&f->rig, get, "version", NULL);
+}
+
+/* `context` names the machine that misses them; NULL: all do. */
+static bool lose_joins(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)from;
+    return message->kind != MESSAGE_JOIN || (context && to != *(const unsigned *)context);
+}
+
+static void test_a_listing_shows_the_newest_state_of_a_register(void **state)
+{
+    struct fixture *f = *state;
+    struct register_owners owners = with_register(f);
+
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &owners.third;
+    assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_DELETE, NULL)), "");
+    assert_int_equal(listed_registers(f, owners.third, 1), THE_REGISTER);
+    for (unsigned machine = 0; machine < 3; machine++)
+        assert_int_equal(listed_registers(f, machine, 3), 0);
+}
+
+static void test_a_damaged_register_stops_only_listings_of_registers(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)with_register(f);
+    damage(f, 0, "first value");
+    damage(f, 1, "first value");
+    assert_int_equal(listed(f, 0), 0);
+    assert_string_equal(walk_on(f, 0, &(struct walk){.method = RPC_LIST, .registers = true}),
+                        "unavailable");
+}
+
+/* Begins a drop that has the slices of all owners but the third. */
+static uint32_t begin_slow_drop(struct fixture *f, struct register_owners owners, struct walk *walk)
+{
+    uint32_t drop;
+
+    *walk = (struct walk){.method = RPC_DROP, .registers = true, .r = 3};
+    f->rig.machines[owners.third].reads_stall = true;
+    do {
+        drop = ask_page(f, owners.second, walk);
+        node_rig_run(&f->rig, 10);
+    } while (node_rig_code(&f->rig, drop) && take_page(f, drop, walk));
+    assert_null(node_rig_code(&f->rig, drop));
+    return drop;
+}
+
+static void finish_slow_drop(struct fixture *f, struct register_owners owners, uint32_t drop,
+                             struct walk *walk)
+{
+    f->rig.machines[owners.third].reads_stall = false;
+    node_rig_release(&f->rig);
+    walk->r = 0;
+    if (take_page(f, drop, walk) || code(f, drop)[0])
+        assert_string_equal(walk_on(f, owners.second, walk), "");
+}
+
+static void test_a_drop_keeps_a_register_that_was_written_meanwhile(void **state)
+{
+    struct fixture *f = *state;
+    struct register_owners owners = with_register(f);
+    struct walk walk;
+    const uint32_t drop = begin_slow_drop(f, owners, &walk);
+
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &owners.third;
+    put_register(f, owners.first, "unseen");
+    finish_slow_drop(f, owners, drop, &walk);
+    assert_int_equal(walk.dropped, 0);
+    assert_true(register_version(f, owners.first) > 0);
+}
+
+/* Only the first owner has the write, and it dies after the drop has read its slice. */
+static void drop_behind_lost_write(struct fixture *f, enum rpc_method write)
+{
+    const struct register_owners owners = with_register(f);
+    struct walk walk;
+    uint32_t drop;
+
+    f->rig.filter = lose_joins;
+    (void)node_rig_ask(&f->rig, owners.first, write, NULL);
+    node_rig_run(&f->rig, 10);
+    drop = begin_slow_drop(f, owners, &walk);
+    kill_node(f, owners.first);
+    f->rig.filter = NULL;
+    finish_slow_drop(f, owners, drop, &walk);
+    assert_int_equal(register_version(f, owners.second), 0);
+    assert_int_equal(walk.dropped, 1);
+}
+
+static void test_a_drop_deletes_the_value_behind_a_write_that_was_lost(void **state)
+{
+    drop_behind_lost_write(*state, RPC_REGISTER_PUT);
+}
+
+static void test_a_drop_repeats_the_lost_delete_of_a_register(void **state)
+{
+    drop_behind_lost_write(*state, RPC_REGISTER_DELETE);
+}
+
+static void test_a_store_without_registers_is_not_read_for_them(void **state)
+{
+    struct fixture *f = filled(state);
+
+    node_rig_run(&f->rig, 3000);
+    for (unsigned machine = 0; machine < 3; machine++)
+        f->rig.machines[machine].reads_stall = true;
+    assert_int_equal(listed_registers(f, 0, 3), 0);
+}
+
+static void test_registers_are_not_listed_while_a_member_lacks_them(void **state)
+{
+    struct fixture *f = filled(state);
+    struct node *node = f->rig.machines[0].node;
+
+    for (enum rpc_method method = RPC_LIST; method <= RPC_DROP; method++) {
+        node->cluster.lacking[FEATURE_REGISTERS] = "older";
+        assert_string_equal(walk_on(f, 0, &(struct walk){.method = method, .registers = true}),
+                            "refused");
+        node->cluster.lacking[FEATURE_REGISTERS] = node->env.config.name;
+        assert_string_equal(walk_on(f, 0, &(struct walk){.method = method, .registers = true}),
+                            "not_ready");
+    }
+    assert_int_equal(listed(f, 0), ALL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -327,6 +506,20 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_drop_repeats_deletes_that_missed_their_quorum, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_late_drop_deletes_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_listing_shows_the_newest_state_of_a_register, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_damaged_register_stops_only_listings_of_registers,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_drop_keeps_a_register_that_was_written_meanwhile,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_drop_deletes_the_value_behind_a_write_that_was_lost,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_drop_repeats_the_lost_delete_of_a_register, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_store_without_registers_is_not_read_for_them, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_registers_are_not_listed_while_a_member_lacks_them,
+                                        setup, teardown),
     };
 
     if (hash_start() < 0)

@@ -69,6 +69,15 @@ uint32_t node_rig_delete(struct node_rig *rig, unsigned machine, const char *key
     return ask(rig, machine, &request, options);
 }
 
+uint32_t node_rig_put_register(struct node_rig *rig, unsigned machine, const char *key,
+                               struct bytes value)
+{
+    struct rpc_request request = {
+        .method = RPC_REGISTER_PUT, .key = bytes_of_string(key), .value = value};
+
+    return ask(rig, machine, &request, NULL);
+}
+
 uint32_t node_rig_command(struct node_rig *rig, unsigned machine, enum rpc_method method,
                           struct bytes parameter, const struct rpc_options *options)
 {
