@@ -89,7 +89,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
       - alert: ShoalRequestsFail
-        expr: sum(rate(shoal_requests_total{code!~"ok|bad_request|unknown_method"}[5m])) > 0.01 * sum(rate(shoal_requests_total[5m]))
+        expr: sum(rate(shoal_requests_total{code!~"ok|conflict|bad_request|unknown_method"}[5m])) > 0.01 * sum(rate(shoal_requests_total[5m]))
         for: 5m
         labels: {severity: page}
         annotations:

@@ -43,7 +43,8 @@ static void measure(struct background *background, uint64_t worked_us)
     struct budget_sample sample = {.now_ms = env->now_ms,
                                    .worked_us = worked_us,
                                    .operations = counters->gets + counters->puts +
-                                                 counters->deletes + replica->peer_requests};
+                                                 counters->deletes + counters->register_requests +
+                                                 replica->peer_requests};
 
     if (self)
         env->budget.pace = self->meta.pace.pace;

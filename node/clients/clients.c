@@ -95,7 +95,7 @@ void client_note_error(struct clients *clients, enum rpc_error error, const char
 
     assert(error != RPC_OK);
     assert(error < ARRAY_SIZE(clients->refused_log_ms));
-    if (!from)
+    if (!from || !rpc_is_failure(error))
         return;
     clients->env->counters.errors++;
     if (error == RPC_OVERLOADED)

@@ -108,6 +108,8 @@ static int by_key(const void *left, const void *right)
     const struct row *a = left, *b = right;
     const int order = bytes_compare(a->request.key, b->request.key);
 
+    if (a->request.on_register != b->request.on_register)
+        return a->request.on_register - b->request.on_register;
     return order ? order : bytes_compare(a->request.bucket, b->request.bucket);
 }
 
@@ -134,6 +136,8 @@ static void pack_key_names(const struct top_request *request, struct buffer *pac
 {
     pack_entry_bin(packed, "bucket", request->bucket);
     pack_entry_bin(packed, "key", request->key);
+    if (request->on_register)
+        pack_entry_bool(packed, "register", true);
 }
 
 static void pack_client_names(const struct top_request *request, struct buffer *packed)
@@ -150,7 +154,7 @@ static void pack_client_names(const struct top_request *request, struct buffer *
 struct ranking {
     int (*compare)(const void *left, const void *right); /* equal samples make one row */
     uint64_t (*score)(const struct row *row);            /* 0: it is left out */
-    void (*pack_names)(const struct top_request *request, struct buffer *packed); /* two entries */
+    void (*pack_names)(const struct top_request *request, struct buffer *packed); /* as entries */
 };
 
 /* Sorts the samples, and returns the number of rows. The last place of `best` is scratch. */
@@ -189,14 +193,16 @@ static void pack_ranking(const struct ranking *ranking, struct row *samples, siz
 
     pack_array(packed, rows);
     for (const struct row *row = best; row < best + rows; row++) {
+        const size_t map = pack_map_begin(packed);
+
         assert(row->requests > 0);
-        pack_map(packed, names ? 6 : 4);
         if (names)
             ranking->pack_names(&row->request, packed);
         pack_entry_uint(packed, "gets", row->requests - row->writes);
         pack_entry_uint(packed, "writes", row->writes);
         pack_entry_uint(packed, "mean_us", row->total_us / row->requests);
         pack_entry_uint(packed, "max_us", row->max_us);
+        pack_map_end(packed, map);
     }
 }
 

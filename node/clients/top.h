@@ -7,10 +7,11 @@
  * with a client's pattern. Slow requests are sampled apart: a few among many fast ones are all
  * kept. Samples are grouped and sorted only when somebody asks.
  *
- * **top** [] returns estimates for the gets, puts and deletes at this port, in the token's buckets:
+ * **top** [] returns estimates for the requests on keys at this port, in the token's buckets:
  *
  * - `window_ms`, `requests`: how far it looks back, and the requests in that time.
  * - `keys`: up to 20, the busiest first: `bucket`, `key`, `gets`, `writes`, `mean_us`, `max_us`.
+ *   A register has a row of its own, with `register: true`.
  * - `clients`: up to 20 connections, the slowest first: `address`, `token` (its name, or empty) and
  *   the same four numbers. It is nil without the admin role. */
 #pragma once
@@ -36,7 +37,7 @@ struct top {
 
 struct top_request {
     uint64_t now_ms, took_us;
-    bool write;
+    bool write, on_register;
     struct bytes bucket, key;
     struct top_client {
         struct address address; /* port 0: the client has left */

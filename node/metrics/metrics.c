@@ -80,12 +80,15 @@ static void requests_text(const struct counters *counters, struct buffer *text)
                       "Clients' requests that this node answered, by outcome.");
     for (unsigned method = 0; method < METRICS_METHODS; method++) {
         bool data = rpc_method_is((enum rpc_method)method, RPC_ON_KEY);
+        bool conflicts = (rpc_methods[method].traits & RPC_WRITES_REGISTER) == RPC_WRITES_REGISTER;
 
         for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
             const struct exposition_label labels[] = {
                 {"method", method_name(method)}, {"code", rpc_error_text((enum rpc_error)code)}};
             uint64_t count = counters->requests[method][code];
 
+            if (code == RPC_CONFLICT && !conflicts)
+                continue;
             if (data || count > 0 || (method > 0 && code == RPC_OK))
                 exposition_sample(text, name, labels, 2, count, EXPOSITION_NUMBER);
         }

@@ -159,6 +159,7 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
                            (struct top_request){.now_ms = requests->env->now_ms,
                                                 .took_us = took_us,
                                                 .write = request_writes(request),
+                                                .on_register = request_on_register(request),
                                                 .bucket = request->bucket,
                                                 .key = request->key});
         }

@@ -66,6 +66,12 @@ enum rpc_error {
 #undef X
         RPC_ERROR_COUNT
 };
+
+/* For logs and alarms. A conflict is an ordinary outcome of a conditional write. */
+static inline bool rpc_is_failure(enum rpc_error code)
+{
+    return code != RPC_OK && code != RPC_CONFLICT;
+}
 const char *rpc_error_text(enum rpc_error error);
 /* RPC_OK: a code that this version does not know. */
 enum rpc_error rpc_error_of(struct bytes text);

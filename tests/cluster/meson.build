@@ -47,6 +47,7 @@ cluster_tests = {
   'python_places': 'the Python client works wherever programs call it',
   'registers': 'registers answer as documented',
   'register_tool': 'the tool changes registers and holds locks',
+  'register_listing': 'listings, exports, tokens and monitoring cover registers',
   'released': 'data of released versions opens whole',
   'register_restarts': 'registers tell a restart from a restore',
   'repair_view': 'operators see and demand repair',

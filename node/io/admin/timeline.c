@@ -16,7 +16,7 @@ void timeline_add(struct timeline *timeline, const struct counters *counters, ui
             continue;
         for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
             requests->count += by_code[code];
-            point.errors += code == RPC_OK ? 0 : by_code[code];
+            point.errors += rpc_is_failure(code) ? by_code[code] : 0;
         }
         point.timeouts += by_code[RPC_TIMEOUT];
         point.overloaded += by_code[RPC_OVERLOADED];

@@ -50,7 +50,7 @@ function showTop({ top, shows_names: named }) {
   const none = top.requests ? 'None stands out.' : 'No requests.';
   byId('private').hidden = named;
   show('keys', table(['bucket / key', 'gets/s', 'writes/s', 'share'], top.keys.slice(0, TOP_ROWS).map((row) => [
-    named ? shortened(`${decoded(row.bucket)} / ${decoded(row.key)}`) : 'hidden',
+    named ? facts(shortened(`${decoded(row.bucket)} / ${decoded(row.key)}`), row.register && 'register') : 'hidden',
     perSecond(row.gets), perSecond(row.writes), percent((row.gets + row.writes) / top.requests),
   ]), none));
   show('clients', table(['client', 'req/s', 'mean', 'worst'], top.clients.slice(0, TOP_ROWS).map((row) => [

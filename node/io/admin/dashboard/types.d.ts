@@ -45,7 +45,7 @@ type Answer = Numbers<'disk_bytes' | 'disk_free_bytes'> & {
   history: Interval[];
   shows_names: boolean;
   top: Numbers<'window_ms' | 'requests'> & {
-    keys: (Usage & Texts<'bucket' | 'key'>)[];
+    keys: (Usage & Texts<'bucket' | 'key'> & { register?: true })[];
     clients: (Usage & Texts<'address' | 'token'>)[];
   };
 };

@@ -46,8 +46,8 @@ static void set_number(json_t *row, const char *name, double value)
 
 static void add_key(json_t *keys, json_t *row)
 {
-    json_auto_t *name =
-        json_sprintf("%s %s", json_get_string(row, "bucket"), json_get_string(row, "key"));
+    json_auto_t *name = json_sprintf("%s %s %d", json_get_string(row, "bucket"),
+                                     json_get_string(row, "key"), json_get_bool(row, "register"));
     const json_t *old = json_object_get(keys, json_string_value(name));
     const double total_us = mean_of(row) * requests_of(row) + mean_of(old) * requests_of(old);
 
@@ -158,6 +158,7 @@ static void print_rows(const char *heading, const json_t *rows, double seconds)
         if (json_object_get(row, "key")) {
             tool_print_name(json_get_string(row, "bucket"));
             tool_print_name(json_get_string(row, "key"));
+            (void)fputs(json_get_bool(row, "register") ? " (register)" : "", stdout);
         } else {
             printf(" %s at %s%s%s", json_get_string(row, "address"), json_get_string(row, "node"),
                    *token ? ", token " : "", token);

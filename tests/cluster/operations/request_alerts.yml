@@ -1,0 +1,18 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# For `promtool test rules`; test_register_listing.py runs it. Most writes conflict, and after
+# 20 minutes some time out.
+rule_files: [../../../deploy/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'shoal_requests_total{method="register_put",code="ok"}', values: 0+100x40}
+      - {series: 'shoal_requests_total{method="register_put",code="conflict"}', values: 0+900x40}
+      - {series: 'shoal_requests_total{method="register_put",code="timeout"}', values: 0+0x19 0+50x20}
+    alert_rule_test:
+      - {alertname: ShoalRequestsFail, eval_time: 19m, exp_alerts: []}
+      - alertname: ShoalRequestsFail
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations: {summary: more than one request in a hundred fails}
