@@ -49,7 +49,8 @@ shoal = executable('shoal', commit_c,
   'tool/commands/lock.c', 'tool/commands/register.c',
   'tool/commands/bench.c', 'tool/commands/change.c', 'tool/commands/change_view.c',
   'tool/commands/change_wait.c', 'tool/commands/cluster_key.c', 'tool/commands/get_put.c',
-  'tool/commands/import.c', 'tool/commands/list.c', 'tool/commands/load.c',
+  'tool/commands/import.c', 'tool/commands/import_report.c',
+  'tool/commands/list.c', 'tool/commands/load.c',
   'tool/commands/repair.c', 'tool/commands/status.c', 'tool/commands/top.c',
   dependencies: tool_dep, install: true)
 

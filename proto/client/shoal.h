@@ -232,6 +232,9 @@ enum shoal_option {
     SHOAL_OPTION_LOST = 1 << 26,  /* remove: give the nodes up; repair: the damaged keys */
     /* Has no member. list, drop, locate: of registers instead of plain keys. */
     SHOAL_OPTION_REGISTERS = 1 << 27,
+    /* Has no member. A list of registers also has those that were deleted or have expired, until
+     * they are purged. They have a version, and no value. */
+    SHOAL_OPTION_DELETED = 1 << 28,
     /* Has no member. The read before an `overwrite` or a delete is left to the node, which saves a
      * round trip. Danger: if the request is repeated, its first attempt may arrive after the reply
      * (though within the timeout) and remove a newer value. */
@@ -472,6 +475,9 @@ SHOAL_MUST_CHECK bool shoal_page_open(const struct shoal_reply *reply, struct sh
 /* False: there are no more. An entry has values only with the option `return_body`. */
 SHOAL_MUST_CHECK bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry);
 SHOAL_MUST_CHECK bool shoal_entry_next(struct shoal_entry *entry, struct shoal_value *ret_value);
+/* The version of a register that was listed with `return_body`, else 0. Call it before
+ * shoal_entry_next. */
+uint64_t shoal_entry_version(const struct shoal_entry *entry);
 
 /* The handle's cluster: 16 hexadecimal digits, or "" until a node has told it. Lives as long as the
  * handle. */

@@ -47,7 +47,7 @@ struct shoal_register_options {
     uint32_t timeout_ms;    /* up to SHOAL_TIMEOUT_MS_MAX; 0: SHOAL_TIMEOUT_MS_DEFAULT */
     bool has_min, has_max;  /* add: whether `min` and `max` are given */
     int64_t min, max;       /* a sum past one of them is a `conflict` */
-    uint64_t after_version; /* put: the new version exceeds this; for imports; at most 2^52 */
+    uint64_t after_version; /* put, delete: the new version exceeds this; at most 2^52 */
     bool force;             /* put: pass the cluster's size limit; needs an admin token */
     /* To repeat a write that failed with `may_apply` 1: the `request_id` of that reply. Within a
      * minute, this gets the write's true outcome. */

@@ -54,17 +54,31 @@ static struct shoal_bytes view_of(const struct wanted *wanted)
     return shoal_view(wanted->value.bytes.data, wanted->value.bytes.size);
 }
 
-bool shoal_entry_next(struct shoal_entry *entry, struct shoal_value *ret_value)
+/* Takes one map of `values`. Its bytes are NULL if the value is missing or nil. */
+static bool take_value(struct shoal_entry *entry, struct shoal_value *ret_value)
 {
     struct wanted keys[] = {{.name = "value", .type = PACKED_BIN},
                             {.name = "expires_ms", .type = PACKED_UINT},
                             {.name = "lww", .type = PACKED_BOOL}};
 
-    if (!entry || !ret_value || !read_map(&entry->rest, keys, ARRAY_SIZE(keys)))
+    if (!read_map(&entry->rest, keys, ARRAY_SIZE(keys)))
         return false;
     *ret_value =
         (struct shoal_value){view_of(&keys[0]), keys[1].value.number, keys[2].value.number != 0};
     return true;
+}
+
+bool shoal_entry_next(struct shoal_entry *entry, struct shoal_value *ret_value)
+{
+    return entry && ret_value && take_value(entry, ret_value) && ret_value->bytes.data;
+}
+
+uint64_t shoal_entry_version(const struct shoal_entry *entry)
+{
+    struct wanted version = {.name = "version", .type = PACKED_UINT};
+    struct shoal_bytes values = entry ? entry->rest : shoal_view(NULL, 0);
+
+    return read_map(&values, &version, 1) ? version.value.number : 0;
 }
 
 bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry)
@@ -86,8 +100,10 @@ static bool is_well_formed(struct shoal_page page)
     struct shoal_value value;
 
     while (shoal_page_next(&page, &entry)) {
-        while (shoal_entry_next(&entry, &value))
-            if (!value.bytes.data)
+        const bool is_register = shoal_entry_version(&entry) > 0;
+
+        while (take_value(&entry, &value))
+            if (!value.bytes.data && !is_register)
                 return false;
         if (entry.rest.size > 0 || entry.bucket.size == 0 || entry.key.size == 0)
             return false;

@@ -13,7 +13,7 @@ enum {
      * two masks, so the protocol's options may use the bits of OPTIONS_OWN too. */
     OPTIONS_SHARED =
         (2 * SHOAL_OPTION_TTL_MS - 1) | SHOAL_OPTION_PLAN | SHOAL_OPTION_FORCE | SHOAL_OPTION_LOST,
-    OPTIONS_OWN = SHOAL_OPTION_NODE_READS | SHOAL_OPTION_REGISTERS,
+    OPTIONS_OWN = SHOAL_OPTION_NODE_READS | SHOAL_OPTION_REGISTERS | SHOAL_OPTION_DELETED,
 };
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
@@ -276,6 +276,9 @@ static void copy_options(struct rpc_options *options, const struct shoal_options
     options->registers = from->set & SHOAL_OPTION_REGISTERS;
     if (options->registers)
         options->set |= RPC_OPTION_REGISTERS;
+    options->deleted = from->set & SHOAL_OPTION_DELETED;
+    if (options->deleted)
+        options->set |= RPC_OPTION_DELETED;
     options->ttl_ms = from->ttl_ms;
     if (from->set & SHOAL_OPTION_TIMEOUT_MS)
         options->timeout_ms = from->timeout_ms;

@@ -234,7 +234,7 @@ def test_a_mangled_file_stores_nothing_and_a_resaved_one_all(cluster):
             (header + one + one + end, 'lines were replaced'), (text + one, 'follows the end'),
             (header + one + two.replace('"v"', '"w"') + end, 'line 3: the checksum'),
             (header + one[:20] + two + end, 'line 2: the line is damaged'),
-            (text.replace('"check"', '"chuck"'), 'chuck'), (text.replace(':1}', ':2}', 1), 'format 1'),
+            (text.replace('"check"', '"chuck"'), 'chuck'), (text.replace(':1}', ':3}', 1), 'formats 1'),
             (json.dumps({'shoal_export': 1}, indent=2), 'jq -c'), (gzip.compress(text.encode()), 'gunzip'),
             (export_of(('k', {'value_base64': '?'})), 'base64'), (export_of(('', {'value': ''})), '0 bytes'),
             (export_of(('k', {'value': '', 'expires_ms': '1'})), 'expires_ms')):

@@ -75,7 +75,103 @@ def test_list_drop_and_locate_keep_the_two_kinds_of_key_apart(cluster):
             node.call('locate', 'b', key)['position']
     ring = sorted(live, key=lambda name: node.call('locate', *name, {'registers': True})['position'])
     assert list(registers(nodes)) == ring
-    # TOOL
+    assert json.loads(tool(node, 'locate', 'b', 'k1', '--registers', '--json').stdout)['partition'] == \
+        node.call('locate', 'b', 'k1', {'registers': True})['partition']
+
+    assert tool(node, 'list', 'b', '--registers', '--prefix', 'l').stdout == 'lease\n'
+    assert tool(node, 'drop', 'b', '--registers', '--prefix', 'k1').stdout == '11 registers dropped\n'
+    assert contents(nodes) == plain and get(node, 'k1')['value'] is None
+    done = tool(node, 'drop', 'b')
+    assert done.stdout == '1 key dropped\n' and 'registers' not in done.stderr, done
+    for command, result in ('list', ''), ('drop', '0 keys dropped\n'):
+        done = tool(node, command, 'b')
+        assert done.stdout == result and f'--registers {command}s them' in done.stderr, done
+    assert tool(node, 'drop', 'b', '--registers').stdout == '20 registers dropped\n'
+    assert set(registers(nodes)) == {(b'bk', b'1'), LONGEST} and not tool(node, 'list', 'b').stderr
+
+
+def file_of(*lines):
+    return ''.join(json.dumps(line) + '\n' for line in [{'shoal_export': 2}, *lines, {'end': True}])
+
+
+def line_of(key, version, *values):
+    return {'bucket': 'b', 'key': key, 'register_version': version, 'values': list(values)}
+
+
+def test_versions_do_not_fall_after_an_import(cluster):
+    source = cluster.add_group('abc', partitions=16)
+    new, = cluster.add_group('x', partitions=16, value_bytes_max=1024, **{'[bucket b]\nttl_ms': HOUR_MS * 9})
+    for node in *source, new:
+        node.start()
+    old = with_registers(source)[0]
+    with_registers([new])
+    old.call('put', 'b', 'count', 'plain')
+    assert tool(old, 'export').stdout.startswith('{"shoal_export":1}\n')
+    high = {'after_version': HIGH}
+    put(old, 'b', 'count', '7', high)
+    put(old, 'b', 'held', 'ann', {'ttl_ms': HOUR_MS, **high})
+    put(old, *LONGEST, b'\xff', high)
+    tokens = {'free': put(old, 'b', 'free', 'ann', high), 'lapsed': put_and_expire(old, 'lapsed', **high)}
+    old.call('register_delete', 'b', 'free')
+    before, text = registers(source), tool(old, 'export').stdout
+    assert text.startswith('{"shoal_export":2}\n') and text.count('shoal_export') == 1
+    assert tool(old, 'export', 'b', '--prefix', 'co').stdout.count('"key":"count"') == 2
+
+    begun = time.monotonic()
+    assert imported(new, text) == {'stored': 4, 'expired': 2}
+    took_ms, after = (time.monotonic() - begun) * 1000, registers([new])
+    assert contents([new]) == contents(source) and after.keys() == before.keys()
+    for name, was in before.items():
+        assert after[name]['value'] == was['value'] and after[name]['version'] > was['version']
+        assert 0 <= after[name].get('expires_ms', 0) - was.get('expires_ms', 0) <= took_ms
+    assert imported(new, text) == {'present': 4, 'expired': 2} and registers([new]) == after
+    for key, token in tokens.items():
+        assert put(new, 'b', key, 'bob', {'if_absent': True}) > token
+
+    new.call('register_add', 'b', 'count', 1)
+    put(new, 'b', 'held', 'bob')
+    live = registers([new])
+    assert imported(new, text) == {'present': 2, 'kept': 4} and registers([new]) == live
+    assert imported(new, text, '--overwrite') == {'stored': 4, 'kept': 2}
+    assert [get(new, key)['value'] for key in ('count', 'held', 'free')] == [b'7', b'ann', b'bob']
+    assert get(new, 'count')['version'] > live[b'b', b'count']['version']
+
+    edited = file_of(line_of('count', 2 * HIGH, {'value': '7'}), line_of('top', (1 << 52) + 1, {'value': ''}),
+                     line_of('large', 1, {'value': 'v' * 2000}), line_of('late', HIGH, {'value': '', 'expires_ms': 1}))
+    assert imported(new, edited, code=2) == {'kept': 1, 'lower_versions': 1, 'refused': 2, 'expired': 1}
+    assert 'fencing tokens are too low' in tool(new, 'import', '-', '--force', stdin=edited, code=2).stderr
+    assert len(get(new, 'large')['value']) == 2000 and put(new, 'b', 'late', '', {'if_absent': True}) > HIGH
+    for wrong, words in ((text.replace('"register_version":1', '"register_version":2'), 'checksum'),
+                         *((file_of(line_of('k', version)), 'whole number') for version in (0, 1.5, '1', 1 << 53)),
+                         (file_of(line_of('k', 1, {'value': 'a'}, {'value': 'b'})), 'one value'),
+                         (file_of(line_of('k', 1, {'value': 'a', 'lww': True})), 'lww')):
+        assert words in tool(new, 'import', '-', stdin=wrong, code=2).stderr
+
+
+class OlderProxy(Proxy):
+    """Refuses only the listings of registers."""
+    refusal = None
+
+    @property
+    def faults(self):
+        return {'list': self.refusal} if 'registers' in str(self.requests[-1]) else {}
+
+    @faults.setter
+    def faults(self, _):
+        pass
+
+
+def test_an_export_leaves_out_registers_only_if_the_cluster_cannot_have_them(cluster):
+    node, = with_registers(cluster.start('a', partitions=16))
+    node.call('put', 'b', 'k', 'v')
+    text, proxy = tool(node, 'export').stdout, OlderProxy(node)
+    proxy.refusal = ['bad_request', "option 'registers' is unknown", {}]
+    assert tool(proxy, 'export', '--no-route').stdout == text
+    proxy.refusal = ['refused', 'registers work once all members have them; upgrade the member c', {}]
+    done = tool(proxy, 'export', '--no-route')
+    assert done.stdout == text and 'only plain keys' in done.stderr and 'member c' in done.stderr, done
+    proxy.refusal = ['refused', 'another node has this identity', {}]
+    assert not tool(proxy, 'export', '--no-route', code=2).stdout
 
 
 def test_tokens_apply_by_the_real_bucket(cluster):

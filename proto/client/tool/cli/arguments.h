@@ -83,7 +83,7 @@ struct arguments {
     bool header;
 
     const char *prefix; /* list, drop, export */
-    bool count;
+    bool count, registers;
     uint64_t retry_seconds;
 
     uint64_t seconds, requests; /* bench: bounds; others: how long to wait */

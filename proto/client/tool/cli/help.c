@@ -115,18 +115,22 @@ const struct command_text help_commands[] = {
         {"drop", "BUCKET", 1, 1, "deletes all keys of a bucket",
          "Does not ask first. Like del, it removes only the values that it has read:\n"
          "values that are written meanwhile may stay. If it stops early, run it again.\n"
-         "To see how many keys it would delete, run shoal list BUCKET --count.\n"},
+         "To see how many keys it would delete, run shoal list BUCKET --count.\n"
+         "It leaves registers alone; --registers deletes only those, also held locks.\n"},
     [COMMAND_EXPORT] =
         {"export", "[BUCKET]", 0, 1, "prints all keys and values, for import",
          "Redirect the output to a file. It has one line of JSON for each key, with all\n"
-         "siblings and their expiry. It is not a snapshot: keys are read one by one.\n"},
+         "siblings and their expiry, and one for each register, with its version. It is\n"
+         "not a snapshot: keys are read one by one.\n"},
     [COMMAND_IMPORT] =
         {"import", "FILE", 1, 1, "stores the keys of an export",
          "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
          "of a key stay as siblings, unless --overwrite is given. An lww value is left\n"
          "out if its key has another value. The whole FILE is checked before the first\n"
          "write. Standard input ('-') and pipes are checked while they are stored.\n"
-         "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"},
+         "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"
+         "A register gets a higher version than in the file. One that has a value stays\n"
+         "as it is, unless --overwrite is given.\n"},
     [COMMAND_BENCH] =
         {"bench", "", 0, 0, "measures gets and puts",
          "Keeps NODES x CONNECTIONS x DEPTH requests under way (closed loop), on random\n"
@@ -278,6 +282,8 @@ const struct flag help_flags[] = {
      "leave out the row of column names, and titles above it"},
     {"prefix", FLAG_TEXT, C_PAGES, ARGUMENT(prefix), 0, 0, 0, "TEXT",
      "only keys that begin with this"},
+    {"registers", FLAG_ON, C_LIST | C_DROP | 1 << COMMAND_LOCATE, ARGUMENT(registers),
+     SHOAL_OPTION_REGISTERS, 0, 0, NULL, "work on registers, not on plain keys"},
     {"count", FLAG_ON, C_LIST, ARGUMENT(count), 0, 0, 0, NULL, "print only the number of keys"},
     {"retry-seconds", FLAG_NUMBER, C_PAGES | C_IMPORT | C_LOAD, ARGUMENT(retry_seconds), 0, 0,
      86400, "NUMBER", "repeat a failed request for so long (30)"},

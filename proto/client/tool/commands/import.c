@@ -2,42 +2,36 @@
  *
  * import: stores the keys of an export. It uses ordinary gets and puts, so every version of the
  * nodes can take it. For each key it reads the values that are there, checks that the missing ones
- * fit, and puts them one after another. So a second run writes only what the first one left. */
+ * fit, and puts them one after another. So a second run writes only what the first one left.
+ *
+ * A register is written on the condition that it is absent, with a version above the file's. After
+ * a conflict it is only read, for the report. */
 #include "proto/base/memory.h"
 #include "proto/client/tool/cli/interrupt.h"
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/retry.h"
 #include "proto/client/tool/cli/wait.h"
+#include "proto/client/tool/commands/import_report.h"
 #include "proto/client/tool/commands/key_set.h"
 #include "proto/client/tool/formats/export_file.h"
+#include "proto/model/register.h"
 #include "proto/wire/rpc.h"
 
 #include <inttypes.h>
 
 enum { JOBS_MAX = 64, JOBS_BYTES = 8 << 20, REFUSALS_SHOWN = 10, PIPE_KEY_SET_BYTES = 4 << 20 };
 
-/* What became of a key. */
-enum fate {
-    FATE_STORED,
-    FATE_PRESENT,
-    FATE_EXPIRED,
-    FATE_KEPT,
-    FATE_REFUSED,   /* the key is as it was */
-    FATE_UNCERTAIN, /* it failed, but some of its values are stored, or may be */
-    FATE_REPEATED,  /* an earlier line has stored the key, and was counted */
-    FATE_COUNT
-};
-
 /* One key that is under way. Its values are put from the last to the first. */
 struct job {
-    struct export_key *key; /* NULL: the job is free */
-    struct shoal_request request;
-    struct buffer context; /* what the first put replaces */
+    struct export_key *key;       /* NULL: the job is free */
+    struct shoal_request request; /* of a register's request, only the method */
+    struct buffer context;        /* what the first put replaces */
     enum fate fate;
     uint64_t failing_us;
     unsigned written;           /* values */
     bool was_empty, has_others; /* the key had no values; it keeps some that the file lacks */
     bool forced;                /* it passes the cluster's limits */
+    bool in_doubt;              /* a failed write of a register may have been applied */
     bool paused;                /* its request failed, and will be repeated */
 };
 
@@ -49,9 +43,8 @@ struct import {
     struct patience patience;
     struct key_limits limits; /* all zeroes: not asked yet */
     struct key_set stored;
-    uint64_t fates[FATE_COUNT];
-    uint64_t conflicts; /* keys that had other values, and have siblings now */
-    bool stopped;       /* no more keys are begun */
+    struct import_counts counts;
+    bool stopped; /* no more keys are begun */
 };
 
 static bool same(struct shoal_bytes a, struct shoal_bytes b)
@@ -59,14 +52,27 @@ static bool same(struct shoal_bytes a, struct shoal_bytes b)
     return bytes_equal(bytes_of(a.data, a.size), bytes_of(b.data, b.size));
 }
 
+/* False: an earlier line has stored it. */
+static bool remember(struct import *import, const struct export_key *key)
+{
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+    struct bytes name;
+
+    if (!key->version)
+        return key_set_add(&import->stored, key->bucket, key->key);
+    name = register_name(bytes_of(key->bucket.data, key->bucket.size),
+                         bytes_of(key->key.data, key->key.size), room);
+    return key_set_add(&import->stored, shoal_view(NULL, 0), shoal_view(name.data, name.size));
+}
+
 static void job_end(struct import *import, struct job *job)
 {
     if (job->fate == FATE_STORED && job->written == 0)
         job->fate = FATE_EXPIRED;
-    if (job->fate == FATE_STORED && !key_set_add(&import->stored, job->key->bucket, job->key->key))
+    if (job->fate == FATE_STORED && !remember(import, job->key))
         job->fate = FATE_REPEATED;
-    import->conflicts += job->has_others && job->written > 0;
-    import->fates[job->fate]++;
+    import->counts.conflicts += job->has_others && job->written > 0;
+    import->counts.fates[job->fate]++;
     import->job_count--;
     import->job_bytes -= job->key->size;
     mem_free(TAKE(job->key));
@@ -106,24 +112,52 @@ static void prepare(const struct import *import, struct job *job, enum shoal_met
                                           .tag = (uint64_t)(job - import->jobs)};
 }
 
+static uint64_t ttl_ms_of(const struct shoal_value *value)
+{
+    const uint64_t now_ms = unix_now_ms();
+
+    if (!value->expires_ms)
+        return 0;
+    return value->expires_ms > now_ms ? MIN(value->expires_ms - now_ms, TTL_MS_MAX) : 1;
+}
+
+/* A register without a value is deleted here too, only to raise its version. */
+static int submit_register(const struct import *import, const struct job *job)
+{
+    const struct shoal_options *given = &import->tool->arguments.options;
+    const struct export_key *key = job->key;
+    struct shoal_register_request request = {.method = job->request.method,
+                                             .bucket = key->bucket,
+                                             .key = key->key,
+                                             .options = {.timeout_ms = given->timeout_ms},
+                                             .tag = (uint64_t)(job - import->jobs)};
+
+    if (request.method != SHOAL_REGISTER_GET) {
+        request.options.condition = SHOAL_IF_MATCH; /* of version 0: it is absent */
+        request.options.after_version = key->version;
+    }
+    if (request.method == SHOAL_REGISTER_PUT) {
+        request.value = key->values[0].bytes;
+        request.options.ttl_ms = ttl_ms_of(&key->values[0]);
+        request.options.force = job->forced;
+        if (given->overwrite)
+            request.options.condition = SHOAL_ALWAYS;
+    }
+    return shoal_register_submit(import->tool->shoal, &request, NULL);
+}
+
 static void submit(struct import *import, struct job *job)
 {
     int r;
 
-    if (job->request.method == SHOAL_PUT) {
-        const uint64_t expires_ms = job->key->values[job->key->value_count - 1].expires_ms;
-
-        if (expires_ms) {
-            const uint64_t now_ms = unix_now_ms();
-
-            job->request.options.ttl_ms =
-                expires_ms > now_ms ? MIN(expires_ms - now_ms, TTL_MS_MAX) : 1;
-        }
-    }
-    r = shoal_submit(import->tool->shoal, &job->request, NULL);
+    if (job->request.method == SHOAL_PUT)
+        job->request.options.ttl_ms = ttl_ms_of(&job->key->values[job->key->value_count - 1]);
+    r = job->key->version ? submit_register(import, job)
+                          : shoal_submit(import->tool->shoal, &job->request, NULL);
     check_outcome(import, r);
     if (r) {
-        job->fate = job->written > 0 || job->request.options.retry ? FATE_UNCERTAIN : FATE_REFUSED;
+        job->fate = job->written > 0 || job->request.options.retry || job->in_doubt ? FATE_UNCERTAIN
+                                                                                    : FATE_REFUSED;
         job_end(import, job);
     }
 }
@@ -184,7 +218,7 @@ static void keep_missing(struct job *job, const struct shoal_reply *found)
 static void print_refusal(const struct import *import, const struct job *job, const char *code,
                           const char *message)
 {
-    if (import->fates[FATE_REFUSED] + import->fates[FATE_UNCERTAIN] < REFUSALS_SHOWN)
+    if (import->counts.fates[FATE_REFUSED] + import->counts.fates[FATE_UNCERTAIN] < REFUSALS_SHOWN)
         (void)fprintf(stderr, "shoal: line %" PRIu64 ": %s: %s\n", job->key->line, code, message);
 }
 
@@ -240,6 +274,53 @@ static void take_result(struct import *import, struct job *job, const struct sho
     put_next(import, job);
 }
 
+static void write_register(struct import *import, struct job *job)
+{
+    job->request.method = job->key->value_count > 0 ? SHOAL_REGISTER_PUT : SHOAL_REGISTER_DELETE;
+    submit(import, job);
+}
+
+static void begin_register(struct import *import, struct job *job)
+{
+    if (job->key->version > rpc_option_rows[RPC_ROW_AFTER_VERSION].max) {
+        print_refusal(import, job, "too_large", "a version above 2^52 cannot be imported");
+    } else if (check_limits(import, job, 0, NULL)) {
+        write_register(import, job);
+        return;
+    }
+    job->fate = FATE_REFUSED;
+    job_end(import, job);
+}
+
+/* A register that has a value stays as it is. Even a new version would take a lock from its
+ * holder. */
+static void take_register_reply(struct import *import, struct job *job,
+                                const struct shoal_reply *reply)
+{
+    const struct shoal_register found = shoal_register_of(reply);
+    const struct export_key *key = job->key;
+
+    if (reply->failed) {
+        job->request.method = SHOAL_REGISTER_GET;
+        submit(import, job);
+        return;
+    }
+    if (reply->method != SHOAL_REGISTER_GET) {
+        job->written = key->value_count;
+    } else if (!found.exists) {
+        write_register(import, job);
+        return;
+    } else if (key->value_count > 0 && same(found.value, key->values[0].bytes) &&
+               found.version >= key->version) {
+        job->fate = FATE_PRESENT;
+    } else {
+        job->fate = FATE_KEPT;
+        import->counts.kept_registers++;
+        import->counts.lower_versions += found.version < key->version;
+    }
+    job_end(import, job);
+}
+
 static void pause_job(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
     struct shoal_options *options = &job->request.options;
@@ -287,8 +368,8 @@ static bool stops_import(const struct job *job, const char *code)
 
 static void take_failure(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
-    const bool may_apply =
-        reply->method == SHOAL_PUT && (reply->may_apply != 0 || job->request.options.retry);
+    const bool may_apply = job->in_doubt || (reply->method == SHOAL_PUT &&
+                                             (reply->may_apply != 0 || job->request.options.retry));
 
     if (!import->stopped && stops_import(job, reply->code)) {
         import->stopped = true;
@@ -334,9 +415,12 @@ static void await_replies(struct import *import)
         struct job *job = &import->jobs[reply.tag];
         const bool damaged = found_damage(&reply);
 
+        job->in_doubt |= job->key->version && reply.failed && reply.may_apply == 1;
         if (!damaged && !import->stopped &&
             retry_repeats(&import->patience, import->tool, &reply, &job->failing_us))
             pause_job(import, job, &reply);
+        else if (job->key->version && (!reply.failed || strcmp(reply.code, "conflict") == 0))
+            take_register_reply(import, job, &reply);
         else if (!damaged && reply.failed)
             take_failure(import, job, &reply);
         else
@@ -393,12 +477,14 @@ static void begin_key(struct import *import, struct export_key *key)
     *job = (struct job){.key = key, .fate = key->value_count > 0 ? FATE_STORED : FATE_EXPIRED};
     import->job_count++;
     import->job_bytes += key->size;
-    if (job->fate == FATE_EXPIRED) {
+    if (key->version) {
+        begin_register(import, job);
+    } else if (job->fate == FATE_EXPIRED) {
         job_end(import, job);
-        return;
+    } else {
+        prepare(import, job, SHOAL_GET);
+        submit(import, job);
     }
-    prepare(import, job, SHOAL_GET);
-    submit(import, job);
 }
 
 /* Also after a failure, so that the counts include these keys. */
@@ -444,43 +530,6 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
     return true;
 }
 
-static void print_count(uint64_t count, const char *what, const char *advice)
-{
-    if (count > 0)
-        (void)fprintf(stderr, "shoal: %s: %" PRIu64 "; %s\n", what, count, advice);
-}
-
-static void report(const struct import *import, bool complete)
-{
-    static const char *const names[] = {
-        [FATE_STORED] = "stored",    [FATE_PRESENT] = "present", [FATE_EXPIRED] = "expired",
-        [FATE_KEPT] = "kept",        [FATE_REFUSED] = "refused", [FATE_UNCERTAIN] = "uncertain",
-        [FATE_REPEATED] = "repeated"};
-
-    if (import->tool->arguments.json) {
-        json_t *json = json_pack("{s:b, s:I}", "complete", complete, "conflicts",
-                                 (json_int_t)import->conflicts);
-
-        for (unsigned i = 0; i < FATE_COUNT; i++)
-            (void)json_object_set_new(json, names[i], json_integer((json_int_t)import->fates[i]));
-        json_print(json);
-        return;
-    }
-    print_count(import->conflicts, "keys that had other values, and have siblings now",
-                "--overwrite leaves only the file's values");
-    print_count(import->fates[FATE_KEPT], "lww keys that keep the value they had",
-                "--overwrite replaces it");
-    print_count(import->fates[FATE_REPEATED], "lines that wrote a key again",
-                "each key is counted once");
-    print_count(import->fates[FATE_UNCERTAIN],
-                "keys that failed, but may be stored in whole or in part", "run the command again");
-    printf("%" PRIu64 " stored, %" PRIu64 " already there, %" PRIu64 " expired, %" PRIu64
-           " refused%s\n",
-           import->fates[FATE_STORED], import->fates[FATE_PRESENT] + import->fates[FATE_KEPT],
-           import->fates[FATE_EXPIRED], import->fates[FATE_REFUSED],
-           complete ? "" : "; stopped early");
-}
-
 enum exit_code tool_import(struct tool *tool)
 {
     FILE *file = tool_open_input(tool->arguments.positional[0]);
@@ -495,10 +544,11 @@ enum exit_code tool_import(struct tool *tool)
     complete =
         size == 0 || (read_file(&import, file, size, false) && fseek(file, 0, SEEK_SET) == 0);
     complete = complete && read_file(&import, file, size, true);
-    report(&import, complete);
+    import_report(&import.counts, complete, tool->arguments.json);
     key_set_fini(&import.stored);
     if (file != stdin)
         (void)fclose(file);
-    return complete && import.fates[FATE_REFUSED] + import.fates[FATE_UNCERTAIN] == 0 ? TOOL_OK
-                                                                                      : TOOL_ERROR;
+    return complete && import.counts.fates[FATE_REFUSED] + import.counts.fates[FATE_UNCERTAIN] == 0
+               ? TOOL_OK
+               : TOOL_ERROR;
 }

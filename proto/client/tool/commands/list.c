@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * list, drop and export: each asks for page after page, and keeps only the present one. */
+ * list, drop and export: each asks for page after page, and keeps only the present one. A page
+ * has either plain keys or registers, so an export walks the ring twice. */
 #include "proto/client/tool/cli/interrupt.h"
 #include "proto/client/tool/cli/progress.h"
 #include "proto/client/tool/cli/retry.h"
@@ -9,13 +10,17 @@
 
 #include <inttypes.h>
 
+enum { REGISTER_OPTIONS = SHOAL_OPTION_REGISTERS | SHOAL_OPTION_DELETED };
+
 struct walk {
     struct tool *tool;
     enum shoal_method method;
     const char *doing; /* for the progress bar; NULL: none */
     void (*take)(struct walk *walk, struct shoal_entry entry); /* NULL: only count */
     struct patience patience;
+    struct key_limits limits; /* export: for the header */
     struct export_totals exported;
+    bool plain_follows; /* export: this is the walk through the registers */
     uint64_t count;
     bool uncounted;     /* a failed delete or write of the output may have taken effect */
     bool counted_first; /* drop: `first_count` keys were there before it began */
@@ -33,7 +38,21 @@ static struct shoal_request page_request(const struct arguments *arguments,
                                   .options = arguments->options};
 }
 
-/* On TOOL_OK the reply is a result. */
+static const char *kind_of_keys(const struct arguments *arguments, uint64_t count)
+{
+    if (arguments->options.set & SHOAL_OPTION_REGISTERS)
+        return count == 1 ? "register" : "registers";
+    return count == 1 ? "key" : "keys";
+}
+
+/* An older node does not know the option, and a newer one refuses it while a member is older. */
+static bool lacks_registers(const struct shoal_reply *reply)
+{
+    return reply->failed && strstr(reply->message, "registers") &&
+           (strcmp(reply->code, "bad_request") == 0 || strcmp(reply->code, "refused") == 0);
+}
+
+/* On TOOL_OK the reply is a result. TOOL_NOT_FOUND: an export's cluster cannot have registers. */
 static enum exit_code fetch(struct walk *walk, const struct shoal_request *request,
                             struct shoal_reply *ret_reply)
 {
@@ -45,6 +64,8 @@ static enum exit_code fetch(struct walk *walk, const struct shoal_request *reque
         return tool_refused(r);
     if (!ret_reply->failed)
         return TOOL_OK;
+    if (walk->plain_follows && request->value.size == 0 && lacks_registers(ret_reply))
+        return TOOL_NOT_FOUND;
     if (!walk->report)
         return tool_failed(walk->tool, ret_reply);
     (void)json_object_update(walk->report, answer);
@@ -57,10 +78,13 @@ static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
     const struct shoal_request request = page_request(&walk->tool->arguments, walk->method, page);
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     struct shoal_entry entry;
+    const enum exit_code code = interrupted() ? TOOL_ERROR : fetch(walk, &request, &reply);
     uint64_t count;
 
-    if (interrupted() || fetch(walk, &request, &reply) != TOOL_OK)
-        return TOOL_ERROR;
+    if (code == TOOL_NOT_FOUND && strcmp(reply.code, "refused") == 0)
+        tool_complain("this export has only plain keys: %s", reply.message);
+    if (code != TOOL_OK)
+        return code == TOOL_NOT_FOUND ? TOOL_OK : TOOL_ERROR;
     if (!shoal_page_open(&reply, page))
         return tool_complain("%s sent a malformed page", reply.node);
     count = page->count;
@@ -84,6 +108,20 @@ static enum exit_code check_names(const struct arguments *arguments)
     return TOOL_OK;
 }
 
+/* An export begins with the registers, because its header must say whether there are any. False:
+ * the walk is over. */
+static bool turn_to_plain_keys(struct walk *walk, struct progress *progress)
+{
+    if (!walk->plain_follows)
+        return false;
+    walk->plain_follows = false;
+    walk->tool->arguments.options.set &= ~(uint32_t)REGISTER_OPTIONS;
+    progress->shown_us = 0; /* the bar begins again */
+    if (walk->exported.keys == 0)
+        export_write_header(stdout, &walk->limits, false);
+    return true;
+}
+
 static enum exit_code walk_pages(struct walk *walk)
 {
     const struct arguments *arguments = &walk->tool->arguments;
@@ -100,13 +138,36 @@ static enum exit_code walk_pages(struct walk *walk)
             return TOOL_ERROR;
         }
         progress_show(&progress, page.done_ppm, walk->count, shoal_now_us());
-    } while (page.cursor_size > 0);
+    } while (page.cursor_size > 0 || turn_to_plain_keys(walk, &progress));
     if (walk->uncounted && walk->counted_first) {
         walk->count = MAX(walk->count, walk->first_count);
         walk->uncounted = false;
     }
     progress_end(&progress, walk->count, shoal_now_us());
     return TOOL_OK;
+}
+
+/* Explains why a bucket of registers looks empty. A failure only costs this hint. */
+static void hint_at_registers(const struct walk *walk, const char *verb)
+{
+    const struct arguments *arguments = &walk->tool->arguments;
+    struct shoal_page page = {0};
+
+    if (walk->count > 0 || arguments->json || arguments->options.set & SHOAL_OPTION_REGISTERS)
+        return;
+    do {
+        struct shoal_request request = page_request(arguments, SHOAL_LIST, &page);
+        CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+        request.options.set &= SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
+        request.options.set |= SHOAL_OPTION_REGISTERS;
+        request.once = true;
+        if (interrupted() || shoal_call(walk->tool->shoal, &request, &reply) != 0 ||
+            !shoal_page_open(&reply, &page))
+            return;
+    } while (page.count == 0 && page.cursor_size > 0);
+    if (page.count > 0)
+        tool_complain("found no plain keys, but there are registers; --registers %s them", verb);
 }
 
 static void print_key(struct walk *walk, struct shoal_entry entry)
@@ -132,6 +193,7 @@ enum exit_code tool_list(struct tool *tool)
         json_print(json_pack("{s:I}", "count", (json_int_t)walk.count));
     else if (tool->arguments.count)
         printf("%" PRIu64 "\n", walk.count);
+    hint_at_registers(&walk, "lists");
     return TOOL_OK;
 }
 
@@ -148,7 +210,7 @@ static bool count_first(const struct tool *tool, uint64_t *ret_count)
         struct shoal_request request = page_request(&tool->arguments, SHOAL_LIST, &page);
         CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
-        request.options.set &= SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
+        request.options.set &= SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS | SHOAL_OPTION_REGISTERS;
         if (interrupted() || shoal_call(tool->shoal, &request, &reply) != 0 ||
             !shoal_page_open(&reply, &page))
             return false;
@@ -178,30 +240,34 @@ enum exit_code tool_drop(struct tool *tool)
         json_print(json_incref(report));
     } else {
         printf("%s%" PRIu64 " %s dropped%s\n", walk.uncounted ? "at least " : "", walk.count,
-               walk.count == 1 ? "key" : "keys", code == TOOL_OK ? "" : "; stopped early");
+               kind_of_keys(&tool->arguments, walk.count),
+               code == TOOL_OK ? "" : "; stopped early");
     }
+    if (code == TOOL_OK)
+        hint_at_registers(&walk, "drops");
     return code;
 }
 
 static void export_key(struct walk *walk, struct shoal_entry entry)
 {
+    if (walk->plain_follows && walk->exported.keys == 0)
+        export_write_header(stdout, &walk->limits, true);
     export_write_key(stdout, &walk->exported, entry);
 }
 
 enum exit_code tool_export(struct tool *tool)
 {
-    struct walk walk = {
-        .tool = tool, .method = SHOAL_LIST, .doing = "exporting", .take = export_key};
-    struct key_limits limits;
+    struct walk walk = {.tool = tool,
+                        .method = SHOAL_LIST,
+                        .doing = "exporting",
+                        .take = export_key,
+                        .plain_follows = true};
 
     tool->arguments.json = false; /* errors do not belong into the file */
-    tool->arguments.options.set |= SHOAL_OPTION_RETURN_BODY;
+    tool->arguments.options.set |= SHOAL_OPTION_RETURN_BODY | REGISTER_OPTIONS;
     tool->arguments.options.return_body = true;
     if (check_names(&tool->arguments) != TOOL_OK ||
-        !retry_ask_limits(&walk.patience, tool, &limits))
-        return TOOL_ERROR;
-    export_write_header(stdout, &limits);
-    if (walk_pages(&walk) != TOOL_OK)
+        !retry_ask_limits(&walk.patience, tool, &walk.limits) || walk_pages(&walk) != TOOL_OK)
         return TOOL_ERROR;
     export_write_end(stdout, &walk.exported);
     if (walk.count == 0 && tool->arguments.positional_count > 0) {

@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
-enum { FORMAT_VERSION = 1, CHECK_TEXT_SIZE = 17 };
+enum { FORMAT_PLAIN = 1, FORMAT_REGISTERS = 2, CHECK_TEXT_SIZE = 17 };
 
 /* Bytes stand under the first name if they are text, and otherwise under the second. */
 struct field {
@@ -32,9 +32,9 @@ static uint64_t check_add(uint64_t check, uint64_t number, struct shoal_bytes by
     return hash64(key, bytes_of(bytes.data, bytes.size));
 }
 
-static uint64_t check_of_names(struct shoal_bytes bucket, struct shoal_bytes key)
+static uint64_t check_of_names(struct shoal_bytes bucket, struct shoal_bytes key, uint64_t version)
 {
-    return check_add(check_add(0, 0, bucket), 0, key);
+    return check_add(check_add(0, 0, bucket), version, key);
 }
 
 static uint64_t check_add_value(uint64_t check, const struct shoal_value *value)
@@ -80,20 +80,24 @@ static void write_line(FILE *file, json_t *line)
     json_decref(line);
 }
 
-void export_write_header(FILE *file, const struct key_limits *limits)
+void export_write_header(FILE *file, const struct key_limits *limits, bool registers)
 {
-    write_line(file, json_pack("{s:i, s:o*}", "shoal_export", FORMAT_VERSION, "limits",
-                               key_limits_json(limits)));
+    write_line(file,
+               json_pack("{s:i, s:o*}", "shoal_export", registers ? FORMAT_REGISTERS : FORMAT_PLAIN,
+                         "limits", key_limits_json(limits)));
 }
 
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry)
 {
     json_t *line = json_object(), *values = json_array();
-    uint64_t check = check_of_names(entry.bucket, entry.key);
+    const uint64_t version = shoal_entry_version(&entry);
+    uint64_t check = check_of_names(entry.bucket, entry.key, version);
     char text[CHECK_TEXT_SIZE];
 
     set_field(line, &bucket_field, entry.bucket);
     set_field(line, &key_field, entry.key);
+    if (version)
+        (void)json_object_set_new(line, "register_version", json_integer((json_int_t)version));
     for (struct shoal_value value; shoal_entry_next(&entry, &value);) {
         json_t *map = json_object();
 
@@ -195,7 +199,7 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
         return false;
     if (json_unpack_ex(line, &error, 0, "{s:o, s?s !}", "values", &values, "check", &told))
         return refuse(reader, "a key may have 'values' and the string 'check': %s", error.text);
-    check = check_of_names(key->bucket, key->key);
+    check = check_of_names(key->bucket, key->key, key->version);
     for (unsigned i = 0; i < key->value_count; i++) {
         if (!read_value(reader, json_array_get(values, i), &at, &key->values[i]))
             return false;
@@ -208,10 +212,33 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
                               "it, remove 'check' here and in the end line");
     if (lww_count > 1)
         return refuse(reader, "only one value of a key may have 'lww'");
+    if (lww_count > 0 && key->version)
+        return refuse(reader, "the value of a register cannot have 'lww'");
     key->unedited = told != NULL;
     key->source = reader->source;
     reader->totals.keys++;
     reader->totals.check += check;
+    return true;
+}
+
+/* Moves the version out of the line, and checks the number of values. */
+static bool take_version(struct export_reader *reader, json_t *line, uint64_t *ret_version)
+{
+    const json_t *version = json_object_get(line, "register_version");
+    const json_t *values = json_object_get(line, "values");
+    const size_t count = json_array_size(values);
+    const double number = json_number_value(version);
+
+    if (!version) {
+        return (count > 0 && count <= OBJECT_VERSIONS_MAX) ||
+               refuse(reader, "'values' must be an array of 1 to %d values", OBJECT_VERSIONS_MAX);
+    }
+    if (number < 1 || number >= 0x1p53 || number > (double)(uint64_t)number)
+        return refuse(reader, "'register_version' must be a whole number from 1 to 2^53 - 1");
+    if (!json_is_array(values) || count > 1)
+        return refuse(reader, "'values' of a register must be an array of one value, or empty");
+    *ret_version = (uint64_t)number;
+    (void)json_object_del(line, "register_version");
     return true;
 }
 
@@ -220,12 +247,12 @@ static struct export_key *read_key(struct export_reader *reader, json_t *line, s
     const size_t count = json_array_size(json_object_get(line, "values"));
     const size_t size = sizeof(struct export_key) + count * sizeof(struct shoal_value) + text_size;
     CLEANUP(mem_freep) struct export_key *key = NULL;
+    uint64_t version = 0;
 
-    if (count == 0 || count > OBJECT_VERSIONS_MAX) {
-        refuse(reader, "'values' must be an array of 1 to %d values", OBJECT_VERSIONS_MAX);
+    if (!take_version(reader, line, &version))
         return NULL;
-    }
     key = mem_alloc(size);
+    key->version = version;
     key->line = reader->lines.number;
     key->size = size;
     key->value_count = (unsigned)count;
@@ -244,9 +271,11 @@ static void read_header(struct export_reader *reader, const json_t *version)
                        "are for 'shoal load'");
     } else if (!json_is_number(version)) {
         refuse(reader, "'shoal_export' is not a number");
-    } else if (json_number_value(version) != (double)FORMAT_VERSION) {
-        refuse(reader, "this tool reads only format %d; use the version that wrote the file",
-               FORMAT_VERSION);
+    } else if (json_number_value(version) != (double)FORMAT_PLAIN &&
+               json_number_value(version) != (double)FORMAT_REGISTERS) {
+        refuse(reader,
+               "this tool reads only formats %d and %d; use the version that wrote the file",
+               FORMAT_PLAIN, FORMAT_REGISTERS);
     }
     reader->may_repeat |= reader->begun;
     reader->begun = reader->inside = true;

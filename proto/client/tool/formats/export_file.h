@@ -13,7 +13,8 @@ struct export_totals {
     uint64_t check; /* the sum of the keys' checksums */
 };
 
-void export_write_header(FILE *file, const struct key_limits *limits);
+/* `registers`: some follow. Tools that do not know them then refuse the file at its first line. */
+void export_write_header(FILE *file, const struct key_limits *limits, bool registers);
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry);
 void export_write_end(FILE *file, const struct export_totals *totals);
 
@@ -22,6 +23,7 @@ struct export_key {
     uint64_t line;
     size_t size; /* of that memory */
     struct shoal_bytes bucket, key;
+    uint64_t version;         /* of a register, which has one value or none; 0: a plain key */
     bool unedited;            /* it has its checksum */
     struct key_limits source; /* of the cluster that exported it */
     unsigned value_count;

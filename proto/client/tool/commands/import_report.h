@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What an import counts, and prints at its end. */
+#pragma once
+
+#include "proto/base/base.h"
+
+/* What became of a key. */
+enum fate {
+    FATE_STORED,
+    FATE_PRESENT,
+    FATE_EXPIRED,
+    FATE_KEPT,
+    FATE_REFUSED,   /* the key is as it was */
+    FATE_UNCERTAIN, /* it failed, but some of its values are stored, or may be */
+    FATE_REPEATED,  /* an earlier line has stored the key, and was counted */
+    FATE_COUNT
+};
+
+struct import_counts {
+    uint64_t fates[FATE_COUNT];
+    uint64_t conflicts;      /* keys that had other values, and have siblings now */
+    uint64_t kept_registers; /* they are among FATE_KEPT */
+    uint64_t lower_versions; /* kept registers whose version is below the file's */
+};
+
+void import_report(const struct import_counts *counts, bool complete, bool as_json);
