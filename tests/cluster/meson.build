@@ -37,6 +37,7 @@ cluster_tests = {
   'manual': 'the manual is whole and its examples work',
   'memory': 'a node keeps to memory_max',
   'node_client': 'the Node.js client keeps the rules',
+  'node_registers': 'registers, locks and sessions work in Node.js',
   'members': 'copies, strays and differing members are noticed',
   'restores': 'old and lost data directories rejoin',
   'pace': 'operators steer background work',

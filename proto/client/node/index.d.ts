@@ -138,8 +138,162 @@ export interface Written<Value = Buffer> {
   explain?: Explanation[];
 }
 
+export interface TimeoutOptions {
+  timeoutMs?: number;
+}
+
+/** A write takes at most one condition. If that does not hold, the write rejects with a Conflict. */
+export interface RegisterWriteOptions extends TimeoutOptions, RepeatOptions {
+  /** The register has a value. */
+  ifExists?: boolean;
+  /** The register has this version; 0 means that it is absent. */
+  ifMatch?: number;
+}
+
+export interface RegisterPutOptions extends RegisterWriteOptions {
+  ifAbsent?: boolean;
+  /** Without it, the value never expires. */
+  ttlMs?: number;
+  /** The new version exceeds this one. */
+  afterVersion?: number;
+}
+
+export interface RegisterTouchOptions extends RegisterWriteOptions {
+  /** 0 means never. */
+  ttlMs: number;
+}
+
+export interface RegisterAddOptions extends RegisterWriteOptions {
+  ifAbsent?: boolean;
+  /** Counts only if this add creates the register. */
+  ttlMs?: number;
+  /** A sum outside these limits is a Conflict. */
+  min?: number | bigint;
+  max?: number | bigint;
+}
+
+export interface RegisterModifyOptions {
+  /** Without it, the new value never expires. */
+  ttlMs?: number;
+  /** For all rounds together. */
+  timeoutMs?: number;
+}
+
+export type RegisterListOptions = Omit<ListOptions, 'r' | 'returnBody'>;
+export type RegisterDropOptions = Omit<RegisterListOptions, 'values'>;
+
+export interface Versioned {
+  /** Each write of a register gets a higher version than all earlier ones. */
+  version: number;
+}
+
+/** An absent register has the value null and the version 0. */
+export interface Register<Value = Buffer> extends Versioned {
+  value: Value | null;
+  /** From a get or a listing, if the register expires: Unix time. */
+  expiresMs?: number;
+}
+
+export interface Sum<Integer> extends Versioned {
+  value: Integer;
+}
+
+/** Has only `bucket` and `key` without the option `values`. */
+export interface RegisterEntry<Value = Buffer> extends Partial<Register<Value>> {
+  bucket: Buffer;
+  key: Buffer;
+}
+
+/** Gets null for an absent register, and returns null to delete. */
+export type Change<Value, Input> = (value: Value | null) => Input | null | Promise<Input | null>;
+
+/** Keys with one value and a version. All calls but `list` and `drop` are linearizable. */
+export interface Registers {
+  get(bucket: Data, key: Data, options?: TimeoutOptions): Promise<Register>;
+  put(bucket: Data, key: Data, value: Data, options?: RegisterPutOptions): Promise<Versioned>;
+  delete(bucket: Data, key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
+  /** Changes only the expiry. An absent register is a Conflict. */
+  touch(bucket: Data, key: Data, options: RegisterTouchOptions): Promise<Versioned>;
+  /** Adds `amount`, by default 1. The sum is a BigInt if `amount` is one, and from 2^53 on. */
+  add(bucket: Data, key: Data, amount: bigint, options?: RegisterAddOptions): Promise<Sum<bigint>>;
+  add(bucket: Data, key: Data, amount?: number | bigint,
+    options?: RegisterAddOptions): Promise<Sum<number | bigint>>;
+  /** Replaces the value with change(value). `change` may run several times; one result is stored. */
+  modify(bucket: Data, key: Data, change: Change<Buffer, Data>, options?: RegisterModifyOptions): Promise<Register>;
+  /** Yields the registers of a bucket, or with `null` of all buckets, unsorted. */
+  list(bucket: Data | null, options?: RegisterListOptions): AsyncGenerator<RegisterEntry, void>;
+  /** Deletes the registers of a bucket, and returns their number, which is too low if a node failed. */
+  drop(bucket: Data, options?: RegisterDropOptions): Promise<number>;
+}
+
+/** Has the methods of Registers, without their first argument. */
+export interface BucketRegisters<Value = Buffer, Input = Value> {
+  get(key: Data, options?: TimeoutOptions): Promise<Register<Value>>;
+  put(key: Data, value: Input, options?: RegisterPutOptions): Promise<Versioned>;
+  delete(key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
+  touch(key: Data, options?: Partial<RegisterTouchOptions>): Promise<Versioned>;
+  add(key: Data, amount: bigint, options?: RegisterAddOptions): Promise<Sum<bigint>>;
+  add(key: Data, amount?: number | bigint, options?: RegisterAddOptions): Promise<Sum<number | bigint>>;
+  modify(key: Data, change: Change<Value, Input>, options?: RegisterModifyOptions): Promise<Register<Value>>;
+  list(options?: RegisterListOptions): AsyncGenerator<RegisterEntry<Value>, void>;
+  drop(options?: RegisterDropOptions): Promise<number>;
+}
+
+export interface LockOptions {
+  /** The lock ends this long after its last renewal. Default: 10000; at least 100. */
+  ttlMs?: number;
+  /** Reject with a Conflict after waiting this long; 0 tries once. Default: no limit. */
+  waitMs?: number;
+  /** The register's value is this and random characters. Default: host name and process id. */
+  holder?: string;
+  /** Ends the waiting. */
+  signal?: AbortSignal;
+  /** For each request. */
+  timeoutMs?: number;
+}
+
+/** Renews itself until it is released or lost. It does not keep the process alive. */
+export interface Lock {
+  /** The fencing token. It is higher than that of every earlier holder. */
+  readonly token: number;
+  /** The register's value. */
+  readonly holder: string;
+  readonly lost: boolean;
+  /** Aborts with a LockLost when the lock is lost. */
+  readonly signal: AbortSignal;
+  /** Rejects with a LockLost if the lock was lost before. */
+  release(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface SessionStoreOptions {
+  /** Its registers must all be sessions. Default: 'sessions'. */
+  bucket?: Data;
+  /** For sessions whose cookie has no expiry. Default: one day. */
+  ttlMs?: number;
+}
+
+type Callback<Result> = (error: any, result?: Result) => void;
+
+/** Without a callback, each method returns a promise. */
+export interface SessionStore {
+  get(id: string, callback?: Callback<any>): Promise<any>;
+  set(id: string, session: object, callback?: Callback<void>): Promise<void>;
+  touch(id: string, session: object, callback?: Callback<void>): Promise<void>;
+  destroy(id: string, callback?: Callback<void>): Promise<void>;
+  /** The sessions, each with its `id`. */
+  all(callback?: Callback<any[]>): Promise<any[]>;
+  length(callback?: Callback<number>): Promise<number>;
+  clear(callback?: Callback<void>): Promise<void>;
+}
+
+/** Makes a store for express-session. The first argument is that module. */
+export function sessionStore<Store>(expressSession: { Store: abstract new () => Store }, client: Client,
+  options?: SessionStoreOptions): SessionStore & Store;
+
 /** Has the methods of Client, without their first argument. */
 export interface Bucket<Value = Buffer, Input = Value> {
+  readonly registers: BucketRegisters<Value, Input>;
   get(key: Data, options?: GetOptions): Promise<Read<Value>>;
   put(key: Data, value: Input, options?: PutOptions): Promise<Written<Value>>;
   delete(key: Data, options?: DeleteOptions): Promise<Written<Value>>;
@@ -156,6 +310,7 @@ export class Client {
   static fromUrl(url: string | URL, options?: ClientOptions): Client;
   /** Undefined until a node has told it. */
   readonly clusterId: string | undefined;
+  readonly registers: Registers;
   /** Reads all values of a key. */
   get(bucket: Data, key: Data, options?: GetOptions): Promise<Read>;
   /** Replaces what `context` covers, with `overwrite` what is there now, and otherwise nothing. */
@@ -175,6 +330,8 @@ export class Client {
   /** A handle for one bucket, with default options and with values that `codec` converts. */
   bucket<Value = any>(name: Data, options: BucketOptions & { codec: Codec<Value> | JSON }): Bucket<Value>;
   bucket(name: Data, options?: BucketOptions): Bucket<Buffer, Data>;
+  /** Waits until it holds the lock, which is the register with this name. */
+  lock(bucket: Data, key: Data, options?: LockOptions): Promise<Lock>;
   /** Requests that are under way fail with the code 'closed'. */
   close(): void;
 }
@@ -189,10 +346,17 @@ export class ShoalError extends Error {
 
 /** The request is wrong; the message says how. */
 export class BadRequest extends ShoalError {}
+/** The condition of a register's write did not hold, and nothing was changed. */
+export class Conflict extends ShoalError {
+  /** The register's present version; 0 if it is absent. */
+  readonly version: number;
+}
 /** The cluster's key was replaced since the context was read: get again. */
 export class ContextExpired extends ShoalError {}
 /** No owner of the key has room on its disk or in its memory. */
 export class Full extends ShoalError {}
+/** The lock has ended before its release, and may have another holder. */
+export class LockLost extends ShoalError {}
 /** Try again after details.retry_after_ms. */
 export class Overloaded extends ShoalError {}
 /** No answer came in time. */

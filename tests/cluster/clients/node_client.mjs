@@ -38,7 +38,8 @@ createInterface(process.stdin).on('line', async (line) => {
   }
   try {
     if (method === 'list') listing = db.list(...args);
-    const result = ['list', 'next'].includes(method) ? listing.next() : db[method](...args);
+    const [target, name] = method.startsWith('registers.') ? [db.registers, method.split('.')[1]] : [db, method];
+    const result = ['list', 'next'].includes(method) ? listing.next() : target[name](...args);
     say(id, 'done', method === 'ping' ? { answered: await result } : await result ?? {});
   } catch ({ name, message, code, mayApply }) {
     say(id, 'failed', { name, message, code, may_apply: mayApply });

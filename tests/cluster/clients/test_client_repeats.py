@@ -94,10 +94,14 @@ def with_package(connect):
         method, arguments, options = {
             'get': ('get', [], {}), 'put': ('put', ['v'], {}),
             'overwrite': ('put', ['v'], {'overwrite': True}), 'delete': ('delete', [], {}),
-            'delete-read': ('delete', [], {'context': context})}[request]
+            'delete-read': ('delete', [], {'context': context}),
+            'register_get': ('get', [], {}), 'register_put': ('put', ['v'], {}),
+            'register_add': ('add', [1], {})}[request]
+        key = 'sum' if request == 'register_add' else 'k'
         with connect(nodes, timeout_ms=TIMEOUT_MS) as db:
             try:
-                getattr(db, method)('b', 'k', *arguments, **options)
+                calls = db.registers if request.startswith('register_') else db
+                getattr(calls, method)('b', key, *arguments, **options)
                 return 'ok', False
             except Exception as error:
                 return error.code, error.may_apply
@@ -131,7 +135,7 @@ def test_node_js(cluster):
         return contextlib.nullcontext(process)
 
     with test_node_client.Client('127.0.0.1:1') as process:
-        check(cluster, with_package(connect), 0)
+        check(cluster, with_package(connect), 0, registers=True)
 
 
 if __name__ == '__main__':

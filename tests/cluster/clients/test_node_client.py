@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Node.js client, against real nodes. It is copied to the directory BUILD, where npm installs
 its dependencies."""
+import fcntl
 import json
 import os
 import pathlib
@@ -20,14 +21,24 @@ PACKAGE = pathlib.Path(os.environ['BUILD']) / 'node-client'
 NPM = 'npm', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'
 
 
+def install_tools():
+    """Several test programs may call this at once."""
+    PACKAGE.mkdir(exist_ok=True)
+    lock, installed = CLIENTS / 'node/package-lock.json', PACKAGE / 'node_modules/installed.json'
+    with open(PACKAGE / 'installing', 'w') as turn:
+        fcntl.flock(turn, fcntl.LOCK_EX)
+        if not installed.exists() or installed.read_bytes() != lock.read_bytes():
+            for file in lock, lock.with_name('package.json'):
+                shutil.copy(file, PACKAGE)
+            execute(PACKAGE, *NPM, 'ci')
+            shutil.copy(lock, installed)
+
+
 def prepare():
+    install_tools()
     shutil.rmtree(PACKAGE / 'lib', ignore_errors=True)
     shutil.copytree(CLIENTS / 'node', PACKAGE, dirs_exist_ok=True,
                     ignore=shutil.ignore_patterns('node_modules'))
-    lock, installed = PACKAGE / 'package-lock.json', PACKAGE / 'node_modules/installed.json'
-    if not installed.exists() or installed.read_bytes() != lock.read_bytes():
-        execute(PACKAGE, *NPM, 'ci')
-        shutil.copy(lock, installed)
 
 
 def camel_case(options):
@@ -43,6 +54,8 @@ class Client:
              json.dumps([nodes, camel_case(options)])],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.inboxes = {}  # by thread
+        self.registers = types.SimpleNamespace(
+            **{name: getattr(self, f'registers.{name}') for name in ('get', 'put', 'add')})
         spawn(self._receive)
 
     def __enter__(self):
@@ -91,7 +104,7 @@ class Client:
 @slow
 def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
-    (text, output), = examples(PACKAGE, node)
+    programs = examples(PACKAGE, node)
     from_file, push, from_git = publish(CLIENTS / 'node', cluster.directory / 'repository')
     execute(cluster.directory / 'repository', 'sh', '-c', push)
     for name, command in ('file', from_file), ('git', from_git):
@@ -100,10 +113,12 @@ def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
         (project / 'package.json').write_text('{}')
         execute(project, 'sh', '-c', command, npm_config_prefer_offline='true', npm_config_audit='false')
         execute(project, *NPM, 'ci')  # the lock file must lead to the package, too
-        said = execute(project, 'node', '--input-type=module', '-e', text)
-        assert said == output, said
+        for text, output in programs:
+            said = execute(project, 'node', '--input-type=module', '-e', text)
+            assert said == output, said
         assert (project / 'node_modules/shoal-client/LICENSE').read_text() == LICENCE
-    (PACKAGE / 'lib/example.ts').write_text(text)
+    for number, (text, _) in enumerate(programs):
+        (PACKAGE / f'lib/example{number}.ts').write_text(text)
     execute(PACKAGE, *NPM, 'run', 'check')
 
 
@@ -157,6 +172,10 @@ const output = new Output();
 for (const value of [...values, 2 ** 32, 2 ** 53 - 1]) output.write(value);
 deepEqual([...library.decodeMulti(output.take())], [...values, 2 ** 32, 2 ** 53 - 1]);
 deepEqual(values.map((value) => decode(Buffer.from(library.encode(value)))), values);
+for (const value of [-(2n ** 63n), -1n, 0n, 2n ** 63n - 1n]) {
+  output.write(value);
+  deepEqual(library.decode(output.take(), { useBigInt64: true }), value);
+}
 deepEqual(decode(Buffer.from('cfffffffffffffffff', 'hex')), 2n ** 64n - 1n);
 """
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A handle for one bucket, with default options and decoded values; index.d.ts describes it.
-import { KNOWN, given, protocolOptions, toBytes } from './options.js';
+import { KNOWN, exact, given, protocolOptions, toBytes } from './options.js';
 
-/** @import { Bucket as Api, BucketOptions, Client, Codec, Data } from '../index.js' */
+/** @import { Bucket as Api, BucketOptions, BucketRegisters as RegistersApi, Client, Codec, Data } from '../index.js' */
 /** @import { Options } from './options.js' */
 
 /** @param {Codec<any> | JSON | undefined} codec @returns {Codec<any>} */
@@ -15,6 +15,94 @@ function asCodec(codec) {
     encode: (value) => stringify.call(codec, value),
     decode: (bytes) => parse.call(codec, bytes.toString()),
   };
+}
+
+/** JSON.parse would round a large sum. @type {Codec<any>} */
+const EXACT_JSON = {
+  encode: (value) => typeof value === 'bigint' ? String(value) : JSON.stringify(value),
+  decode(bytes) {
+    const text = bytes.toString();
+    return /^-?\d{16,19}$/.test(text) ? exact(BigInt(text)) : JSON.parse(text);
+  },
+};
+
+/** @param {keyof KNOWN} method @param {Options} defaults */
+function defaultsFor(method, defaults) {
+  return Object.fromEntries(Object.entries(defaults).filter(([name]) => KNOWN[method].includes(name)));
+}
+
+/** @implements {RegistersApi<any>} */
+class BucketRegisters {
+  #registers;
+  #name;
+  #codec;
+  #defaults;
+
+  /** @param {Client} client @param {Buffer} name @param {Codec<any>} codec @param {Options} defaults */
+  constructor(client, name, codec, defaults) {
+    this.#registers = client.registers;
+    this.#name = name;
+    this.#codec = codec;
+    this.#defaults = defaults;
+  }
+
+  /** @type {RegistersApi<any>['get']} */
+  async get(key, options) {
+    return this.#decoded(await this.#registers.get(this.#name, key, this.#options('register_get', options)));
+  }
+
+  /** @type {RegistersApi<any>['put']} */
+  async put(key, value, options) {
+    return this.#registers.put(this.#name, key, this.#codec.encode(value), this.#options('register_put', options));
+  }
+
+  /** @type {RegistersApi<any>['delete']} */
+  async delete(key, options) {
+    return this.#registers.delete(this.#name, key, this.#options('register_delete', options));
+  }
+
+  /** @type {RegistersApi<any>['touch']} */
+  async touch(key, options) {
+    return this.#registers.touch(this.#name, key, /** @type {any} */ (this.#options('register_touch', options)));
+  }
+
+  /** @param {Data} key @param {any} [amount] @param {Options} [options] @returns {Promise<any>} */
+  async add(key, amount, options) {
+    return this.#registers.add(this.#name, key, amount, this.#options('register_add', options));
+  }
+
+  /** @type {RegistersApi<any>['modify']} */
+  async modify(key, change, options) {
+    const encoded = async (/** @type {Buffer?} */ value) => {
+      const changed = await change(this.#decoded({ value }).value);
+      return changed === null || changed === undefined ? changed : this.#codec.encode(changed);
+    };
+    return this.#decoded(
+      await this.#registers.modify(this.#name, key, encoded, this.#options('register_modify', options)));
+  }
+
+  /** @type {RegistersApi<any>['list']} */
+  async* list(options) {
+    for await (const entry of this.#registers.list(this.#name, this.#options('register_list', options))) {
+      yield this.#decoded(entry);
+    }
+  }
+
+  /** @type {RegistersApi<any>['drop']} */
+  async drop(options) {
+    return this.#registers.drop(this.#name, this.#options('register_drop', options));
+  }
+
+  /** @param {keyof KNOWN} method @param {Options} [own] */
+  #options(method, own) {
+    return { ...own, ...defaultsFor(method, this.#defaults), ...given(own) };
+  }
+
+  /** @template {{value?: Buffer | null}} T @param {T} result @returns {T} */
+  #decoded(result) {
+    result.value &&= this.#codec.decode(result.value);
+    return result;
+  }
 }
 
 /** @implements {Api<any>} */
@@ -32,6 +120,8 @@ export class Bucket {
     this.#name = toBytes('bucket', name, 1, 255);
     this.#codec = asCodec(codec);
     this.#defaults = defaults;
+    /** @type {RegistersApi<any>} */
+    this.registers = new BucketRegisters(client, this.#name, codec === JSON ? EXACT_JSON : this.#codec, defaults);
   }
 
   /** @type {Api<any>['get']} */
@@ -67,8 +157,7 @@ export class Bucket {
 
   /** Adds the defaults that make sense for this call. @param {keyof KNOWN} method @param {Options} [own] */
   #options(method, own) {
-    const defaults = Object.fromEntries(
-      Object.entries(this.#defaults).filter(([name]) => KNOWN[method].includes(name)));
+    const defaults = defaultsFor(method, this.#defaults);
     const { context, overwrite = defaults.overwrite && !context } = given(own);
     if (context) delete defaults.overwrite;
     if (method === 'list') delete defaults.returnBody;

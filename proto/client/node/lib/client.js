@@ -4,19 +4,27 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Bucket } from './bucket.js';
 import { Cluster } from './cluster.js';
 import { ShoalError } from './errors.js';
+import { Lock } from './lock.js';
 import { given, protocolOptions, splitOptions, toBytes } from './options.js';
+import { Registers } from './registers.js';
 import { Request } from './request.js';
 import { defaultNodes, defaultToken, parseNodes, parseUrl } from './settings.js';
 
 export {
-  BadRequest, ContextExpired, Full, Overloaded, ShoalError, Timeout, TooLarge, TooManySiblings,
-  Unauthorized, Unavailable,
+  BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout, TooLarge,
+  TooManySiblings, Unauthorized, Unavailable,
 } from './errors.js';
+export { sessionStore } from './session_store.js';
 
 /** @import { Client as Api, ClientOptions, Data } from '../index.js' */
 /** @import { Options } from './options.js' */
 
 const UPDATE_ROUNDS = 8;
+
+/** @param {{bucket: Buffer, key: Buffer, values?: {value: Buffer}[]}} entry */
+function entryOf({ bucket, key, values = [] }) {
+  return { bucket, key, values: values.map(({ value }) => value) };
+}
 
 /** @implements {Api} */
 export class Client {
@@ -41,6 +49,8 @@ export class Client {
     this.#cluster = new Cluster(seeds, token, checked.cluster_id, checked.logger);
     this.#timeoutMs = checked.timeout_ms ?? 5000;
     this.#onRequest = checked.on_request;
+    /** @type {Api['registers']} */
+    this.registers = new Registers((names, sent) => this.#request(names, sent), this.#timeoutMs);
     if (warning) this.#cluster.log('warn', warning);
   }
 
@@ -97,9 +107,10 @@ export class Client {
     const { values, ...sent } = protocolOptions('list', options);
     sent.return_body = values ?? sent.return_body ?? false;
     for (let cursor = Buffer.alloc(0); cursor !== null;) {
-      const page = await this.#request(null, { ...sent, cursor }).page(name);
+      const page = await this.#request(null, { ...sent, cursor })
+        .page('list', name, ({ entries }) => entries.map(entryOf));
       cursor = page.cursor;
-      yield* page.entries;
+      yield* page.result;
     }
   }
 
@@ -111,6 +122,11 @@ export class Client {
   /** @param {Data} name @param {Options} [options] @returns {import('../index.js').Bucket<any>} */
   bucket(name, options) {
     return new Bucket(this, name, options);
+  }
+
+  /** @type {Api['lock']} */
+  lock(bucket, key, options) {
+    return Lock.acquire(this.registers, [bucket, key], options, this.#timeoutMs);
   }
 
   close() {

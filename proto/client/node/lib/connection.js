@@ -24,6 +24,14 @@ const GREETING_TICKS_MAX = 12;
 const CLOCK_AGE_MAX_MS = 10_000;
 const WRITE_BYTES = 64 << 10;
 
+/** JSON.stringify would refuse an error that holds a BigInt. @param {Answer} [details] */
+function withNumbers(details) {
+  for (const name of ['version', 'after_ms']) {
+    if (typeof details?.[name] === 'bigint') details[name] = Number(details[name]);
+  }
+  return details;
+}
+
 export class Connection {
   /** Set once the node is verified. @type {((error: ShoalError) => void) | undefined} */
   onLost;
@@ -170,7 +178,7 @@ export class Connection {
     try {
       for (const message of this.#framer.feed(chunk)) {
         const [kind, msgid, error, result] = decode(message);
-        const failure = error && errorOf(error[0], error[1], error[2]);
+        const failure = error && errorOf(error[0], error[1], withNumbers(error[2]));
         const call = kind === 1 && this.#calls.take(msgid);
         if (!call) throw new RangeError('no answer to a request');
         if (failure) call.reject(failure);

@@ -13,8 +13,12 @@ export class ShoalError extends Error {
 }
 
 export class BadRequest extends ShoalError {}
+export class Conflict extends ShoalError {
+  version = Number(this.details.version ?? 0);
+}
 export class ContextExpired extends ShoalError {}
 export class Full extends ShoalError {}
+export class LockLost extends ShoalError {}
 export class Overloaded extends ShoalError {}
 export class Timeout extends ShoalError {}
 export class TooLarge extends ShoalError {}
@@ -27,7 +31,8 @@ const CLASSES = new Map(Object.entries({
   overloaded: Overloaded, timeout: Timeout, too_large: TooLarge,
   too_many_siblings: TooManySiblings, unauthorized: Unauthorized, unavailable: Unavailable,
   unreachable: Unavailable, incomplete: Unavailable, stale: Unavailable, not_ready: Unavailable,
-  refused: Unavailable, disk_failed: Unavailable, unknown: Unavailable,
+  refused: Unavailable, disk_failed: Unavailable, unknown: Unavailable, conflict: Conflict,
+  lock_lost: LockLost,
 }));
 
 /** @param {string} code @param {string} message @param {Record<string, unknown>} [details] */

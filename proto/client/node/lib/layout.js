@@ -14,6 +14,7 @@ export function splitAddress(address) {
 // What is hashed: a length, a bucket and a key, padded to words of 8 bytes.
 const input = Buffer.alloc(1 + 255 + 1024 + 8);
 const words = new DataView(input.buffer, input.byteOffset, input.length);
+const NO_BUCKET = Buffer.alloc(0);
 
 /**
  * The upper 32 bits of SipHash-2-4, which node:crypto does not offer. BigInts are slow, so each of
@@ -51,6 +52,14 @@ function position(seed, bucket, key) {
     al ^= low; ah ^= high;
   }
   return (ah ^ bh ^ ch ^ dh) >>> 0;
+}
+
+/**
+ * A register is placed like a key with this bucket and name.
+ * @param {[Buffer, Buffer]} names @returns {[Buffer, Buffer]}
+ */
+export function registerName([bucket, key]) {
+  return [NO_BUCKET, Buffer.concat([Buffer.of(bucket.length), bucket, key])];
 }
 
 /** @param {{address: string, ports?: number[]}} member */

@@ -38,6 +38,9 @@ export class Output {
     } else if (Array.isArray(value)) {
       this.#sized(0x90, 16, 0xdb, value.length, 0);
       for (const each of value) this.write(each);
+    } else if (typeof value === 'bigint') {
+      this.#header(value < 0 ? 0xd3 : 0xcf, 0, 0, 8);
+      this.#end = this.#buffer.writeBigInt64BE(value, this.#end);
     } else {
       const names = Object.keys(value);
       this.#sized(0x80, 16, 0xdd, names.length, 0);

@@ -7,6 +7,7 @@ import { errorOf } from './errors.js';
 
 const READ = ['n', 'r', 'pr', 'sloppy', 'lww', 'explain', 'timeoutMs'];
 const WRITE = [...READ, 'w', 'pw', 'dw', 'returnBody'];
+const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
 export const KNOWN = {
   client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger'],
   get: [...READ, 'context', 'notfoundOk', 'head'],
@@ -16,6 +17,16 @@ export const KNOWN = {
   update: [...WRITE, 'ttlMs'],
   ping: ['timeoutMs'],
   bucket: [...WRITE, 'notfoundOk', 'overwrite', 'ttlMs'],
+  register_get: ['timeoutMs'],
+  register_put: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'afterVersion'],
+  register_delete: CONDITIONAL,
+  register_touch: [...CONDITIONAL, 'ttlMs'],
+  register_add: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'min', 'max'],
+  register_modify: ['ttlMs', 'timeoutMs'],
+  register_list: ['prefix', 'values', 'limit', 'timeoutMs'],
+  register_drop: ['prefix', 'limit', 'timeoutMs'],
+  lock: ['ttlMs', 'waitMs', 'holder', 'signal', 'timeoutMs'],
+  sessionStore: ['bucket', 'ttlMs'],
 };
 const PROTOCOL_NAMES = Object.fromEntries(Object.values(KNOWN).flat()
   .map((name) => [name, name.replace(/[A-Z]/, (letter) => `_${letter.toLowerCase()}`)]));
@@ -34,6 +45,29 @@ export function toBytes(name, data, least, most) {
       `${name} has ${bytes.length} bytes; it must have ${least} to ${most}`);
   }
   return bytes;
+}
+
+/** A number beyond 2^53 may have been rounded already. @param {string} name @param {unknown} value */
+export function toInt64(name, value) {
+  if (typeof value !== 'number' && typeof value !== 'bigint') {
+    throw new TypeError(`${name} must be a number or a BigInt, not ${typeof value}`);
+  }
+  if (typeof value === 'bigint' ? value !== BigInt.asIntN(64, value) : !Number.isSafeInteger(value)) {
+    throw errorOf('bad_request',
+      `${name} is ${value}; it must be a signed integer of 64 bits, and from 2^53 on a BigInt`);
+  }
+  return BigInt(value);
+}
+
+/** A number if that is exact. @param {bigint} integer */
+export function exact(integer) {
+  return Number.isSafeInteger(Number(integer)) ? Number(integer) : integer;
+}
+
+/** @param {unknown} timeoutMs */
+export function checkTimeout(timeoutMs) {
+  if (typeof timeoutMs === 'number' && timeoutMs >= 1 && timeoutMs <= 60_000) return timeoutMs;
+  throw errorOf('bad_request', 'timeoutMs must be a number from 1 to 60000');
 }
 
 /** Without those that are undefined or null. @param {Options?} [options] @returns {Options} */
@@ -56,6 +90,13 @@ function protocolValue(name, value) {
       return Buffer.from(value.replaceAll('-', ''), 'hex');
     }
     throw new TypeError("option 'requestId' must be 16 bytes or a UUID");
+  case 'ifMatch': case 'afterVersion': case 'min': case 'max':
+    return toInt64(name, value);
+  case 'bucket':
+    return toBytes(name, value, 1, 255);
+  case 'signal':
+    if (value instanceof AbortSignal) return value;
+    throw new TypeError("option 'signal' must be an AbortSignal");
   case 'onRequest':
     if (typeof value === 'function') return value;
     break;

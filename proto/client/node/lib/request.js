@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// One get, put, delete or page of a listing, from its first attempt to its result.
+// One request for a key, a register or a page of a listing, from its first attempt to its result.
 import { randomFillSync } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
 import { asShoalError, errorOf } from './errors.js';
-import { splitOptions, toBytes } from './options.js';
+import { registerName } from './layout.js';
+import { checkTimeout, splitOptions, toBytes } from './options.js';
 
 /** @import { ClientOptions, Data, Read, Written } from '../index.js' */
 /** @import { Cluster, Key, Use } from './cluster.js' */
@@ -12,6 +13,7 @@ import { splitOptions, toBytes } from './options.js';
 /** @import { ShoalError } from './errors.js' */
 /** @import { Node } from './hosts.js' */
 /** @import { Options } from './options.js' */
+/** @import { RegisterWrite } from './register_write.js' */
 
 const ATTEMPTS_MAX = 8;
 const REFUSALS_MAX = 3;
@@ -22,12 +24,8 @@ const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
 const CANNOT_WRITE = ['disk_full', 'disk_failed', 'memory_full', 'clock_skew'];
 const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'];
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
+const NO_REGISTERS = ['refused', 'unknown_method']; // while a member is too old, no node serves them
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
-
-/** @param {{bucket: Buffer, key: Buffer, values?: {value: Buffer}[]}} entry */
-function entryOf({ bucket, key, values = [] }) {
-  return { bucket, key, values: values.map(({ value }) => value) };
-}
 
 /** @param {unknown} values */
 function arrayOf(values) {
@@ -61,6 +59,10 @@ export class Request {
   #cluster;
   /** @type {Key} */
   #key;
+  /** Decides the owners. @type {Key} */
+  #place;
+  /** @type {RegisterWrite | undefined} */
+  #registerWrite;
   #options;
   #timeoutMs;
   #onRequest;
@@ -80,13 +82,11 @@ export class Request {
    * @param {number} defaultTimeoutMs @param {ClientOptions['onRequest']} onRequest
    */
   constructor(cluster, names, options, defaultTimeoutMs, onRequest) {
-    const timeoutMs = options.timeout_ms ?? defaultTimeoutMs;
-    if (!(typeof timeoutMs === 'number' && timeoutMs >= 1 && timeoutMs <= 60_000)) {
-      throw errorOf('bad_request', 'timeoutMs must be a number from 1 to 60000');
-    }
+    const timeoutMs = checkTimeout(options.timeout_ms ?? defaultTimeoutMs);
     this.deadline = this.submitted + timeoutMs;
     this.#cluster = cluster;
     this.#key = names && [toBytes('bucket', names[0], 1, 255), toBytes('key', names[1], 1, 1024)];
+    this.#place = this.#key;
     this.#options = options;
     this.#timeoutMs = timeoutMs;
     this.#onRequest = onRequest;
@@ -124,12 +124,22 @@ export class Request {
     });
   }
 
-  /** @param {Buffer?} bucket */
-  page(bucket) {
-    return this.#run('list', async () => {
-      const { entries, cursor } = await this.#call('list', this.#options, [bucket]);
-      if (cursor === undefined) throw errorOf('malformed', 'a page has no cursor');
-      return { entries: entries.map(entryOf), cursor };
+  /**
+   * @template T @param {string} method @param {unknown[]} params @param {(answer: Answer) => T} resultOf
+   * @param {RegisterWrite} [write]
+   */
+  register(method, params, resultOf, write) {
+    this.#place = this.#key && registerName(this.#key);
+    this.#registerWrite = write;
+    return this.#run(method, () => this.#call(method, this.#options, params).then(resultOf));
+  }
+
+  /** @template T @param {'list' | 'drop'} method @param {Buffer?} bucket @param {(page: Answer) => T} resultOf */
+  page(method, bucket, resultOf) {
+    return this.#run(method, async () => {
+      const page = await this.#call(method, this.#options, [bucket]);
+      if (page.cursor === undefined) throw errorOf('malformed', 'a page has no cursor');
+      return { result: resultOf(page), cursor: page.cursor };
     });
   }
 
@@ -184,7 +194,8 @@ export class Request {
     this.#method = method;
     return new Promise((resolve, reject) => {
       this.#task = { work, resolve, reject };
-      this.#cluster.schedule.add(this);
+      if (this.#registerWrite) this.#registerWrite.begin(this, this.#place, this.#cluster.schedule);
+      else this.#cluster.schedule.add(this);
     });
   }
 
@@ -201,6 +212,7 @@ export class Request {
     else this.#task?.resolve(result);
     this.#task = undefined;
     this.#cluster.schedule.remove(this);
+    this.#registerWrite?.end();
     if (this.#onRequest) this.#report(error?.code ?? 'ok');
   }
 
@@ -265,24 +277,26 @@ export class Request {
 
   /**
    * Makes the attempts of one call. `params` follow the key. The node gets `share` of the time left.
-   * @param {string} method @param {Options} options @param {(Buffer | null)[]} params
+   * @param {string} method @param {Options} options @param {unknown[]} params
    * @param {Map<Node, ShoalError>} [refusals]
    */
   async #call(method, options, params, share = 1, attempt = 1, refusals = undefined) {
-    const writes = method === 'put' || method === 'delete';
-    const use = writes ? 'write' : 'read';
+    const writes = method === 'put' || method === 'delete' || method === 'drop' || !!this.#registerWrite;
+    const use = writes || this.#place !== this.#key ? 'write' : 'read'; // the first owner serves a register
     for (; ; attempt++) {
-      const connection = this.#cluster.ready(this.#key, use, refusals, now()) ??
+      const connection = this.#cluster.ready(this.#place, use, refusals, now()) ??
         await this.#pick(use, refusals);
       const sent = Object.assign({}, options);
       const retry = this.#mayApply;
       try {
         if (writes) {
           const times = await connection.timeOptions(this.submitted, this.deadline, this.#afterUs);
-          Object.assign(sent, times, { retry });
+          if (method === 'put' || method === 'delete') Object.assign(sent, times, { retry });
+          else sent.deadline_ms = times.deadline_ms;
         }
         sent.timeout_ms = Math.ceil((this.deadline - now()) * share);
         if (sent.timeout_ms <= 0 || this.done) throw this.#timeout();
+        this.#registerWrite?.identify(sent, retry);
         this.#mayApply ||= writes;
         this.#node = connection.node;
         const answer = await connection.call(method,
@@ -292,7 +306,14 @@ export class Request {
       } catch (cause) {
         const error = asShoalError(cause);
         if (error.details.may_apply === false && error.code !== 'unknown') this.#mayApply = retry;
-        await this.#beforeRepeat(connection, error, attempt, refusals ??= new Map());
+        if (error.code === 'conflict') this.#mayApply = false; // it is the outcome of all attempts
+        if (method === 'drop' && error.code === 'unreachable' && this.#mayApply) {
+          // The node may go on until the deadline, and must not remove what the program writes next.
+          await sleep(Math.max(this.deadline - now(), 0));
+          throw error;
+        }
+        if (!retry && this.#registerWrite?.renewsId(error)) attempt = 0;
+        else await this.#beforeRepeat(connection, error, attempt, refusals ??= new Map());
       }
     }
   }
@@ -304,6 +325,8 @@ export class Request {
    */
   async #beforeRepeat(connection, error, attempt, refusals) {
     if (!REPEATABLE.includes(error.code)) throw error;
+    if (this.#place !== this.#key && NO_REGISTERS.includes(error.code)) throw error;
+    if (this.#registerWrite && 'after_ms' in error.details) throw error; // no node has the receipt
     if (error.code === 'not_ready') connection.doubtClock(); // it may have jumped past the deadline
     this.#cluster.shun(connection.node, CANNOT_WRITE.includes(error.code) ? ['write'] : ['read', 'write']);
     const pause = TRANSIENT.includes(error.code) ? PAUSE_MS << (attempt - 1) : 0;
@@ -322,7 +345,7 @@ export class Request {
     const time = now();
     const until = refusals?.size ? time + Math.min((this.deadline - time) / 4, 1000) : this.deadline;
     try {
-      return await this.#cluster.pick(this.#key, use, refusals, until);
+      return await this.#cluster.pick(this.#place, use, refusals, until);
     } catch (error) {
       throw [...refusals?.values() ?? []].at(-1) ?? error;
     }

@@ -4,7 +4,7 @@
 import { now } from './clock.js';
 import { Slots } from './slots.js';
 
-/** @import { Request } from './request.js' */
+/** @typedef {{submitted: number, deadline: number, slot: number, start(): void, expire(): void}} Request */
 
 const REQUESTS_MAX = 512; // a node stops reading from a connection at 1,024
 const GRACE_MS = 500; // after the deadline, for the node's own answer
@@ -23,6 +23,11 @@ export class Schedule {
   #queueSweptAt = 0;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
+  #limit;
+
+  constructor(limit = REQUESTS_MAX) {
+    this.#limit = limit;
+  }
 
   get idle() {
     return this.#active.size === 0 && this.#overdue.length === 0;
@@ -30,14 +35,14 @@ export class Schedule {
 
   /** @param {Request} request */
   add(request) {
-    if (this.#active.size < REQUESTS_MAX) this.#start(request);
+    if (this.#active.size < this.#limit) this.#start(request);
     else this.#queue.push(request);
   }
 
   /** @param {Request} request */
   remove(request) {
     if (!this.#active.take(request.slot)) return;
-    while (this.#active.size < REQUESTS_MAX && this.#queue.length > 0) {
+    while (this.#active.size < this.#limit && this.#queue.length > 0) {
       const time = now();
       const next = this.#nextInLine(time);
       if (time < next.deadline) this.#start(next);

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+// A lock: a register that names its holder and expires. index.d.ts describes it.
+import { randomBytes } from 'node:crypto';
+import { hostname } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { now } from './clock.js';
+import { Conflict, errorOf } from './errors.js';
+import { checkTimeout, protocolOptions, toBytes } from './options.js';
+import { backoffMs } from './registers.js';
+
+/** @import { Data, Lock as Api, LockOptions, Registers, Versioned } from '../index.js' */
+/** @import { ShoalError } from './errors.js' */
+
+const TTL_MS = 10_000;
+const TTL_MS_MIN = 100;
+const TRUSTED_SHARE = 0.9; // of the ttl; the rest is for late timers and the nodes' clocks
+const WATCH_MS = 250; // timers stop while the machine is suspended
+const RETRY_MS_MAX = 600; // long enough for an idle client to let the process end
+
+/** @implements {Api} */
+export class Lock {
+  token = 0;
+  #registers;
+  /** @type {[Buffer, Buffer]} */
+  #names;
+  #ttlMs;
+  #timeoutMs;
+  #version = 0;
+  #trustedUntil = 0;
+  #renewAt = 0;
+  #renewing = false;
+  /** A renewal without a known outcome may have changed the version, or may still change it. */
+  #inDoubt = false;
+  #loss = new AbortController();
+  /** @type {NodeJS.Timeout | undefined} */
+  #timer;
+  /** @type {Promise<void> | undefined} */
+  #released;
+
+  /**
+   * @param {Registers} registers @param {[Data, Data]} names @param {LockOptions | undefined} options
+   * @param {number} timeoutMs
+   */
+  static async acquire(registers, names, options, timeoutMs) {
+    const { wait_ms: waitMs = Infinity, signal, ...settings } = protocolOptions('lock', options);
+    if (!(typeof waitMs === 'number' && waitMs >= 0)) throw errorOf('bad_request', 'waitMs must be a number from 0');
+    const lock = new Lock(registers, names, { timeout_ms: timeoutMs, ...settings });
+    const until = now() + waitMs;
+    for (let round = 1; ; round++) {
+      signal?.throwIfAborted();
+      try {
+        await lock.#take();
+        break;
+      } catch (error) {
+        if (!(error instanceof Conflict) || now() >= until) throw error;
+      }
+      await sleep(Math.max(Math.min(backoffMs(round), until - now()), 0));
+    }
+    if (signal?.aborted) await lock.release().catch(() => {}); // otherwise it expires
+    signal?.throwIfAborted();
+    lock.#watch();
+    return lock;
+  }
+
+  /** @param {Registers} registers @param {[Data, Data]} names @param {import('./options.js').Options} options */
+  constructor(registers, [bucket, key], { ttl_ms: ttlMs = TTL_MS, timeout_ms: timeoutMs, holder }) {
+    if (!(Number.isInteger(ttlMs) && ttlMs >= TTL_MS_MIN)) {
+      throw errorOf('bad_request', `the ttlMs of a lock must be an integer from ${TTL_MS_MIN}`);
+    }
+    // It is unique, so that a get tells whether the register is still this lock's.
+    this.holder = `${holder ?? `${hostname()} ${process.pid}`} ${randomBytes(8).toString('hex')}`;
+    this.#registers = registers;
+    this.#names = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
+    this.#ttlMs = ttlMs;
+    this.#timeoutMs = checkTimeout(timeoutMs);
+  }
+
+  get lost() {
+    return this.signal.aborted;
+  }
+
+  /** Reads the clock, because no timer runs while the program computes. */
+  get signal() {
+    if (!this.#released && now() >= this.#trustedUntil) this.#lose('it was not renewed in time');
+    return this.#loss.signal;
+  }
+
+  release() {
+    return this.#released ??= this.#release();
+  }
+
+  [Symbol.asyncDispose]() {
+    return this.release();
+  }
+
+  async #take() {
+    const options = { ttlMs: this.#ttlMs, timeoutMs: this.#timeoutMs };
+    const sent = now();
+    this.#extend(sent, await this.#registers.put(...this.#names, this.holder, { ...options, ifAbsent: true }));
+    this.token = this.#version;
+    if (now() < this.#renewAt) return;
+    // A slow put, as in a failover, has used up much of the ttl.
+    this.#extend(now(), await this.#registers.touch(...this.#names, { ...options, ifMatch: this.#version }));
+  }
+
+  /** @param {number} sent @param {Versioned} done */
+  #extend(sent, { version }) {
+    this.#version = version;
+    this.#inDoubt = false;
+    this.#renewAt = sent + this.#ttlMs / 3;
+    this.#trustedUntil = sent + this.#ttlMs * TRUSTED_SHARE;
+  }
+
+  #watch() {
+    clearTimeout(this.#timer);
+    if (this.#released || this.lost) return;
+    if (!this.#renewing && now() >= this.#renewAt) this.#renew();
+    const next = this.#renewing ? this.#trustedUntil : Math.min(this.#renewAt, this.#trustedUntil);
+    this.#timer = setTimeout(() => this.#watch(), Math.max(Math.min(next - now(), WATCH_MS), 1)).unref();
+  }
+
+  /** Never rejects. */
+  async #renew() {
+    this.#renewing = true;
+    const sent = now();
+    try {
+      const done = await this.#asHolder(Math.min(sent + this.#timeoutMs, this.#trustedUntil),
+        (options) => this.#registers.touch(...this.#names, { ...options, ttlMs: this.#ttlMs }));
+      if (!this.#released && !this.lost) this.#extend(sent, done);
+    } catch (cause) {
+      const error = /** @type {ShoalError} */ (cause);
+      this.#inDoubt ||= error.mayApply;
+      this.#renewAt = now() + Math.min(this.#ttlMs / 10, RETRY_MS_MAX);
+      if (!this.#released && error instanceof Conflict) this.#lose('its register has changed');
+      if (!this.#released && error.code === 'closed') this.#lose(error.message);
+    }
+    this.#renewing = false;
+    this.#watch();
+  }
+
+  async #release() {
+    clearTimeout(this.#timer);
+    this.signal.throwIfAborted();
+    this.#inDoubt ||= this.#renewing;
+    try {
+      await this.#asHolder(now() + this.#timeoutMs, (options) => this.#registers.delete(...this.#names, options));
+    } catch (error) {
+      if (!(error instanceof Conflict)) throw error;
+      this.#lose('its register has changed');
+      throw this.#loss.signal.reason;
+    }
+  }
+
+  /**
+   * Writes if the register is still this lock's, and throws a Conflict otherwise.
+   * @param {number} deadline @param {(options: {ifMatch: number, timeoutMs: number}) => Promise<Versioned>} write
+   */
+  async #asHolder(deadline, write) {
+    const left = () => ({ timeoutMs: Math.max(Math.floor(deadline - now()), 1) });
+    for (let ifMatch = this.#version; ;) {
+      try {
+        return await write({ ifMatch, ...left() });
+      } catch (error) {
+        if (!(error instanceof Conflict && this.#inDoubt)) throw error;
+        const { value, version } = await this.#registers.get(...this.#names, left());
+        if (!value?.equals(Buffer.from(this.holder))) throw error;
+        if (now() >= deadline) throw errorOf('timeout', 'the version of the lock kept changing');
+        ifMatch = version;
+      }
+    }
+  }
+
+  /** @param {string} reason */
+  #lose(reason) {
+    if (!this.#loss.signal.aborted) {
+      this.#loss.abort(errorOf('lock_lost', `the lock ${this.#names.join('/')} is lost: ${reason}`));
+    }
+  }
+}

@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+// A client's calls for registers; index.d.ts describes them.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { now } from './clock.js';
+import { Conflict, ShoalError, errorOf } from './errors.js';
+import { Lanes } from './lanes.js';
+import { registerName } from './layout.js';
+import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
+import { Callers, RegisterWrite } from './register_write.js';
+
+/** @import { Data, Register, Registers as Api } from '../index.js' */
+/** @import { Answer } from './connection.js' */
+/** @import { KNOWN, Options } from './options.js' */
+/** @import { Request } from './request.js' */
+
+const PAUSE_MS_MAX = 250;
+
+/** A random pause that grows with each round, so that writers fall out of step. @param {number} round */
+export function backoffMs(round) {
+  return Math.random() * Math.min(2 ** round, PAUSE_MS_MAX);
+}
+
+/** @param {Answer} answer */
+function versionOf({ version }) {
+  return { version: Number(BigInt(version)) };
+}
+
+/** @param {Answer} answer @returns {Register} */
+function registerOf(answer) {
+  const register = { value: answer.value ?? null, ...versionOf(answer) };
+  return answer.expires_ms ? { ...register, expiresMs: Number(answer.expires_ms) } : register;
+}
+
+/** @param {Answer} entry */
+function entryOf({ bucket, key, values }) {
+  return { bucket, key, ...values && registerOf(values[0]) };
+}
+
+/** Settles like `result`, or fails at the deadline. @template T @param {T} result @param {number} deadline */
+async function inTime(result, deadline) {
+  if (!(result instanceof Object && 'then' in result)) return result;
+  let timer;
+  const expiry = new Promise((_, reject) => {
+    timer = setTimeout(() => reject(errorOf('timeout', 'the function of modify did not return in time')),
+      Math.max(deadline - now(), 0));
+  });
+  try {
+    return /** @type {Awaited<T>} */ (await Promise.race([result, expiry]));
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** @implements {Api} */
+export class Registers {
+  #request;
+  #timeoutMs;
+  #callers = new Callers();
+  #contenders = new Lanes(1);
+
+  /** @param {(names: [Data, Data] | null, options: Options) => Request} request @param {number} timeoutMs */
+  constructor(request, timeoutMs) {
+    this.#request = request;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** @type {Api['get']} */
+  async get(bucket, key, options) {
+    return this.#request([bucket, key], protocolOptions('register_get', options))
+      .register('register_get', [], registerOf);
+  }
+
+  /** @type {Api['put']} */
+  async put(bucket, key, value, options) {
+    return this.#write('register_put', [bucket, key], [toBytes('value', value, 0, 8 << 20)], options, versionOf);
+  }
+
+  /** @type {Api['delete']} */
+  async delete(bucket, key, options) {
+    return this.#write('register_delete', [bucket, key], [], options, versionOf);
+  }
+
+  /** @type {Api['touch']} */
+  async touch(bucket, key, options) {
+    if (typeof options?.ttlMs !== 'number') throw new TypeError("touch needs the option 'ttlMs'; 0 means never");
+    return this.#write('register_touch', [bucket, key], [], options, versionOf);
+  }
+
+  /** @param {Data} bucket @param {Data} key @param {number | bigint} amount @param {Options} [options] */
+  async add(bucket, key, amount = 1, options = undefined) {
+    return this.#write('register_add', [bucket, key], [toInt64('amount', amount)], options, (answer) => {
+      const sum = BigInt(answer.value);
+      return { value: /** @type {any} */ (typeof amount === 'bigint' ? sum : exact(sum)), ...versionOf(answer) };
+    });
+  }
+
+  /** @type {Api['modify']} */
+  async modify(bucket, key, change, options) {
+    const { ttl_ms: ttlMs, timeout_ms: timeoutMs = this.#timeoutMs } = protocolOptions('register_modify', options);
+    /** @type {[Buffer, Buffer]} */
+    const names = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
+    const submitted = now(), deadline = submitted + checkTimeout(timeoutMs);
+    let leave;
+    try {
+      for (let round = 1; ; round++) {
+        const begun = now();
+        const done = await this.#modifyOnce(names, change, ttlMs, deadline);
+        if (done) return done;
+        // A round that begins too late would end without a known outcome.
+        const latest = deadline - Math.min(now() - begun, PAUSE_MS_MAX);
+        if (leave) {
+          await sleep(Math.max(Math.min(backoffMs(round), latest - now()), 0));
+        } else { // this client's contenders take turns, and then compete only with other clients
+          await new Promise((wake) => {
+            const start = () => wake(undefined);
+            leave = this.#contenders.enter(registerName(names)[1],
+              { submitted, deadline, slot: -1, start, expire: start });
+          });
+        }
+        if (now() >= latest) throw errorOf('timeout', `others kept changing the register for ${timeoutMs} ms`);
+      }
+    } finally {
+      /** @type {(() => void) | undefined} */ (leave)?.();
+    }
+  }
+
+  /** @type {Api['list']} */
+  async* list(bucket, options) {
+    const name = bucket === null ? null : toBytes('bucket', bucket, 1, 255);
+    const { values = false, ...sent } = protocolOptions('register_list', options);
+    const entries = (/** @type {Answer} */ page) => page.entries.map(entryOf);
+    for await (const page of this.#pages('list', name, { ...sent, return_body: values }, entries)) yield* page;
+  }
+
+  /** @type {Api['drop']} */
+  async drop(bucket, options) {
+    const pages = this.#pages('drop', toBytes('bucket', bucket, 1, 255), protocolOptions('register_drop', options),
+      (page) => Number(page.dropped));
+    let dropped = 0;
+    try {
+      for await (const count of pages) dropped += count;
+    } catch (error) {
+      if (error instanceof ShoalError) error.mayApply ||= dropped > 0;
+      throw error;
+    }
+    return dropped;
+  }
+
+  /**
+   * @template T @param {keyof KNOWN} method @param {[Data, Data]} names @param {unknown[]} params
+   * @param {Options | undefined} options @param {(answer: Answer) => T} resultOf
+   */
+  #write(method, names, params, options, resultOf) {
+    return this.#request(names, protocolOptions(method, options))
+      .register(method, params, resultOf, new RegisterWrite(this.#callers));
+  }
+
+  /**
+   * Returns nothing after a conflict.
+   * @param {[Buffer, Buffer]} names @param {Parameters<Api['modify']>[2]} change
+   * @param {number | undefined} ttlMs @param {number} deadline
+   */
+  async #modifyOnce(names, change, ttlMs, deadline) {
+    const left = () => ({ timeoutMs: Math.max(Math.floor(deadline - now()), 1) });
+    const { value: old, version: ifMatch } = await this.get(...names, left());
+    const changed = await inTime(change(old), deadline);
+    if (changed === undefined) throw new TypeError('the function of modify must return a value, or null to delete');
+    if (changed === null && old === null) return { value: null, version: 0 };
+    if (now() >= deadline) throw errorOf('timeout', 'modify had no time left to write');
+    try {
+      if (changed === null) return { value: null, ...await this.delete(...names, { ifMatch, ...left() }) };
+      const value = toBytes('value', changed, 0, 8 << 20);
+      return { value, ...await this.put(...names, value, { ifMatch, ttlMs, ...left() }) };
+    } catch (error) {
+      if (!(error instanceof Conflict)) throw error;
+    }
+  }
+
+  /**
+   * @template T @param {'list' | 'drop'} method @param {Buffer?} bucket @param {Options} options
+   * @param {(page: Answer) => T} resultOf
+   */
+  async* #pages(method, bucket, options, resultOf) {
+    for (let cursor = Buffer.alloc(0); cursor !== null;) {
+      const page = await this.#request(null, { ...options, registers: true, cursor }).page(method, bucket, resultOf);
+      cursor = page.cursor;
+      yield page.result;
+    }
+  }
+}

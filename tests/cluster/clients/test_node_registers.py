@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Registers, locks and the session store of the Node.js client, against real nodes. The scenarios are
+in node_registers.mjs and node_express.mjs. Each must end by itself."""
+import json
+import pathlib
+
+from clients.test_node_client import PACKAGE, install_tools
+from harness.client_rules import behind_proxies, execute
+from harness.cluster import run, wait_until
+from harness.proxy import WITHHOLD
+
+
+def play(script, scenario, addresses, **facts):
+    execute(PACKAGE, 'node', pathlib.Path(__file__).with_name(script), scenario,
+            json.dumps({'nodes': addresses, **facts}))
+
+
+def first_owner(node, key):
+    return node.call('locate', 'b', key, {'registers': True})['owners'][0]['name']
+
+
+def play_with_a_kill(cluster, script, scenario):
+    """The scenario kills the first owner of the register b/k."""
+    nodes = cluster.start('abc')
+    for node in nodes:
+        wait_until('registers are served', lambda: node.call('register_get', 'b', 'k'))
+    victim, = (node for node in nodes if node.name == first_owner(nodes[0], 'k'))
+    try:
+        play(script, scenario, [node.address for node in nodes], victim=victim.pid)
+        wait_until('the scenario has killed the node', lambda: not victim.running())
+    finally:
+        victim.kill()
+
+
+def test_calls_sums_and_locks(cluster):
+    node, = cluster.start('a')
+    for scenario in 'calls', 'crowds', 'locks':
+        play('node_registers.mjs', scenario, [node.address], pid=node.pid)
+
+
+def test_requests_go_to_the_first_owner_from_few_callers(cluster):
+    proxies = behind_proxies(cluster)
+    for proxy in proxies:
+        proxy.faults = {'drop': WITHHOLD}
+    keys = ['k', 'sixsix', 'long' * 256, *map(str, range(9))]
+    play('node_registers.mjs', 'routes', [proxy.address for proxy in proxies], keys=keys)
+    for proxy in proxies:
+        for method in 'register_get', 'register_put':
+            assert {params[1].decode() for params in proxy.heard(method)} == \
+                {key for key in keys if first_owner(proxy.node, key) == proxy.node.name}
+
+    def heard(method):
+        return [params[-1] for proxy in proxies for params in proxy.heard(method)]
+
+    assert 1 < len({options['request_id'][8:] for options in heard('register_add')}) <= 64
+    assert len(heard('register_delete')) == 4, 'with a slow clock, only the first of three ids is stale'
+    assert len(heard('drop')) == 1, 'a drop is not repeated after a broken connection'
+
+
+def test_writers_and_contenders_for_a_lock_outlast_the_first_owner(cluster):
+    play_with_a_kill(cluster, 'node_registers.mjs', 'kill')
+
+
+def test_a_logout_from_express_is_final_also_with_a_node_killed(cluster):
+    play_with_a_kill(cluster, 'node_express.mjs', 'all')
+
+
+if __name__ == '__main__':
+    install_tools()
+    run(globals())
