@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Registers go on after a restart, but a restored or wiped owner must first compare with all."""
+import os
 import shutil
 import subprocess
+import time
 
-from harness.cluster import free_block, run, shoal, wait_until, wait_whole
+from harness.cluster import Refused, free_block, patiently, run, shoal, wait_until, wait_whole
 
 
 def wait_compared(node):
@@ -18,6 +20,81 @@ def wait_compared(node):
 
 def copy(source, target, *flags):
     subprocess.run(['cp', '-r', *flags, f'{source}/.', target], check=True, timeout=30)
+
+
+def add(node, key):
+    request_id = (time.time_ns() // 1_000_000).to_bytes(6, 'big') + os.urandom(10)
+    options = {'request_id': request_id, 'retry': True}
+    return patiently(node.call, 'register_add', 'b', key, 1, options)['value']
+
+
+def test_registers_go_on_in_a_rolling_restart_with_an_owner_down(cluster):
+    a, b = cluster.add_group('ab', segment_bytes='1 MiB')
+    c = cluster.add('c', segment_bytes='1 MiB', seed=a.settings['seed'], loops=2, loop_port_step=1,
+                    listen_node=f'127.0.0.1:{free_block(2)}', listen_client=f'127.0.0.1:{free_block(2)}')
+    for node in a, b, c:
+        node.settings['expect'] = list('abc')
+    wait_whole([node.start() for node in (a, b, c)])
+    a.kill()
+    steps = [(end, nodes) for end in ('stop', 'kill') for nodes in ([b], [c], [b, c])]
+    for count, (end, nodes) in enumerate(steps, 1):
+        for node in nodes:
+            getattr(node, end)()
+        for node in nodes:
+            wait_until(f'{node.name} serves', node.start().serves)
+        assert [add(b, f'k{i}') for i in range(8)] == [count] * 8
+
+    c.stop()
+    c.settings['loops'] = 1
+    assert 'change of loops' in wait_compared(c.start())
+    c.stop()
+    wait_until('c serves', c.start('--trust-store').serves)
+    assert add(c, 'k0') == len(steps) + 1
+
+
+def assert_waits_for_b(node, key):
+    def names_b():
+        try:
+            answer = node.call('register_get', 'b', key, {'timeout_ms': 200})
+        except Refused as error:
+            return 'b must first compare' in error.message
+        raise AssertionError(f'{node.name} answered {answer}')
+    wait_until(f'{node.name} says that b has no vote', names_b)
+
+
+def test_an_owner_that_lost_a_write_is_no_majority_with_one_that_missed_it(cluster):
+    a, b, c = cluster.start('abc', segment_bytes='1 MiB')
+    backup = b.data.with_name('backup')
+
+    def copy_back():
+        copy(backup, b.data, '-a')
+
+    def move_back():
+        shutil.rmtree(b.data)
+        backup.rename(b.data)
+
+    for key, lose in ('copied', copy_back), ('moved', move_back), ('wiped', b.wipe):
+        b.stop()
+        shutil.rmtree(backup, ignore_errors=True)
+        b.data.rename(backup)  # so the backup has the original files
+        shutil.copytree(backup, b.data)
+        wait_whole([a, b.start(), c])
+        assert add(c, 'seen') > 0
+        wait_until('b votes', lambda: not wait_compared(b))
+        c.stop()
+        assert add(a, key) == 1
+        a.kill()
+        b.stop()
+        lose()
+        for node in b, c:
+            wait_until(f'{node.name} serves', node.start().serves)
+        wait_until('b says why it waits', lambda: b.status()['registers_wait'])
+        wait_compared(c)
+        for node in b, c:
+            assert_waits_for_b(node, key)
+        wait_whole([a.start(), b, c])
+        wait_until('b votes', lambda: not wait_compared(b))
+        assert patiently(c.call, 'register_get', 'b', key)['value'] == b'1'
 
 
 def test_copies_of_a_running_store_are_told_from_the_original(cluster):

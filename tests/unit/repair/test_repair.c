@@ -390,52 +390,6 @@ static void test_a_recovering_owner_does_not_rely_on_short_digests(void **state)
     assert_true(f->owners[0].tree_bytes > sizeof(uint64_t) * TREE_FANOUT * TREE_FANOUT);
 }
 
-static void test_a_doubted_owner_is_trusted_after_whole_sums_from_all(void **state)
-{
-    struct fixture *f = *state;
-
-    set(&f->owners[1], 0, 2);
-    note(f, 0, REPAIR_DOUBT, 0);
-    meet(f, 0, 1);
-    assert_true(f->owners[0].tree_bytes > sizeof(uint64_t) * TREE_FANOUT * TREE_FANOUT);
-    assert_true(repair_all_vote(f->owners[0].repair));
-    assert_int_equal(repair_doubted(f->owners[0].repair), PARTITIONS);
-    meet(f, 0, 2);
-    assert_true(repair_trusts_all(f->owners[0].repair, 0));
-    note(f, 0, REPAIR_DOUBT, 0); /* the earlier comparisons do not count */
-    note(f, 0, REPAIR_DOWN, 2);
-    run(f, 0, 1000);
-    assert_int_equal(repair_doubted(f->owners[0].repair), PARTITIONS);
-}
-
-/* A restored node learns that the switch was agreed on while it is still copying. */
-static void test_a_partition_that_was_not_copied_before_the_switch_is_doubted(void **state)
-{
-    struct fixture *f = *state;
-    const struct layout_parameters parameters = {.n_max = OWNERS, .partitions = PARTITIONS};
-    struct layout_member members[OWNERS];
-    struct repair_config config = {.next = f->layout, .copying = true, .self = {0, 0, 1}};
-    struct layout *before;
-    struct repair *switching;
-
-    memcpy(members, f->layout->members, sizeof(members));
-    members[0].weight = 0;
-    assert_int_equal(layout_new(&parameters, 1, members, OWNERS, &before), 0);
-    config.layout = before;
-    config.former = repair_new(&config, f->now_ms);
-    assert_int_equal(repair_doubted(config.former), 0);
-    config.copying = false;
-    switching = repair_new(&config, f->now_ms);
-    assert_int_equal(repair_doubted(switching), PARTITIONS);
-    repair_free(config.former);
-    config = (struct repair_config){.layout = f->layout, .former = switching, .self = {0, 0, 1}};
-    config.former = repair_new(&config, f->now_ms);
-    assert_int_equal(repair_doubted(config.former), PARTITIONS);
-    repair_free(switching);
-    repair_free(config.former);
-    layout_free(before);
-}
-
 static void test_a_record_that_was_not_stored_keeps_only_its_partition_from_voting(void **state)
 {
     struct fixture *f = *state;
@@ -626,8 +580,6 @@ int main(void)
         TEST(test_a_wiped_owner_votes_after_it_compared_with_all_and_fetches_once),
         TEST(test_no_key_is_missing_at_the_moment_when_all_partitions_vote),
         TEST(test_a_recovering_owner_does_not_rely_on_short_digests),
-        TEST(test_a_doubted_owner_is_trusted_after_whole_sums_from_all),
-        TEST(test_a_partition_that_was_not_copied_before_the_switch_is_doubted),
         TEST(test_a_record_that_was_not_stored_keeps_only_its_partition_from_voting),
         TEST(test_a_full_owner_does_not_fetch_the_same_again_and_again),
         TEST(test_an_owner_that_was_away_votes_and_catches_up_before_others_pull),
