@@ -11,7 +11,7 @@
 
 #include <inttypes.h>
 
-enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20 };
+enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, OWNERS_CHANGE_MS = 2 };
 
 /* The best owner to hand the request to, or -1. */
 static int best_owner(const struct requests *requests, const struct request *request)
@@ -89,6 +89,23 @@ static void encode_for_owner(struct requests *requests, struct request *request,
     rpc_request_encode(&onward, ret_raw);
 }
 
+/* While owners change, nodes enter the epoch one after the other, and a register has no fallback.
+ * So a request that an owner has refused as stale pauses, and is then routed again. */
+static bool awaits_new_owners(struct requests *requests, struct request *request)
+{
+    const uint64_t again_ms = requests->env->now_ms + OWNERS_CHANGE_MS;
+
+    if (!request_on_register(request) || again_ms >= request->half_ms ||
+        (request->forwarding.refusal != MESSAGE_STALE &&
+         !memchr(request->proposing.refusals, MESSAGE_STALE, request->place.writers)))
+        return false;
+    request->admission.linking = true;
+    request->forwarding.tried = 0;
+    request->forwarding.refusal = MESSAGE_DONE;
+    timers_set(&requests->timers, &request->timer, again_ms);
+    return true;
+}
+
 static enum request_next fail_unreachable(struct requests *requests, struct request *request)
 {
     const struct node_config *config = &requests->env->config;
@@ -98,6 +115,8 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
     const char *why = "no node that may coordinate this write can be reached from here";
 
     assert(!request->writing.started);
+    if (awaits_new_owners(requests, request))
+        return REQUEST_WAITS;
     /* The limits of the other nodes are not known here, but are usually the same. */
     if (request->forwarding.refusal == MESSAGE_OVERLOADED) {
         return request_fail(requests, request, RPC_OVERLOADED, &details,

@@ -25,7 +25,7 @@ struct request_admission {
     bool blind; /* a write that reads nothing first and returns no values */
     bool queued, begun;
     bool counted; /* a get that was queued again: its first attempt was counted */
-    bool linking; /* the node has just started: the request waits for links to the owners */
+    bool linking; /* it waits for the first links to the owners, or for a register's new owners */
 };
 
 struct request_forwarding {

@@ -291,7 +291,7 @@ static enum request_next route_again(struct requests *requests, struct request *
         epoch_free(TAKE(request->place.epoch));
         return route(requests, request);
     }
-    if (request->forwarded_here)
+    if (request->forwarded_here && !request->forwarding.lost)
         return request_refuse(requests, request, MESSAGE_NOT_READY);
     return request_fail(requests, request, RPC_NOT_READY, &details, "%s",
                         over ? "this node has just started, and was still connecting to the others"

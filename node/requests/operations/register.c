@@ -10,8 +10,11 @@
 static enum request_next register_start(struct requests *requests, struct request *request)
 {
     const char *old = cluster_lacks_feature(requests->cluster, FEATURE_REGISTERS);
+    /* A former owner forwards a write that it has proposed: a refusal says that nothing was done.
+     */
+    const bool is_handed_over = request->forwarded_here && !request->forwarding.lost;
 
-    if (old && request->forwarded_here) /* this node may learn of the upgrade a moment later */
+    if (old && is_handed_over) /* this node may learn of the upgrade a moment later */
         return request_refuse(requests, request, MESSAGE_NOT_READY);
     if (old) {
         return request_fail(requests, request, RPC_REFUSED, &RPC_NOT_APPLIED,
@@ -20,7 +23,7 @@ static enum request_next register_start(struct requests *requests, struct reques
     request->options.sloppy = false;
     memset(request->proposing.refusals, MESSAGE_DONE, sizeof(request->proposing.refusals));
     request_arm(requests, request);
-    return request->forwarded_here ? REQUEST_PROPOSES : REQUEST_FORWARDS;
+    return is_handed_over ? REQUEST_PROPOSES : REQUEST_FORWARDS;
 }
 
 void register_request_of(const struct request *request, struct register_request *ret_request)
