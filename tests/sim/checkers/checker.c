@@ -2,6 +2,7 @@
 #include "tests/sim/checkers/checker.h"
 
 #include "proto/base/memory.h"
+#include "proto/model/register.h"
 #include "proto/wire/message.h"
 #include "proto/wire/rpc.h"
 #include "tests/sim/checkers/parts.h"
@@ -49,7 +50,9 @@ void checker_broken(struct checker *checker, unsigned promise, int key, const ch
     (void)vprintf(format, arguments);
     va_end(arguments);
     printf("\n");
-    if (key >= 0)
+    if (key >= LEDGER_KEYS)
+        printf("  the key is register %d\n", key - LEDGER_KEYS);
+    else if (key >= 0)
         ledger_print(&checker->ledger, (unsigned)key);
     (void)fflush(stdout);
 }
@@ -340,6 +343,8 @@ void checker_frame(struct checker *checker, struct bytes content, bool between_n
         note_forward(checker, message.payload);
     if (!message.object.data)
         return;
+    if (message.bucket.size == 0 && register_decode(message.object, &(struct register_record){0}))
+        return; /* register_checker.h sees it when it is stored */
     if (!object_decode(object, message.object)) {
         checker_broken(checker, 14, -1, "a node sent an object that cannot be decoded");
         return;

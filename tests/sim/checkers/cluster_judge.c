@@ -13,16 +13,32 @@ enum {
     REPAIR_S = 10,  /* from then until all owners hold the same */
     READ_TIMEOUT_MS = 3000,
     READS_MAX = 5,
+    ALL_KEYS = LEDGER_KEYS + REGISTER_KEYS, /* here, the registers follow the plain keys */
 };
 
 static struct store_key store_key_of(const struct sim_cluster *cluster, unsigned key)
 {
-    struct store_key at = {
-        .space = STORE_OWN, .bucket = ledger_bucket(key), .key = ledger_key_bytes(key)};
+    struct store_key at = {.space = STORE_OWN};
 
+    if (key >= LEDGER_KEYS)
+        return cluster->register_checker.keys[key - LEDGER_KEYS].at;
+    at.bucket = ledger_bucket(key);
+    at.key = ledger_key_bytes(key);
     at.position = ring_position(cluster->ring_seed, at.bucket, at.key);
     at.partition = (unsigned)(at.position >> (64 - __builtin_ctz(cluster->partitions)));
     return at;
+}
+
+static unsigned owners_of(const struct sim_cluster *cluster, unsigned key)
+{
+    return key < LEDGER_KEYS ? cluster->checker.owners[key]
+                             : register_owners(cluster, key - LEDGER_KEYS);
+}
+
+static unsigned first_owner(const struct sim_cluster *cluster, unsigned key)
+{
+    return key < LEDGER_KEYS ? cluster->first_owner[key]
+                             : register_owner(cluster, key - LEDGER_KEYS, 0);
 }
 
 static struct tree_sum partition_sum(const struct sim_cluster *cluster, const struct store *store,
@@ -60,15 +76,15 @@ static bool is_lost(const struct sim_cluster *cluster, unsigned key)
     const uint64_t damaged = tree_hash(store_key_of(cluster, key).position, bytes_of(NULL, 0));
 
     return (cluster->faults.enabled & FAULT_DAMAGE) &&
-           key_hash(cluster, cluster->first_owner[key], key) == damaged;
+           key_hash(cluster, first_owner(cluster, key), key) == damaged;
 }
 
 static bool owners_agree(const struct sim_cluster *cluster, unsigned key)
 {
-    const uint64_t hash = key_hash(cluster, cluster->first_owner[key], key);
+    const uint64_t hash = key_hash(cluster, first_owner(cluster, key), key);
 
     for (unsigned i = 0; i < cluster->driver.nodes; i++)
-        if (cluster->checker.owners[key] >> i & 1 && key_hash(cluster, i, key) != hash)
+        if (owners_of(cluster, key) >> i & 1 && key_hash(cluster, i, key) != hash)
             return false;
     return true;
 }
@@ -103,7 +119,9 @@ static const char *unrest(const struct sim_cluster *cluster)
         return "the operator still waits";
     if (faults_rotating(&cluster->faults))
         return "key rotation is stuck";
-    return workload_idle(&cluster->workload) ? NULL : "a client still waits";
+    return workload_idle(&cluster->workload) && registers_idle(&cluster->registers)
+               ? NULL
+               : "a client still waits";
 }
 
 /* What repair has left undone; NULL: nothing. `ret_key` is set if that concerns one key. */
@@ -119,7 +137,7 @@ static const char *unrepaired(const struct sim_cluster *cluster, int *ret_key)
         if (catching_up(&cluster->driver.machines[i]))
             return "a node is catching up";
     }
-    for (*ret_key = 0; *ret_key < LEDGER_KEYS; ++*ret_key)
+    for (*ret_key = 0; *ret_key < ALL_KEYS; ++*ret_key)
         if (!owners_agree(cluster, (unsigned)*ret_key))
             return "the trees of two owners differ";
     return NULL;
@@ -155,7 +173,7 @@ bool cluster_quiet(struct sim_cluster *cluster)
 /* --- disks ---------------------------------------------------------------------------------- */
 
 struct holdings {
-    struct buffer at[LEDGER_KEYS][DRIVER_NODES]; /* encoded objects; empty: none */
+    struct buffer at[ALL_KEYS][DRIVER_NODES]; /* encoded objects; empty: none */
 };
 
 static bool open_store(struct sim_cluster *cluster, const struct disk *disk,
@@ -196,10 +214,10 @@ static void check_tree(struct sim_cluster *cluster, unsigned node, unsigned part
                                      partition_sum(cluster, reopened, partition)};
     struct tree_sum sum = {0};
 
-    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+    for (unsigned key = 0; key < ALL_KEYS; key++) {
         const struct store_key at = store_key_of(cluster, key);
         const struct bytes object = buffer_bytes(&holdings->at[key][node]);
-        const bool lost = cluster->checker.owners[key] >> node & 1 && is_lost(cluster, key);
+        const bool lost = owners_of(cluster, key) >> node & 1 && is_lost(cluster, key);
 
         if (at.partition == partition && (object.size > 0 || lost))
             tree_sum_add(&sum,
@@ -226,9 +244,10 @@ static void read_disk(struct sim_cluster *cluster, unsigned node, unsigned loop,
         checker_broken(checker, 1, -1, "the store of node %u, loop %u does not open", node, loop);
         return;
     }
-    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+    for (unsigned key = 0; key < ALL_KEYS; key++) {
         const struct store_key at = store_key_of(cluster, key);
-        const bool owns = checker->owners[key] >> node & 1 && at.partition % machine->loops == loop;
+        const bool owns =
+            owners_of(cluster, key) >> node & 1 && at.partition % machine->loops == loop;
         int r = inspection_read(&inspection, &at, &holdings->at[key][node]);
 
         if (r != 0 && r != STORE_E_ABSENT && !(owns && is_lost(cluster, key)))
@@ -358,8 +377,8 @@ bool cluster_judge(struct sim_cluster *cluster)
 
     /* A message that the network held back may still bring news. */
     if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US) || !cluster_ask(cluster) ||
-        !cluster_quiet(cluster) || !give_up_unknown_keys(cluster) || !cluster_purged(cluster) ||
-        !cluster_quiet(cluster))
+        !cluster_quiet(cluster) || !give_up_unknown_keys(cluster) ||
+        !register_checker_end(cluster) || !cluster_purged(cluster) || !cluster_quiet(cluster))
         return false;
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         cluster->checker.started_us[i] = cluster->driver.machines[i].started_us;
@@ -367,8 +386,9 @@ bool cluster_judge(struct sim_cluster *cluster)
             if (driver_is_member(&cluster->driver, i))
                 read_disk(cluster, i, loop, &holdings);
     }
-    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
-        judge_key(cluster, key, holdings.at[key]);
+    for (unsigned key = 0; key < ALL_KEYS; key++) {
+        if (key < LEDGER_KEYS) /* the trees show that the copies of a register are equal */
+            judge_key(cluster, key, holdings.at[key]);
         for (unsigned i = 0; i < DRIVER_NODES; i++)
             buffer_fini(&holdings.at[key][i]);
     }

@@ -37,6 +37,7 @@ void cluster_on_step(void *context, const struct driver_part *part)
 
     if (machine >= DRIVER_NODES)
         return;
+    register_checker_stepped(context, part);
     checker->horizons[machine] = MAX(checker->horizons[machine], part->node->replica.horizon.epoch);
     checker->ahead_ms[machine] = MAX(checker->ahead_ms[machine], part->machine->skew_ms);
     for (unsigned i = 0; layout && i < layout->member_count && others == 0; i++)
@@ -63,7 +64,7 @@ void cluster_on_appended(void *context, const struct driver_part *part,
             continue;
         }
         at += record.size;
-        if (record.kind == LOG_PUT && key->space == STORE_OWN &&
+        if (record.kind == LOG_PUT && key->space == STORE_OWN && key->bucket.size > 0 &&
             object_decode(&checker->decoded,
                           bytes_of(rest.data + record.header_size, record.object_size)))
             checker_on_disk(checker, (unsigned)ledger_key_find(key->bucket, key->key),
@@ -86,9 +87,14 @@ void cluster_on_purge(void *context, const struct driver_part *part,
         unsigned key;
 
         cluster->stored_us = cluster->heap.now_us;
-        if (!cluster_peek(part, &answer->items[i], &record) ||
-            !object_decode(&checker->decoded, record.record.object))
+        if (!cluster_peek(part, &answer->items[i], &record))
             continue; /* damaged: the other owners show it */
+        if (record.record.key.bucket.size == 0 && record.record.object.size > 0) {
+            register_checker_purged(cluster, machine, &record.record);
+            continue;
+        }
+        if (!object_decode(&checker->decoded, record.record.object))
+            continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);
         if (cluster->options.log)
             printf("%11.6f node %u %s %s\n", (double)cluster->heap.now_us / 1e6, machine,

@@ -16,25 +16,34 @@ static unsigned machine_of(const struct sim_cluster *cluster, uint64_t id)
     return index;
 }
 
-static unsigned nth_owner(const struct sim_cluster *cluster, const struct layout *layout,
-                          unsigned key, unsigned nth)
+static uint64_t position_of(const struct sim_cluster *cluster, unsigned key)
 {
-    const uint64_t position =
-        ring_position(cluster->ring_seed, ledger_bucket(key), ledger_key_bytes(key));
+    return ring_position(cluster->ring_seed, ledger_bucket(key), ledger_key_bytes(key));
+}
+
+unsigned membership_owner(const struct sim_cluster *cluster, const struct layout *layout,
+                          uint64_t position, unsigned nth)
+{
     struct preflist list;
 
     layout_preflist(layout, layout_partition(layout, position), &list);
     return machine_of(cluster, layout->members[list.member[nth]].id);
 }
 
-static unsigned owners_of(const struct sim_cluster *cluster, const struct layout *layout,
-                          unsigned key)
+unsigned membership_owners(const struct sim_cluster *cluster, const struct layout *layout,
+                           uint64_t position)
 {
     unsigned owners = 0;
 
     for (unsigned i = 0; i < layout->owner_count; i++)
-        owners |= 1U << nth_owner(cluster, layout, key, i);
+        owners |= 1U << membership_owner(cluster, layout, position, i);
     return owners;
+}
+
+static unsigned owners_of(const struct sim_cluster *cluster, const struct layout *layout,
+                          unsigned key)
+{
+    return membership_owners(cluster, layout, position_of(cluster, key));
 }
 
 static bool is_new_in(const struct epoch *epoch, uint64_t id)
@@ -159,7 +168,8 @@ static void adopt(struct sim_cluster *cluster, struct epoch *epoch)
     membership->ever_listed |= membership->listed;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         cluster->checker.owners[key] = (uint8_t)owners_of(cluster, epoch_read_layout(epoch), key);
-        cluster->first_owner[key] = nth_owner(cluster, epoch_read_layout(epoch), key, 0);
+        cluster->first_owner[key] =
+            membership_owner(cluster, epoch_read_layout(epoch), position_of(cluster, key), 0);
     }
     if (epoch->changed != epoch->number)
         return;
@@ -189,6 +199,7 @@ void membership_give_up(struct sim_cluster *cluster, unsigned machine)
         return;
     cluster->membership.given_up |= 1U << machine;
     checker_given_up(&cluster->checker, machine);
+    register_checker_lost(cluster, machine, true);
     membership_publish(cluster);
 }
 
@@ -263,6 +274,7 @@ void membership_on_erasing(void *context, const struct driver_part *part,
         unsigned key, owners;
 
         if (is_unconfirmed(part, &items[i]) || !cluster_peek(part, &items[i], &record) ||
+            record.record.key.bucket.size == 0 ||
             !object_decode(&cluster->checker.decoded, record.record.object))
             continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);

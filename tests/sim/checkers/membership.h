@@ -26,6 +26,11 @@ void membership_begin(struct sim_cluster *cluster);                    /* the cl
 void membership_forget(struct sim_cluster *cluster, unsigned machine); /* its disk was changed */
 void membership_give_up(struct sim_cluster *cluster, unsigned machine);
 void membership_publish(struct sim_cluster *cluster); /* after a machine was retired */
+/* Of a position on the ring: the machine that is its nth owner, and all its owners by bit. */
+unsigned membership_owner(const struct sim_cluster *cluster, const struct layout *layout,
+                          uint64_t position, unsigned nth);
+unsigned membership_owners(const struct sim_cluster *cluster, const struct layout *layout,
+                           uint64_t position);
 /* What is left of a change; NULL: nothing. All members must be serving. */
 const char *membership_unfinished(const struct sim_cluster *cluster);
 

@@ -269,7 +269,8 @@ int watched_store_put(struct store *store, const struct store_record *record, ui
     int r = real_store_put(store, record, ret_write);
 
     if (r == 0 && stepping.hooks)
-        stepping.hooks->stored(stepping.hooks->context, stepping.part->machine->index, record);
+        stepping.hooks->stored(stepping.hooks->context, stepping.part->machine->index, record,
+                               *ret_write);
     return r;
 }
 

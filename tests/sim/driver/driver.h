@@ -140,7 +140,8 @@ struct driver_hooks {
     /* a frame between two nodes, as it is sent */
     void (*frame)(void *context, unsigned from, unsigned to, struct bytes content);
     /* a record, at the moment when a loop gives it to its store */
-    void (*stored)(void *context, unsigned machine, const struct store_record *record);
+    void (*stored)(void *context, unsigned machine, const struct store_record *record,
+                   uint64_t write);
     /* a loop's answer to a question of purging, before it is carried out */
     void (*purge)(void *context, const struct driver_part *part, const struct purge_answer *answer);
     /* records that a loop is about to erase */
@@ -178,6 +179,7 @@ struct driver_config {
     uint32_t reshard_per_million; /* starts with another number of them */
     uint32_t siblings_max;
     uint32_t purge_delay_ms;
+    uint32_t register_receipts_max, register_epoch_versions; /* as in struct node_config */
     unsigned busy_percent; /* of their time that the loops report as work */
     uint64_t repair_bytes_per_s;
     bool insecure;

@@ -74,6 +74,8 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .siblings_max = driver->config.siblings_max,
         .epoch_ms = driver->config.epoch_ms,
         .purge_delay_ms = driver->config.purge_delay_ms,
+        .register_receipts_max = driver->config.register_receipts_max,
+        .register_epoch_versions = driver->config.register_epoch_versions,
         .memory_max = machine->memory_max,
         .read_repair_chance = (uint32_t)setting_find("read_repair_chance")->by_default.number,
         .repair_bytes_per_second = driver->config.repair_bytes_per_s,

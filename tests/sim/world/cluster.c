@@ -21,7 +21,8 @@ static void on_frame(void *context, unsigned from, unsigned to, struct bytes con
         checker_frame(&cluster->checker, content, from != to);
 }
 
-static void on_stored(void *context, unsigned machine, const struct store_record *record)
+static void on_stored(void *context, unsigned machine, const struct store_record *record,
+                      uint64_t write)
 {
     struct sim_cluster *cluster = context;
 
@@ -33,6 +34,10 @@ static void on_stored(void *context, unsigned machine, const struct store_record
     cluster->checker.ahead_ms[machine] =
         MAX(cluster->checker.ahead_ms[machine], cluster->driver.machines[machine].skew_ms);
     cluster->stored_us = cluster->heap.now_us;
+    if (record->key.bucket.size == 0) {
+        register_checker_stored(cluster, machine, record, write);
+        return;
+    }
     checker_stored(&cluster->checker, machine, record);
     if (!cluster->options.log)
         return;
@@ -58,6 +63,7 @@ static void on_synced(void *context, unsigned machine, unsigned loop, uint64_t c
 
 static void on_doubted(void *context, unsigned machine, unsigned loop)
 {
+    register_checker_doubted(context, machine);
     checker_doubted(&((struct sim_cluster *)context)->checker, machine, loop);
 }
 
@@ -72,6 +78,7 @@ static void on_lost(void *context, unsigned node, bool wiped, uint64_t silent_si
         if (cluster->checker.unsynced[node][loop].count > 0)
             cluster_find_survivors(cluster, node, &machine->parts[MACHINE_LOOP + loop].disk);
     checker_lost(&cluster->checker, node, wiped, silent_since_us);
+    register_checker_lost(cluster, node, wiped);
 }
 
 static void on_log(void *context, unsigned machine, uint64_t level, struct bytes line)
@@ -232,7 +239,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     uint32_t enabled;
 
     *cluster = (struct sim_cluster){.options = *options, .prng = {.state = options->seed}};
-    network_init(&cluster->network, &cluster->heap, OPERATOR_ENDPOINT + 1,
+    network_init(&cluster->network, &cluster->heap, REGISTERS_ENDPOINT + 1,
                  prng_next(&cluster->prng));
     cluster->network.stream_timeout_us = 5 * SECOND_US;
     draw_driver(cluster, &config);
@@ -259,6 +266,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     enabled = draw_faults(cluster);
     faults_init(&cluster->faults, &cluster->driver, enabled, CLUSTER_FAULT_KIND,
                 prng_next(&cluster->prng));
+    registers_init(cluster);
 }
 
 void sim_cluster_fini(struct sim_cluster *cluster)
@@ -274,6 +282,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     network_fini(&cluster->network);
     workload_fini(&cluster->workload);
     checker_fini(&cluster->checker);
+    register_checker_fini(&cluster->register_checker);
     heap_fini(&cluster->heap);
 }
 
@@ -286,12 +295,14 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
         if (arrived.kind == NETWORK_NOTHING)
             return;
         if (arrived.kind == NETWORK_BYTES && arrived.from >= DRIVER_ENDPOINTS &&
-            arrived.from != OPERATOR_ENDPOINT)
+            arrived.from < OPERATOR_ENDPOINT)
             workload_delivered(&cluster->workload, &arrived);
         if (arrived.at < DRIVER_MACHINES)
             driver_network(&cluster->driver, &arrived);
         else if (arrived.at == OPERATOR_ENDPOINT)
             operator_network(cluster, &arrived);
+        else if (arrived.at == REGISTERS_ENDPOINT)
+            registers_network(cluster, &arrived);
         else
             workload_network(&cluster->workload, &arrived);
     } else if (event->kind < DRIVER_KIND_END) {
@@ -304,6 +315,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
         workload_event(&cluster->workload, event);
     } else if (event->kind == CLUSTER_OPERATOR_KIND) {
         operator_event(cluster);
+    } else if (event->kind >= CLUSTER_REGISTERS_KIND) {
+        registers_event(cluster, event);
     } else {
         faults_event(&cluster->faults, event);
     }
@@ -388,6 +401,7 @@ bool cluster_form(struct sim_cluster *cluster)
         return false;
     }
     membership_begin(cluster);
+    register_checker_start(cluster);
     return true;
 }
 

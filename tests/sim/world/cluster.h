@@ -9,9 +9,14 @@
 #include "tests/sim/checkers/membership.h"
 #include "tests/sim/world/faults.h"
 #include "tests/sim/world/operator.h"
+#include "tests/sim/world/registers.h"
 #include "tests/sim/world/workload.h"
 
-enum { CLUSTER_FAULT_KIND = WORKLOAD_KIND_END, CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2 };
+enum {
+    CLUSTER_FAULT_KIND = WORKLOAD_KIND_END,
+    CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2,
+    CLUSTER_REGISTERS_KIND
+};
 
 struct cluster_options {
     uint64_t seed;
@@ -21,6 +26,7 @@ struct cluster_options {
     unsigned nodes;   /* 0: whatever the seed says */
     unsigned n_max;   /* copies; 0: whatever the seed says */
     bool scripted;    /* a scenario: formation is undisturbed, and the last client uses libshoal */
+    bool registers;   /* the run has registers; otherwise the seed decides */
     bool bursts; /* clients work at full pace only around faults: for many seeds in little time */
     bool log;    /* print what the nodes log and store */
 };
@@ -32,6 +38,8 @@ struct sim_cluster {
     struct driver driver;
     struct checker checker;
     struct workload workload;
+    struct registers registers;
+    struct register_checker register_checker;
     struct faults faults;
     struct membership membership;
     struct operator_state admin;

@@ -67,8 +67,11 @@ static uint64_t between(struct faults *faults, uint64_t low, uint64_t high)
 void faults_init(struct faults *faults, struct driver *driver, uint32_t enabled, uint32_t kind,
                  uint64_t seed)
 {
-    *faults = (struct faults){
-        .driver = driver, .enabled = enabled, .kind = kind, .prng = {.state = seed}};
+    *faults = (struct faults){.driver = driver,
+                              .enabled = enabled,
+                              .kind = kind,
+                              .skew_ms_max = 60000,
+                              .prng = {.state = seed}};
     faults->pause_us_max = (uint32_t)between(faults, SECOND_US / 4, 3 * SECOND_US);
     faults->down_max = prng_chance(&faults->prng, 200000) ? faults->driver->nodes : 2;
     faults->victim = (unsigned)prng_below(&faults->prng, faults->driver->nodes);
@@ -357,7 +360,8 @@ static void happen(struct faults *faults, uint32_t fault)
     } else if (fault == FAULT_FULL) {
         fill_disks(faults);
     } else if (fault == FAULT_SKEW) {
-        machine->skew_ms = (int64_t)between(faults, 0, 120000) - 60000;
+        machine->skew_ms =
+            (int64_t)between(faults, 0, UINT64_C(2) * faults->skew_ms_max) - faults->skew_ms_max;
     } else if (fault == FAULT_JUMP) {
         machine->skew_ms = (int64_t)between(faults, 0, 48 * HOUR_MS) - 24 * HOUR_MS;
     } else if (fault == FAULT_RESTORE) {

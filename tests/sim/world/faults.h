@@ -44,8 +44,9 @@ struct faults {
     struct prng prng;
     uint32_t enabled; /* enum fault */
     uint32_t pause_us_max;
-    unsigned down_max; /* machines without a process at a time */
-    unsigned victim;   /* of FAULT_DAMAGE: a key that is damaged on all owners is lost */
+    uint32_t skew_ms_max; /* of FAULT_SKEW */
+    unsigned down_max;    /* machines without a process at a time */
+    unsigned victim;      /* of FAULT_DAMAGE: a key that is damaged on all owners is lost */
     bool running;
     bool moves[DRIVER_NODES];         /* at its next start */
     uint64_t changed_us;              /* when a fault last began or ended */

@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps the history of each register, and checks what can be judged when an answer arrives. */
+#include "tests/sim/world/cluster.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { PROMISE = 18, ROUNDING_MS = 2 };
+
+const unsigned register_names[REGISTER_KEYS] = {0, 7, 11};
+
+static void report(struct sim_cluster *cluster, unsigned key, uint64_t at_us, const char *text)
+{
+    if (cluster->checker.failed)
+        return;
+    checker_broken(&cluster->checker, PROMISE, -1, "register %s: %s",
+                   ledger_key_name(register_names[key]), text);
+    history_print(&cluster->register_checker.keys[key].history, at_us);
+}
+
+void register_broken(struct sim_cluster *cluster, unsigned key, const char *format, ...)
+{
+    char text[512];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    report(cluster, key, cluster->heap.now_us, text);
+}
+
+static uint64_t name_of(const struct request_id *id)
+{
+    return (bytes_load64(id->bytes) ^ bytes_load64(id->bytes + 8)) | UINT64_C(1) << 16;
+}
+
+unsigned register_checker_begin(struct sim_cluster *cluster, unsigned key,
+                                const struct history_op *op)
+{
+    struct register_checker *checker = &cluster->register_checker;
+    struct history *history = &checker->keys[key].history;
+    const unsigned index = history_add(history, op);
+    const int64_t ahead_ms =
+        (int64_t)(request_id_unix_ms(&op->id) - driver_wall_ms(&cluster->driver));
+
+    history->ops[index].begin_us = cluster->heap.now_us;
+    history->ops[index].end_us = HISTORY_NEVER;
+    checker->requests++;
+    if (!op->has_id)
+        return index;
+    checker->ids_ahead_ms = MAX(checker->ids_ahead_ms, ahead_ms);
+    map_set(&checker->keys[key].writes, name_of(&op->id), (void *)(uintptr_t)(index + 1));
+    return index;
+}
+
+/* --- receipts ------------------------------------------------------------------------------- */
+
+/* A receipt and an answer, or two receipts, tell what one request has written; 0: nothing. */
+static void note_effect(struct sim_cluster *cluster, unsigned key, struct history_op *op,
+                        uint64_t version, int64_t sum)
+{
+    const bool wrote = op->outcome == HISTORY_DONE || op->outcome == HISTORY_UNKNOWN;
+    const bool is_known = op->outcome != HISTORY_UNKNOWN || op->version > 0;
+
+    if (is_known && version != (wrote ? op->version : 0)) {
+        register_broken(cluster, key,
+                        "the write of caller %u at %.6f has two outcomes: versions %" PRIu64
+                        " and %" PRIu64,
+                        op->caller, (double)op->begin_us / 1e6, wrote ? op->version : 0, version);
+    } else if (!is_known && version > 0) {
+        op->version = version;
+        op->value.number = op->method == RPC_REGISTER_ADD ? sum : op->value.number;
+    }
+}
+
+void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
+                             const struct register_view *view)
+{
+    struct register_key *held = &cluster->register_checker.keys[key];
+    struct history_op get = {.caller = HISTORY_OBSERVER,
+                             .method = RPC_REGISTER_GET,
+                             .min = INT64_MIN,
+                             .max = INT64_MAX,
+                             .begin_us = cluster->heap.now_us,
+                             .end_us = cluster->heap.now_us,
+                             .outcome = HISTORY_DONE,
+                             .version = view->has_value ? view->version : 0};
+
+    if (view->has_value && !history_value_decode(view->value, &get.value))
+        register_broken(cluster, key, "a majority has a value that nobody wrote");
+    (void)history_add(&held->history, &get);
+    cluster->register_checker.states++;
+    for (struct reader reader = {.rest = view->receipts}; reader.rest.size > 0;) {
+        const struct request_id *id = (const void *)reader_bytes(&reader, sizeof(*id)).data;
+        const uint64_t version = reader_u64(&reader), sum = reader_u64(&reader);
+        const bool wrote = reader_u8(&reader) == REGISTER_DONE;
+        const uintptr_t number = (uintptr_t)map_get(&held->writes, name_of(id));
+
+        if (number > 0 && request_id_compare(&held->history.ops[number - 1].id, id) == 0)
+            note_effect(cluster, key, &held->history.ops[number - 1], wrote ? version : 0,
+                        (int64_t)sum);
+    }
+}
+
+/* Whether the register may have forgotten the receipts of ids as old as this one. */
+static bool may_be_forgotten(const struct sim_cluster *cluster, const struct history *history,
+                             const struct history_op *op)
+{
+    const struct register_checker *checker = &cluster->register_checker;
+    const struct driver_config *config = &cluster->driver.config;
+    const uint64_t id_ms =
+        op->has_id ? request_id_unix_ms(&op->id)
+                   : cluster->checker.epoch_ms + op->begin_us / 1000 + (uint64_t)checker->behind_ms;
+    const uint64_t ahead_ms = (uint64_t)MAX(checker->ahead_ms, checker->ids_ahead_ms) + ROUNDING_MS;
+    unsigned callers = REGISTER_CLIENTS;
+
+    if (id_ms + config->purge_delay_ms <= driver_wall_ms(&cluster->driver) + ahead_ms)
+        return true;
+    for (unsigned i = 0; i < history->count; i++) {
+        const struct history_op *other = &history->ops[i];
+
+        if (other->method == RPC_REGISTER_GET ||
+            (other->end_us != HISTORY_NEVER &&
+             cluster->checker.epoch_ms + other->end_us / 1000 + ahead_ms < id_ms))
+            continue;
+        callers += !other->has_id ||
+                   bytes_load64(other->id.bytes + 8) !=
+                       bytes_load64(cluster->registers.clients[other->caller].last_id.bytes + 8);
+    }
+    return callers >
+           (config->register_receipts_max ? config->register_receipts_max : REGISTER_RECEIPTS_MAX);
+}
+
+/* --- answers -------------------------------------------------------------------------------- */
+
+static void check_failure(struct sim_cluster *cluster, unsigned key, const struct history_op *op,
+                          const struct register_answer *answer)
+{
+    const struct history *history = &cluster->register_checker.keys[key].history;
+
+    if (answer->after_ms > 0 && !may_be_forgotten(cluster, history, op))
+        register_broken(cluster, key, "the id of caller %u is too old within the limits",
+                        op->caller);
+    if (answer->error == RPC_STALE && op->attempts > 1)
+        register_broken(cluster, key, "a retry of caller %u is told `stale`", op->caller);
+    if (answer->after_ms == 0 && cluster->workload.faultless)
+        register_broken(cluster, key, "a request of caller %u fails without a fault: %.*s",
+                        op->caller, (int)answer->message.size, (const char *)answer->message.data);
+}
+
+void register_checker_answered(struct sim_cluster *cluster, unsigned key, unsigned index,
+                               const struct register_answer *answer)
+{
+    struct register_key *held = &cluster->register_checker.keys[key];
+    struct history_op *op = &held->history.ops[index];
+    const bool wrote = answer->outcome == HISTORY_DONE && op->method != RPC_REGISTER_GET;
+
+    op->error = answer->error;
+    if (answer->outcome == HISTORY_UNKNOWN || answer->outcome == HISTORY_REFUSED)
+        check_failure(cluster, key, op, answer);
+    if (answer->outcome == HISTORY_UNKNOWN)
+        return;
+    if (!held->excused_us)
+        note_effect(cluster, key, op, wrote ? answer->version : 0, answer->value.number);
+    op->outcome = answer->outcome;
+    op->version = answer->version;
+    op->value = answer->value;
+    op->end_us = cluster->heap.now_us;
+    if (op->version > 0)
+        register_checker_shown(cluster, key,
+                               2 * op->version + (wrote && op->method == RPC_REGISTER_DELETE));
+}
+
+bool register_checker_histories(struct sim_cluster *cluster)
+{
+    struct register_checker *checker = &cluster->register_checker;
+    const uint32_t epoch_versions = cluster->driver.config.register_epoch_versions;
+    struct history_limits limits = {
+        .clocks_us = (uint64_t)(checker->ahead_ms - checker->behind_ms) * 1000,
+        .epoch_versions = epoch_versions ? epoch_versions : REGISTER_EPOCH_VERSIONS};
+
+    checker->unknown = checker->excused = 0;
+    for (unsigned key = 0; key < REGISTER_KEYS; key++) {
+        const struct history *history = &checker->keys[key].history;
+        const struct history_op *op;
+        const char *wrong;
+        char text[256];
+
+        limits.until_us =
+            checker->keys[key].excused_us ? checker->keys[key].excused_us : HISTORY_NEVER;
+        for (unsigned i = 0; i < history->count; i++) {
+            op = &history->ops[i];
+            checker->unknown += op->outcome == HISTORY_UNKNOWN && op->method != RPC_REGISTER_GET;
+            checker->excused += op->begin_us >= limits.until_us && op->caller != HISTORY_OBSERVER;
+        }
+        wrong = history_check(history, &limits, &op);
+        if (!wrong)
+            continue;
+        (void)snprintf(text, sizeof(text), "%s: caller %u at %.6f", wrong, op->caller,
+                       (double)op->begin_us / 1e6);
+        report(cluster, key, op->begin_us, text);
+    }
+    return !cluster->checker.failed;
+}

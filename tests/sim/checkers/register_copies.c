@@ -1,0 +1,434 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Watches the owners' records of each register. Whenever a record, a vote or an epoch changes, it
+ * tries every quorum that a proposer could reach. Random gets would miss most of these. */
+#include "node/machine.h"
+#include "node/store/private.h"
+#include "tests/sim/world/cluster.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+void register_checker_start(struct sim_cluster *cluster)
+{
+    for (unsigned key = 0; key < REGISTER_KEYS; key++) {
+        struct register_key *held = &cluster->register_checker.keys[key];
+        struct store_key *at = &held->at;
+
+        at->space = STORE_OWN;
+        at->bucket = bytes_of_string("");
+        at->key = register_name(ledger_bucket(register_names[key]),
+                                ledger_key_bytes(register_names[key]), held->name);
+        at->position = ring_position(cluster->ring_seed, at->bucket, at->key);
+        at->partition = layout_partition(cluster->membership.epoch->from, at->position);
+    }
+}
+
+void register_checker_fini(struct register_checker *checker)
+{
+    for (struct register_key *held = checker->keys; held < checker->keys + REGISTER_KEYS; held++) {
+        history_fini(&held->history);
+        map_fini(&held->writes);
+        map_fini(&held->stamps);
+        for (unsigned i = 0; i < DRIVER_NODES; i++) {
+            buffer_fini(&held->copies[i].bytes);
+            buffer_fini(&held->copies[i].unsynced);
+        }
+    }
+}
+
+static uint64_t position_of(const struct sim_cluster *cluster, unsigned key)
+{
+    return cluster->register_checker.keys[key].at.position;
+}
+
+unsigned register_owner(const struct sim_cluster *cluster, unsigned key, unsigned nth)
+{
+    return membership_owner(cluster, epoch_read_layout(cluster->membership.epoch),
+                            position_of(cluster, key), nth);
+}
+
+unsigned register_owners(const struct sim_cluster *cluster, unsigned key)
+{
+    return membership_owners(cluster, epoch_read_layout(cluster->membership.epoch),
+                             position_of(cluster, key));
+}
+
+static unsigned count_of(unsigned machines)
+{
+    return (unsigned)__builtin_popcount(machines);
+}
+
+/* Without a version, a state has begun again after a purge. */
+static uint64_t rank_of(const struct register_key *held, const struct register_view *view)
+{
+    return 2 * (view->version ? view->version : held->purged_version) + !view->has_value;
+}
+
+static bool is_running(const struct sim_cluster *cluster, const struct register_key *held,
+                       unsigned index)
+{
+    const struct machine *machine = &cluster->driver.machines[index];
+
+    return machine->running && held->copies[index].part &&
+           held->copies[index].life == machine->life;
+}
+
+/* --- limits --------------------------------------------------------------------------------- */
+
+static void excuse(struct sim_cluster *cluster, unsigned key, const char *why)
+{
+    struct register_key *held = &cluster->register_checker.keys[key];
+
+    if (held->excused_us)
+        return;
+    held->excused_us = cluster->heap.now_us;
+    if (cluster->options.log)
+        printf("%11.6f register %s is excused: %s\n", (double)cluster->heap.now_us / 1e6,
+               ledger_key_name(register_names[key]), why);
+}
+
+void register_checker_doubted(struct sim_cluster *cluster, unsigned machine)
+{
+    for (unsigned key = 0; key < REGISTER_KEYS; key++)
+        cluster->register_checker.keys[key].copies[machine].disk_doubted = true;
+}
+
+void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped)
+{
+    const struct epoch *epoch = cluster->membership.epoch;
+
+    for (unsigned key = 0; key < REGISTER_KEYS && epoch; key++) {
+        struct register_key *held = &cluster->register_checker.keys[key];
+        const unsigned from = membership_owners(cluster, epoch->from, held->at.position);
+        const unsigned to = membership_owners(cluster, epoch->to, held->at.position);
+
+        if (!((from | to) >> machine & 1) || !(wiped || held->copies[machine].disk_doubted))
+            continue;
+        held->losers |= 1U << machine;
+        if (count_of(held->losers) > 1)
+            excuse(cluster, key, "a second owner has lost data");
+        if (count_of(from) == 1 || count_of(to) == 1)
+            excuse(cluster, key, "the only copy is lost");
+    }
+}
+
+/* A loss is repaired when no data moves, and all owners vote for good. */
+static void forgive_losses(struct sim_cluster *cluster, unsigned key)
+{
+    struct register_key *held = &cluster->register_checker.keys[key];
+    const unsigned owners = register_owners(cluster, key);
+
+    if (cluster->membership.epoch->stage != EPOCH_STABLE || owners & ~cluster->driver.members)
+        return;
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        const struct register_copy *copy = &held->copies[i];
+
+        if (owners >> i & 1 && !(is_running(cluster, held, i) && copy->votes &&
+                                 copy->asked == owners && !copy->part->node->replica.catching_up))
+            return;
+    }
+    held->losers = 0;
+}
+
+static void watch_clock(struct sim_cluster *cluster, const struct machine *machine)
+{
+    struct register_checker *checker = &cluster->register_checker;
+    const uint64_t wall_ms = driver_wall_ms(&cluster->driver) + (uint64_t)machine->skew_ms;
+
+    checker->behind_ms = MIN(checker->behind_ms, machine->skew_ms);
+    checker->ahead_ms = MAX(checker->ahead_ms, machine->skew_ms);
+    if (checker->ahead_ms - checker->behind_ms < cluster->driver.config.purge_delay_ms)
+        return;
+    for (unsigned key = 0; key < REGISTER_KEYS; key++) {
+        if (checker->keys[key].copies[machine->index].asked >> machine->index & 1 &&
+            wall_ms <= checker->keys[key].purged_ms + cluster->driver.config.purge_delay_ms)
+            excuse(cluster, key, "a clock is far behind after a purge");
+    }
+}
+
+/* --- quorums -------------------------------------------------------------------------------- */
+
+/* The owners that would reply to this proposer, by bit. */
+static unsigned repliers(const struct sim_cluster *cluster, const struct register_key *held,
+                         const struct register_copy *proposer)
+{
+    const struct node *from = proposer->part->node;
+    struct message request = {0};
+    unsigned machines = 0;
+
+    cluster_stamp(from->cluster.epoch, &request);
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        const struct node *to;
+
+        if (!((proposer->asked | proposer->other) >> i & 1) || !is_running(cluster, held, i) ||
+            !held->copies[i].readable)
+            continue;
+        to = held->copies[i].part->node;
+        if (!to->cluster.is_out && cluster_epoch_for(&to->cluster, &request) &&
+            cluster_listens_to(&to->cluster, from->env.config.node_id) &&
+            cluster_listens_to(&from->cluster, to->env.config.node_id))
+            machines |= 1U << i;
+    }
+    return machines;
+}
+
+static bool is_quorum(const struct register_key *held, unsigned proposer, unsigned machines)
+{
+    const struct register_copy *own = &held->copies[proposer];
+    unsigned voters = 0;
+
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        voters += (machines & own->asked) >> i & 1 && held->copies[i].votes;
+    return machines >> proposer & 1 && 2 * voters > count_of(own->asked) &&
+           2 * count_of(machines & own->other) > count_of(own->other);
+}
+
+/* Tries the quorums in which this owner has the highest stamp. */
+static void try_quorums(struct sim_cluster *cluster, unsigned key, unsigned proposer,
+                        unsigned machines, unsigned highest)
+{
+    struct register_key *held = &cluster->register_checker.keys[key];
+    const struct register_copy *top = &held->copies[highest];
+    const uint64_t rank = rank_of(held, &top->view);
+    unsigned not_newer = 0, agreeing = 0;
+
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        const struct register_copy *copy = &held->copies[i];
+        const int order = register_compare_stamps(&copy->record, &top->record);
+
+        not_newer |= (unsigned)(order <= 0) << i;
+        agreeing |= (unsigned)(order == 0 && copy->synced && register_settled(&copy->record)) << i;
+    }
+    if (rank < held->shown_rank && is_quorum(held, proposer, machines & not_newer)) {
+        register_broken(cluster, key,
+                        "node %u could get version %" PRIu64
+                        " from the nodes of mask %x, but version %" PRIu64 "%s was shown",
+                        proposer, top->view.version, machines & not_newer, held->shown_rank / 2,
+                        held->shown_rank % 2 ? " without a value" : "");
+    } else if (top->record.step > 0 && register_compare_stamps(&top->record, &held->chosen) != 0 &&
+               is_quorum(held, proposer, machines & agreeing)) {
+        held->chosen =
+            (struct register_record){.ballot = top->record.ballot, .step = top->record.step};
+        held->shown_rank = rank;
+        register_checker_chosen(cluster, key, &top->view);
+    }
+}
+
+static void try_proposers(struct sim_cluster *cluster, unsigned key)
+{
+    const struct register_key *held = &cluster->register_checker.keys[key];
+
+    for (unsigned proposer = 0; proposer < DRIVER_NODES && !held->excused_us; proposer++) {
+        const struct register_copy *copy = &held->copies[proposer];
+        unsigned machines;
+
+        if (!is_running(cluster, held, proposer) || !copy->votes || !(copy->asked >> proposer & 1))
+            continue;
+        machines = repliers(cluster, held, copy);
+        for (unsigned i = 0; i < DRIVER_NODES; i++)
+            if (machines >> i & 1)
+                try_quorums(cluster, key, proposer, machines, i);
+    }
+}
+
+void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t rank)
+{
+    struct register_key *held = &cluster->register_checker.keys[key];
+    const unsigned owners = cluster->checker.n_max - cluster->checker.copies_lacking;
+    unsigned synced = 0;
+
+    for (unsigned i = 0; i < DRIVER_NODES; i++)
+        synced += held->copies[i].synced_rank >= rank;
+    if (2 * synced <= owners && !held->excused_us)
+        register_broken(cluster, key,
+                        "version %" PRIu64 " is shown, but only %u nodes have synced it", rank / 2,
+                        synced);
+    if (rank <= held->shown_rank)
+        return;
+    held->shown_rank = rank;
+    try_proposers(cluster, key);
+}
+
+/* --- records -------------------------------------------------------------------------------- */
+
+static bool decode(struct bytes bytes, struct register_record *ret_record,
+                   struct register_view *ret_view)
+{
+    *ret_view = (struct register_view){0};
+    return register_decode(bytes, ret_record) &&
+           (ret_record->step == 0 || register_view_of(ret_record->state, ret_view));
+}
+
+/* Returns the key; REGISTER_KEYS: the record is wrong, which is reported. */
+static unsigned identify(struct sim_cluster *cluster, const struct store_record *stored,
+                         struct register_record *ret_record, struct register_view *ret_view)
+{
+    for (unsigned key = 0; key < REGISTER_KEYS; key++) {
+        if (bytes_equal(stored->key.key, cluster->register_checker.keys[key].at.key) &&
+            stored->key.space == STORE_OWN && decode(stored->object, ret_record, ret_view))
+            return key;
+    }
+    checker_broken(&cluster->checker, 4, -1,
+                   "a node has a register that nobody wrote, or a hint of one");
+    return REGISTER_KEYS;
+}
+
+static void print_record(const struct sim_cluster *cluster, unsigned machine, unsigned key,
+                         const char *verb, const struct register_record *record)
+{
+    struct register_view view;
+
+    if (!cluster->options.log)
+        return;
+    printf("%11.6f node %u %s register %s promised %" PRIu64 ".%" PRIu64 ".%02x stamp %" PRIu64
+           ".%" PRIu64 ".%02x step %" PRIu64,
+           (double)cluster->heap.now_us / 1e6, machine, verb, ledger_key_name(register_names[key]),
+           record->promised.epoch, record->promised.round, (uint8_t)record->promised.run,
+           record->ballot.epoch, record->ballot.round, (uint8_t)record->ballot.run, record->step);
+    if (register_view_of(record->state, &view))
+        printf(" version %" PRIu64 " %.*s", view.version, (int)view.value.size,
+               (const char *)view.value.data);
+    printf("\n");
+}
+
+void register_checker_stored(struct sim_cluster *cluster, unsigned machine,
+                             const struct store_record *stored, uint64_t write)
+{
+    struct register_record record;
+    struct register_view view;
+    const unsigned key = identify(cluster, stored, &record, &view);
+    struct register_key *held = &cluster->register_checker.keys[key];
+    uint64_t stamp;
+    void *state, *known;
+
+    if (key == REGISTER_KEYS)
+        return;
+    print_record(cluster, machine, key, "stores", &record);
+    buffer_append_u64(&held->copies[machine].unsynced, write);
+    buffer_append_u64(&held->copies[machine].unsynced, rank_of(held, &view));
+    stamp = tree_hash(record.step, bytes_of(&record.ballot, sizeof(record.ballot))) | 1;
+    state = (void *)(uintptr_t)(tree_hash(0, record.state) | 1);
+    known = map_get(&held->stamps, stamp);
+    if (known && known != state)
+        register_broken(cluster, key, "node %u stores a second state under one stamp", machine);
+    if (!known)
+        map_set(&held->stamps, stamp, state);
+    registers_notice_stored(cluster);
+}
+
+void register_checker_purged(struct sim_cluster *cluster, unsigned machine,
+                             const struct store_record *stored)
+{
+    struct register_record record;
+    struct register_view view;
+    const unsigned key = identify(cluster, stored, &record, &view);
+    struct register_key *held = &cluster->register_checker.keys[key];
+
+    if (key == REGISTER_KEYS)
+        return;
+    print_record(cluster, machine, key, "erases", &record);
+    if (view.has_value && view.expires_ms == 0)
+        register_broken(cluster, key, "node %u purges a value that never expires", machine);
+    held->purged_version = MAX(held->purged_version, view.version);
+    held->purged_ms =
+        MAX(held->purged_ms,
+            MAX(view.expires_ms, register_latest_id_ms(view.forgotten_ms, view.receipts)));
+    cluster->register_checker.purges++;
+    registers_notice_purged(cluster, key);
+}
+
+static void read_copy(struct register_copy *copy, const struct entry *entry)
+{
+    struct log_record found;
+
+    buffer_clear(&copy->bytes);
+    copy->hash = entry ? entry->hash : 0;
+    copy->readable = !entry;
+    if (entry && cluster_peek(copy->part,
+                              &(struct tree_item){.position = entry->position,
+                                                  .fingerprint = entry->fingerprint},
+                              &found)) {
+        buffer_append(&copy->bytes, found.record.object.data, found.record.object.size);
+        copy->readable = decode(buffer_bytes(&copy->bytes), &copy->record, &copy->view);
+    }
+    if (!entry || !copy->readable) {
+        copy->record = (struct register_record){0};
+        copy->view = (struct register_view){0};
+    }
+}
+
+static void take_syncs(struct register_copy *copy)
+{
+    while (copy->unsynced.size > 0 && bytes_load64(copy->unsynced.data) <= copy->part->synced) {
+        copy->synced_rank = MAX(copy->synced_rank, bytes_load64(copy->unsynced.data + 8));
+        buffer_consume(&copy->unsynced, 2 * sizeof(uint64_t));
+    }
+}
+
+/* False: nothing has changed. */
+static bool update_copy(struct sim_cluster *cluster, struct register_key *held,
+                        const struct driver_part *part)
+{
+    struct register_copy *copy = &held->copies[part->machine->index];
+    const struct node *node = part->node;
+    const struct epoch *epoch = node->cluster.epoch;
+    const uint64_t digest = epoch->digest + cluster_settled(&node->cluster);
+    const bool started = !is_running(cluster, held, part->machine->index);
+    const struct entry *entry;
+    bool votes, changed = started;
+
+    if (started) {
+        copy->life = part->machine->life;
+        copy->part = part;
+        copy->at = held->at;
+        store_expect(node->replica.store, &copy->at);
+        buffer_clear(&copy->unsynced);
+    }
+    entry = store_state_find(node->replica.store, &copy->at);
+    if (started || copy->hash != (entry ? entry->hash : 0) ||
+        (!copy->readable && copy->unsynced.size > 0)) {
+        read_copy(copy, entry);
+        changed = true;
+    }
+    if (started && entry && copy->readable)
+        copy->synced_rank = MAX(copy->synced_rank, rank_of(held, &copy->view));
+    take_syncs(copy);
+    votes = copy->readable && !(entry && entry->flags & (ENTRY_UNREADABLE | ENTRY_UNCONFIRMED)) &&
+            replica_votes_on_registers(&node->replica, &copy->at);
+    changed |=
+        votes != copy->votes || copy->synced != (copy->unsynced.size == 0) || digest != copy->epoch;
+    if (votes != copy->votes && cluster->options.log)
+        printf("%11.6f node %u %s register %zu\n", (double)cluster->heap.now_us / 1e6,
+               part->machine->index, votes ? "votes for" : "does not vote for",
+               (size_t)(held - cluster->register_checker.keys));
+    if (digest != copy->epoch) {
+        copy->asked = membership_owners(cluster, node->cluster.layout, held->at.position);
+        copy->other = membership_owners(
+            cluster, node->cluster.layout == epoch->from ? epoch->to : epoch->from,
+            held->at.position);
+    }
+    copy->votes = votes;
+    copy->synced = copy->unsynced.size == 0;
+    copy->epoch = digest;
+    return changed;
+}
+
+void register_checker_stepped(struct sim_cluster *cluster, const struct driver_part *part)
+{
+    if (!cluster->register_checker.enabled || !cluster->membership.epoch)
+        return;
+    watch_clock(cluster, part->machine);
+    if (!part->node->replica.open || !part->node->cluster.epoch)
+        return;
+    for (unsigned key = 0; key < cluster->registers.style.keys; key++) {
+        struct register_key *held = &cluster->register_checker.keys[key];
+
+        if (driver_part_of(part->machine, held->at.partition) != part)
+            continue;
+        if (update_copy(cluster, held, part))
+            try_proposers(cluster, key);
+        if (held->losers)
+            forgive_losses(cluster, key);
+    }
+}

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * After the faults, each register must be usable at every member, and a dead one must leave every
+ * node. cluster_judge.c compares the copies that stay. */
+#include "tests/sim/world/cluster.h"
+
+enum { SECOND_US = 1000000, TRIES_MAX = 8, PATIENCE_US = 30 * SECOND_US };
+
+/* An idle link to a machine that lost its power breaks only when it is used. */
+static bool succeeds(struct sim_cluster *cluster, unsigned key, unsigned node,
+                     enum rpc_method method)
+{
+    const struct history_op *op = NULL;
+
+    for (unsigned i = 0; i < TRIES_MAX; i++) {
+        struct register_order order = registers_order(cluster, REGISTER_CLIENTS - 1, key, method);
+
+        order.node = node;
+        registers_issue(cluster, &order);
+        op = registers_await(cluster, order.client);
+        if (!op || op->outcome == HISTORY_DONE)
+            return op;
+        if (op->error != RPC_STALE && !cluster_run(cluster, cluster->heap.now_us + SECOND_US / 2))
+            return false;
+    }
+    register_broken(cluster, key, "a request through node %u of a quiet cluster fails", node);
+    return false;
+}
+
+/* The first register is deleted, the second keeps a value, and the last is only read. */
+static bool use(struct sim_cluster *cluster, unsigned key)
+{
+    const unsigned node = driver_pick(&cluster->registers.prng, cluster->driver.members);
+
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        if (driver_is_member(&cluster->driver, i) && !succeeds(cluster, key, i, RPC_REGISTER_GET))
+            return false;
+    return key == REGISTER_KEYS - 1 ||
+           (succeeds(cluster, key, node, RPC_REGISTER_PUT) &&
+            succeeds(cluster, key, node, key == 0 ? RPC_REGISTER_DELETE : RPC_REGISTER_GET));
+}
+
+/* Whether a member has a record that was dead at this time. A version that is ahead stays, and so
+ * does an id that a wrong clock has drawn. */
+static bool lingers(const struct sim_cluster *cluster, unsigned key, uint64_t wall_ms)
+{
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const struct register_copy *copy = &cluster->register_checker.keys[key].copies[i];
+        const struct register_view *view = &copy->view;
+
+        if (driver_is_member(&cluster->driver, i) && copy->hash != 0 && !view->ahead &&
+            (!view->has_value || (view->expires_ms > 0 && view->expires_ms <= wall_ms)) &&
+            register_latest_id_ms(view->forgotten_ms, view->receipts) <= wall_ms)
+            return true;
+    }
+    return false;
+}
+
+bool register_checker_end(struct sim_cluster *cluster)
+{
+    const unsigned keys = cluster->register_checker.enabled ? cluster->registers.style.keys : 0;
+    uint64_t wall_ms, until_us;
+
+    cluster->registers.style.held_per_million = cluster->registers.style.hasty_per_million = 0;
+    for (unsigned key = 0; key < keys; key++)
+        if (!use(cluster, key))
+            return false;
+    if (!register_checker_histories(cluster))
+        return false;
+    wall_ms = driver_wall_ms(&cluster->driver);
+    until_us =
+        cluster->heap.now_us + cluster->driver.config.purge_delay_ms * UINT64_C(2000) + PATIENCE_US;
+    for (unsigned key = 0; key < keys; key++) {
+        while (lingers(cluster, key, wall_ms) &&
+               cluster_run(cluster, MAX(heap_next_us(&cluster->heap),
+                                        cluster->heap.now_us + SECOND_US / 10))) {
+            if (cluster->heap.now_us > until_us)
+                register_broken(cluster, key, "a dead record was not purged");
+        }
+    }
+    return !cluster->checker.failed;
+}

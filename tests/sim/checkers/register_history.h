@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The requests to one register with their outcomes, and whether a single copy could have given
+ * these outcomes. This part knows nothing of nodes. */
+#pragma once
+
+#include "proto/wire/rpc.h"
+
+#define HISTORY_NEVER UINT64_MAX
+
+enum { HISTORY_OBSERVER = 99 }; /* the caller of the gets that the checker adds itself */
+
+enum history_condition { HISTORY_ALWAYS, HISTORY_IF_ABSENT, HISTORY_IF_EXISTS, HISTORY_IF_MATCH };
+
+enum history_outcome {
+    HISTORY_UNKNOWN, /* a write may happen at any later time, or never */
+    HISTORY_DONE,
+    HISTORY_CONFLICT,
+    HISTORY_NO_SUM,  /* an add found a value that is no number, or an overflow */
+    HISTORY_REFUSED, /* nothing happened, and nothing was shown */
+};
+
+/* Decimal digits, or the same after a letter. */
+struct history_value {
+    int64_t number;
+    bool is_text;
+};
+
+struct history_op {
+    unsigned caller;
+    enum rpc_method method;
+    enum history_condition condition;
+    uint64_t match, ttl_ms, after_version;
+    int64_t amount, min, max;
+    struct history_value value; /* that it puts, is shown, or gets as its sum */
+    struct request_id id;
+    bool has_id;
+    unsigned attempts;
+    uint64_t begin_us, end_us; /* `end_us`: HISTORY_NEVER while the outcome is unknown */
+    enum history_outcome outcome;
+    enum rpc_error error; /* of the latest attempt */
+    /* The version that it wrote or was shown; 0: absent. With an unknown outcome, it comes from a
+     * receipt that a majority has stored. */
+    uint64_t version;
+};
+
+struct history {
+    struct history_op *ops; /* in the order of `begin_us` */
+    unsigned count, capacity;
+};
+
+struct history_limits {
+    uint64_t until_us;       /* what happens from then on is not judged */
+    uint64_t clocks_us;      /* by which two wall clocks have differed at most */
+    uint64_t epoch_versions; /* versions may jump to just above a multiple of this */
+};
+
+unsigned history_add(struct history *history, const struct history_op *op); /* returns its index */
+void history_fini(struct history *history);
+void history_print(const struct history *history, uint64_t around_us);
+
+void history_value_encode(struct history_value value, struct buffer *buffer);
+MUST_CHECK bool history_value_decode(struct bytes bytes, struct history_value *ret_value);
+
+static inline bool history_value_equal(struct history_value a, struct history_value b)
+{
+    return a.number == b.number && a.is_text == b.is_text;
+}
+
+/* NULL: the history is linearizable. Otherwise the reason why `ret_op` does not fit. */
+const char *history_check(const struct history *history, const struct history_limits *limits,
+                          const struct history_op **ret_op);

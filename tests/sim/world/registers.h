@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The clients of registers, which work beside those of plain keys and use the same names. They draw
+ * from a random stream of their own. Each client is one caller, with one request at a time. It
+ * repeats writes at other nodes, also while an attempt is under way, and heeds only the answer to
+ * its latest attempt. register_draw.c draws the requests. */
+#pragma once
+
+#include "tests/sim/checkers/register_checker.h"
+#include "tests/sim/world/operator.h"
+
+enum { REGISTER_CLIENTS = 4, REGISTERS_ENDPOINT = OPERATOR_ENDPOINT + 1 };
+
+enum registers_event {
+    REGISTERS_NEXT, /* a client begins its next request, or repeats the present one */
+    REGISTERS_LATE, /* an attempt should have been answered by now */
+    REGISTERS_HELD, /* the network lets an attempt go that it has held back */
+};
+
+struct registers_style {
+    unsigned keys;
+    uint32_t beat_us; /* requests begin near multiples of this, so that few of them meet often */
+    uint32_t get_per_million, ttl_per_million;
+    uint32_t stray_per_million;  /* requests that do not go to the first owner */
+    uint32_t hasty_per_million;  /* attempts that are repeated before their answer is due */
+    uint32_t held_per_million;   /* attempts that arrive after their retry */
+    uint32_t bare_per_million;   /* writes without an id */
+    uint32_t strike_per_million; /* stored records that bring the next fault forward */
+    bool imports;                /* some puts have after_version */
+};
+
+struct register_client {
+    unsigned node;
+    network_stream stream; /* 0: none */
+    bool busy;
+    bool waits;       /* for an answer on `stream` */
+    unsigned key, op; /* the request under way, or the last one */
+    unsigned retries; /* that are left */
+    uint32_t attempt; /* of all its requests: the message id */
+    uint32_t timeout_ms;
+    uint64_t sent_us;
+    int64_t clock_ms; /* by which its clock is wrong */
+    struct request_id last_id;
+    struct {
+        uint64_t version, after_ms;
+        int64_t number;
+    } seen[REGISTER_KEYS];
+};
+
+struct registers {
+    struct prng prng;
+    struct registers_style style;
+    struct register_client clients[REGISTER_CLIENTS];
+    bool drawing;  /* clients go on by themselves */
+    unsigned held; /* attempts that the network still has */
+};
+
+/* Decides whether the run has registers, and draws their settings. */
+void registers_init(struct sim_cluster *cluster);
+void registers_start(struct sim_cluster *cluster);
+void registers_stop(struct sim_cluster *cluster);
+bool registers_idle(const struct registers *registers);
+
+void registers_event(struct sim_cluster *cluster, const struct heap_event *event);
+void registers_network(struct sim_cluster *cluster, const struct network_event *event);
+/* An owner has stored or purged a record: a good time for a fault, or for a write. */
+void registers_notice_stored(struct sim_cluster *cluster);
+void registers_notice_purged(struct sim_cluster *cluster, unsigned key);
+
+struct register_order {
+    unsigned client, node, key;
+    struct history_op op;
+    unsigned retries;
+    uint32_t timeout_ms;
+};
+
+/* A request with an id and without a condition. */
+struct register_order registers_order(struct sim_cluster *cluster, unsigned client, unsigned key,
+                                      enum rpc_method method);
+/* A put to this key; with REGISTER_KEYS, any request to any key. */
+void registers_draw(struct sim_cluster *cluster, unsigned client, unsigned key,
+                    struct register_order *ret_order);
+unsigned registers_draw_node(struct sim_cluster *cluster, unsigned key);
+void registers_issue(struct sim_cluster *cluster, const struct register_order *order);
+/* Repeats the client's last write, whose outcome is unknown. */
+void registers_repeat(struct sim_cluster *cluster, unsigned client, unsigned node);
+/* Waits for the client's request. NULL: a promise was broken meanwhile. */
+const struct history_op *registers_await(struct sim_cluster *cluster, unsigned client);
