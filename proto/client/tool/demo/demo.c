@@ -14,6 +14,7 @@ static const char *const rules[] = {
     [DEMO_WRONG_GET] = "every get of a loaded record returns it, or `incomplete`",
     [DEMO_WRONG_PUT] = "every put is acknowledged by two nodes, or fails with its counts",
     [DEMO_LOST] = "every acknowledged write is there afterwards",
+    [DEMO_REGISTER] = "every name has exactly one winner, and every counter is exact",
     [DEMO_STUCK] = "the cluster recovers within a minute",
     [DEMO_REPLICA] = "each replica alone has every acknowledged write, and all three are equal",
 };
@@ -126,7 +127,7 @@ static bool run(struct demo *demo)
     step(4, "Is every acknowledged write there? At r=all");
     if (demo->pending == 0)
         demo->drained_us = shoal_now_us() - begun_us;
-    if (!demo_verify(demo, SHOAL_ALL, &demo->verify_all))
+    if (!demo_verify(demo, SHOAL_ALL, &demo->verify_all) || !demo_verify_claims(demo))
         return false;
     step(5, "Fallback nodes hand their copies to the owners; then the same check at quorum");
     if (!demo_wait_drained(demo))

@@ -2,19 +2,22 @@
  *
  * shoal-demo: what `deploy/cluster demo` runs against its six nodes. Loads a file, reads it back,
  * kills two nodes under load, starts them again, and checks that everything that was acknowledged
- * is there. Then it wipes a node, and checks each replica alone. Not installed. */
+ * is there, and that registers gave exact results. Then it wipes a node, and checks each replica
+ * alone. Not installed. */
 #pragma once
 
 #include "proto/base/bytes.h"
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_register.h"
 #include "proto/client/tool/cli/tally.h"
 
 enum {
     DEMO_NODES = 6,
     DEMO_ZONES = 3, /* node i, counted from 0, is in zone i modulo this */
     DEMO_WIPED = 3,
-    DEMO_KEYS = 2000, /* that the writers write again and again */
+    DEMO_KEYS = 2000,   /* that the writers write again and again */
+    DEMO_CLAIMS = 2400, /* writes to registers during the storm */
     DEMO_TIMEOUT_MS = 5000,
     DEMO_SLOW_US = 500 * 1000,
     DEMO_VIOLATIONS_SHOWN = 5,
@@ -33,12 +36,20 @@ struct demo_key {
     struct buffer context; /* of the last acknowledged write; empty: overwrite */
 };
 
+/* A write to a register. */
+struct demo_claim {
+    bool applied;
+    uint64_t failed_us, again_us; /* its first failure, and its next attempt; 0: none */
+    uint8_t retry_of[SHOAL_REQUEST_ID_SIZE];
+};
+
 /* What may not happen. */
 enum demo_rule {
     DEMO_LATE,      /* an answer later than the timeout and a second */
     DEMO_WRONG_GET, /* a get of a loaded record: neither the record nor `incomplete` */
     DEMO_WRONG_PUT, /* a put: neither acknowledged by two nor failed with its counts */
     DEMO_LOST,      /* an acknowledged write is not there */
+    DEMO_REGISTER,  /* a name without exactly one winner, or a wrong count */
     DEMO_STUCK,     /* something did not come to an end in time */
     DEMO_REPLICA,   /* one replica lacks a write, or differs from another */
     DEMO_RULES,
@@ -56,6 +67,8 @@ struct demo {
     unsigned record_count;
     struct demo_record *records;
     struct demo_key keys[DEMO_KEYS];
+    struct demo_claim claims[DEMO_CLAIMS];
+    unsigned claims_sent, claims_settled, claims_delayed;
     struct prng prng;
 
     uint64_t broken[DEMO_RULES];
@@ -81,6 +94,10 @@ bool demo_load(struct demo *demo);
 bool demo_read(struct demo *demo); /* at quorum, from each node in turn */
 bool demo_verify(struct demo *demo, int32_t r, struct tally *tally); /* records and keys */
 bool demo_verify_zone(struct demo *demo, unsigned zone, uint64_t *ret_digest); /* at r=1 */
+
+/* claims.c: the storm's writes to registers. */
+bool demo_claim_some(struct demo *demo, uint64_t elapsed_us); /* does not wait */
+bool demo_verify_claims(struct demo *demo);
 
 /* replicas.c */
 bool demo_wipe(struct demo *demo);

@@ -241,7 +241,7 @@ bool demo_storm(struct demo *demo)
         order_when_due(&storm, now_us);
         if (!over)
             send_some(&storm, now_us);
-        if (shoal_step(demo->all, 1))
+        if (shoal_step(demo->all, 1) || !demo_claim_some(demo, now_us - storm.begun_us))
             return false;
         while (shoal_next(demo->all, &reply)) {
             take(&storm, &reply);
@@ -250,6 +250,7 @@ bool demo_storm(struct demo *demo)
         reap(&storm);
         print_second(&storm, shoal_now_us());
         /* The orders end: starting and killing are bounded in the script. */
-    } while (!over || shoal_under_way(demo->all) > 0 || storm.child_count > 0);
+    } while (!over || shoal_under_way(demo->all) > 0 || storm.child_count > 0 ||
+             demo->claims_settled < demo->claims_sent);
     return true;
 }
