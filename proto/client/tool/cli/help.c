@@ -69,7 +69,7 @@ const struct command_text help_commands[] = {
          "it at the end. SHOAL_FENCING_TOKEN tells COMMAND a number that is higher than that\n"
          "of every earlier holder. Signals are passed on. If the lock is lost or cannot be\n"
          "renewed, COMMAND and its children get SIGTERM, and SIGKILL before it expires.\n"
-         "--ttl-ms is 100 to 86400000, by default 10000.\n"
+         "Put the flags before the --. --ttl-ms is 100 to 86400000, by default 10000.\n"
          "The exit code is that of COMMAND, or 123: another holder has the lock; 124: it was\n"
          "lost; 125: error; 126: COMMAND cannot be run; 127: it was not found.\n"},
     [COMMAND_STATUS] =
