@@ -24,7 +24,7 @@ enum {
     CLIENT_GREET_US = 1000 * 1000,    /* to answer the greeting */
     CLIENT_SILENCE_US = 300 * 1000,   /* of a link that owes answers, before it is asked */
     CLIENT_PROBE_US = 1000 * 1000,    /* to answer that */
-    CLIENT_DIVERT_US = 300 * 1000,    /* to answer that, before registers try another node */
+    CLIENT_DIVERT_US = 200 * 1000,    /* to answer that, before registers try another node */
     CLIENT_IDLE_US = 1000 * 1000,     /* a link that was idle so long may have been dropped */
     CLIENT_NEXT_US = 500 * 1000,      /* to connect or greet, while a name has untried addresses */
     CLIENT_GRACE_US = 500 * 1000,     /* past a request's deadline, for the answer's way home */
