@@ -63,6 +63,7 @@ static void look_at(struct world *world, struct shoal_reply *reply, bool head)
         must((uint8_t)*at >= ' ' && *at != 0x7f);
     must(strlen(reply->node) < SHOAL_NODE_SIZE && strlen(reply->code) < SHOAL_CODE_SIZE);
     must(!reply->failed || reply->value_count == 0);
+    must(shoal_register_of(reply).value.size <= reply->result.size);
     looked_at = sum;
     world->answered++;
     shoal_reply_fini(reply);
@@ -161,6 +162,21 @@ static void pass_time(struct world *world, uint64_t us)
     world->now_us = end_us;
 }
 
+static void submit_register(struct world *world)
+{
+    const uint8_t bits = reader_u8(&world->script);
+    const struct shoal_register_request request = {
+        .method = SHOAL_REGISTER_GET + bits % 5,
+        .bucket = {"b", 1},
+        .key = {"kk", 1 + bits / 5 % 2},
+        .options = {.condition = bits / 10 % 4, .timeout_ms = reader_u8(&world->script) * 100U},
+        .once = bits >= 240};
+    uint64_t id;
+
+    world->taken +=
+        client_submit_register(&world->client, &request, world->now_us, &world->effects, &id) == 0;
+}
+
 static void submit(struct world *world)
 {
     static const uint8_t text[] = "0123456789abcdef";
@@ -221,7 +237,9 @@ static void pack_layout(struct world *world, struct buffer *buffer)
 /* To hello, ping, get or put, from a node of this or another cluster or layout. */
 static void pack_values(struct world *world, struct buffer *buffer)
 {
-    pack_map(buffer, 7);
+    pack_map(buffer, 9);
+    pack_entry_uint(buffer, "version", 1);
+    pack_entry_uint(buffer, "value", 1);
     pack_str(buffer, "cluster_id");
     pack_str(buffer, reader_u8(&world->script) < 200 ? "0000000000000001" : "0000000000000002");
     pack_str(buffer, "clock_ms");
@@ -260,8 +278,12 @@ static void answer(struct world *world, struct peer *peer, enum answer_kind kind
     } else if (kind == ANSWER_VALUES) {
         pack_values(world, &buffer);
     } else if (kind == ANSWER_ERROR) {
-        rpc_error_encode(&buffer, id, (enum rpc_error)(1 + reader_u8(&world->script) % RPC_REFUSED),
-                         "no", NULL);
+        const uint8_t code = reader_u8(&world->script);
+        struct rpc_details details = RPC_NO_DETAILS;
+
+        details.name = code & 128 ? "after_ms" : NULL;
+        details.number = UINT64_C(1) << code % 64;
+        rpc_error_encode(&buffer, id, (enum rpc_error)(1 + code % RPC_CONFLICT), "no", &details);
     } else {
         pack_layout(world, &buffer);
     }
@@ -276,8 +298,10 @@ static void play(struct world *world)
     switch (what & 15) {
     case 0:
     case 1:
-    case 2:
         submit(world);
+        break;
+    case 2:
+        submit_register(world);
         break;
     case 3:
     case 4:
@@ -330,6 +354,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     take_all(&world);
     must(world.answered == world.taken);
     must(world.client.pending.reply_bytes == 0 && world.client.pending.bytes == 0);
+    for (unsigned i = 0; i < CLIENT_GATES; i++)
+        must(world.client.gates[i] == 0);
     client_effects_fini(&world.effects);
     client_fini(&world.client);
     return 0;
