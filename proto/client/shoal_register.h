@@ -104,22 +104,26 @@ SHOAL_MUST_CHECK int shoal_register_add(struct shoal *shoal, struct shoal_bytes 
                                         const struct shoal_register_options *options,
                                         struct shoal_reply *ret_reply);
 
-/* Decides what becomes of a register. With SHOAL_CHANGE_PUT it sets `ret_value`, whose bytes must
- * live until its next call, or until shoal_register_modify returns. It may be called several times.
- */
 enum shoal_change { SHOAL_CHANGE_NONE, SHOAL_CHANGE_PUT, SHOAL_CHANGE_DELETE };
-typedef enum shoal_change (*shoal_modifier)(void *context, const struct shoal_register *old,
-                                            struct shoal_bytes *ret_value);
 
-/* Gets the register, calls `modifier`, and writes the change with SHOAL_IF_MATCH, so that it takes
+struct shoal_modifier {
+    /* Decides what becomes of the register, and may be called several times. For a put it sets
+     * `ret_value`, whose bytes must live until its next call or the end of shoal_register_modify.
+     */
+    enum shoal_change (*decide)(void *context, const struct shoal_register *old,
+                                struct shoal_bytes *ret_value);
+    void *context;
+    uint64_t ttl_ms;     /* of the put; 0: the register never expires */
+    uint32_t timeout_ms; /* 0: SHOAL_TIMEOUT_MS_DEFAULT */
+};
+
+/* Gets the register, calls `decide`, and writes the change with SHOAL_IF_MATCH, so that it takes
  * effect once. After a conflict it pauses and begins again, until `timeout_ms` is over; each
  * request has that timeout, too. The reply is that of the last request: the write, the get if there
- * was nothing to write, or a failure, which is `conflict` if the time ran out. Of `options`, which
- * may be NULL, only `ttl_ms` and `timeout_ms` count. */
+ * was nothing to write, or a failure, which is `conflict` if the time ran out. */
 SHOAL_MUST_CHECK int shoal_register_modify(struct shoal *shoal, struct shoal_bytes bucket,
-                                           struct shoal_bytes key, shoal_modifier modifier,
-                                           void *context,
-                                           const struct shoal_register_options *options,
+                                           struct shoal_bytes key,
+                                           const struct shoal_modifier *modifier,
                                            struct shoal_reply *ret_reply);
 
 /* LOCKS. A lock is a register that names its holder, and expires unless it is renewed.

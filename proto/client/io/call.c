@@ -131,7 +131,7 @@ int shoal_register_add(struct shoal *shoal, struct shoal_bytes bucket, struct sh
 
 /* One get and at most one write. */
 static int modify_once(struct shoal *shoal, struct shoal_register_request write,
-                       shoal_modifier modifier, void *context, struct shoal_reply *ret_reply)
+                       const struct shoal_modifier *modifier, struct shoal_reply *ret_reply)
 {
     const struct shoal_register_options timeout = {.timeout_ms = write.options.timeout_ms};
     CLEANUP(shoal_reply_fini) struct shoal_reply seen = {0};
@@ -143,7 +143,7 @@ static int modify_once(struct shoal *shoal, struct shoal_register_request write,
         return r;
     old = shoal_register_of(&seen);
     if (!seen.failed)
-        change = modifier(context, &old, &write.value);
+        change = modifier->decide(modifier->context, &old, &write.value);
     if ((unsigned)change > SHOAL_CHANGE_DELETE)
         return SHOAL_E_ARGUMENT;
     if (change == SHOAL_CHANGE_NONE || (change == SHOAL_CHANGE_DELETE && !old.exists)) {
@@ -171,25 +171,23 @@ static int step_until(struct shoal *shoal, uint64_t end_us)
 }
 
 int shoal_register_modify(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
-                          shoal_modifier modifier, void *context,
-                          const struct shoal_register_options *options,
-                          struct shoal_reply *ret_reply)
+                          const struct shoal_modifier *modifier, struct shoal_reply *ret_reply)
 {
     const uint32_t timeout_ms =
-        options && options->timeout_ms ? options->timeout_ms : SHOAL_TIMEOUT_MS_DEFAULT;
+        modifier && modifier->timeout_ms ? modifier->timeout_ms : SHOAL_TIMEOUT_MS_DEFAULT;
     const uint64_t end_us = shoal_now_us() + (uint64_t)timeout_ms * 1000;
     const struct shoal_register_request write = {
         .method = SHOAL_REGISTER_PUT,
         .bucket = bucket,
         .key = key,
         .options = {.condition = SHOAL_IF_MATCH,
-                    .ttl_ms = options ? options->ttl_ms : 0,
+                    .ttl_ms = modifier ? modifier->ttl_ms : 0,
                     .timeout_ms = timeout_ms}};
 
-    if (!modifier || !ret_reply)
+    if (!modifier || !modifier->decide || !ret_reply)
         return SHOAL_E_ARGUMENT;
     for (unsigned conflicts = 0;; conflicts++) {
-        int r = modify_once(shoal, write, modifier, context, ret_reply);
+        int r = modify_once(shoal, write, modifier, ret_reply);
         uint64_t again_us;
 
         if (r || strcmp(ret_reply->code, rpc_error_text(RPC_CONFLICT)) != 0)

@@ -13,7 +13,8 @@ int shoal_lock_open(struct shoal *shoal, struct shoal_bytes bucket, struct shoal
                     const struct shoal_lock_options *options, int64_t wait_ms,
                     struct shoal_lock **ret_lock)
 {
-    struct shoal_lock_options chosen = options ? *options : (struct shoal_lock_options){0};
+    struct lock_wish wish = {bucket, key, options ? *options : (struct shoal_lock_options){0},
+                             wait_ms};
     char host[HOST_NAME_MAX + 1] = "", holder[LOCK_HOLDER_SIZE_MAX];
     uint64_t entropy;
     int r;
@@ -22,12 +23,12 @@ int shoal_lock_open(struct shoal *shoal, struct shoal_bytes bucket, struct shoal
         return SHOAL_E_ARGUMENT;
     if (getrandom(&entropy, sizeof(entropy), 0) != sizeof(entropy))
         return -errno;
-    if (chosen.holder.size == 0) {
+    if (wish.options.holder.size == 0) {
         (void)gethostname(host, sizeof(host) - 1);
         (void)snprintf(holder, sizeof(holder), "%s:%d", host, getpid());
-        chosen.holder = shoal_text(holder);
+        wish.options.holder = shoal_text(holder);
     }
-    r = locks_add(&shoal->locks, bucket, key, &chosen, wait_ms, entropy, shoal_now_us(), ret_lock);
+    r = locks_add(&shoal->locks, &wish, entropy, shoal_now_us(), ret_lock);
     if (r == 0)
         (*ret_lock)->shoal = shoal;
     return r;

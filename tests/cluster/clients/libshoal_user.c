@@ -384,30 +384,31 @@ static enum shoal_change append(void *context, const struct shoal_register *old,
 static void part_modify(const char *node)
 {
     const struct shoal_bytes bucket = shoal_text("b"), key = shoal_text("k");
-    const struct shoal_register_options briefly = {.timeout_ms = 1000};
     struct race race = {.rival = open_handle(node), .interruptions = 2, .change = SHOAL_CHANGE_PUT};
+    struct shoal_modifier modifier = {.decide = append, .context = &race};
     struct shoal *shoal = open_handle(node);
     struct shoal_reply reply = {0};
 
-    CHECK(shoal_register_modify(shoal, bucket, key, append, &race, NULL, &reply) == 0);
+    CHECK(shoal_register_modify(shoal, bucket, key, &modifier, &reply) == 0);
     CHECK(!reply.failed && race.calls == 3);
     shoal_reply_fini(&reply);
     CHECK(shoal_register_add(shoal, bucket, key, 1, NULL, &reply) == 0);
     CHECK(shoal_register_of(&reply).sum == 21);
     shoal_reply_fini(&reply);
     race.change = SHOAL_CHANGE_NONE;
-    CHECK(shoal_register_modify(shoal, bucket, key, append, &race, NULL, &reply) == 0);
+    CHECK(shoal_register_modify(shoal, bucket, key, &modifier, &reply) == 0);
     CHECK(reply.method == SHOAL_REGISTER_GET && shoal_register_of(&reply).value.size == 2);
     shoal_reply_fini(&reply);
     race.change = SHOAL_CHANGE_DELETE;
-    CHECK(shoal_register_modify(shoal, bucket, key, append, &race, NULL, &reply) == 0);
+    CHECK(shoal_register_modify(shoal, bucket, key, &modifier, &reply) == 0);
     shoal_reply_fini(&reply);
     CHECK(shoal_register_get(shoal, bucket, key, NULL, &reply) == 0);
     CHECK(!reply.failed && !shoal_register_of(&reply).exists);
     shoal_reply_fini(&reply);
     race.change = SHOAL_CHANGE_PUT;
     race.interruptions = INT_MAX;
-    CHECK(shoal_register_modify(shoal, bucket, key, append, &race, &briefly, &reply) == 0);
+    modifier.timeout_ms = 1000;
+    CHECK(shoal_register_modify(shoal, bucket, key, &modifier, &reply) == 0);
     CHECK(strcmp(reply.code, "conflict") == 0 && reply.may_apply == 0);
     shoal_reply_fini(&reply);
     shoal_close(race.rival);

@@ -109,7 +109,8 @@ def check_the_command(tool):
 
 
 def check_signals(tool):
-    with tool.holding('signals', 'trap "echo got" USR1; sleep 60 & echo $$ $!; wait; wait', 30000) as (it, ids):
+    script = 'trap "echo got" USR1; sleep 60 & echo $$ $!; wait; wait'
+    with tool.holding('signals', script, 30000) as (it, ids):
         assert tool('lock', 'jobs', 'signals', '--wait-ms', 50, '--', 'true').returncode == 123
         it.send_signal(signal.SIGUSR1)
         assert it.stdout.readline() == 'got\n'
@@ -138,7 +139,8 @@ def check_a_terminal(tool):
 
 def test_the_commands_can_be_scripted(cluster):
     tool = Tool(cluster, 'a')
-    for check in check_conditions, check_sums, check_mistakes, check_the_command, check_signals, check_a_terminal:
+    for check in (check_conditions, check_sums, check_mistakes, check_the_command, check_signals,
+                  check_a_terminal):
         check(tool)
 
 
@@ -185,9 +187,9 @@ def test_counts_and_locks_are_exact_while_nodes_fail(cluster):
     tokens = [int(word) for word in log.read_text().split()]
     assert tokens == sorted(2 * list(set(tokens))) and len(tokens) == 10, tokens
 
-    report = json.loads(tool('bench', '--mode', 'register-put', '--keys', 1, '--requests', 500, '--json').stdout)
+    report = json.loads(tool(*'bench --mode register-put --keys 1 --requests 500 --json'.split()).stdout)
     assert report['puts']['requests'] > 1 and report['puts']['requests'] + report['conflicts'] == 500, report
-    report = json.loads(tool('bench', '--mode', 'register-get', '--keys', 6, '--requests', 50, '--json').stdout)
+    report = json.loads(tool(*'bench --mode register-get --keys 6 --requests 50 --json'.split()).stdout)
     assert (report['gets']['requests'], report['not_found']) == (50, 0), report
 
 

@@ -135,12 +135,11 @@ static void failed(struct lease *lease, enum shoal_method method, const struct l
 
     if (answer->may_apply)
         lease->must_read = lease->in_doubt = true;
-    if (lease->state == SHOAL_LOCK_HELD) {
-        pause_briefly(lease, now_us);
-    } else if (lease->state == SHOAL_LOCK_RELEASING) {
+    if (lease->state == SHOAL_LOCK_RELEASING) {
         if (method == SHOAL_REGISTER_DELETE || method == SHOAL_REGISTER_GET)
             lease->state = SHOAL_LOCK_FAILED;
-    } else if (patient || (answer->may_apply && method == SHOAL_REGISTER_PUT)) {
+    } else if (lease->state == SHOAL_LOCK_HELD || patient ||
+               (answer->may_apply && method == SHOAL_REGISTER_PUT)) {
         pause_briefly(lease, now_us);
     } else {
         lease->state = SHOAL_LOCK_FAILED;

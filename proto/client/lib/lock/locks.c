@@ -7,14 +7,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-int locks_add(struct locks *locks, struct shoal_bytes bucket, struct shoal_bytes key,
-              const struct shoal_lock_options *options, int64_t wait_ms, uint64_t entropy,
-              uint64_t now_us, struct shoal_lock **ret_lock)
+int locks_add(struct locks *locks, const struct lock_wish *wish, uint64_t entropy, uint64_t now_us,
+              struct shoal_lock **ret_lock)
 {
+    const struct shoal_lock_options *options = &wish->options;
     const uint64_t ttl_ms = options->ttl_ms ? options->ttl_ms : SHOAL_LOCK_TTL_MS_DEFAULT;
     const struct shoal_register_request put = {.method = SHOAL_REGISTER_PUT,
-                                               .bucket = bucket,
-                                               .key = key,
+                                               .bucket = wish->bucket,
+                                               .key = wish->key,
                                                .value = options->holder,
                                                .options.timeout_ms = options->timeout_ms};
     struct shoal_request plain;
@@ -28,10 +28,10 @@ int locks_add(struct locks *locks, struct shoal_bytes bucket, struct shoal_bytes
         options->holder.size > LOCK_HOLDER_SIZE_MAX)
         return SHOAL_E_OPTIONS;
     lock = mem_alloc(sizeof(*lock));
-    lease_init(&lock->lease, ttl_ms, wait_ms, entropy, now_us);
+    lease_init(&lock->lease, ttl_ms, wish->wait_ms, entropy, now_us);
     (void)snprintf(unique, sizeof(unique), ":%016" PRIx64, entropy);
-    buffer_append(&lock->bucket, bucket.data, bucket.size);
-    buffer_append(&lock->key, key.data, key.size);
+    buffer_append(&lock->bucket, wish->bucket.data, wish->bucket.size);
+    buffer_append(&lock->key, wish->key.data, wish->key.size);
     buffer_append(&lock->value, options->holder.data, options->holder.size);
     buffer_append(&lock->value, unique, strlen(unique));
     lock->timeout_ms = options->timeout_ms;

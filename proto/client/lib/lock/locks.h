@@ -24,10 +24,16 @@ struct locks {
     struct shoal_lock *first;
 };
 
-/* As shoal_lock_open. `entropy` makes the value unique. */
-MUST_CHECK int locks_add(struct locks *locks, struct shoal_bytes bucket, struct shoal_bytes key,
-                         const struct shoal_lock_options *options, int64_t wait_ms,
-                         uint64_t entropy, uint64_t now_us, struct shoal_lock **ret_lock);
+/* The arguments of shoal_lock_open. */
+struct lock_wish {
+    struct shoal_bytes bucket, key;
+    struct shoal_lock_options options;
+    int64_t wait_ms;
+};
+
+/* `entropy` makes the lock's value unique. */
+MUST_CHECK int locks_add(struct locks *locks, const struct lock_wish *wish, uint64_t entropy,
+                         uint64_t now_us, struct shoal_lock **ret_lock);
 void locks_remove(struct locks *locks, struct shoal_lock *lock);
 void locks_fini(struct locks *locks);
 

@@ -373,10 +373,11 @@ static enum exit_code run_once(struct bench *bench, const struct arguments *argu
     uint64_t seconds = arguments->seconds;
     int r;
 
-    if (!mode_of(arguments->mode, &bench->mode))
+    if (!mode_of(arguments->mode, &bench->mode)) {
         return tool_complain("--mode takes mixed, insert, update, get, register-get, register-put "
                              "or register-add, not '%s'",
                              arguments->mode);
+    }
     if (seconds == 0 && arguments->requests == 0)
         seconds = SECONDS_DEFAULT;
     bench->arguments = arguments;

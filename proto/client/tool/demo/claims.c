@@ -127,11 +127,12 @@ bool demo_verify_claims(struct demo *demo)
         const struct demo_claim *three = &demo->claims[index];
 
         sums[index / 3 % COUNTERS] += three[2].applied;
-        if (three[0].applied == three[1].applied)
+        if (three[0].applied == three[1].applied) {
             demo_broken(demo, DEMO_REGISTER, "name %u has %d winners", index / 3,
                         2 * three[0].applied);
-        else if (!expect_value(demo, index, request_for(index + three[1].applied, text).value))
+        } else if (!expect_value(demo, index, request_for(index + three[1].applied, text).value)) {
             return false;
+        }
     }
     for (unsigned i = 0; i < MIN(names, (unsigned)COUNTERS); i++) {
         (void)snprintf(text, sizeof(text), "%u", sums[i]);

@@ -197,7 +197,7 @@ static void test_a_release_waits_for_the_request_under_way(void **state)
 
 static void test_a_lock_keeps_its_replies_and_tells_its_value_from_others(void **state)
 {
-    const struct shoal_lock_options options = {.holder = {"ann", 3}};
+    const struct lock_wish wish = {{"b", 1}, {"k", 1}, {.holder = {"ann", 3}}, 0};
     CLEANUP(buffer_fini) struct buffer foreign = {0};
     struct shoal_reply reply;
     struct shoal_lock *lock;
@@ -206,8 +206,7 @@ static void test_a_lock_keeps_its_replies_and_tells_its_value_from_others(void *
     const uint64_t link = start_with_one(&f);
 
     (void)state;
-    assert_int_equal(
-        locks_add(&locks, shoal_text("b"), shoal_text("k"), &options, 0, 255, f.now_us, &lock), 0);
+    assert_int_equal(locks_add(&locks, &wish, 255, f.now_us, &lock), 0);
     locks_step(&locks, f.now_us);
     refuse_next(&f, RPC_TIMEOUT, true);
     assert_true(bytes_equal(f.heard.request.value, bytes_of_string("ann:00000000000000ff")));

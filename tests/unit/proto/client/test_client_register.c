@@ -141,7 +141,7 @@ static void test_a_silent_node_is_left_early_and_its_late_answer_ignored(void **
         continue;
     assert_non_null(request);
     assert_int_not_equal(f.heard.link, first.link);
-    assert_true(request->options.retry);
+    assert_true(f.heard.request.options.retry);
     assert_memory_equal(id_of(&f.heard), id_of(&first), REQUEST_ID_SIZE);
     answer_detail(&f, &first, RPC_CONFLICT, "version", 3);
     answer_sum(&f, &f.heard, INT64_MIN);
