@@ -46,6 +46,7 @@ cluster_tests = {
   'purge': 'dead keys are purged',
   'python_client': 'the Python client keeps the rules',
   'python_places': 'the Python client works wherever programs call it',
+  'python_registers': 'registers and locks are exact from Python',
   'registers': 'registers answer as documented',
   'register_tool': 'the tool changes registers and holds locks',
   'register_listing': 'listings, exports, tokens and monitoring cover registers',

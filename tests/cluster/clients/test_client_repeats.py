@@ -126,7 +126,7 @@ def test_libshoal(cluster):
 
 
 def test_python(cluster):
-    check(cluster, with_package(shoal.Client), 0)
+    check(cluster, with_package(shoal.Client), 0, registers=True)
 
 
 def test_node_js(cluster):

@@ -2,12 +2,17 @@
 """Client of Shoal, a leaderless replicated key-value store."""
 from ._async import AsyncClient
 from ._bucket import AsyncBucket, Bucket, Codec, DecodedEntry, DecodedRead, DecodedWritten
-from ._errors import (BadRequest, ContextExpired, Full, Overloaded, ShoalError, Timeout,
+from ._errors import (BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout,
                       TooLarge, TooManySiblings, Unauthorized, Unavailable)
+from ._lock import AsyncLock, Lock
+from ._register_bucket import AsyncBucketRegisters, BucketRegisters, DecodedRegister, DecodedRegisterEntry
+from ._registers import AsyncRegisters, Registers
 from ._sync import Client
-from ._types import Entry, Quorum, Read, Report, Written
+from ._types import Entry, Quorum, Read, Register, RegisterEntry, Report, Sum, Versioned, Written
 
-__all__ = ['AsyncBucket', 'AsyncClient', 'BadRequest', 'Bucket', 'Client', 'Codec', 'ContextExpired',
-           'DecodedEntry', 'DecodedRead', 'DecodedWritten', 'Entry', 'Full', 'Overloaded', 'Quorum',
-           'Read', 'Report', 'ShoalError', 'Timeout', 'TooLarge', 'TooManySiblings', 'Unauthorized',
-           'Unavailable', 'Written']
+__all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'AsyncRegisters', 'BadRequest',
+           'Bucket', 'BucketRegisters', 'Client', 'Codec', 'Conflict', 'ContextExpired', 'DecodedEntry',
+           'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry', 'DecodedWritten', 'Entry', 'Full',
+           'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'Register', 'RegisterEntry', 'Registers',
+           'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge', 'TooManySiblings', 'Unauthorized',
+           'Unavailable', 'Versioned', 'Written']

@@ -9,11 +9,13 @@ from ._base import BaseClient
 from ._bucket import AsyncBucket, Codec
 from ._cluster import Cluster
 from ._engine import closed_error
+from ._lock import AsyncLock
 from ._loop import Driver
+from ._registers import AsyncRegisters
 from ._request import Request
 from ._system import new_request_id
-from ._types import (BucketOptions, Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions,
-                     Read, UpdateOptions, Written)
+from ._types import (BucketOptions, Data, DeleteOptions, Entry, GetOptions, ListOptions, LockOptions,
+                     PutOptions, Read, UpdateOptions, Written)
 from ._update import Update
 
 
@@ -93,6 +95,16 @@ class AsyncClient(BaseClient):
     async def ping(self, *, timeout_ms: int | None = None) -> bool:
         """Returns True if a node of the cluster answers, and raises otherwise."""
         return cast(bool, await self._run(self._request('ping', {'timeout_ms': timeout_ms}).ping()))
+
+    @property
+    def registers(self) -> AsyncRegisters:
+        """Keys with one value and a version, for conditional writes and exact counters."""
+        return AsyncRegisters(self)
+
+    def lock(self, bucket: Data, key: Data, *, on_lost: Callable[[AsyncLock], object] | None = None,
+             **options: Unpack[LockOptions]) -> AsyncLock:
+        """For `async with`, which waits for the lock, renews it, and releases it."""
+        return AsyncLock(self, bucket, key, on_lost, options)
 
     def bucket(self, name: Data, *, codec: Codec | None = None,
                **defaults: Unpack[BucketOptions]) -> AsyncBucket:

@@ -7,6 +7,7 @@ from typing import Any, Self
 from ._cluster import Cluster, log
 from ._errors import ShoalError
 from ._options import check_options
+from ._register_request import RegisterRequest
 from ._request import Request
 from ._settings import clean_token, default_nodes, default_token, parse_nodes, parse_url
 from ._system import now
@@ -54,6 +55,10 @@ class BaseClient:
         self._notice_fork()
         checked = check_options(method, options) if options else {}
         return Request(self._cluster, method, checked, self._timeout_ms, now())
+
+    def _register_request(self, method: str, options: Mapping[str, object]) -> RegisterRequest:
+        self._notice_fork()
+        return RegisterRequest(self._cluster, method, check_options(method, options), self._timeout_ms, now())
 
     def _report(self, request: Request) -> None:
         assert self._on_request

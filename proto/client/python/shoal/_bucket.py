@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mappin
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
 from ._options import KNOWN, Options, check_options, to_bytes
+from ._register_bucket import AsyncBucketRegisters, BucketRegisters
 from ._types import (Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions, Read,
                      UpdateOptions, Written)
 
@@ -78,6 +79,10 @@ class Bucket(_Handle):
         super().__init__(name, codec, defaults)
         self._client = client
 
+    @property
+    def registers(self) -> BucketRegisters:
+        return BucketRegisters(self._client.registers, self.name, self._codec, self._defaults)
+
     def get(self, key: Data, **options: Unpack[GetOptions]) -> DecodedRead:
         return self._read(self._client.get(self.name, key, **self._options('get', options)))
 
@@ -107,6 +112,10 @@ class AsyncBucket(_Handle):
                  defaults: Mapping[str, object]) -> None:
         super().__init__(name, codec, defaults)
         self._client = client
+
+    @property
+    def registers(self) -> AsyncBucketRegisters:
+        return AsyncBucketRegisters(self._client.registers, self.name, self._codec, self._defaults)
 
     async def get(self, key: Data, **options: Unpack[GetOptions]) -> DecodedRead:
         return self._read(await self._client.get(self.name, key, **self._options('get', options)))

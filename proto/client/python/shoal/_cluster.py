@@ -10,6 +10,7 @@ import math
 import weakref
 from collections.abc import Iterable
 
+from ._callers import Callers
 from ._errors import ShoalError, error_of
 from ._layout import Layout, split_address
 
@@ -54,6 +55,7 @@ class Cluster:
         self.layout: Layout | None = None
         self.lww_buckets: set[bytes] = set()
         self.timestamp_us = 0  # that the next lww write must exceed
+        self.callers = Callers()
         self.failure = error_of('unreachable', 'none has answered')
         self.silent_since = -math.inf  # when a connection last fell silent
         self.refresh_at = math.inf

@@ -13,12 +13,13 @@ from functools import partial
 from ._cluster import Cluster, log
 from ._errors import MALFORMED, ShoalError, error_of
 from ._link import Link
-from ._request import Request
+from ._request import Name, Request
 from ._router import TICK_S, Router
 from ._types import Answer
 
 _REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,024
-_GRACE_S = 0.5  # after the deadline, for the node's own answer
+# Under way for one register. It keeps the outcomes of 128 callers, and other clients need some too.
+_REGISTER_WRITES_MAX = 64
 _EXPIRY_BATCH, _EXPIRY_PAUSE_S = 128, 0.002
 
 
@@ -41,6 +42,14 @@ def next_in_line(queue: deque[Request], now: float) -> Request | None:
         return None
 
 
+class _Turns:
+    """The writes of one register."""
+
+    def __init__(self) -> None:
+        self.admitted: set[Request] = set()
+        self.held: deque[Request] = deque()
+
+
 class Engine:
     def __init__(self, cluster: Cluster) -> None:
         self.router = Router(cluster)
@@ -49,7 +58,8 @@ class Engine:
         self._active: set[Request] = set()
         self._waiting: list[Request] = []  # active, but for a link or the end of a pause
         self._queue: deque[Request] = deque()  # not active yet
-        self._expiries: list[tuple[float, int, Request]] = []  # a heap of the queue
+        self._expiries: list[tuple[float, int, Request]] = []  # a heap of the queued and held ones
+        self._turns: dict[Name, _Turns] = {}
         self._serials = itertools.count()
         self._due_at = math.inf
 
@@ -59,14 +69,13 @@ class Engine:
 
     def submit(self, request: Request, now: float) -> None:
         self.router.now = now
-        if len(self._active) < _REQUESTS_MAX:
+        if request.changes and (turns := self._take_turn(request, request.changes)):
+            self._postpone(request, turns.held)
+        elif len(self._active) < _REQUESTS_MAX:
             self._activate(request)
             self._settle()
         else:
-            self._queue.append(request)
-            expiry = request.deadline + _GRACE_S
-            heapq.heappush(self._expiries, (expiry, next(self._serials), request))
-            self._due_at = min(self._due_at, expiry)
+            self._postpone(request, self._queue)
 
     def shortcut(self, request: Request, now: float) -> tuple[Link, bytes] | None:
         """Spares a blocking driver the events of a get, if the engine has nothing else to do. The
@@ -75,7 +84,7 @@ class Engine:
         router.now = now
         if now >= router.tick_at or now >= self._cluster.refresh_at or now >= request.deadline:
             return None
-        link = router.pick(request.owners(), False, ())
+        link = router.pick(request.owners(), request.writes, ())
         if not link or link.calls or router.changed or router.lookups:
             return None
         return link, link.encode(*request.attempt(link, now))
@@ -92,7 +101,7 @@ class Engine:
         self._active.add(request)
         request.begin(next(request.plan))
         link.expect(partial(self._answered, request, link))
-        self._due_at = min(self._due_at, request.deadline + _GRACE_S)
+        self._due_at = min(self._due_at, request.ends_at)
         self.router.tick_at = min(self.router.tick_at, self.router.now + TICK_S)
         if data:
             self.received(link, data, now)
@@ -122,18 +131,43 @@ class Engine:
         self.router.news = True
         self._settle()
         for request in list(self._active):
-            if now >= request.deadline + _GRACE_S:
+            if now >= request.ends_at:
                 self._finish(request, request.timeout())
             else:
-                self._due_at = min(self._due_at, request.deadline + _GRACE_S)
+                self._due_at = min(self._due_at, request.ends_at)
         self._settle()
 
     def close(self) -> None:
         """Fails all requests, and closes all links. The engine may be used again."""
-        for request in *self._active, *self._queue:
+        held = [request for turns in self._turns.values() for request in turns.held]
+        for request in *self._active, *self._queue, *held:
             self._finish(request, closed_error())
         self._queue, self._expiries, self._waiting = deque(), [], []
         self.router.close()
+
+    def _postpone(self, request: Request, queue: deque[Request]) -> None:
+        queue.append(request)
+        heapq.heappush(self._expiries, (request.ends_at, next(self._serials), request))
+        self._due_at = min(self._due_at, request.ends_at)
+
+    def _take_turn(self, request: Request, register: Name) -> _Turns | None:
+        """Returns the register's writes if this one has to wait for them."""
+        turns = self._turns.get(register) or self._turns.setdefault(register, _Turns())
+        if len(turns.admitted) >= _REGISTER_WRITES_MAX:
+            return turns
+        turns.admitted.add(request)
+        return None
+
+    def _pass_turn(self, request: Request, register: Name) -> None:
+        turns = self._turns.get(register)
+        if not turns or request not in turns.admitted:
+            return
+        turns.admitted.remove(request)
+        if following := next_in_line(turns.held, self.router.now):
+            turns.admitted.add(following)
+            self._queue.append(following)
+        elif not turns.admitted:
+            del self._turns[register]
 
     def _expire_queued(self, now: float) -> None:
         """In batches, because failing thousands at once would starve those that can still succeed."""
@@ -155,12 +189,12 @@ class Engine:
         while self._queue and len(self._active) < _REQUESTS_MAX:
             if request := next_in_line(self._queue, router.now):
                 self._activate(request)
-            if not self._queue:
+            if not self._queue and not self._turns:
                 self._expiries.clear()
 
     def _activate(self, request: Request) -> None:
         self._active.add(request)
-        self._due_at = min(self._due_at, request.deadline + _GRACE_S)
+        self._due_at = min(self._due_at, request.ends_at)
         if self.router.now >= request.deadline:
             self._finish(request, request.timeout())
         else:
@@ -171,6 +205,8 @@ class Engine:
             request.finish(outcome)
             self._active.discard(request)
             self.finished.append(request)
+            if request.changes:
+                self._pass_turn(request, request.changes)
 
     def _advance(self, request: Request, answer: Answer | ShoalError | None) -> None:
         """Gives the outcome of a call to the request's plan, and begins its next call."""

@@ -21,12 +21,25 @@ class BadRequest(ShoalError):
     """The request is wrong; the message says how."""
 
 
+class Conflict(ShoalError):
+    """The condition of a register's write did not hold, and nothing was changed."""
+
+    @property
+    def version(self) -> int:
+        """The register's present version; 0 if it is absent."""
+        return int(self.details.get('version', 0))
+
+
 class ContextExpired(ShoalError):
     """The cluster's key was replaced since the context was read: get again."""
 
 
 class Full(ShoalError):
     """No owner of the key has room on its disk or in its memory."""
+
+
+class LockLost(ShoalError):
+    """The lock has ended before its release, and may have another holder."""
 
 
 class Overloaded(ShoalError):
@@ -57,6 +70,7 @@ _CLASSES: dict[str, type[ShoalError]] = {
     'bad_request': BadRequest, 'context_expired': ContextExpired, 'disk_full': Full,
     'memory_full': Full, 'overloaded': Overloaded, 'timeout': Timeout, 'too_large': TooLarge,
     'too_many_siblings': TooManySiblings, 'unauthorized': Unauthorized,
+    'conflict': Conflict, 'lock_lost': LockLost,
     **dict.fromkeys(['unavailable', 'unreachable', 'incomplete', 'stale', 'not_ready', 'refused',
                      'disk_failed', 'unknown'], Unavailable),
 }

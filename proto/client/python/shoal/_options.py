@@ -6,8 +6,10 @@ from typing import Any
 from uuid import UUID
 
 from ._errors import error_of
-from ._types import (BucketOptions, Data, DeleteOptions, GetOptions, ListOptions, PutOptions,
-                     ReadOptions, UpdateOptions)
+from ._types import (BucketOptions, Data, DeleteOptions, ExpiryOptions, GetOptions, ListOptions,
+                     LockOptions, PageOptions, PutOptions, ReadOptions, RegisterAddOptions,
+                     RegisterDeleteOptions, RegisterPutOptions, RegisterTouchOptions, TimeoutOptions,
+                     UpdateOptions)
 
 Options = dict[str, Any]
 
@@ -15,12 +17,19 @@ KNOWN = {
     'get': GetOptions.__annotations__.keys(), 'put': PutOptions.__annotations__.keys(),
     'delete': DeleteOptions.__annotations__.keys(), 'update': UpdateOptions.__annotations__.keys(),
     'list': ListOptions.__annotations__.keys(), 'bucket': BucketOptions.__annotations__.keys(),
-    'ping': {'timeout_ms': int}.keys(),
+    'ping': TimeoutOptions.__annotations__.keys(), 'register_get': TimeoutOptions.__annotations__.keys(),
+    'register_put': RegisterPutOptions.__annotations__.keys(),
+    'register_delete': RegisterDeleteOptions.__annotations__.keys(),
+    'register_touch': RegisterTouchOptions.__annotations__.keys(),
+    'register_add': RegisterAddOptions.__annotations__.keys(),
+    'register_list': PageOptions.__annotations__.keys(), 'register_drop': PageOptions.__annotations__.keys(),
+    'modify': ExpiryOptions.__annotations__.keys(), 'lock': LockOptions.__annotations__.keys(),
 }
 _KINDS: dict[str, type | tuple[type, ...]] = {
-    **dict.fromkeys(['n', 'limit', 'timeout_ms'], int),
+    **dict.fromkeys(['n', 'limit', 'timeout_ms', 'if_match', 'after_version', 'min', 'max', 'wait_ms'], int),
     **dict.fromkeys(['r', 'pr', 'w', 'pw', 'dw'], (int, str)),
     'context': bytes, 'request_id': (bytes, UUID), 'ttl_ms': (int, timedelta), 'ttl': timedelta,
+    'holder': str,
 }  # all others are bool
 _FOR_THE_READ = ReadOptions.__annotations__.keys() - {'explain'}
 

@@ -15,6 +15,7 @@ from ._system import Sockets, new_poller, now
 
 _WORKERS_MAX = 128
 _TICK_MS = TICK_S * 1000
+_GETS = 'get', 'register_get'
 
 
 class _Worker:
@@ -32,7 +33,7 @@ class _Worker:
 
     def run(self, request: Request, pool: 'Pool') -> None:
         engine, sockets, time = self._engine, self._sockets, now()
-        if request.method == 'get' and (shortcut := engine.shortcut(request, time)):
+        if request.method in _GETS and (shortcut := engine.shortcut(request, time)):
             link, message = shortcut
             engine.end_shortcut(request, link, sockets.exchange(link, message, self._poller, _TICK_MS), now())
             if request.done and not engine.finished:

@@ -13,6 +13,7 @@ from ._types import Answer, Data, Entry, Page, Read, Written
 _ATTEMPTS_MAX = 8
 _REFUSALS_MAX = 3
 _PAUSE_S = 0.01  # before the second attempt; doubles
+_GRACE_S = 0.5  # after the deadline, for the node's own answer
 
 _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
 # Another node may not have these troubles. Not `overloaded`: overload must not create load.
@@ -21,7 +22,8 @@ _CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_metho
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
 T = TypeVar('T')
-Call = tuple[str, tuple[bytes | None, ...], Options]  # method, parameters, options
+Name = tuple[bytes, bytes]  # bucket and key
+Call = tuple[str, tuple[bytes | int | None, ...], Options]  # method, parameters, options
 # Yields calls, and gets the answer or the final error of each. None waits until a node is ready.
 Plan = Generator[Call | None, Answer, T]
 
@@ -34,6 +36,7 @@ class Request:
     outcome: Any = None  # the result, or a ShoalError
     waiter: Any = None  # belongs to the driver
     node: Node | None = None  # that was asked last
+    changes: Name | None = None  # the register, if this is a write of one
     # About the present call:
     writes = False
     attempts = 0
@@ -53,6 +56,7 @@ class Request:
         if 'context' in options:  # nodes refuse a context of no bytes
             options['context'] = to_bytes('context', options['context'], 0, 1 << 19) or None
         self.method, self.submitted, self.deadline = method, now, now + timeout_ms / 1000
+        self.ends_at = self.deadline + _GRACE_S
         self.may_apply = self._retry = bool(options.get('retry'))
         self.refusals: dict[Node, ShoalError] = {}
         self._cluster, self._options = cluster, options
@@ -144,7 +148,7 @@ class Request:
             return next(reversed(self.refusals.values()))
         return None
 
-    def read(self, answer: Answer) -> Read:
+    def read(self, answer: Answer) -> object:
         context, explain = answer['context'] or b'', answer.get('explain')
         if self._options.get('head'):
             return Read([], context, sizes=list(answer['sizes']), explain=explain)
@@ -163,7 +167,7 @@ class Request:
         self._key = to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
         return self._key
 
-    def _get(self, call: Call) -> Plan[Read]:
+    def _get(self, call: Call) -> Plan[object]:
         return self.read((yield call))
 
     def _put(self, key: tuple[bytes, bytes], value: bytes) -> Plan[Written]:
@@ -205,8 +209,10 @@ class Request:
 
     def _page(self, bucket: bytes | None) -> Plan[Page]:
         answer = yield 'list', (bucket,), self._options
-        return [Entry(each['bucket'], each['key'], [v['value'] for v in each.get('values', ())])
-                for each in answer['entries']], answer['cursor']
+        return [self._entry(each) for each in answer['entries']], answer['cursor']
+
+    def _entry(self, entry: Answer) -> object:
+        return Entry(entry['bucket'], entry['key'], [v['value'] for v in entry.get('values', ())])
 
     def _ping(self) -> Plan[bool]:
         yield 'ping', (), self._options

@@ -7,11 +7,13 @@ from typing import Any, Self, Unpack, cast
 from ._base import BaseClient
 from ._bucket import Bucket, Codec
 from ._cluster import Cluster
+from ._lock import Lock
 from ._pool import Pool
+from ._registers import Registers
 from ._request import Request
 from ._system import new_request_id
-from ._types import (BucketOptions, Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions,
-                     Read, UpdateOptions, Written)
+from ._types import (BucketOptions, Data, DeleteOptions, Entry, GetOptions, ListOptions, LockOptions,
+                     PutOptions, Read, UpdateOptions, Written)
 from ._update import Update
 
 
@@ -62,6 +64,16 @@ class Client(BaseClient):
     def ping(self, *, timeout_ms: int | None = None) -> bool:
         """Returns True if a node of the cluster answers, and raises otherwise."""
         return cast(bool, self._run(self._request('ping', {'timeout_ms': timeout_ms}).ping()))
+
+    @property
+    def registers(self) -> Registers:
+        """Keys with one value and a version, for conditional writes and exact counters."""
+        return Registers(self)
+
+    def lock(self, bucket: Data, key: Data, *, on_lost: Callable[[Lock], object] | None = None,
+             **options: Unpack[LockOptions]) -> Lock:
+        """For `with`, which waits for the lock, renews it, and releases it."""
+        return Lock(self, bucket, key, on_lost, options)
 
     def bucket(self, name: Data, *, codec: Codec | None = None,
                **defaults: Unpack[BucketOptions]) -> Bucket:

@@ -59,6 +59,48 @@ class BucketOptions(UpdateOptions, total=False):
     overwrite: bool | None
 
 
+class TimeoutOptions(TypedDict, total=False):
+    timeout_ms: int | None
+
+
+class ExpiryOptions(TimeoutOptions, total=False):
+    ttl_ms: int | timedelta | None
+    ttl: timedelta | None
+
+
+class ConditionOptions(RepeatOptions, total=False):
+    if_exists: bool | None
+    if_match: int | None
+
+
+class RegisterDeleteOptions(TimeoutOptions, ConditionOptions, total=False):
+    pass
+
+
+class RegisterTouchOptions(ExpiryOptions, ConditionOptions, total=False):
+    pass
+
+
+class RegisterPutOptions(RegisterTouchOptions, total=False):
+    if_absent: bool | None
+    after_version: int | None
+
+
+class RegisterAddOptions(RegisterTouchOptions, total=False):
+    if_absent: bool | None
+    min: int | None
+    max: int | None
+
+
+class PageOptions(TimeoutOptions, total=False):
+    limit: int | None
+
+
+class LockOptions(ExpiryOptions, total=False):
+    wait_ms: int | None
+    holder: str | None
+
+
 class ListOptions(TypedDict, total=False):
     r: Quorum | None
     limit: int | None
@@ -74,7 +116,7 @@ class Entry:
     values: list[bytes]
 
 
-Page = tuple[list[Entry], bytes | None]  # with the cursor of the next one
+Page = tuple[list[object], bytes | None]  # entries, and the cursor of the next page
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +143,36 @@ class Written:
     # With `return_body`.
     values: list[bytes] | None = field(default=None, kw_only=True, repr=False)
     explain: Explanation | None = field(default=None, kw_only=True, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Register:
+    """An absent register has the value None and the version 0."""
+    value: bytes | None
+    version: int
+    expires_ms: int | None = None  # Unix time; only from a get or a listing
+
+
+@dataclass(frozen=True, slots=True)
+class RegisterEntry:
+    """A listed register. It has only `bucket` and `key`, unless values were asked for."""
+    bucket: bytes
+    key: bytes
+    value: bytes | None = None
+    version: int | None = None
+    expires_ms: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Versioned:
+    """Each write of a register gets a higher version than all earlier ones."""
+    version: int
+
+
+@dataclass(frozen=True, slots=True)
+class Sum:
+    value: int
+    version: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,154 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rules of a lock, from its acquisition to its release, shared by both clients."""
+import contextlib
+import math
+import os
+import socket
+from collections.abc import Callable
+
+from ._cluster import log
+from ._errors import Conflict, ShoalError, error_of
+from ._options import Options
+from ._registers import RegisterCalls
+from ._request import Name, Request
+from ._router import TICK_S
+from ._steps import Returned, Steps, pauses
+from ._system import now
+
+_RENEW_AFTER, _LOST_AFTER = 1 / 3, 0.9  # of the ttl, from when the last put or touch was sent
+_UNDO_S = 0.25
+
+
+class Lease:
+    """The renewal and the holder share it without a lock."""
+
+    def __init__(self, calls: RegisterCalls, name: Name, options: Options) -> None:
+        self.pid = os.getpid()
+        # Unique, so that a get tells whether the lock is still this lease's.
+        self.holder = f'{options.get("holder", f"{socket.gethostname()} {self.pid}")} {os.urandom(8).hex()}'
+        self.token = 0
+        self.ended = False
+        self._calls, self._name, self._options = calls, name, options
+        self._ttl = options['ttl_ms'] / 1000
+        self._version = 0
+        self._sent = -math.inf
+        self._loss = ''  # its reason
+
+    def lost(self) -> bool:
+        """Once true it stays true, whatever a late renewal achieves."""
+        if self.token and not (self._loss or self.ended) and now() >= self._sent + _LOST_AFTER * self._ttl:
+            self._loss = 'it was not renewed in time'
+        return bool(self._loss)
+
+    def acquire(self) -> Steps[None]:
+        limit, waits = now() + self._options.get('wait_ms', math.inf) / 1000, pauses()
+        while True:
+            try:
+                return (yield from self._try())
+            except Conflict:
+                if now() >= limit:
+                    raise
+            yield max(min(next(waits), limit - now()), 0)
+
+    def renew(self, on_lost: Callable[[], object]) -> Steps[None]:
+        """Until the release or the loss. With gevent, a forked process inherits it."""
+        waits = pauses()
+        while self.pid == os.getpid() and not self.ended and not self.lost():
+            if (wait := self._sent + _RENEW_AFTER * self._ttl - now()) > 0:
+                # No longer than a tick, because a sleep stands still while the machine is suspended.
+                yield min(wait, TICK_S)
+                continue
+            try:
+                yield from self._touch(self._sent + _LOST_AFTER * self._ttl)
+                waits = pauses()
+            except ShoalError as error:
+                if not self.ended and error.code in ('conflict', 'closed'):
+                    self._lose(error)
+                else:
+                    yield max(min(next(waits), self._sent + _LOST_AFTER * self._ttl - now()), 0)
+        if self._loss and self.pid == os.getpid() and not self.ended:
+            log.warning('%s', self._lost_error().message)
+            try:
+                yield Returned(on_lost())
+            except Exception:
+                log.exception('on_lost failed')
+
+    def end(self) -> None:
+        """The holder's work is over: no more renewals, and from now on no expiry is a loss."""
+        self.lost()
+        self.ended = True
+
+    def release(self) -> Steps[None]:
+        """The lock of a forked process is its parent's."""
+        if self.pid != os.getpid():
+            return
+        if self._loss:
+            yield from self._undo()
+            raise self._lost_error()
+        try:
+            yield from self._write('register_delete', {}, math.inf)
+        except Conflict as conflict:
+            self._lose(conflict)
+            raise self._lost_error() from None
+
+    def _try(self) -> Steps[None]:
+        options = {'if_absent': True, 'ttl_ms': self._options['ttl_ms']}
+        put = self._calls.put(*self._name, self.holder, options | self._timeout(math.inf))
+        try:
+            self._version = token = (yield put).version
+            self._sent = put.submitted
+            if now() > self._sent + _RENEW_AFTER * self._ttl:  # a failover has taken much of the ttl
+                yield from self._touch(math.inf)
+        except (Conflict, GeneratorExit):
+            raise
+        except BaseException:
+            if put.may_apply:
+                yield from self._undo()
+            raise
+        self.token = token
+
+    def _touch(self, until: float) -> Steps[None]:
+        self._sent = yield from self._write('register_touch', {'ttl_ms': self._options['ttl_ms']}, until)
+
+    def _write(self, method: str, options: Options, until: float) -> Steps[float]:
+        """Returns when the write was sent. Raises Conflict if the lock is no longer this lease's."""
+        while True:
+            condition = {'if_match': self._version, **self._timeout(until)}
+            write = self._calls.write(method, *self._name, options | condition)
+            try:
+                self._version = (yield _ending(write, until)).version
+                return write.submitted
+            except Conflict:
+                # A renewal whose answer has not come, or never will, may have raised the version.
+                if not (yield from self._is_ours(until)):
+                    raise
+
+    def _is_ours(self, until: float) -> Steps[bool]:
+        seen = yield _ending(self._calls.get(*self._name, self._timeout(until)), until)
+        if seen.value != self.holder.encode():
+            return False
+        self._version = seen.version
+        return True
+
+    def _undo(self) -> Steps[None]:
+        """Briefly tries to free a lock that may be ours, so that others need not wait for its expiry."""
+        until = now() + _UNDO_S
+        with contextlib.suppress(ShoalError):
+            if (yield from self._is_ours(until)):
+                yield from self._write('register_delete', {}, until)
+
+    def _timeout(self, until: float) -> Options:
+        return {'timeout_ms': math.ceil(max(min(self._options['timeout_ms'], (until - now()) * 1000), 1))}
+
+    def _lose(self, error: ShoalError) -> None:
+        taken = 'it has expired, or somebody has changed it'
+        self._loss = self._loss or (taken if isinstance(error, Conflict) else error.message)
+
+    def _lost_error(self) -> ShoalError:
+        bucket, key = (part.decode(errors='replace') for part in self._name)
+        return error_of('lock_lost', f'the lock {key!r} in {bucket!r} is lost: {self._loss}')
+
+
+def _ending(request: Request, until: float) -> Request:
+    request.ends_at = min(request.ends_at, until)
+    return request

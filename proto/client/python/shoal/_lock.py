@@ -1,0 +1,152 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The locks of both clients. A thread or a task renews each one while it is held."""
+import _thread
+import asyncio
+import contextlib
+import sys
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Self
+
+from ._base import BaseClient
+from ._cluster import log
+from ._errors import ShoalError, error_of
+from ._lease import Lease
+from ._options import check_options, to_bytes
+from ._registers import Given, RegisterCalls
+from ._steps import Steps, follow, follow_async
+from ._types import Data
+
+if TYPE_CHECKING:
+    from ._async import AsyncClient
+    from ._sync import Client
+
+_TTL_MS, _TTL_MIN_MS = 10_000, 100
+
+
+class _BaseLock:
+    def __init__(self, client: BaseClient, bucket: Data, key: Data, on_lost: Callable[[Any], object] | None,
+                 options: Given) -> None:
+        self._name = to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
+        self._options = {'ttl_ms': _TTL_MS, 'timeout_ms': client._timeout_ms} | check_options('lock', options)
+        if self._options['ttl_ms'] < _TTL_MIN_MS:
+            raise error_of('bad_request', f'the ttl of a lock must be at least {_TTL_MIN_MS} ms')
+        if self._options.get('wait_ms', 0) < 0:
+            raise error_of('bad_request', 'wait_ms must not be negative')
+        if not 1 <= self._options['timeout_ms'] <= 60000:
+            raise error_of('bad_request', 'timeout_ms must be 1 to 60000')
+        self._calls, self._on_lost = RegisterCalls(client), on_lost
+        self._in_use: dict[str, Lease] = {}  # so that setdefault picks one winner
+        self._latest: Lease | None = None
+
+    @property
+    def token(self) -> int:
+        """The fencing token. It is higher than that of every earlier holder."""
+        return self._lease().token
+
+    @property
+    def holder(self) -> str:
+        """The value of the register."""
+        return self._lease().holder
+
+    @property
+    def lost(self) -> bool:
+        """Whether another holder may have the lock, although this one has not released it."""
+        return self._lease().lost()
+
+    def _lease(self) -> Lease:
+        if not self._latest:
+            raise RuntimeError('this lock has not been acquired')
+        return self._latest
+
+    def _acquire(self) -> Steps[Lease]:
+        lease = Lease(self._calls, self._name, self._options)
+        if self._in_use.setdefault('lease', lease) is not lease:
+            raise RuntimeError('this lock object is in use; call lock() for each holder')
+        try:
+            yield from lease.acquire()
+        except BaseException:
+            self._in_use.clear()
+            raise
+        self._latest = lease
+        return lease
+
+    def _renew(self, lease: Lease) -> Steps[None]:
+        return lease.renew(lambda: self._on_lost and self._on_lost(self))
+
+    def _release(self, stop_renewal: Callable[[], object], failed: bool = False) -> Steps[None]:
+        """After a block that has `failed`, its own exception matters more than that of the release."""
+        lease = self._lease()
+        if lease.ended:
+            return
+        try:
+            lease.end()
+            stop_renewal()
+            yield from lease.release()
+        except ShoalError as error:
+            if not failed:
+                raise
+            log.warning('the release of a lock failed: %s', error)
+        finally:
+            self._in_use.clear()
+
+
+class Lock(_BaseLock):
+    """Made by Client.lock. It serves one holder at a time, and is not reentrant."""
+
+    def __init__(self, client: 'Client', *arguments: Any) -> None:
+        super().__init__(client, *arguments)
+        self._run = client._run
+
+    def acquire(self) -> Self:
+        """Waits for the lock. Raises Conflict when `wait_ms` is over."""
+        self._start_renewal(follow(self._acquire(), self._run))
+        return self
+
+    def release(self) -> None:
+        """Raises LockLost if the lock was lost before. A second call does nothing."""
+        follow(self._release(self._stop_renewal), self._run)
+
+    def __enter__(self) -> Self:
+        return self.acquire()
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        follow(self._release(self._stop_renewal, failed=kind is not None), self._run)
+
+    def _start_renewal(self, lease: Lease) -> None:
+        """Such a thread delays no exit. Where none can start, the lock lasts for one ttl."""
+        self._wake = wake = _thread.allocate_lock()  # looked up now, as gevent may have replaced it
+        wake.acquire()
+        with contextlib.suppress(RuntimeError):
+            if not sys.is_finalizing():
+                _thread.start_new_thread(
+                    follow, (self._renew(lease), self._run, lambda seconds: wake.acquire(True, seconds)))
+
+    def _stop_renewal(self) -> None:
+        with contextlib.suppress(RuntimeError):  # on_lost and the holder may release at the same time
+            self._wake.release()
+
+
+class AsyncLock(_BaseLock):
+    """Made by AsyncClient.lock. Has the methods of Lock, for asyncio."""
+
+    def __init__(self, client: 'AsyncClient', *arguments: Any) -> None:
+        super().__init__(client, *arguments)
+        self._run = client._run
+
+    async def acquire(self) -> Self:
+        lease = await follow_async(self._acquire(), self._run)
+        self._renewal = asyncio.create_task(follow_async(self._renew(lease), self._run), name='shoal lock')
+        return self
+
+    async def release(self) -> None:
+        await follow_async(self._release(self._stop_renewal), self._run)
+
+    async def __aenter__(self) -> Self:
+        return await self.acquire()
+
+    async def __aexit__(self, kind: object, *_: object) -> None:
+        await follow_async(self._release(self._stop_renewal, failed=kind is not None), self._run)
+
+    def _stop_renewal(self) -> None:
+        if not self.lost:  # otherwise it ends by itself, and may be in on_lost
+            self._renewal.cancel()

@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`registers` of a bucket handle, with its default expiry and timeout, and with decoded values."""
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
+
+from ._options import KNOWN, Options, check_options
+from ._registers import AsyncRegisters, Given, Registers
+from ._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
+                     RegisterEntry, RegisterPutOptions, RegisterTouchOptions, Sum, TimeoutOptions, Versioned)
+
+if TYPE_CHECKING:
+    from ._bucket import Codec
+
+R = TypeVar('R', Registers, AsyncRegisters)
+
+
+class DecodedRegister(Register):
+    value: Any
+
+
+class DecodedRegisterEntry(RegisterEntry):
+    value: Any
+
+
+class _Handle(Generic[R]):
+    def __init__(self, registers: R, name: bytes, codec: 'Codec | None', defaults: Options) -> None:
+        self._registers: R = registers
+        self._name, self._codec, self._defaults = name, codec, defaults
+
+    def _options(self, method: str, given: Given) -> Options:
+        defaults = {name: value for name, value in self._defaults.items() if name in KNOWN[method]}
+        return defaults | check_options(method, given)
+
+    def _encode(self, value: Any) -> Data:
+        return self._codec.dumps(value) if self._codec else cast(Data, value)
+
+    def _changed(self, value: Any) -> Data | None:
+        return None if value is None else self._encode(value)
+
+    def _decode(self, value: bytes | None) -> Any:
+        return self._codec.loads(value) if self._codec and value is not None else value
+
+    def _register(self, seen: Register) -> DecodedRegister:
+        return DecodedRegister(self._decode(seen.value), seen.version, seen.expires_ms)
+
+    def _entry(self, entry: RegisterEntry) -> DecodedRegisterEntry:
+        return DecodedRegisterEntry(entry.bucket, entry.key, self._decode(entry.value), entry.version,
+                                    entry.expires_ms)
+
+
+class BucketRegisters(_Handle[Registers]):
+    """Has the methods of Registers, without their first argument."""
+
+    def get(self, key: Data, **options: Unpack[TimeoutOptions]) -> DecodedRegister:
+        return self._register(self._registers.get(self._name, key, **self._options('register_get', options)))
+
+    def put(self, key: Data, value: Any, **options: Unpack[RegisterPutOptions]) -> Versioned:
+        return self._registers.put(self._name, key, self._encode(value),
+                                   **self._options('register_put', options))
+
+    def delete(self, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
+        return self._registers.delete(self._name, key, **self._options('register_delete', options))
+
+    def touch(self, key: Data, **options: Unpack[RegisterTouchOptions]) -> Versioned:
+        return self._registers.touch(self._name, key, **self._options('register_touch', options))
+
+    def add(self, key: Data, amount: int = 1, **options: Unpack[RegisterAddOptions]) -> Sum:
+        return self._registers.add(self._name, key, amount, **self._options('register_add', options))
+
+    def modify(self, key: Data, change: Callable[[Any], Any],
+               **options: Unpack[ExpiryOptions]) -> DecodedRegister:
+        return self._register(self._registers.modify(
+            self._name, key, lambda value: self._changed(change(self._decode(value))),
+            **self._options('modify', options)))
+
+    def list(self, *, prefix: Data = b'', values: bool = False,
+             **options: Unpack[PageOptions]) -> Iterator[DecodedRegisterEntry]:
+        return map(self._entry, self._registers.list(self._name, prefix=prefix, values=values,
+                                                     **self._options('register_list', options)))
+
+    def drop(self, *, prefix: Data | None = None, **options: Unpack[PageOptions]) -> int:
+        return self._registers.drop(self._name, prefix=prefix, **self._options('register_drop', options))
+
+
+class AsyncBucketRegisters(_Handle[AsyncRegisters]):
+    """Has the methods of AsyncRegisters, without their first argument."""
+
+    async def get(self, key: Data, **options: Unpack[TimeoutOptions]) -> DecodedRegister:
+        return self._register(
+            await self._registers.get(self._name, key, **self._options('register_get', options)))
+
+    async def put(self, key: Data, value: Any, **options: Unpack[RegisterPutOptions]) -> Versioned:
+        return await self._registers.put(self._name, key, self._encode(value),
+                                         **self._options('register_put', options))
+
+    async def delete(self, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
+        return await self._registers.delete(self._name, key, **self._options('register_delete', options))
+
+    async def touch(self, key: Data, **options: Unpack[RegisterTouchOptions]) -> Versioned:
+        return await self._registers.touch(self._name, key, **self._options('register_touch', options))
+
+    async def add(self, key: Data, amount: int = 1, **options: Unpack[RegisterAddOptions]) -> Sum:
+        return await self._registers.add(self._name, key, amount, **self._options('register_add', options))
+
+    async def modify(self, key: Data, change: Callable[[Any], Any],
+                     **options: Unpack[ExpiryOptions]) -> DecodedRegister:
+        async def encoded(value: bytes | None) -> Data | None:
+            changed = change(self._decode(value))
+            return self._changed(await changed if isinstance(changed, Awaitable) else changed)
+
+        return self._register(
+            await self._registers.modify(self._name, key, encoded, **self._options('modify', options)))
+
+    async def list(self, *, prefix: Data = b'', values: bool = False,
+                   **options: Unpack[PageOptions]) -> AsyncIterator[DecodedRegisterEntry]:
+        async for entry in self._registers.list(self._name, prefix=prefix, values=values,
+                                                **self._options('register_list', options)):
+            yield self._entry(entry)
+
+    async def drop(self, *, prefix: Data | None = None, **options: Unpack[PageOptions]) -> int:
+        return await self._registers.drop(self._name, prefix=prefix,
+                                          **self._options('register_drop', options))

@@ -1,0 +1,129 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A request for registers, and how the rules for repeating it differ. It does no I/O."""
+import math
+from typing import Self
+
+from ._callers import Caller
+from ._cluster import Node
+from ._errors import ShoalError, error_of
+from ._link import Link
+from ._options import to_bytes
+from ._request import Call, Plan, Request
+from ._types import Answer, Data, Page, Register, RegisterEntry, Sum, Versioned
+
+_FINAL = 'refused', 'unknown_method'  # until all members are upgraded
+
+
+class RegisterRequest(Request):
+    writes = True  # a get also goes to the first owner, which proposes
+    _caller: Caller | None = None
+    _time_doubted = False
+    _fresh_id = b''  # has the time of submission, and a name for a new caller; empty if the user gave an id
+
+    def write(self, bucket: Data, key: Data, params: tuple[bytes | int, ...], fresh_id: bytes) -> Self:
+        self.changes = self._set_key(bucket, key)
+        if 'request_id' not in self._options:
+            if self._retry:
+                raise error_of('bad_request', 'retry needs a request_id')
+            self._fresh_id = fresh_id
+        self.plan = self._change((self.method, (*self.changes, *params), self._options))
+        return self
+
+    def get(self, bucket: Data, key: Data) -> Self:
+        self.call = self.method, self._set_key(bucket, key), self._options
+        self.plan = self._get(self.call)
+        return self
+
+    def drop(self, bucket: Data, prefix: Data | None, cursor: bytes) -> Self:
+        """An empty prefix is refused, because an unset variable must not drop all keys."""
+        self._options.update(registers=True, cursor=cursor)
+        if prefix is not None:
+            self._options['prefix'] = to_bytes('prefix', prefix, 1, 1024)
+        self.plan = self._drop(to_bytes('bucket', bucket, 1, 255))
+        return self
+
+    def owners(self) -> list[str]:
+        if self._owners is None and self._key and (layout := self._cluster.layout):
+            bucket, key = self._key
+            self._owners = layout.owners(b'', bytes([len(bucket)]) + bucket + key)
+        return super().owners()
+
+    def begin(self, call: Call | None) -> None:
+        self.call = call
+
+    def attempt(self, link: Link, now: float) -> tuple[str, tuple[object, ...]]:
+        assert self.call
+        self.node = link.node
+        method, params, options = self.call
+        if self._fresh_id and 'request_id' not in options:
+            options['request_id'] = self._next_id(now)
+        options = {**options, 'timeout_ms': math.ceil((self.deadline - now) * 1000)}
+        if self.changes or method == 'drop':
+            self._retry, self.may_apply = self.may_apply, True
+            if times := link.time_options(self.submitted, self.deadline, 0):
+                options['deadline_ms'] = times['deadline_ms']
+            if self.changes:
+                options['retry'] = self._retry
+        return method, (*params, options)
+
+    def refused(self, error: ShoalError) -> None:
+        super().refused(error)
+        if error.code == 'conflict':  # the outcome of all attempts
+            self.may_apply = False
+
+    def repeats(self, node: Node, error: ShoalError, now: float) -> bool:
+        callers, caller = self._cluster.callers, self._caller
+        if isinstance(after_ms := error.details.get('after_ms'), int):
+            callers.note_stale(after_ms, now)
+        elif (error.code == 'bad_request' and caller and caller.is_ahead_of(self._wall_ms(now))
+              and not self._time_doubted):
+            # The offset may have come from a node whose clock is far ahead.
+            callers.forget_offset()
+            self._caller, self._time_doubted = None, True
+        else:
+            return error.code not in _FINAL and super().repeats(node, error, now)
+        # A write that may have been applied must not get a new id.
+        if self.may_apply or not self._fresh_id:
+            return False
+        del self._options['request_id']
+        self.failure, self.attempts = None, 0
+        return True
+
+    def read(self, answer: Answer) -> Register:
+        return Register(answer['value'], answer['version'], answer.get('expires_ms'))
+
+    def finish(self, outcome: object) -> None:
+        super().finish(outcome)
+        caller, self._caller = self._caller, None
+        if caller:
+            self._cluster.callers.give_back(caller)
+
+    def _wall_ms(self, now: float) -> float:
+        return int.from_bytes(self._fresh_id[:6], 'big') + (now - self.submitted) * 1000
+
+    def _next_id(self, now: float) -> bytes:
+        callers = self._cluster.callers
+        time_ms = callers.time_ms(self._wall_ms(now), now)
+        # A request that has given up a caller needs another name.
+        name = self._fresh_id[6:14] if self._time_doubted else self._fresh_id[8:]
+        self._caller = self._caller or callers.take(time_ms, name)
+        return self._caller.next_id(time_ms)
+
+    def _change(self, call: Call) -> Plan[Sum | Versioned]:
+        answer = yield call
+        if self.method == 'register_add':
+            return Sum(answer['value'], answer['version'])
+        return Versioned(answer['version'])
+
+    def _entry(self, entry: Answer) -> RegisterEntry:
+        held = entry['values'][0] if entry.get('values') else {}
+        return RegisterEntry(entry['bucket'], entry['key'], held.get('value'), held.get('version'),
+                             held.get('expires_ms'))
+
+    def _page(self, bucket: bytes | None) -> Plan[Page]:
+        self._options['registers'] = True
+        return super()._page(bucket)
+
+    def _drop(self, bucket: bytes) -> Plan[tuple[int, bytes | None]]:
+        answer = yield 'drop', (bucket,), self._options
+        return answer['dropped'], answer['cursor']

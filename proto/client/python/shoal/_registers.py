@@ -1,0 +1,176 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`db.registers` of both clients."""
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from typing import TYPE_CHECKING, Unpack, cast
+
+from ._base import BaseClient
+from ._errors import Conflict, ShoalError, error_of
+from ._options import check_options, to_bytes
+from ._request import Request
+from ._steps import Returned, Steps, follow, follow_async, pauses
+from ._system import new_request_id, now
+from ._types import (Data, ExpiryOptions, PageOptions, Register, RegisterAddOptions, RegisterDeleteOptions,
+                     RegisterEntry, RegisterPutOptions, RegisterTouchOptions, Sum, TimeoutOptions, Versioned)
+
+if TYPE_CHECKING:
+    from ._async import AsyncClient
+    from ._sync import Client
+
+Given = Mapping[str, object]
+
+# `modify` begins no further round in this last part of its time, because a put that times out
+# leaves its outcome unknown.
+_RESERVE = 0.1
+
+
+class RegisterCalls:
+    """Makes the requests and steps that a client then runs."""
+
+    def __init__(self, client: BaseClient) -> None:
+        self._request = client._register_request
+
+    def get(self, bucket: Data, key: Data, options: Given) -> Request:
+        return self._request('register_get', options).get(bucket, key)
+
+    def write(self, method: str, bucket: Data, key: Data, options: Given, *params: bytes | int) -> Request:
+        return self._request(method, options).write(bucket, key, params, new_request_id())
+
+    def put(self, bucket: Data, key: Data, value: Data, options: Given) -> Request:
+        return self.write('register_put', bucket, key, options, to_bytes('value', value, 0, 8 << 20))
+
+    def add(self, bucket: Data, key: Data, amount: int, options: Given) -> Request:
+        if not isinstance(amount, int):
+            raise TypeError(f'amount must be int, not {type(amount).__name__}')
+        if not -1 << 63 <= amount < 1 << 63:
+            raise error_of('bad_request', 'amount must fit into 64 bits with a sign')
+        return self.write('register_add', bucket, key, options, int(amount))
+
+    def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes, options: Given) -> Request:
+        return self._request('register_list', options).page(bucket, prefix, values, cursor)
+
+    def drop(self, bucket: Data, prefix: Data | None, options: Given) -> Steps[int]:
+        total, cursor = 0, b''
+        while cursor is not None:
+            try:
+                dropped, cursor = yield self._request('register_drop', options).drop(bucket, prefix, cursor)
+            except ShoalError as error:
+                error.may_apply |= bool(cursor)
+                raise
+            total += dropped
+        return total
+
+    def modify(self, bucket: Data, key: Data, change: Callable[[bytes | None], object],
+               given: Given) -> Steps[Register]:
+        options = check_options('modify', given)
+        get = self.get(bucket, key, {'timeout_ms': options.get('timeout_ms')})
+        deadline, timeout = get.deadline, get.timeout()
+        last_round = deadline - _RESERVE * (deadline - get.submitted)
+
+        def time_left() -> Given:
+            if (left := deadline - now()) <= 0:
+                raise timeout
+            return {'timeout_ms': math.ceil(left * 1000)}
+
+        waits = pauses()
+        while True:
+            seen = yield get
+            value = yield Returned(change(seen.value))
+            if value is None and not seen.version:
+                return Register(None, 0)
+            write = {'if_match': seen.version, **time_left()}
+            try:
+                if value is None:
+                    return Register(None, (yield self.write('register_delete', bucket, key, write)).version)
+                value = to_bytes('value', value, 0, 8 << 20)
+                return Register(value, (yield self.put(bucket, key, value, options | write)).version)
+            except Conflict as conflict:
+                if now() >= last_round:
+                    raise error_of('timeout', 'other clients changed the register in every round, '
+                                              'until the time was over') from conflict
+            yield max(min(next(waits), last_round - now()), 0)
+            get = self.get(bucket, key, time_left())
+
+
+class Registers:
+    """Keys with one value and a version. All calls but `list` and `drop` are linearizable. A write
+    takes one of the conditions `if_absent`, `if_exists` and `if_match`, and raises Conflict if it
+    does not hold."""
+
+    def __init__(self, client: 'Client') -> None:
+        self._calls, self._run = RegisterCalls(client), client._run
+
+    def get(self, bucket: Data, key: Data, **options: Unpack[TimeoutOptions]) -> Register:
+        return cast(Register, self._run(self._calls.get(bucket, key, options)))
+
+    def put(self, bucket: Data, key: Data, value: Data, **options: Unpack[RegisterPutOptions]) -> Versioned:
+        return cast(Versioned, self._run(self._calls.put(bucket, key, value, options)))
+
+    def delete(self, bucket: Data, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
+        return cast(Versioned, self._run(self._calls.write('register_delete', bucket, key, options)))
+
+    def touch(self, bucket: Data, key: Data, **options: Unpack[RegisterTouchOptions]) -> Versioned:
+        """Changes only the expiry; `ttl_ms=0` removes it. An absent register is a Conflict."""
+        return cast(Versioned, self._run(self._calls.write('register_touch', bucket, key, options)))
+
+    def add(self, bucket: Data, key: Data, amount: int = 1, **options: Unpack[RegisterAddOptions]) -> Sum:
+        """A sum past `min` or `max` is a Conflict. The expiry counts only if this creates the register."""
+        return cast(Sum, self._run(self._calls.add(bucket, key, amount, options)))
+
+    def modify(self, bucket: Data, key: Data, change: Callable[[bytes | None], Data | None],
+               **options: Unpack[ExpiryOptions]) -> Register:
+        """Replaces the value with change(value); None stands for an absent register. `change` may run
+        several times, and one of its results is stored. The timeout covers all rounds."""
+        return follow(self._calls.modify(bucket, key, change, options), self._run)
+
+    def list(self, bucket: Data | None = None, *, prefix: Data = b'', values: bool = False,
+             **options: Unpack[PageOptions]) -> Iterator[RegisterEntry]:
+        """Yields the registers of a bucket, or of all buckets, unsorted. It fetches a page at a time."""
+        cursor: bytes | None = b''
+        while cursor is not None:
+            entries, cursor = self._run(self._calls.page(bucket, prefix, values, cursor, options))
+            yield from entries
+
+    def drop(self, bucket: Data, *, prefix: Data | None = None, **options: Unpack[PageOptions]) -> int:
+        """Deletes the registers of a bucket. Returns their number, which is too low if a node failed."""
+        return follow(self._calls.drop(bucket, prefix, options), self._run)
+
+
+class AsyncRegisters:
+    """Has the methods of Registers, for asyncio."""
+
+    def __init__(self, client: 'AsyncClient') -> None:
+        self._calls, self._run = RegisterCalls(client), client._run
+
+    async def get(self, bucket: Data, key: Data, **options: Unpack[TimeoutOptions]) -> Register:
+        return cast(Register, await self._run(self._calls.get(bucket, key, options)))
+
+    async def put(self, bucket: Data, key: Data, value: Data,
+                  **options: Unpack[RegisterPutOptions]) -> Versioned:
+        return cast(Versioned, await self._run(self._calls.put(bucket, key, value, options)))
+
+    async def delete(self, bucket: Data, key: Data, **options: Unpack[RegisterDeleteOptions]) -> Versioned:
+        return cast(Versioned, await self._run(self._calls.write('register_delete', bucket, key, options)))
+
+    async def touch(self, bucket: Data, key: Data, **options: Unpack[RegisterTouchOptions]) -> Versioned:
+        return cast(Versioned, await self._run(self._calls.write('register_touch', bucket, key, options)))
+
+    async def add(self, bucket: Data, key: Data, amount: int = 1,
+                  **options: Unpack[RegisterAddOptions]) -> Sum:
+        return cast(Sum, await self._run(self._calls.add(bucket, key, amount, options)))
+
+    async def modify(self, bucket: Data, key: Data,
+                     change: Callable[[bytes | None], Data | None | Awaitable[Data | None]],
+                     **options: Unpack[ExpiryOptions]) -> Register:
+        return await follow_async(self._calls.modify(bucket, key, change, options), self._run)
+
+    async def list(self, bucket: Data | None = None, *, prefix: Data = b'', values: bool = False,
+                   **options: Unpack[PageOptions]) -> AsyncIterator[RegisterEntry]:
+        cursor: bytes | None = b''
+        while cursor is not None:
+            entries, cursor = await self._run(self._calls.page(bucket, prefix, values, cursor, options))
+            for entry in entries:
+                yield entry
+
+    async def drop(self, bucket: Data, *, prefix: Data | None = None, **options: Unpack[PageOptions]) -> int:
+        return await follow_async(self._calls.drop(bucket, prefix, options), self._run)

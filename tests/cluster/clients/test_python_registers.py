@@ -1,0 +1,375 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Registers and locks in the Python client, against real nodes."""
+import asyncio
+import collections
+import contextlib
+import itertools
+import json
+import pickle
+import threading
+import time
+import types
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+from unittest import mock
+
+from clients.test_python_client import shoal
+from clients.test_python_places import GEVENT, says
+from harness.client_rules import behind_proxies, fails
+from harness.cluster import SLOW_S, run, wait_until, wait_whole
+from harness.proxy import WITHHOLD
+
+PATIENT = {'timeout_ms': 30000}
+HOUR_MS = 3600 * 1000
+
+
+class Awaiting:
+    """Gives an object of the asyncio client the methods of the blocking one."""
+
+    def __init__(self, runner, target):
+        self.runner, self.target = runner, target
+
+    def __getattr__(self, name):
+        async def call(*arguments, **options):
+            result = getattr(self.target, name)(*arguments, **options)
+            return [each async for each in result] if name == 'list' else await result
+        return lambda *arguments, **options: self.runner.run(call(*arguments, **options))
+
+
+def expires_in(register, ms):
+    return abs(register.expires_ms - time.time() * 1000 - ms) < 1000 * SLOW_S
+
+
+def check_calls(registers, b):
+    assert registers.get(b, 'k') == shoal.Register(None, 0)
+    first = registers.put(b, 'k', 'one', if_absent=True, if_match=None, ttl=timedelta(hours=1)).version
+    taken = fails('Conflict', '', registers.put, b, 'k', 'two', if_absent=True)
+    assert (pickle.loads(pickle.dumps(taken)).version, taken.may_apply) == (first, False)
+    seen = registers.get(b, 'k')
+    assert (seen.value, seen.version) == (b'one', first) and expires_in(seen, HOUR_MS)
+    touched = registers.touch(b, 'k', ttl_ms=0, if_match=first).version
+    assert registers.get(b, 'k') == shoal.Register(b'one', touched) and touched > first
+    fails('Conflict', '', registers.delete, b, 'k', if_match=first)
+    assert not fails('BadRequest', '', registers.add, b, 'k').may_apply
+    assert registers.delete(b, 'k', if_exists=True).version > touched
+    assert fails('Conflict', '', registers.touch, b, 'k', ttl_ms=1).version == 0
+
+    assert [registers.add(b, 'n', amount, max=5).value for amount in (5, -7)] == [5, -2]
+    fails('Conflict', '', registers.add, b, 'n', -1, min=-2)
+    fails('BadRequest', '64 bits', registers.add, b, 'n', 1 << 63)
+    fails('TypeError', 'amount', registers.add, b, 'n', 1.5)
+    fails('TypeError', "'w'", registers.put, b, 'k', 'v', w=1)
+    fails('BadRequest', '', registers.put, b, 'k', 'v', if_absent=True, if_exists=True)
+    own = {'request_id': shoal._system.new_request_id()}
+    assert registers.add(b, 'n', **own) == registers.add(b, 'n', retry=True, **own)
+
+    done = registers.modify(b, 'm', lambda old: old or '', ttl_ms=HOUR_MS)
+    assert done.value == b'' and expires_in(registers.get(b, 'm'), HOUR_MS)
+    assert registers.modify(b, 'm', lambda old: None).version > done.version
+    assert registers.modify(b, 'm', lambda old: old) == shoal.Register(None, 0)
+    fails('ZeroDivisionError', '', registers.modify, b, 'm', lambda old: 1 / 0)
+
+
+def check_handle(registers):
+    registers.put('ann', {'age': 1})
+    assert registers.modify('ann', lambda old: {'age': old['age'] + 1}).value == {'age': 2}
+    registers.put('bob', None, ttl_ms=0)
+    assert registers.add('count').value == registers.get('count').value == 1
+    assert expires_in(registers.get('ann'), HOUR_MS) and not registers.get('bob').expires_ms
+    registers.touch('bob')
+    assert expires_in(registers.get('bob'), HOUR_MS)
+    registers.delete('bob')
+    assert sorted(each.key for each in registers.list(limit=1)) == [b'ann', b'count']
+    entry, = registers.list(prefix='a', values=True)
+    assert (entry.value, entry.version) == ({'age': 2}, registers.get('ann').version)
+    fails('BadRequest', 'prefix', registers.drop, prefix='')
+    assert registers.drop(prefix='c') == 1 and registers.add('count').value == 1
+    assert registers.drop(limit=1) == 2 and not list(registers.list())
+
+
+def test_both_clients_have_all_calls(cluster):
+    node, = cluster.start('a')
+    defaults = {'codec': json, 'ttl': timedelta(hours=1), 'w': 1, 'overwrite': True}
+    with shoal.Client(node.address, **PATIENT) as db, asyncio.Runner() as runner:
+        other = shoal.AsyncClient(node.address, **PATIENT)
+        db.put('users', 'ann', 'a plain key')
+        check_calls(db.registers, 'blocking')
+        check_calls(Awaiting(runner, other.registers), 'asyncio')
+        check_handle(db.bucket('users', **defaults).registers)
+        check_handle(Awaiting(runner, other.bucket('users', **defaults).registers))
+        assert db.get('users', 'ann').values == [b'a plain key']
+        assert sorted(each.bucket for each in db.registers.list()) == [b'asyncio', b'blocking']
+        runner.run(other.close())
+
+        def disturbed(_):
+            return str(db.registers.add('b', 'k').value - 1)
+        fails('Timeout', '', db.registers.modify, 'b', 'k', disturbed, timeout_ms=200)
+
+
+def test_writes_use_few_callers_the_first_owner_and_the_time_of_the_cluster(cluster):
+    proxies = behind_proxies(cluster)
+    node = proxies[0].node
+
+    def ids():
+        return [params[-1]['request_id'] for proxy in proxies for params in proxy.heard('register_add')]
+
+    def reaches(proxy, key):
+        db.registers.get('b', key)
+        return any(params[1] == key for params in proxy.heard('register_get'))
+
+    async def crowd():
+        async with shoal.AsyncClient(node.address, timeout_ms=60000) as db:
+            adds = [asyncio.create_task(db.registers.add('b', 'crowd')) for _ in range(3100)]
+            await asyncio.sleep(0)
+            for task in adds[1500:1600]:
+                task.cancel()
+            await db.registers.put('b', 'other', 'passes them')
+            assert not adds[-1].done()
+            return sorted(each.value for each in await asyncio.gather(*adds[:1500], *adds[1600:]))
+
+    with shoal.Client(node.address, **PATIENT) as db:
+        for key in b'k', b'long' * 256, *(b'%d' % i for i in range(8)):
+            best = node.call('locate', 'b', key, {'registers': True})['owners'][0]['address']
+            proxy, = (each for each in proxies if each.address == best)
+            wait_until('the first owner gets the request', lambda: reaches(proxy, key))
+        with mock.patch('time.time_ns', lambda: int(time.time() - 3600) * 10**9):
+            assert [db.registers.add('b', f'late{i}').value for i in range(5)] == [1] * 5
+        assert len(ids()) == 6 and len({each[8:] for each in ids()}) == 1
+        with mock.patch('time.time_ns', lambda: int(time.time() + 3600) * 10**9):
+            fails('BadRequest', '', db.registers.add, 'b', 'early')
+        assert db.registers.add('b', 'early').value == 1
+        ahead = {'may_apply': False, 'after_ms': int(time.time() * 1000) + HOUR_MS}
+        once = {'register_add': ['stale', 'from a wrong clock', ahead]}
+        for proxy in proxies:
+            proxy.faults = types.SimpleNamespace(get=lambda method: once.pop(method, None))
+        assert db.registers.add('b', 'early').value == 2 and not once
+    for proxy in proxies:
+        proxy.requests.clear()
+    assert asyncio.run(crowd()) == list(range(1, 3001))
+    assert len({each[8:] for each in ids()}) <= 65
+
+
+@contextlib.contextmanager
+def working(jobs):
+    """Calls each job with 0, 1, 2 ... in a thread of its own; a job may be named several times.
+    Yields a function that waits until each job has had so many more rounds."""
+    stop, rounds = threading.Event(), [0] * len(jobs)
+
+    def work(index):
+        while not stop.is_set():
+            jobs[index](rounds[index])
+            rounds[index] += 1
+
+    def total(job):
+        return sum(done for done, each in zip(rounds, jobs) if each == job)
+
+    def go_on(more=8):
+        goals = {job: total(job) + more for job in jobs}
+        wait_until('all jobs go on', lambda: any(each.done() for each in workers)
+                   or all(total(job) >= goal for job, goal in goals.items()))
+
+    with ThreadPoolExecutor(len(jobs)) as pool:
+        workers = [pool.submit(work, index) for index in range(len(jobs))]
+        try:
+            yield go_on
+        finally:
+            stop.set()
+    for worker in workers:
+        worker.result()
+
+
+def kill_and_restart(node, nodes, go_on):
+    go_on()
+    node.kill()
+    go_on()
+    node.start()
+    wait_whole(nodes)
+    go_on()
+
+
+def first_owner(nodes, bucket, key):
+    name = nodes[0].call('locate', bucket, key, {'registers': True})['owners'][0]['name']
+    return next(node for node in nodes if node.name == name)
+
+
+class Jobs:
+    """Each method is one round of a writer."""
+
+    def __init__(self, db):
+        self.db, self.registers = db, db.registers
+        self.winners, self.holders, self.tokens = collections.defaultdict(list), [], []
+        self.sums, self.logged_out, self.session = [], [], 0
+
+    def claim(self, number):
+        me, winners = str(threading.get_ident()), self.winners[f'name{number}']
+        with contextlib.suppress(shoal.Conflict):
+            self.registers.put('names', f'name{number}', me, if_absent=True)
+            winners.append(me.encode())
+
+    def lock(self, _):
+        with self.db.lock('jobs', 'lock') as lock:
+            self.holders.append(lock)
+            self.tokens.append(lock.token)
+            self.registers.get('jobs', 'work')
+            assert self.holders.pop() is lock and not self.holders
+        time.sleep(0.05)  # locks are not fair
+
+    def count(self, number):
+        if number % 2:
+            self.sums.append(int(self.registers.modify('b', 'sum', lambda old: str(int(old) + 1)).value))
+        else:
+            self.sums.append(self.registers.add('b', 'sum').value)
+        time.sleep(0.02)
+
+    def log_out(self, number):
+        self.registers.put('sessions', str(number), 'ann', if_absent=True)
+        self.session = number
+        self.registers.get('sessions', str(number))
+        self.registers.delete('sessions', str(number), if_exists=True)
+        self.logged_out.append(str(number))
+
+    def renew(self, number):
+        with contextlib.suppress(shoal.Conflict):
+            if number % 2:
+                self.registers.touch('sessions', str(self.session), ttl_ms=HOUR_MS)
+            else:
+                self.registers.put('sessions', str(self.session), 'ann', if_exists=True)
+
+    def check(self):
+        for name, winners in self.winners.items():
+            assert winners == [self.registers.get('names', name).value], (name, winners)
+        assert all(one < other for one, other in itertools.pairwise(self.tokens))
+        assert sorted(self.sums) == list(range(1, int(self.registers.get('b', 'sum').value) + 1))
+        assert not any(self.registers.get('sessions', key).version for key in self.logged_out)
+
+
+def test_names_locks_counts_and_logouts_are_exact_while_a_node_is_killed(cluster):
+    nodes = cluster.start('abc')
+    with shoal.Client(nodes[0].address, **PATIENT) as db:
+        jobs = Jobs(db)
+        with working([jobs.claim, jobs.lock, jobs.count, jobs.renew] * 8 + [jobs.log_out]) as go_on:
+            kill_and_restart(first_owner(nodes, 'jobs', 'lock'), nodes, go_on)
+        jobs.check()
+
+
+def test_64_writers_count_exactly_while_the_first_owner_is_killed(cluster):
+    nodes, sums = cluster.start('abc'), []
+    with shoal.Client(nodes[0].address, **PATIENT) as db:
+        with working([lambda _: sums.append(db.registers.add('b', 'sum').value)] * 64) as go_on:
+            kill_and_restart(first_owner(nodes, 'b', 'sum'), nodes, lambda: go_on(500))
+        assert sorted(sums) == list(range(1, int(db.registers.get('b', 'sum').value) + 1))
+
+
+def test_a_lock_is_renewed_and_its_loss_is_reported(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+    node, losses = proxy.node, []
+
+    def lock(key, ttl_ms=1500, **options):
+        return db.lock('b', key, ttl_ms=ttl_ms, on_lost=losses.append, **options).acquire()
+
+    with shoal.Client(proxy.address, **PATIENT) as db:
+        kept, stolen, doubted = lock('kept', holder='ann'), lock('stolen', holder='ann'), lock('doubted')
+        began = time.monotonic()
+        fails('RuntimeError', 'in use', kept.acquire)
+        assert fails('Conflict', '', lock, 'kept', wait_ms=0).version >= kept.token
+        fails('BadRequest', '100 ms', lock, 'k', ttl_ms=10)
+        db.registers.touch('b', 'doubted', ttl_ms=1500)  # like a renewal whose answer was lost
+        db.registers.delete('b', 'stolen')
+        thief = lock('stolen', holder='ann', ttl_ms=HOUR_MS)
+        fails('Conflict', '', lock, 'kept', wait_ms=1600)
+        assert time.monotonic() > began + 1.6 and wait_until('the theft is reported', lambda: losses)
+        assert losses == [stolen] and stolen.lost and thief.token > stolen.token
+        fails('LockLost', "'stolen'", stolen.release)
+        assert db.registers.get('b', 'stolen').value == thief.holder.encode()
+        for each in kept, kept, doubted:
+            each.release()
+            assert not each.lost
+        assert not db.registers.get('b', 'kept').version and not db.registers.get('b', 'doubted').version
+
+        db.registers.put('b', 'stolen', 'bob')  # before any renewal could notice it
+        fails('LockLost', 'changed', thief.release)
+        assert db.registers.get('b', 'stolen').value == b'bob'
+        with contextlib.suppress(KeyError), db.lock('b', 'k'):
+            db.registers.delete('b', 'k')
+            raise KeyError('the release must not hide this')
+
+        proxy.faults = {'register_touch': WITHHOLD}
+        cut_off = lock('cut off', ttl_ms=600)
+        wait_until('the loss is reported', lambda: cut_off in losses)
+        proxy.faults = {}
+        frozen = lock('frozen', ttl_ms=600)
+        node.pause()
+        with mock.patch('shoal._request._GRACE_S', 3600), mock.patch('shoal._router._SILENT_TICKS_MAX', 9999):
+            wait_until('the loss is reported while the renewal hangs', lambda: frozen in losses, 10)
+            fails('LockLost', 'not renewed', frozen.release)
+
+
+def test_locks_survive_cancellation_and_a_blocked_event_loop(cluster):
+    node, = cluster.start('a')
+
+    async def hold(entered):
+        async with db.lock('b', 'k', ttl_ms=HOUR_MS):
+            entered.set()
+            await asyncio.Event().wait()
+
+    async def main():
+        await db.ping()
+        for inside in False, True:
+            task = asyncio.create_task(hold(entered := asyncio.Event()))
+            await (entered.wait() if inside else asyncio.sleep(0))
+            task.cancel()
+            await asyncio.wait([task])
+            assert task.cancelled() and not (await db.registers.get('b', 'k')).version
+        assert not any(task.get_name() == 'shoal lock' for task in asyncio.all_tasks())
+        reported = asyncio.Queue()
+        lock = await db.lock('b', 'k', ttl_ms=900, on_lost=reported.put).acquire()
+        while (await db.registers.get('b', 'k')).version == lock.token:
+            await asyncio.sleep(0.02)
+        wait_until('the flag needs no event loop', lambda: lock.lost)
+        assert await reported.get() is lock
+        assert isinstance(*await asyncio.gather(lock.release(), return_exceptions=True), shoal.LockLost)
+        await db.close()
+
+    db = shoal.AsyncClient(node.address, **PATIENT)
+    with mock.patch('shoal._lease._UNDO_S', SLOW_S):
+        asyncio.run(asyncio.wait_for(main(), SLOW_S))
+
+
+def test_locks_stay_with_the_parent_and_keep_no_process_alive(cluster):
+    node, = cluster.start('a', loops=1)
+    for first in '', GEVENT:
+        says(node, 'stored\n', """
+            key = str(os.getpid())
+            with db.lock('b', key, ttl_ms=900) as lock:
+                child = os.fork()
+                for _ in range(30):
+                    db.registers.add('sums', key)
+                if child:
+                    assert os.waitpid(child, 0)[1] == 0
+                    while db.registers.get('b', key).version == lock.token:
+                        time.sleep(0.02)
+            if not child:
+                os._exit(0)
+            assert db.registers.get('sums', key).value == b'60'
+            db.lock('b', key, wait_ms=0).acquire()
+            atexit.register(db.close)
+
+            @atexit.register
+            def last():
+                with db.lock('last', key):
+                    print('stored')
+        """, first=first)
+    says(node, 'stored\n', """
+        class Job:
+            def __del__(self, db=db):
+                with db.lock('b', 'at the end'):
+                    print('stored')
+                db.close()
+
+        job = Job()
+        asyncio.run(shoal.AsyncClient(sys.argv[1]).lock('b', 'never released').acquire())
+    """)
+
+
+if __name__ == '__main__':
+    run(globals())
