@@ -1,0 +1,98 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A session engine for Django. Each session is a register, and no request can bring a deleted one back."""
+import contextlib
+import hashlib
+from typing import Any
+
+from django.conf import settings
+from django.contrib.sessions.backends.base import CreateError, SessionBase, UpdateError
+from django.core.exceptions import ImproperlyConfigured
+
+from .. import BucketRegisters, Conflict
+from ._shared import connect, in_thread, sessions_bucket, ttl_ms
+
+# After cycle_key, a register with this prefix names the new session, for logouts that are under way.
+_MOVED, _MOVED_MS = b'moved:', 300_000
+
+
+def _connect() -> BucketRegisters:
+    own = getattr(settings, 'SHOAL_SESSIONS', {})
+    for name in own.keys() - {'LOCATION', 'OPTIONS'}:
+        raise ImproperlyConfigured(f'SHOAL_SESSIONS has no setting {name!r}; known: LOCATION, OPTIONS')
+    cache = settings.CACHES.get(settings.SESSION_CACHE_ALIAS, {})
+    if 'LOCATION' in own or cache.get('BACKEND') != 'shoal.django.cache.ShoalCache':
+        cache = {}
+    return connect(own.get('LOCATION', cache.get('LOCATION')),
+                   {**cache.get('OPTIONS', {}), **own.get('OPTIONS', {})}, sessions_bucket())
+
+
+def _name(session_key: str) -> bytes:
+    """A hash, because operators can see the names of registers, and a cookie can hold anything."""
+    return hashlib.sha256(session_key.encode(errors='surrogatepass')).hexdigest().encode()
+
+
+class SessionStore(SessionBase):  # type: ignore[misc]
+    _session_key: str | None
+
+    def exists(self, session_key: str | None) -> bool:
+        return bool(session_key and _connect().get(_name(session_key)).version)
+
+    def load(self) -> Any:
+        data = _connect().get(_name(self._session_key)).value if self._session_key else None
+        if data is None:
+            self._session_key = None
+            return {}
+        return self.decode(data.decode(errors='replace'))
+
+    def create(self) -> None:
+        while True:
+            self._session_key = self._get_new_session_key()
+            with contextlib.suppress(CreateError):
+                self.save(must_create=True)
+                self.modified = True
+                return
+
+    def save(self, must_create: bool = False) -> None:
+        if self._session_key is None:
+            return self.create()
+        name = _name(self._session_key)  # before a load, which forgets the key of a deleted session
+        data, age = self._get_session(no_load=must_create), self.get_expiry_age()
+        try:
+            if age > 0:
+                _connect().put(name, self.encode(data), ttl_ms=ttl_ms(age),
+                               if_absent=must_create or None, if_exists=not must_create or None)
+            elif not must_create:
+                _connect().delete(name, if_exists=True)
+        except Conflict:
+            raise (CreateError if must_create else UpdateError) from None
+
+    def delete(self, session_key: str | None = None) -> None:
+        key = self._session_key if session_key is None else session_key
+        registers, name = _connect(), _name(key) if key else None
+        while name:
+            try:
+                registers.delete(name, if_exists=True)
+                return
+            except Conflict:
+                name = registers.get(_MOVED + name).value
+
+    def cycle_key(self) -> None:
+        """Django's own would copy a session that a concurrent logout has deleted to the new key."""
+        data, old = self._session, self._session_key
+        self.create()
+        self._session_cache = data
+        if not old:
+            return
+        registers = _connect()
+        try:
+            registers.put(_MOVED + _name(old), _name(self.session_key), ttl_ms=_MOVED_MS, if_absent=True)
+            registers.delete(_name(old), if_exists=True)
+        except Conflict:  # a logout or another cycle_key was first
+            self.flush()
+            self.create()
+
+    acycle_key = in_thread('cycle_key')
+
+    @classmethod
+    def clear_expired(cls) -> None:
+        """The nodes remove expired sessions."""
