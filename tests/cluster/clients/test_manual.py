@@ -11,7 +11,7 @@ import shlex
 import subprocess
 
 from harness.client_rules import execute
-from harness.cluster import SHOAL, SLOW_S, environment, run, wait_until
+from harness.cluster import SHOAL, SLOW_S, environment, run
 
 ROOT = pathlib.Path(__file__).parents[3]
 FOLDERS = 'deploy', 'gossip', 'node', 'proto', 'repair', 'ring', 'tests'
@@ -155,9 +155,10 @@ def test_the_python_of_the_readme_works_as_written(cluster):
 
 
 RECIPES_IN_CONFLICT = """
+import contextlib
 from concurrent.futures import ThreadPoolExecutor
 from baskets import add, baskets, items, remove
-from sessions import load, sessions
+from locks import db, publish, reports
 
 add('eve', 'milk')
 old = baskets.get('eve')
@@ -167,19 +168,22 @@ assert not items('eve'), 'a sibling brought a removed item back'
 with ThreadPoolExecutor(3) as pool:
     list(pool.map(add, ['eve'] * 3, ['jam', 'milk', 'tea']))
 assert sorted(items('eve').values()) == ['jam', 'milk', 'tea']
-sessions.put('short', 'old')
-sessions.put('short', 'new', ttl_ms=1)
-assert load('short') != 'old'
+with db.lock('locks', 'report') as lock:
+    publish('newer', lock.token)
+with contextlib.suppress(RuntimeError):
+    publish('of an earlier holder', lock.token - 1)
+assert reports.get('daily').value['text'] == 'newer'
 """
 
 
 def test_the_recipes_work_as_written(cluster):
     node = cluster.start('abc')[0]
-    python(cluster, 'sessions.py', snippet(RECIPES, 'python', '## Sessions'))
-    python(cluster, 'baskets.py', snippet(RECIPES, 'python', 'with removable items'))
+    for name, heading in {'names': '## Unique names', 'locks': '## Locks', 'counts': 'and quotas',
+                          'rates': '## Rate limits', 'sessions': '## Sessions',
+                          'baskets': 'with removable items'}.items():
+        python(cluster, f'{name}.py', snippet(RECIPES, 'python', heading))
     python(cluster, 'conflict.py', RECIPES_IN_CONFLICT)
-    wait_until('the session expires',
-               lambda: not node.call('get', 'sessions', 'short', {'lww': True})['values'])
+    assert node.call('register_get', 'rates', 'ann')['expires_ms']
 
 
 if __name__ == '__main__':
