@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, Conflict, LockLost, Timeout } from '../../../proto/client/node/lib/client.js';
 
-const { nodes, pid, victim, keys } = JSON.parse(process.argv[3]);
+const { nodes, pid, victim, others, keys } = JSON.parse(process.argv[3]);
 const connect = (options) => new Client(nodes, { timeoutMs: 30000, ...options });
 const db = connect();
 const { registers } = db;
@@ -150,6 +150,14 @@ async function frozenNode() {
   }
 }
 
+/** The other owners accept writes whose answers are never sent. */
+async function killInARound() {
+  others.forEach((other) => process.kill(other, 'SIGSTOP'));
+  await until(() => registers.get('b', 'k', { timeoutMs: 100 }).then(() => false, () => true));
+  process.kill(victim, 'SIGKILL');
+  others.forEach((other) => process.kill(other, 'SIGCONT'));
+}
+
 const scenarios = {
   async calls() {
     await conditions();
@@ -211,7 +219,7 @@ const scenarios = {
         const lock = await client.lock('b', `lock${name}`);
         equal(++holders, 1);
         if (tokens.push(lock.token) === 3) {
-          process.kill(victim, 'SIGKILL');
+          await killInARound();
           goal = seen.length + 600;
         }
         await client.registers.add('b', 'guarded');

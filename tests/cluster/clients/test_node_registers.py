@@ -26,7 +26,8 @@ def play_with_a_kill(cluster, script, scenario):
         wait_until('registers are served', lambda: node.call('register_get', 'b', 'k'))
     victim, = (node for node in nodes if node.name == first_owner(nodes[0], 'k'))
     try:
-        play(script, scenario, [node.address for node in nodes], victim=victim.pid)
+        play(script, scenario, [node.address for node in nodes], victim=victim.pid,
+             others=[node.pid for node in nodes if node is not victim])
         wait_until('the scenario has killed the node', lambda: not victim.running())
     finally:
         victim.kill()
