@@ -13,6 +13,7 @@ import threading
 import types
 
 from clients.test_auth import start as start_with_tokens
+from clients.test_manual import snippet
 from harness.client_rules import CLIENTS, LICENCE, examples, execute, publish, rules_for
 from harness.cluster import SLOW_S, run, slow
 from harness.proxy import spawn
@@ -101,6 +102,12 @@ class Client:
             self._send('merged', arguments[2](content))
 
 
+REQUIRE = """
+Promise.resolve(process.features.require_module ? require('shoal-client') : import('shoal-client'))
+  .then(({ Client, sessionStore }) => sessionStore({ Store: class {} }, new Client()));
+"""
+
+
 @slow
 def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
@@ -116,9 +123,13 @@ def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
         for text, output in programs:
             said = execute(project, 'node', '--input-type=module', '-e', text)
             assert said == output, said
+        execute(project, 'node', '--input-type=commonjs', '-e', REQUIRE)
         assert (project / 'node_modules/shoal-client/LICENSE').read_text() == LICENCE
     for number, (text, _) in enumerate(programs):
         (PACKAGE / f'lib/example{number}.ts').write_text(text)
+    express = snippet('proto/client/FRAMEWORKS.md', 'js', '## Express')
+    execute(PACKAGE, 'node', '--input-type=module', '-e', express, SESSION_SECRET='test')
+    (PACKAGE / 'lib/express.ts').write_text(express)
     execute(PACKAGE, *NPM, 'run', 'check')
 
 
