@@ -10,7 +10,7 @@ import json
 import pathlib
 import tarfile
 
-from harness.cluster import free_block, run, shoal, shoald, wait_whole
+from harness.cluster import free_block, patiently, refused, run, shoal, shoald, wait_until, wait_whole
 
 CORPUS = pathlib.Path(__file__).parents[1] / 'corpus'
 RELEASES = FIRST, FIRST_WITH_EXPORT = CORPUS / '7dc81ca', CORPUS / '6925da1'
@@ -76,6 +76,36 @@ def test_a_store_is_whole_without_its_peers_and_with_more_loops(cluster):
                 start([node])
                 check_values(node, {'r': 1}, release)
                 node.kill()
+
+
+def test_registers_work_once_the_last_member_was_upgraded(cluster):
+    def features(node):
+        return node.call('hello')['features']
+
+    nodes = first, second, last = unpacked(cluster, FIRST_WITH_EXPORT)
+    for node in first, second:
+        node.start()
+    wait_until('two nodes serve', lambda: first.serves() and second.serves())
+    wait_until('they have met', lambda: 'node2' not in str(
+        refused('refused', '', first.call, 'register_get', 'jobs', 'lock')))
+    refused('refused', 'node3', first.call, 'register_put', 'jobs', 'lock', b'ann')
+    assert features(first) == []
+
+    start([last])
+    wait_until('all have the feature', lambda: all(features(n) == ['registers'] for n in nodes))
+    assert 'features' not in (first.data / 'store/FORMAT').read_text()
+    patiently(first.call, 'register_put', 'jobs', 'lock', b'ann')
+    assert second.call('register_get', 'jobs', 'lock')['value'] == b'ann'
+    wait_until('FORMAT names registers',
+               lambda: (first.data / 'store/FORMAT').read_text().endswith('features registers\n'))
+
+    for node in nodes:
+        node.stop()
+    checked = shoald('--check', first.data)
+    assert checked.returncode == 0, checked
+    first.start()
+    wait_until('it serves', first.serves)
+    assert features(first) == ['registers']
 
 
 def exported_keys(text):
