@@ -118,12 +118,19 @@ static bool printable(struct bytes text, enum field_type type)
 
 static const struct request_id no_id; /* stands for none */
 
-/* A register is never a hint. */
-static bool names_register(const struct message *message)
+/* A register is never a hint. Inlined, this would slow down the decoding of all messages. */
+__attribute__((noinline, cold)) static bool names_register(const struct message *message)
 {
     struct bytes bucket, key;
 
     return register_name_split(message->key, &bucket, &key) && message->target == 0;
+}
+
+static bool has_valid_name(const struct message *message)
+{
+    if (message->bucket.size > 0)
+        return message->key.size <= KEY_SIZE_MAX;
+    return message->key.size == 0 || names_register(message);
 }
 
 /* Checks the rules that concern several fields. `present`: the fields that the message carries. */
@@ -143,9 +150,6 @@ static ALWAYS_INLINE bool consistent(enum message_kind kind, const struct messag
     }
     if (kind == MESSAGE_FORWARDED)
         return ((present & F(payload)) != 0) == (message->outcome == MESSAGE_DONE);
-    if ((kind == MESSAGE_APPLY || kind == MESSAGE_READ || kind == MESSAGE_JOIN) &&
-        !(present & F(bucket) ? message->key.size <= KEY_SIZE_MAX : names_register(message)))
-        return false;
     if (kind == MESSAGE_READ && message->flags & MESSAGE_REQUEST_ID)
         return request_id_compare(&message->request_id, &no_id) != 0;
     return true;
@@ -261,6 +265,7 @@ static ALWAYS_INLINE void encode_as(enum message_kind kind, const struct message
 /* For the kinds that gets and puts send, the compiler turns the tables into straight code. */
 void message_encode(const struct message *message, struct buffer *buffer)
 {
+    assert(has_valid_name(message));
     if (message->kind == MESSAGE_APPLY)
         encode_as(MESSAGE_APPLY, message, buffer);
     else if (message->kind == MESSAGE_APPLIED)
@@ -406,6 +411,7 @@ bool message_decode(struct bytes bytes, struct message *ret_message)
         decoded = decode_as(MESSAGE_READ_REPLY, reader, map.number, ret_message);
     else
         decoded = decode_as(ret_message->kind, reader, map.number, ret_message);
+    decoded = decoded && has_valid_name(ret_message);
     if (!decoded)
         *ret_message = (struct message){0};
     return decoded;
