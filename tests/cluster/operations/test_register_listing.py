@@ -57,8 +57,9 @@ def test_list_drop_and_locate_keep_the_two_kinds_of_key_apart(cluster):
     live = {name: {'value': name[1], 'version': put(node, *name, name[1])} for name in names}
     live[b'b', b'lease'] = {'value': b'', 'version': put(node, 'b', 'lease', '', {'ttl_ms': HOUR_MS}),
                             'expires_ms': get(node, 'lease')['expires_ms']}
-    dead = {(b'b', b'deleted'): {'value': None, 'version': node.call('register_delete', 'b', 'deleted')['version']},
-            (b'b', b'expired'): {'value': None, 'version': put_and_expire(node, 'expired')}}
+    last = {b'deleted': node.call('register_delete', 'b', 'deleted')['version'],
+            b'expired': put_and_expire(node, 'expired')}
+    dead = {(b'b', key): {'value': None, 'version': version} for key, version in last.items()}
     node.call('put', 'b', 'k1', 'plain')
     plain = contents(nodes)
     assert [each[:3] for each in plain] == [(b'b', b'k1', b'plain')]
@@ -137,12 +138,14 @@ def test_versions_do_not_fall_after_an_import(cluster):
     assert get(new, 'count')['version'] > live[b'b', b'count']['version']
 
     edited = file_of(line_of('count', 2 * HIGH, {'value': '7'}), line_of('top', (1 << 52) + 1, {'value': ''}),
-                     line_of('large', 1, {'value': 'v' * 2000}), line_of('late', HIGH, {'value': '', 'expires_ms': 1}))
+                     line_of('large', 1, {'value': 'v' * 2000}),
+                     line_of('late', HIGH, {'value': '', 'expires_ms': 1}))
     assert imported(new, edited, code=2) == {'kept': 1, 'lower_versions': 1, 'refused': 2, 'expired': 1}
     assert 'fencing tokens are too low' in tool(new, 'import', '-', '--force', stdin=edited, code=2).stderr
     assert len(get(new, 'large')['value']) == 2000 and put(new, 'b', 'late', '', {'if_absent': True}) > HIGH
     for wrong, words in ((text.replace('"register_version":1', '"register_version":2'), 'checksum'),
-                         *((file_of(line_of('k', version)), 'whole number') for version in (0, 1.5, '1', 1 << 53)),
+                         *((file_of(line_of('k', version)), 'whole number')
+                           for version in (0, 1.5, '1', 1 << 53)),
                          (file_of(line_of('k', 1, {'value': 'a'}, {'value': 'b'})), 'one value'),
                          (file_of(line_of('k', 1, {'value': 'a', 'lww': True})), 'lww')):
         assert words in tool(new, 'import', '-', stdin=wrong, code=2).stderr
@@ -183,7 +186,8 @@ def test_tokens_apply_by_the_real_bucket(cluster):
               ('register_delete', 'k'), ('drop', {'registers': True})]
     reads = [('register_get', 'k'), ('list', {'registers': True}), ('locate', 'k', {'registers': True})]
     with tokens.connect(node, 'app') as app, tokens.connect(node, 'reader') as reader:
-        assert list(registers([app], deleted=True)) == [(b'carts.ann', b'k')] and len(registers([reader])) == 2
+        assert list(registers([app], deleted=True)) == [(b'carts.ann', b'k')]
+        assert len(registers([reader])) == 2
         for method, *rest in reads + writes:
             needs('bucket', app.call, method, 'secret', *rest)
             app.call(method, 'carts.ann', *rest)
