@@ -201,7 +201,7 @@ def test_logouts_are_final_and_counts_exact_while_a_node_is_killed(cluster):
     with site(nodes):
         cache.set('visits', 0)
         with working([log_in_and_out, *[visit] * 8]) as go_on:
-            kill_and_restart(first_owner(nodes, 'django-cache', ':1:visits'), nodes, go_on)
+            kill_and_restart(first_owner(nodes, 'django-cache', ':1:visits'), nodes, lambda: go_on(4))
         assert set(visits) <= {200, 400}  # Django refuses a request whose session has ended meanwhile
         assert cache.get('visits') == len(visits) and sorted(winners) == list(range(len(winners)))
         assert not any(ask('look', cookie).content for cookie in ended)

@@ -137,7 +137,7 @@ def test_writes_use_few_callers_the_first_owner_and_the_time_of_the_cluster(clus
         assert len(ids()) == 6 and len({each[8:] for each in ids()}) == 1
         with mock.patch('time.time_ns', lambda: int(time.time() + 3600) * 10**9):
             fails('BadRequest', '', db.registers.add, 'b', 'early')
-        assert db.registers.add('b', 'early').value == 1
+        assert db.registers.add('b', 'early').value == 1 and len(ids()) == 8
         ahead = {'may_apply': False, 'after_ms': int(time.time() * 1000) + HOUR_MS}
         once = {'register_add': ['stale', 'from a wrong clock', ahead]}
         for proxy in proxies:
@@ -252,11 +252,20 @@ def test_names_locks_counts_and_logouts_are_exact_while_a_node_is_killed(cluster
         jobs.check()
 
 
-def test_64_writers_count_exactly_while_the_first_owner_is_killed(cluster):
+def test_64_writers_count_exactly_while_the_first_owner_is_killed_or_frozen(cluster):
     nodes, sums = cluster.start('abc'), []
-    with shoal.Client(nodes[0].address, **PATIENT) as db:
+    first = first_owner(nodes, 'b', 'sum')
+    with shoal.Client(first.address, **PATIENT) as db:
         with working([lambda _: sums.append(db.registers.add('b', 'sum').value)] * 64) as go_on:
-            kill_and_restart(first_owner(nodes, 'b', 'sum'), nodes, lambda: go_on(500))
+            go_on(300)
+            with mock.patch('shoal._router._SILENT_TICKS_MAX', 9999):  # writes leave it before it is given up
+                first.pause()
+                go_on(300)
+                first.resume()
+            wait_whole(nodes)
+            for node in db._cluster.nodes():
+                node.shunned_until = [0, 0]  # spares the test 5 s until the writers are back
+            kill_and_restart(first, nodes, lambda: go_on(300))
         assert sorted(sums) == list(range(1, int(db.registers.get('b', 'sum').value) + 1))
 
 
@@ -299,7 +308,8 @@ def test_a_lock_is_renewed_and_its_loss_is_reported(cluster):
         proxy.faults = {}
         frozen = lock('frozen', ttl_ms=600)
         node.pause()
-        with mock.patch('shoal._request._GRACE_S', 3600), mock.patch('shoal._router._SILENT_TICKS_MAX', 9999):
+        with mock.patch('shoal._request._GRACE_S', 3600), \
+                mock.patch.multiple('shoal._router', _DOUBT_TICKS=9999, _SILENT_TICKS_MAX=9999):
             wait_until('the loss is reported while the renewal hangs', lambda: frozen in losses, 10)
             fails('LockLost', 'not renewed', frozen.release)
 

@@ -26,6 +26,7 @@ class Link:
         self.silent_ticks = 0
         self.output = bytearray()
         self.calls: dict[int, Callback] = {}
+        self._impatient: set[int] = set()  # the calls that soon go elsewhere if the node is silent
         self.clock_waiters: list[Callback] = []
         self._pack: Callable[[object], bytes] = msgpack.Packer().pack
         self._unpacker = msgpack.Unpacker(
@@ -48,6 +49,19 @@ class Link:
     def expect(self, callback: Callback) -> None:
         """For the answer to the call that was encoded last."""
         self.calls[self._msgid] = callback
+
+    def mark_impatient(self) -> None:
+        """Marks the call that is encoded next."""
+        if len(self._impatient) > 2 * len(self.calls):
+            self._impatient &= self.calls.keys()
+        self._impatient.add((self._msgid + 1) & 0xffffffff)
+
+    def abandon_impatient(self) -> list[Callback]:
+        """Returns their callbacks. Late answers to them are ignored."""
+        msgids, self._impatient = sorted(self._impatient & self.calls.keys()), set()
+        callbacks = [self.calls[msgid] for msgid in msgids]
+        self.calls.update(dict.fromkeys(msgids, lambda _: None))
+        return callbacks
 
     def sole_result(self, data: bytes, now: float) -> Answer:
         """Raises unless the data is exactly the result of the call that was encoded last."""

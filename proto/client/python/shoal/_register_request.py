@@ -55,6 +55,8 @@ class RegisterRequest(Request):
         assert self.call
         self.node = link.node
         method, params, options = self.call
+        if self._key:  # a frozen first owner stops all work on the register
+            link.mark_impatient()
         if self._fresh_id and 'request_id' not in options:
             options['request_id'] = self._next_id(now)
         options = {**options, 'timeout_ms': math.ceil((self.deadline - now) * 1000)}

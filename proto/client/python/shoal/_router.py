@@ -120,6 +120,8 @@ class Router:
                 self.call(link, 'ping', (), lambda _: None)
             elif link.verified and link.silent_ticks == _DOUBT_TICKS:
                 self._cluster.silent_since = self.now - _PING_TICKS * TICK_S
+                for callback in link.abandon_impatient():
+                    callback(error_of('unreachable', f'{link.node.label} did not answer'))
 
     def fail(self, link: Link, reason: str) -> None:
         self._fail(link, error_of('unreachable', f'{link.node.label} {reason}'))
