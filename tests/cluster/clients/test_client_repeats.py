@@ -22,12 +22,12 @@ def words(text):
             for _ in range(int(count or 1))]
 
 
-def cases(registers):
+def cases():
     lines = pathlib.Path(__file__).with_name('client_repeats.txt').read_text().splitlines()
     rows = [line.split('|') for line in lines if line and not line.startswith('#')]
     assert rows
     return [(request.strip(), words(answers), words(calls), result.strip())
-            for request, answers, calls, result in rows if registers or not request.startswith('register_')]
+            for request, answers, calls, result in rows]
 
 
 def time_of(options):
@@ -72,10 +72,10 @@ def check_writes(calls):
             assert (one['request_id'], one.get('context')) == (other['request_id'], other.get('context'))
 
 
-def check(cluster, perform, column, registers=False):
+def check(cluster, perform, column):
     proxies = behind_proxies(cluster, 'abcde')
     node, addresses = proxies[0].node, ','.join(proxy.address for proxy in proxies)
-    for request, answers, expected, result in cases(registers):
+    for request, answers, expected, result in cases():
         node.call('put', 'b', 'k', 'before', {'w': 3})
         calls, left = [], list(answers)
         for proxy in proxies:
@@ -122,11 +122,11 @@ def with_tool(nodes, request, context):
 
 
 def test_libshoal(cluster):
-    check(cluster, with_tool, -1, registers=True)
+    check(cluster, with_tool, -1)
 
 
 def test_python(cluster):
-    check(cluster, with_package(shoal.Client), 0, registers=True)
+    check(cluster, with_package(shoal.Client), 0)
 
 
 def test_node_js(cluster):
@@ -135,7 +135,7 @@ def test_node_js(cluster):
         return contextlib.nullcontext(process)
 
     with test_node_client.Client('127.0.0.1:1') as process:
-        check(cluster, with_package(connect), 0, registers=True)
+        check(cluster, with_package(connect), 0)
 
 
 if __name__ == '__main__':
