@@ -15,6 +15,8 @@ from harness.proxy import WITHHOLD
 TIMEOUT_MS = 30000
 AHEAD_MS = 2000
 ASKED_AGAIN = 'ok', 'lost', 'garbage', 'not_ready', 'unknown', 'timeout', 'too_large', 'unknown?', 'stale@'
+TYPES = 'counter', 'set', 'map'
+INCREMENTS = 'counter_add', 'map_add', 'map_reset'
 
 
 def words(text):
@@ -22,12 +24,17 @@ def words(text):
             for _ in range(int(count or 1))]
 
 
-def cases():
+def key_for(request):
+    kind = request.partition('_')[0]
+    return kind if kind in TYPES else 'sum' if request == 'register_add' else 'k'
+
+
+def cases(types):
     lines = pathlib.Path(__file__).with_name('client_repeats.txt').read_text().splitlines()
     rows = [line.split('|') for line in lines if line and not line.startswith('#')]
     assert rows
     return [(request.strip(), words(answers), words(calls), result.strip())
-            for request, answers, calls, result in rows]
+            for request, answers, calls, result in rows if types or key_for(request) not in TYPES]
 
 
 def time_of(options):
@@ -42,7 +49,7 @@ class Script:
 
     def get(self, method):
         name = method.removeprefix('register_')
-        if name not in ('get', 'put', 'delete', 'add'):
+        if name not in ('get', 'put', 'delete', 'add', 'change'):
             return None
         answer = self.answers.pop(0) if self.answers else 'ok'
         options = self.proxy.heard(method)[-1][-1]
@@ -62,29 +69,30 @@ def word_for(method, options):
     return method + '!' * bool(options.get('retry'))
 
 
-def check_writes(calls):
+def check_writes(request, calls):
     writes = [(options, answer) for _, method, options, answer in calls if method != 'get']
     assert all(options['deadline_ms'] > 0 for options, _ in writes)
     for (one, answer), (other, _) in zip(writes, writes[1:]):
         if answer == 'stale@':
             assert time_of(other) > time_of(one) + AHEAD_MS
         else:
-            assert (one['request_id'], one.get('context')) == (other['request_id'], other.get('context'))
+            assert one.get('context') == other.get('context')
+            assert request in INCREMENTS or one['request_id'] == other['request_id']
 
 
-def check(cluster, perform, column):
+def check(cluster, perform, column, types=False):
     proxies = behind_proxies(cluster, 'abcde')
     node, addresses = proxies[0].node, ','.join(proxy.address for proxy in proxies)
-    for request, answers, expected, result in cases():
+    for request, answers, expected, result in cases(types):
         node.call('put', 'b', 'k', 'before', {'w': 3})
         calls, left = [], list(answers)
         for proxy in proxies:
             proxy.faults = Script(proxy, left, calls)
-        code, may_apply = perform(addresses, request, node.call('get', 'b', 'k')['context'])
+        code, may_apply = perform(addresses, request, node.call('get', 'b', key_for(request))['context'])
         seen = [word_for(method, options) for _, method, options, _ in calls], code, bool(may_apply)
         assert seen == (expected, result.rstrip('?').split('/')[column], result.endswith('?')), \
             (request, answers, seen)
-        check_writes(calls)
+        check_writes(request, calls)
         for number, (proxy, *_, answer) in enumerate(calls):
             assert answer in ASKED_AGAIN or proxy not in (call[0] for call in calls[number + 1:]), answers
 
@@ -96,12 +104,17 @@ def with_package(connect):
             'overwrite': ('put', ['v'], {'overwrite': True}), 'delete': ('delete', [], {}),
             'delete-read': ('delete', [], {'context': context}),
             'register_get': ('get', [], {}), 'register_put': ('put', ['v'], {}),
-            'register_add': ('add', [1], {})}[request]
-        key = 'sum' if request == 'register_add' else 'k'
+            'register_add': ('add', [1], {}), 'counter_add': ('add', [1], {}),
+            'set_add': ('change_set', [], {'add': ['e']}),
+            'set_remove': ('change_set', [], {'remove': ['e']}),
+            'set_remove-read': ('change_set', [], {'remove': ['e'], 'context': context}),
+            'map_set': ('change_map', [], {'set': {'f': 'v'}}),
+            'map_add': ('change_map', [], {'add': {'n': 1}}),
+            'map_reset': ('change_map', [], {'remove': ['n'], 'add': {'n': 1}})}[request]
         with connect(nodes, timeout_ms=TIMEOUT_MS) as db:
             try:
                 calls = db.registers if request.startswith('register_') else db
-                getattr(calls, method)('b', key, *arguments, **options)
+                getattr(calls, method)('b', key_for(request), *arguments, **options)
                 return 'ok', False
             except Exception as error:
                 return error.code, error.may_apply
@@ -109,13 +122,17 @@ def with_package(connect):
 
 
 def with_tool(nodes, request, context):
+    seen = base64.b64encode(context).decode()
     command, *more = {
         'get': ['get'], 'put': ['put', 'v', '--sibling'], 'overwrite': ['put', 'v'], 'delete': ['del'],
-        'delete-read': ['del', '--context', base64.b64encode(context).decode()],
+        'delete-read': ['del', '--context', seen],
         'register_get': ['register get'], 'register_put': ['register put', 'v'],
-        'register_add': ['register add', '1']}[request]
-    key = 'sum' if request == 'register_add' else 'k'
-    said = tool(*command.split(), 'b', key, *more, '--json', '--timeout-ms', TIMEOUT_MS,
+        'register_add': ['register add', '1'], 'counter_add': ['counter add'],
+        'set_add': ['set add', 'e'], 'set_remove': ['set remove', 'e'],
+        'set_remove-read': ['set remove', 'e', '--context', seen],
+        'map_set': ['map set', 'f', 'v'], 'map_add': ['map add', 'n'],
+        'map_reset': ['map add', 'n', '--reset']}[request]
+    said = tool(*command.split(), 'b', key_for(request), *more, '--json', '--timeout-ms', TIMEOUT_MS,
                 variables={'SHOAL_NODES': nodes})
     error = json.loads(said.stdout).get('error', {'code': 'ok'})
     return error['code'], error.get('may_apply')
