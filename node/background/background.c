@@ -40,11 +40,11 @@ static void measure(struct background *background, uint64_t worked_us)
     const struct replica *replica = background->replica;
     const struct counters *counters = &env->counters;
     const struct cluster_member *self = cluster_find(background->cluster, env->config.node_id);
-    struct budget_sample sample = {.now_ms = env->now_ms,
-                                   .worked_us = worked_us,
-                                   .operations = counters->gets + counters->puts +
-                                                 counters->deletes + counters->register_requests +
-                                                 replica->peer_requests};
+    struct budget_sample sample = {
+        .now_ms = env->now_ms,
+        .worked_us = worked_us,
+        .operations = counters->gets + counters->puts + counters->deletes + counters->changes +
+                      counters->register_requests + replica->peer_requests};
 
     if (self)
         env->budget.pace = self->meta.pace.pace;

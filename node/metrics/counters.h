@@ -40,6 +40,7 @@ struct counters {
         handover_records;
     uint64_t register_requests, register_retries;
     uint64_t register_rounds[3]; /* reads, prepares, accepts */
+    uint64_t changes, increments_batched, counter_folds;
     uint64_t slow;
     uint64_t garbage; /* clients cut off because they spoke another protocol */
     uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT]; /* of clients, answered with this code */

@@ -187,6 +187,11 @@ static void counters_text(const struct counters *c, struct buffer *text)
     counter(text, "shoal_register_retries_total",
             "Times a batch was tried again, because of another proposer or missing owners.",
             c->register_retries);
+    counter(text, "shoal_batched_increments_total",
+            "Increments of counters that shared the write of an earlier one.",
+            c->increments_batched);
+    counter(text, "shoal_counter_folds_total",
+            "Times a write moved a counter's old shares into its base.", c->counter_folds);
     counter(text, "shoal_hedges_total",
             "Further replicas asked because an answer to a read was late.", c->hedges);
     counter(text, "shoal_read_repairs_total",

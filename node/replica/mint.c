@@ -22,9 +22,22 @@ struct actor replica_actor_for(struct replica *replica, const struct store_recor
         assert(record != NULL);
         return record->mint;
     }
-    if (replica->next_e == UINT32_MAX)
+    if (replica->next_e == ACTOR_E_MAX)
         replica_new_run(replica);
     return (struct actor){.run = replica->run, .e = ++replica->next_e};
+}
+
+static inline bool is_ahead(const struct version_vector *clock, const struct version_vector *other,
+                            struct actor actor)
+{
+    return version_vector_counter(clock, actor) > version_vector_counter(other, actor);
+}
+
+static bool twin_is_ahead(const struct version_vector *clock, const struct version_vector *other,
+                          struct actor mint)
+{
+    return is_ahead(clock, other, twin_of(mint, TWIN_ITEMS)) ||
+           is_ahead(clock, other, twin_of(mint, TWIN_COUNTERS));
 }
 
 /* Only this record may raise its actor's counter, so a higher counter elsewhere proves that the
@@ -34,8 +47,8 @@ void replica_check_evidence(struct replica *replica, const struct store_record *
 {
     if (!replica_may_mint(replica, record))
         return;
-    if (version_vector_counter(incoming, record->mint) <=
-        version_vector_counter(&local->clock, record->mint))
+    if (!is_ahead(incoming, &local->clock, record->mint) &&
+        !(local->typed && twin_is_ahead(incoming, &local->clock, record->mint)))
         return;
     replica_new_run(replica);
     replica->env->counters.evidence++;

@@ -19,6 +19,13 @@ bool replica_locked(const struct replica *replica, const struct store_key *key)
     return map_get(&replica->locks, lock_of(key)) != NULL;
 }
 
+struct replica_op *replica_last_in_line(const struct replica *replica, const struct store_key *key)
+{
+    const struct replica_op *holder = map_get(&replica->locks, lock_of(key));
+
+    return holder ? holder->last : NULL;
+}
+
 void replica_list_add(struct replica_list *list, struct replica_op *op)
 {
     op->behind = NULL;

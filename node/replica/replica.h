@@ -8,6 +8,7 @@
 #include "node/peers/peers.h"
 #include "node/replica/recent_requests.h"
 #include "node/store/store.h"
+#include "proto/model/typed.h"
 #include "repair/handoff.h"
 #include "repair/repair.h"
 
@@ -155,6 +156,7 @@ struct replica {
 
     struct trust trust;
     struct horizon horizon;
+    uint64_t unfolded_in; /* the last epoch in which a counter had too many shares; it should end */
     struct purge_times purge_times; /* late_retries.c */
 
     /* history.c: what store/state says */
@@ -208,6 +210,17 @@ MUST_CHECK int replica_reclaim(struct replica *replica, const struct store_recor
 /* Stores that the keys of records below this sequence may be purged from now on. */
 void replica_note_purge_mark(struct replica *replica, uint64_t mark);
 bool replica_locked(const struct replica *replica, const struct store_key *key);
+/* The last exclusive operation of this position that has not run yet, or NULL. */
+struct replica_op *replica_last_in_line(const struct replica *replica, const struct store_key *key);
+/* Call it before a typed object is written: store/FORMAT must name the feature first. */
+void replica_note_typed(struct replica *replica);
+
+static inline unsigned replica_idle_max(const struct replica *replica)
+{
+    const unsigned knob = replica->env->config.counter_idle_max;
+
+    return knob ? knob : COUNTER_IDLE_MAX;
+}
 
 struct replica_merge {
     const struct store_key *key;

@@ -25,6 +25,11 @@ int replica_write(struct replica *replica, const struct store_record *record)
     return r;
 }
 
+void replica_note_typed(struct replica *replica)
+{
+    replica_need_feature(replica, FEATURE_TYPES);
+}
+
 int replica_mark(struct replica *replica, const struct store_key *key)
 {
     uint64_t write = 0;
@@ -56,27 +61,45 @@ int replica_erase(struct replica *replica, const struct tree_item *items, unsign
     return r;
 }
 
-static struct bytes encode_local(struct replica *replica)
+static struct bytes encode(struct replica *replica, const struct object *object)
 {
     buffer_clear(&replica->env->scratch);
-    object_encode(&replica->local, &replica->env->scratch);
+    object_encode(object, &replica->env->scratch);
     return buffer_bytes(&replica->env->scratch);
+}
+
+static struct bytes encode_local(struct replica *replica)
+{
+    return encode(replica, &replica->local);
+}
+
+/* Which of the record's actor and its twins are in the clock, by bit. If one of them leaves, the
+ * record must not mint any more: that one's counter would begin at 1 again. */
+static unsigned minters(const struct object *object, struct actor mint)
+{
+    return (version_vector_counter(&object->clock, mint) > 0 ? 1U : 0) |
+           (version_vector_counter(&object->clock, twin_of(mint, TWIN_ITEMS)) > 0 ? 2U : 0) |
+           (version_vector_counter(&object->clock, twin_of(mint, TWIN_COUNTERS)) > 0 ? 4U : 0);
 }
 
 int replica_strip(struct replica *replica, const struct store_record *found, uint64_t wall_ms)
 {
     struct object *object = &replica->local;
     struct store_record record = *found;
+    unsigned minted;
 
     assert(found->key.space == STORE_OWN);
     if (!object_decode(object, found->object) || object->version_count == 0)
         return STORE_E_UNREADABLE;
+    minted = minters(object, record.mint);
     /* In this order: the clock must cover an expired sibling until all owners have dropped it. */
     object_strip(object);
     (void)object_expire(object, wall_ms);
     (void)object_expire_last_writes(object, wall_ms);
-    if (version_vector_counter(&object->clock, record.mint) == 0)
-        record.mint = (struct actor){0}; /* its counter would begin at 1 again */
+    if (object->typed)
+        (void)typed_strip(object);
+    if (minters(object, record.mint) != minted)
+        record.mint = (struct actor){0};
     record.object = encode_local(replica);
     record.essential = replica_makes_room(object);
     return replica_write(replica, &record);
@@ -160,6 +183,9 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
 
         if (version_vector_covers(&local->clock, version->dot))
             continue;
+        /* One item of a change has its name. Increments are never repeated. */
+        if (version_is_item(version) && !(version->flags & VERSION_NAMED))
+            continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
             !object_has_request(local, id, NULL) && keeps_what_it_took(replica, key) &&
             recent_has_put(replica->recent, key->position, &put))
@@ -218,7 +244,7 @@ bool replica_may_replace(struct replica *replica, struct bytes successor)
         return false;
     /* Only the record names this run's actor, and has the counter that shows lost history. */
     for (unsigned i = 0; i < object->clock.count; i++)
-        if (object->clock.at[i].actor.run == replica->run)
+        if (actor_may_be_of(object->clock.at[i].actor, replica->run))
             return false;
     return true;
 }
@@ -257,14 +283,28 @@ static int merge_register(struct replica *replica, struct replica_merge *merge,
     return r;
 }
 
+/* Takes idle twins out of the merged clock, also if the peer has brought nothing new: otherwise a
+ * copy that has them would differ for ever from one that has not. True: it has taken some. */
+static bool trim(struct replica *replica, struct object *merged, struct store_record *record)
+{
+    const unsigned minted = minters(merged, record->mint);
+
+    replica_note_typed(replica);
+    if (!typed_trim(merged, replica_idle_max(replica)))
+        return false;
+    if (minters(merged, record->mint) != minted)
+        record->mint = (struct actor){0};
+    return true;
+}
+
 int replica_merge(struct replica *replica, struct replica_merge *merge,
                   const struct store_record *found)
 {
     struct object *local = &replica->local, *incoming = &replica->incoming;
     struct store_record record = {.key = *merge->key};
-    const struct object *merged;
+    struct object *merged;
     enum object_order order;
-    bool changed = false;
+    bool changed = false, trimmed;
     int r;
 
     assert(!(merge->replaces && found));
@@ -289,6 +329,9 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
     if (order == OBJECT_CONCURRENT || order == OBJECT_NEWER)
         changed |= object_supersede_unemptied(local, incoming);
     merged = order == OBJECT_OLDER ? incoming : local;
+    trimmed = merged->typed && trim(replica, merged, &record);
+    if (trimmed && object_fits(merged))
+        changed = !found || !bytes_equal(encode(replica, merged), found->object);
     if (merge->target != 0 && !has_target(&record, merge->target)) {
         /* While a partition moves, it can have more owners than a hint can name. */
         if (record.target_count == STORE_TARGETS_MAX)
@@ -304,7 +347,7 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
         return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */
     record.essential = replica_makes_room(merged);
     /* If the peer's object covers the local one, its bytes are reused. */
-    record.object = order == OBJECT_OLDER ? merge->object : encode_local(replica);
+    record.object = order == OBJECT_OLDER && !trimmed ? merge->object : encode(replica, merged);
     r = replica_write(replica, &record);
     merge->changed = r == 0;
     return r;

@@ -4,6 +4,7 @@
 #include "node/requests/request.h"
 #include "proto/base/memory.h"
 #include "proto/model/context_token.h"
+#include "proto/wire/typed_answer.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -173,6 +174,21 @@ enum request_next request_refuse(struct requests *requests, struct request *requ
 
 /* --- parts of answers --- */
 
+/* A data type is shown as one value, which old clients can read. */
+static void pack_rendered(const struct requests *requests, const struct object *object,
+                          enum data_type type, bool head, struct buffer *buffer)
+{
+    CLEANUP(items_fini) struct items items = {0};
+    CLEANUP(buffer_fini) struct buffer value = {0};
+
+    items_of(&items, object, requests->env->wall_ms);
+    items_render(&items, type, &value);
+    if (head)
+        pack_uint(buffer, value.size);
+    else
+        pack_bin(buffer, buffer_bytes(&value));
+}
+
 void answer_pack_values(struct requests *requests, const struct request *request,
                         const struct object *object, struct buffer *buffer)
 {
@@ -186,15 +202,35 @@ void answer_pack_values(struct requests *requests, const struct request *request
         shown = more;
     }
     count = object_shown(object, requests->env->wall_ms, request->options.lww, shown);
+    while (request->options.typed && count > 0 && version_is_item(shown[count - 1]))
+        count--;
     if (head)
         pack_entry_uint(buffer, "siblings", count);
     pack_entry_array(buffer, head ? "sizes" : "values", count);
     for (unsigned i = 0; i < count; i++) {
-        if (head)
+        if (version_is_item(shown[i]))
+            pack_rendered(requests, object, version_data_type(shown[i]), head, buffer);
+        else if (head)
             pack_uint(buffer, shown[i]->value.size);
         else
             pack_bin(buffer, shown[i]->value);
     }
+}
+
+void answer_pack_typed(struct requests *requests, const struct request *request,
+                       const struct object *object, struct buffer *buffer)
+{
+    CLEANUP(items_fini) struct items items = {0};
+    const uint64_t wall_ms = requests->env->wall_ms;
+    unsigned types = object_types(object, wall_ms) & ~(1U << DATA_PLAIN);
+
+    /* With `lww`, a delete can hide a live value. */
+    if (object_shown_count(object, wall_ms, request->options.lww) >
+        (unsigned)__builtin_popcount(types))
+        types |= 1U << DATA_PLAIN;
+    items_of(&items, object, wall_ms);
+    items_pack_answer(&items, types, buffer);
+    answer_pack_values(requests, request, object, buffer);
 }
 
 /* An empty object gets a context, too: a delete would take nil for "remove what is there". */
@@ -204,6 +240,8 @@ struct context *answer_context(struct requests *requests, const struct object *o
         return NULL;
     context_of(&requests->shown, object);
     requests->shown.epoch = replica_date(requests->replica, NULL);
+    if (object->typed && context_token_size(&requests->shown) > CONTEXT_TOKEN_SIZE_MAX)
+        return NULL;
     return &requests->shown;
 }
 

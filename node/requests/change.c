@@ -22,6 +22,18 @@ void change_name(struct requests *requests, struct request *request)
                                               request->operation->hash_content(request));
 }
 
+void change_fail_incomplete(struct requests *requests, struct request *request, const char *what)
+{
+    const struct rpc_details details = {.needed = (int)request->r,
+                                        .got = (int)read_quorum_counted(&request->read_quorum),
+                                        .may_apply = false,
+                                        .retry_after_ms = RPC_UNSAID};
+
+    request_fail(requests, request, RPC_INCOMPLETE, &details,
+                 "%s without a context reads first, and fewer than r=%u replicas answered", what,
+                 request->r);
+}
+
 void change_take_read_context(struct requests *requests, struct request *request)
 {
     context_of(&request->context, &request->read_quorum.merged);
@@ -133,7 +145,7 @@ static bool make_last_write(struct requests *requests, const struct request *req
 void change_add_version(struct requests *requests, struct request *request,
                         struct object_change *change, struct version *version)
 {
-    const struct context *replaced = request->has_context ? &request->context : NULL;
+    struct context *replaced = request->has_context ? &request->context : NULL;
 
     assert(!request->writing.was_applied);
     version->request_id = request->writing.name;
@@ -142,10 +154,14 @@ void change_add_version(struct requests *requests, struct request *request,
             return;
         replaced = &requests->replaced;
     }
+    if (replaced && replaced->typed) /* a plain value replaces no item */
+        context_keep_plain(replaced);
     if (change_is_named(request)) {
         version->flags |= VERSION_NAMED;
         request_id_set_variant(&version->request_id, variant_of(replaced));
     }
-    version->dot.actor = change->minted = replica_actor_for(requests->replica, change->record);
+    if (change->minted.e == 0) /* else the write has changed a counter, too */
+        change->minted = replica_actor_for(requests->replica, change->record);
+    version->dot.actor = change->minted;
     mint(requests, request, change->object, replaced, version);
 }

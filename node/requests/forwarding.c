@@ -74,6 +74,7 @@ static void encode_for_owner(struct requests *requests, struct request *request,
                                  .bucket = request->bucket,
                                  .key = request->key,
                                  .value = request->value,
+                                 .change = request->change,
                                  .amount = request->amount};
 
     assert(request_writes(request) || request_on_register(request));

@@ -66,6 +66,7 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     request->method = decoded->method;
     request->options = decoded->options;
     request->amount = decoded->amount;
+    request->change = decoded->change;
     own_message(request, decoded, message);
     request->place.self = -1;
     request->admission.charged = charge;
@@ -183,6 +184,10 @@ void request_release(struct requests *requests, struct request *request)
     abandon_calls(request);
     if (request->stage == REQUEST_PROPOSING)
         proposing_leave(requests, request);
+    else if (request->stage == REQUEST_FOLLOWING)
+        increments_leave(request);
+    if (request->writing.followers > 0)
+        increments_disband(requests, request);
     if (request->busy == 0)
         request_free(requests, request);
 }

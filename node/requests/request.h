@@ -5,6 +5,7 @@
 
 #include "node/requests/reading.h"
 #include "node/requests/registers/proposer.h"
+#include "node/requests/types/types.h"
 #include "node/requests/writing.h"
 
 /* `retry_after_ms` after an overload, and after a node was lost. */
@@ -15,6 +16,7 @@ enum request_stage {
     REQUEST_READING,   /* a get; or the read before an overwrite, a delete or a retry */
     REQUEST_WRITING,   /* the own copy is written, then the others */
     REQUEST_PROPOSING, /* it waits for a register's proposer on this node */
+    REQUEST_FOLLOWING, /* an increment that another request writes */
 };
 
 struct request_admission {
@@ -48,6 +50,7 @@ struct request {
     struct rpc_options options;
     struct bytes bucket, key, value; /* in `block`, like the context of the options */
     int64_t amount;
+    struct rpc_change change;
     enum rpc_method method;
     enum request_stage stage;
     unsigned n, r, w, pr, pw, dw;
@@ -82,6 +85,7 @@ struct request {
     struct call *read_calls[PREFLIST_MAX], *write_calls[PREFLIST_MAX]; /* by target */
     uint64_t forwarded_us[PREFLIST_MAX]; /* for forwarding.tried; 0: nothing was sent */
     struct request_proposing proposing;
+    struct request_batch batch;
 };
 
 /* requests.c */
@@ -146,7 +150,7 @@ static inline void request_place(const struct requests *requests, struct epoch *
 
 static inline bool request_repeatable(const struct request *request)
 {
-    return request->operation->repeatable && request->operation->repeatable(&request->options);
+    return request->operation->repeatable && request->operation->repeatable(request);
 }
 
 /* options.c. False: the request was answered with an error. */
@@ -173,6 +177,9 @@ struct buffer *answer_begin(struct requests *requests, const struct request *req
 /* Packs "values", or with `head` "siblings" and "sizes". */
 void answer_pack_values(struct requests *requests, const struct request *request,
                         const struct object *object, struct buffer *buffer);
+/* For a get with `typed`: packs "values" and the entries that describe the data types. */
+void answer_pack_typed(struct requests *requests, const struct request *request,
+                       const struct object *object, struct buffer *buffer);
 /* The context that covers the object, for answer_pack_context. NULL: the object is too large. */
 struct context *answer_context(struct requests *requests, const struct object *object);
 /* Packs "context"; nil for NULL. */

@@ -29,6 +29,7 @@ static void advance(struct requests *requests, struct request *request, enum req
             next = forwarding_start(requests, request);
             break;
         case REQUEST_DECLINES:
+            increments_disband(requests, request);
             next = forwarding_decline(requests, request);
             break;
         case REQUEST_ENDS:
@@ -266,6 +267,8 @@ static enum request_next fail_late(struct requests *requests, struct request *re
     }
     if (request->stage == REQUEST_PROPOSING)
         return proposing_fail_late(requests, request);
+    if (request->stage == REQUEST_FOLLOWING)
+        return increments_fail_late(requests, request);
     if (request->stage != REQUEST_FORWARDED) {
         return request_fail(requests, request, RPC_TIMEOUT, &details,
                             "this node's disk did not answer in time");
@@ -360,6 +363,11 @@ void requests_fini(struct requests *requests)
     struct request *request;
 
     proposers_fini(requests);
+    TAILQ_FOREACH(request, &requests->all, in_all)
+    {
+        if (request->stage == REQUEST_FOLLOWING)
+            increments_leave(request);
+    }
     while ((request = TAILQ_FIRST(&requests->all))) {
         request->answered = true;
         request->busy = 0;
@@ -373,6 +381,7 @@ void requests_fini(struct requests *requests)
     timers_fini(&requests->timers);
     buffer_fini(&requests->answer);
     object_fini(&requests->changed);
+    editor_fini(&requests->editor);
     context_fini(&requests->shown);
     context_fini(&requests->replaced);
 }

@@ -13,6 +13,7 @@
 #include "node/replica/replica.h"
 #include "node/requests/overload.h"
 #include "proto/model/register_state.h"
+#include "proto/model/typed_edit.h"
 
 #include <sys/queue.h>
 
@@ -61,6 +62,7 @@ struct requests {
     /* Memory that each step uses anew. */
     struct buffer answer;
     struct object changed;          /* what a request makes of a record */
+    struct editor editor;           /* for counters, sets and maps */
     struct context shown, replaced; /* by an answer; by an `lww` write */
 };
 

@@ -23,6 +23,7 @@ static const char *stage_text(const struct request *request)
     case REQUEST_PROPOSING:
         return "proposing";
     case REQUEST_WRITING:
+    case REQUEST_FOLLOWING:
         break;
     }
     return request->writing.started ? "writing" : "local-write";

@@ -29,32 +29,33 @@ static void describe(struct requests *requests, struct request *request,
         (uint8_t)(entries + request->options.return_body + request->options.lww);
 }
 
-static void answer_write(struct requests *requests, struct request *request)
+static void answer_write(struct requests *requests, struct request *request,
+                         const struct write_quorum *write)
 {
     struct buffer *answer = answer_begin(requests, request);
 
-    assert(request->write_quorum.outcome == WRITE_OK);
+    assert(write->outcome == WRITE_OK);
     pack_map(answer, 3U + request->writing.body_entries + request->options.explain);
     pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
     pack_entry_uint(answer, "siblings", request->writing.siblings);
     pack_entry_map(answer, "acks", 3);
-    pack_entry_uint(answer, "owners", request->write_quorum.acks.owners);
-    pack_entry_uint(answer, "fallbacks", request->write_quorum.acks.fallbacks);
-    pack_entry_uint(answer, "durable", request->write_quorum.acks.durable);
+    pack_entry_uint(answer, "owners", write->acks.owners);
+    pack_entry_uint(answer, "fallbacks", write->acks.fallbacks);
+    pack_entry_uint(answer, "durable", write->acks.durable);
     pack_raw(answer, buffer_bytes(&request->body));
     if (request->options.explain)
         explain_write(requests, request, answer);
     request_answer(requests, request, answer);
 }
 
-static void answer_write_failed(struct requests *requests, struct request *request)
+static void answer_write_failed(struct requests *requests, struct request *request,
+                                const struct write_quorum *write)
 {
     static const struct {
         const char *option, *who;
     } lacks[] = {[WRITE_LACKS_W] = {"w", "nodes"},
                  [WRITE_LACKS_PW] = {"pw", "owners"},
                  [WRITE_LACKS_DW] = {"dw", "disks"}};
-    const struct write_quorum *write = &request->write_quorum;
     struct rpc_details details = {.needed = (int)write->needed,
                                   .got = (int)write->got,
                                   .may_apply = true,
@@ -67,6 +68,15 @@ static void answer_write_failed(struct requests *requests, struct request *reque
                  "%s=%u %s; %s that %s it: %u", lacks[write->lacks].option, write->needed,
                  late ? "was not met in time" : "cannot be met", lacks[write->lacks].who,
                  late ? "took" : "can take", write->got);
+}
+
+void writing_answer(struct requests *requests, struct request *request,
+                    const struct write_quorum *write)
+{
+    if (write->outcome == WRITE_OK)
+        answer_write(requests, request, write);
+    else
+        answer_write_failed(requests, request, write);
 }
 
 /* --- the own copy --- */
@@ -85,17 +95,23 @@ static enum request_next fail_local(struct requests *requests, struct request *r
     return request_fail(requests, request, error, &RPC_NOT_APPLIED, "%s", why);
 }
 
+static unsigned plain_count(const struct object *object)
+{
+    return object->version_count - typed_usage(object).items;
+}
+
 /* The object has grown past a limit of the settings. True: the request was failed. */
 static bool fail_over_limit(struct requests *requests, struct request *request,
                             const struct object *object, unsigned count_before, size_t bytes_before)
 {
     const struct node_config *config = &requests->env->config;
 
-    if (object->version_count > config->siblings_max && object->version_count > count_before) {
+    if (object->version_count > config->siblings_max && object->version_count > count_before &&
+        !request->change.type && plain_count(object) > config->siblings_max) {
         request_fail(requests, request, RPC_TOO_MANY_SIBLINGS, &RPC_NOT_APPLIED,
                      "the key would have %u siblings, but siblings_max is %u; read it and put one "
                      "value with the context",
-                     object->version_count, config->siblings_max);
+                     plain_count(object), config->siblings_max);
         return true;
     }
     if (object_value_bytes(object) > config->object_bytes_max &&
@@ -192,6 +208,8 @@ static int store_object(struct requests *requests, struct request *request,
     }
     if (found && object->version_count <= 1)
         request->writing.predecessor = tree_hash(record.key.position, found->object);
+    if (object->typed)
+        replica_note_typed(requests->replica);
     r = replica_write(requests->replica, &record);
     if (record.key.space == STORE_HINT)
         hint_intake_count(requests->replica, replica_outcome(requests->replica, r));
@@ -207,7 +225,7 @@ static enum request_next answer_nothing_stored(struct requests *requests, struct
     request->write_quorum = (struct write_quorum){0};
     request->write_quorum.acks.owners = request->read_quorum.answers.owners;
     request->write_quorum.acks.fallbacks = request->read_quorum.answers.fallbacks;
-    answer_write(requests, request);
+    answer_write(requests, request, &request->write_quorum);
     return REQUEST_ENDS;
 }
 
@@ -269,7 +287,7 @@ static enum request_next write_local(struct requests *requests, struct request *
     if (replica_no_room(requests->replica, &request->writing.op.key, object))
         return fail_store(requests, request, REPLICA_E_MEMORY);
     describe(requests, request, object);
-    if (object_empty(object) && request->operation->mints(&request->options)) {
+    if (object_empty(object) && request->operation->mints(request)) {
         return fail_local(requests, request, RPC_UNAVAILABLE,
                           "this put was applied before, and no node that can be reached has it");
     }
@@ -387,7 +405,7 @@ void writing_plan_read(struct requests *requests, struct request *request,
     options->ask_all = request->options.retry || request->writing.found_damage;
     if (options->ask_all) /* any owner may have the first attempt, or a readable copy */
         options->n = request->place.list.owner_count;
-    options->notfound_ok = request->operation->mints(&request->options);
+    options->notfound_ok = request->operation->mints(request);
 }
 
 /* The version of the first attempt may have been deleted, and every trace of it purged. */
@@ -407,7 +425,7 @@ enum request_next writing_after_read(struct requests *requests, struct request *
 
     assert(read->answered);
     request->writing.was_applied = read->applied || change_was_applied(request, &read->merged);
-    if (request->options.retry && request->operation->mints(&request->options) &&
+    if (request->options.retry && request->operation->mints(request) &&
         retry_is_forgotten(requests, request) && !request->writing.was_applied) {
         return request_fail(requests, request, RPC_UNKNOWN, &RPC_NOT_APPLIED,
                             "this was first sent too long ago to say whether it was done "
@@ -464,10 +482,11 @@ static uint32_t write_step(struct requests *requests, struct request *request,
         if (!write_there(requests, request, target, effects.asks[i].stands_for))
             failed |= UINT32_C(1) << target;
     }
-    if (effects.answer && request->write_quorum.outcome == WRITE_OK)
-        answer_write(requests, request);
-    else if (effects.answer)
-        answer_write_failed(requests, request);
+    if (!effects.answer)
+        return failed;
+    writing_answer(requests, request, &request->write_quorum);
+    if (request->writing.followers > 0)
+        increments_answer(requests, request);
     return failed;
 }
 

@@ -18,6 +18,8 @@ struct request_writing {
     TAILQ_ENTRY(request) in_queue;
     struct request_id name; /* the id under which the write is stored, but for its variant */
     uint32_t siblings;      /* live versions after the write */
+    uint16_t followers;     /* increments that it writes too (types/types.h) */
+    uint8_t list_count;     /* of the preference list before a read added to it; 0: none did */
     uint8_t body_entries;   /* in request->body */
     bool started;           /* the own copy is changed, and request->write_quorum is valid */
     bool waits_written, waits_synced; /* it is in requests->unwritten, or ->unsynced */
@@ -35,6 +37,9 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
                                    const struct store_record *record);
 enum request_next writing_step(struct requests *requests, struct request *request,
                                struct write_event *event);
+/* Answers with the outcome of a write quorum: the request's own, or its leader's. */
+void writing_answer(struct requests *requests, struct request *request,
+                    const struct write_quorum *write);
 
 /* change.c */
 void change_name(struct requests *requests, struct request *request); /* sets writing.name */
@@ -42,6 +47,8 @@ void change_name(struct requests *requests, struct request *request); /* sets wr
 bool change_is_named(const struct request *request);
 /* Whether the object shows that another attempt of this write was applied. */
 bool change_was_applied(const struct request *request, const struct object *object);
+/* Fails a write without a context whose read was incomplete. `what` names the write. */
+void change_fail_incomplete(struct requests *requests, struct request *request, const char *what);
 /* Makes the write replace all that its read has found. */
 void change_take_read_context(struct requests *requests, struct request *request);
 /* Sets and returns writing.was_applied. Joins the read's result into the object if the write needs

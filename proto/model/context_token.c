@@ -34,7 +34,8 @@ static void token_mac(uint8_t ret_mac[static CONTEXT_TOKEN_MAC_SIZE],
 
 size_t context_token_size(const struct context *context)
 {
-    return TOKEN_HEAD_SIZE + context_encoded_size(context) + CONTEXT_TOKEN_MAC_SIZE;
+    return TOKEN_HEAD_SIZE + context_encoded_size(context) + CONTEXT_TOKEN_MAC_SIZE +
+           (context->typed ? 4 + context->counters.size : 0);
 }
 
 bool context_token_is_empty(struct bytes token)
@@ -50,8 +51,12 @@ void context_token_encode(const struct cluster_keys *keys, struct bytes bucket, 
 
     assert(keys->context_count > 0);
     buffer_reserve(token, context_token_size(context));
-    buffer_append_u8(token, CONTEXT_TOKEN_VERSION);
+    buffer_append_u8(token, context->typed ? CONTEXT_TOKEN_VERSION_TYPED : CONTEXT_TOKEN_VERSION);
     buffer_append_u32(token, keys->contexts[0].id);
+    if (context->typed) {
+        buffer_append_u32(token, (uint32_t)context->counters.size);
+        buffer_append(token, context->counters.data, context->counters.size);
+    }
     context_encode(context, token);
     token_mac(mac, &keys->contexts[0], bucket, key,
               bytes_of(token->data + start, token->size - start));
@@ -76,6 +81,7 @@ int context_token_decode(const struct cluster_keys *keys, struct bytes bucket, s
     const struct context_key *context_key;
     uint8_t mac[CONTEXT_TOKEN_MAC_SIZE];
     struct bytes content;
+    uint8_t version;
 
     if (token.size < TOKEN_SIZE_MIN || token.size > CONTEXT_TOKEN_SIZE_MAX)
         return CONTEXT_TOKEN_E_INVALID;
@@ -83,7 +89,8 @@ int context_token_decode(const struct cluster_keys *keys, struct bytes bucket, s
         return CONTEXT_TOKEN_E_INVALID;
     content = bytes_of(token.data, token.size - CONTEXT_TOKEN_MAC_SIZE);
     reader.rest = content;
-    if (reader_u8(&reader) != CONTEXT_TOKEN_VERSION)
+    version = reader_u8(&reader);
+    if (version != CONTEXT_TOKEN_VERSION && version != CONTEXT_TOKEN_VERSION_TYPED)
         return CONTEXT_TOKEN_E_INVALID;
     context_key = find_key(keys, reader_u32(&reader));
     if (!context_key)
@@ -91,5 +98,12 @@ int context_token_decode(const struct cluster_keys *keys, struct bytes bucket, s
     token_mac(mac, context_key, bucket, key, content);
     if (sodium_memcmp(mac, token.data + content.size, sizeof(mac)) != 0)
         return CONTEXT_TOKEN_E_INVALID;
+    ret_context->typed = version == CONTEXT_TOKEN_VERSION_TYPED;
+    if (ret_context->typed) {
+        const struct bytes counters = reader_bytes(&reader, reader_u32(&reader));
+
+        buffer_clear(&ret_context->counters);
+        buffer_append(&ret_context->counters, counters.data, counters.size);
+    }
     return context_decode(ret_context, &reader) ? 0 : CONTEXT_TOKEN_E_INVALID;
 }

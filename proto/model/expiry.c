@@ -13,7 +13,9 @@ bool object_expire(struct object *object, uint64_t wall_ms)
     for (unsigned i = 0; i < before; i++) {
         struct version version = object->versions[i];
 
-        if ((version.flags & VERSION_LWW) || version_visible(&version, wall_ms))
+        /* An empty counter stays: without its resets, the increments would return. */
+        if ((version.flags & VERSION_LWW) || version_visible(&version, wall_ms) ||
+            (version_is_counter(&version) && !version_expired(&version, wall_ms)))
             object->versions[kept++] = version;
         else if (version.flags & VERSION_RETRY)
             id_set_add(dead_of(object), &version.request_id);
@@ -84,7 +86,7 @@ bool object_reclaim(struct object *object, uint64_t wall_ms)
         struct request_id trace;
 
         if ((version->flags & (VERSION_NAMED | VERSION_RETRY | VERSION_LWW)) != VERSION_NAMED ||
-            version_visible(version, wall_ms) ||
+            version_visible(version, wall_ms) || version_is_item(version) ||
             id_is_visible(object, &version->request_id, wall_ms))
             continue;
         trace = trace_of(&version->request_id, &object->clock);

@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/model/object_private.h"
+#include "proto/model/typed.h"
 
 enum { KEPT_MAX = 64 }; /* entries of which object_clear keeps the memory */
 
@@ -45,6 +46,7 @@ void object_clear(struct object *object)
     if (largest > KEPT_MAX)
         object_fini(object);
     object->version_count = object->dead_count = object->clock.count = 0;
+    object->typed = false;
 }
 
 bool object_empty(const struct object *object)
@@ -81,7 +83,8 @@ void object_check(const struct object *object)
 bool object_within_limits(const struct object *object)
 {
     return object->clock.count <= VERSION_VECTOR_ENTRIES_MAX &&
-           object->version_count <= OBJECT_VERSIONS_MAX;
+           (object->version_count <= OBJECT_VERSIONS_MAX ||
+            (object->typed && object->version_count <= OBJECT_ITEMS_MAX));
 }
 
 static void versions_reserve(struct object *object, unsigned count)
@@ -186,6 +189,7 @@ void object_join(struct object *object, const struct object *other)
     if (object_covers(object, other))
         return;
     join_versions(object, other);
+    object->typed |= other->typed;
     version_vector_join(&object->clock, &other->clock);
     id_set_join(dead_of(object), dead_ids(other));
     object_apply_dead(object);
@@ -355,6 +359,8 @@ static unsigned shown_winner(const struct object *object, uint64_t wall_ms,
     const struct version *winner = NULL;
 
     for (unsigned i = 0; i < object->version_count; i++) {
+        if (version_is_item(&object->versions[i]))
+            continue;
         if (!winner || version_wins(object, &object->versions[i], winner))
             winner = &object->versions[i];
     }
@@ -375,22 +381,20 @@ static bool same_write(const struct version *a, const struct version *b)
 unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
                       const struct version **ret_shown)
 {
-    unsigned count = 0;
+    unsigned count = lww ? shown_winner(object, wall_ms, ret_shown) : 0;
 
-    if (lww)
-        return shown_winner(object, wall_ms, ret_shown);
-    for (unsigned i = 0; i < object->version_count; i++) {
+    for (unsigned i = 0; !lww && i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
         bool repeated = false;
 
-        if (!version_visible(version, wall_ms))
+        if (version_is_item(version) || !version_visible(version, wall_ms))
             continue;
         for (unsigned j = 0; j < count && !repeated; j++)
             repeated = same_write(ret_shown[j], version);
         if (!repeated)
             ret_shown[count++] = version;
     }
-    return count;
+    return object->typed ? count + typed_shown(object, wall_ms, ret_shown + count) : count;
 }
 
 unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool lww)
@@ -436,12 +440,13 @@ void context_fini(struct context *context)
 {
     version_vector_fini(&context->clock);
     mem_free(context->marked);
+    buffer_fini(&context->counters);
     *context = (struct context){0};
 }
 
 void context_clear(struct context *context)
 {
-    if (MAX(context->marked_capacity, context->clock.capacity) > KEPT_MAX)
+    if (MAX(context->marked_capacity, context->clock.capacity) > KEPT_MAX || context->typed)
         context_fini(context);
     context->marked_count = context->clock.count = 0;
     context->stamp = context->epoch = 0;
@@ -461,12 +466,15 @@ void context_of(struct context *context, const struct object *object)
     context->marked_count = 0;
     context->stamp = object_stamp(object);
     id_set_join_retries(marked_of(context), dead_ids(object));
+    context->typed = object->typed;
+    if (object->typed)
+        typed_note_counters(context, object);
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
         /* A last write needs no trace: timestamps order its attempts. */
         bool traced = (version->flags & (VERSION_NAMED | VERSION_LWW)) == VERSION_NAMED;
 
-        if (traced || (version->flags & VERSION_RETRY))
+        if ((traced || (version->flags & VERSION_RETRY)) && !version_is_item(version))
             context_mark(context, &version->request_id, attempt_of(version));
     }
 }
@@ -476,6 +484,7 @@ void context_join(struct context *context, const struct context *other)
     version_vector_join(&context->clock, &other->clock);
     id_set_join(marked_of(context), marked_ids(other));
     context->stamp = MAX(context->stamp, other->stamp);
+    context->typed |= other->typed;
     id_set_cut(marked_of(context), REQUEST_IDS_MAX);
 }
 

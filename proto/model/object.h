@@ -21,6 +21,7 @@ enum {
     BUCKET_SIZE_MAX = 255,
     KEY_SIZE_MAX = 1024,
     OBJECT_VERSIONS_MAX = 4096, /* what decoding accepts; clients are limited far below */
+    OBJECT_ITEMS_MAX = 65535,   /* the same with items, so that sets that grew apart can join */
     /* 4 KiB. If more retried puts of a key are replaced while the first attempt of one of them is
      * still on its way, that attempt can reappear. */
     OBJECT_DEAD_IDS_MAX = REQUEST_IDS_MAX,
@@ -29,10 +30,12 @@ enum {
 
 enum version_flag {
     VERSION_RETRY = 1 << 0,   /* by a retry, or a fallback: superseded, its id is a dead id */
-    VERSION_DELETED = 1 << 1, /* empty: a last-write-wins delete, or such a put that has expired */
+    VERSION_DELETED = 1 << 1, /* empty: a last write that deletes or has expired, or a counter */
     VERSION_LWW = 1 << 2,     /* it has a `stamp` */
     VERSION_NAMED = 1 << 3,   /* its write can be repeated; its id has a name and a variant */
 };
+
+enum item_kind { ITEM_COUNTER = 1, ITEM_ELEMENT, ITEM_VALUE, ITEM_MAP_COUNTER };
 
 struct version {
     struct dot dot;
@@ -40,9 +43,20 @@ struct version {
     uint64_t stamp;      /* Unix time (48 bits of ms, 16 of their fraction); 0: none */
     uint64_t expires_ms; /* Unix time; 0: never. Hides at read time only */
     uint8_t flags;       /* enum version_flag; unknown ones are kept */
-    uint8_t type;        /* 0: plain bytes; room for counters, sets, maps */
+    uint8_t type;        /* 0: plain bytes; else an enum item_kind */
     struct bytes value;
 };
+
+/* Whether it is part of a counter, a set or a map (typed.h). */
+static inline bool version_is_item(const struct version *version)
+{
+    return actor_is_twin(version->dot.actor);
+}
+
+static inline bool version_is_counter(const struct version *version)
+{
+    return actor_holds_counters(version->dot.actor);
+}
 
 /* All zeroes is the object of a key nobody ever wrote. */
 struct object {
@@ -51,6 +65,7 @@ struct object {
     struct version *versions; /* sorted by dot, every dot covered by the clock */
     unsigned dead_count, dead_capacity;
     struct request_id *dead; /* sorted */
+    bool typed;              /* false: the clock has no twin, so no version is an item */
 };
 
 /* What a client was shown: the clock, and the ids of the retried versions it covers, those that
@@ -63,6 +78,8 @@ struct context {
     uint64_t epoch; /* by its end, some node had stored all that the context covers */
     unsigned marked_count, marked_capacity;
     struct request_id *marked; /* sorted */
+    bool typed;                /* as of the object */
+    struct buffer counters;    /* only if `typed`: see typed_note_counters */
 };
 
 enum object_order { OBJECT_EQUAL, OBJECT_NEWER, OBJECT_OLDER, OBJECT_CONCURRENT };
@@ -131,7 +148,8 @@ void object_bury(struct object *object, const struct request_id *id);
 
 /* Points `ret_shown` (room for object->version_count) at what a reader sees, in the order of dots:
  * versions of one request once, without expired and deleted ones; with `lww` only the winner, the
- * highest (stamp, dot), chosen before expiry is looked at. Returns how many. */
+ * highest (stamp, dot), chosen before expiry is looked at. One item follows for each data type that
+ * shows. Returns how many. */
 unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
                       const struct version **ret_shown);
 unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool lww);
@@ -151,7 +169,8 @@ struct object_outlook {
     uint64_t expiry_ms; /* the first value expires */
     size_t surplus;     /* bytes that object_strip saves */
 };
-/* Reads the heads of an encoded object, and allocates nothing. False: it is no object. */
+/* Reads the heads of an encoded object, and decodes it only if an empty counter lies beside live
+ * versions. False: it is no object. */
 MUST_CHECK bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook);
 
 /* The digest of a read that cannot use the index's tree_hash: keyed, over the clock, the live dots,

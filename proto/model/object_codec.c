@@ -11,7 +11,7 @@
  * A field that is 0 is absent. Naming actors by index keeps the dots short, and makes a version
  * whose actor the clock lacks impossible to write down. */
 #include "proto/base/memory.h"
-#include "proto/model/object.h"
+#include "proto/model/typed.h"
 
 enum {
     OBJECT_FORMAT = 1,
@@ -160,7 +160,7 @@ static bool read_versions(struct object *object, struct reader *reader)
 {
     unsigned count = reader_u16(reader);
 
-    if (reader->failed || count > OBJECT_VERSIONS_MAX ||
+    if (reader->failed || (count > OBJECT_VERSIONS_MAX && !object->typed) ||
         count > reader->rest.size / VERSION_SIZE_MIN)
         return false;
     if (count > object->version_capacity) {
@@ -189,6 +189,8 @@ static bool read_object(struct object *object, struct reader *reader)
     if (reader_u8(reader) != OBJECT_FORMAT || !version_vector_decode(&object->clock, reader) ||
         !read_ids(reader, dead))
         return false;
+    for (unsigned i = 0; i < object->clock.count; i++)
+        object->typed |= actor_is_twin(object->clock.at[i].actor);
     if (!read_versions(object, reader) || reader->failed || reader->rest.size > 0)
         return false;
     return object->clock.count > 0 || object->dead_count == 0;
@@ -206,15 +208,16 @@ bool object_decode(struct object *object, struct bytes bytes)
 }
 
 /* Returns the index of the version's actor. */
-static unsigned add_to_outlook(struct object_outlook *outlook, struct reader *reader)
+static unsigned add_to_outlook(struct object_outlook *outlook, struct reader *reader,
+                               bool *ret_empty_counter)
 {
     const unsigned actor = reader_u16(reader);
     uint64_t expires_ms = UINT64_MAX;
-    uint8_t flags, fields;
+    uint8_t flags, type, fields;
 
     (void)reader_bytes(reader, 8 + REQUEST_ID_SIZE);
     flags = reader_u8(reader);
-    (void)reader_u8(reader);
+    type = reader_u8(reader);
     fields = reader_u8(reader);
     if (fields & FIELD_STAMP) {
         const uint64_t passed_ms = (reader_u64(reader) >> 16) + 1;
@@ -224,12 +227,21 @@ static unsigned add_to_outlook(struct object_outlook *outlook, struct reader *re
     if (fields & FIELD_EXPIRES)
         expires_ms = reader_u64(reader);
     (void)reader_bytes(reader, reader_u32(reader));
-    if (flags & VERSION_DELETED)
+    if (flags & VERSION_DELETED) {
+        *ret_empty_counter |= kind_is_counter(type);
         return actor;
+    }
     outlook->deleted = false;
     outlook->end_ms = MAX(outlook->end_ms, expires_ms);
     outlook->expiry_ms = MIN(outlook->expiry_ms, expires_ms);
     return actor;
+}
+
+static size_t counter_surplus(struct bytes bytes)
+{
+    CLEANUP(object_fini) struct object object = {0};
+
+    return object_decode(&object, bytes) ? typed_strip(&object) : 0;
 }
 
 bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
@@ -237,18 +249,21 @@ bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
     struct reader reader = {.rest = bytes};
     struct object_outlook outlook = {.deleted = true, .expiry_ms = UINT64_MAX};
     unsigned former = UINT32_MAX;
+    bool empty_counter = false;
 
     if (reader_u8(&reader) != OBJECT_FORMAT)
         return false;
     outlook.surplus = reader_bytes(&reader, (size_t)reader_u16(&reader) * DOT_SIZE).size;
     outlook.surplus += reader_bytes(&reader, (size_t)reader_u16(&reader) * REQUEST_ID_SIZE).size;
     for (unsigned left = reader_u16(&reader); left > 0 && !reader.failed; left--) {
-        const unsigned actor = add_to_outlook(&outlook, &reader);
+        const unsigned actor = add_to_outlook(&outlook, &reader, &empty_counter);
 
         if (actor != former)
             outlook.surplus -= MIN(outlook.surplus, (size_t)DOT_SIZE);
         former = actor;
     }
+    if (empty_counter && !outlook.deleted)
+        outlook.surplus += counter_surplus(bytes);
     *ret_outlook = outlook;
     return !reader.failed && reader.rest.size == 0;
 }

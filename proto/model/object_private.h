@@ -19,6 +19,11 @@ static inline struct ids dead_ids(const struct object *object)
  * Only then are the dead ids cut to their limit. */
 void object_apply_dead(struct object *object);
 
+static inline bool version_expired(const struct version *version, uint64_t wall_ms)
+{
+    return version->expires_ms != 0 && version->expires_ms <= wall_ms;
+}
+
 static inline bool version_visible(const struct version *version, uint64_t wall_ms)
 {
     if (version->flags & VERSION_DELETED)

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/base/prng.h"
 
 enum { VERSION_VECTOR_ENTRIES_MAX = 4096, DOT_SIZE = 20 };
 
@@ -19,6 +20,37 @@ struct actor {
     uint64_t run;
     uint32_t e; /* from 1; 0: no actor */
 };
+
+/* Counters, sets and maps are minted under two twins of the record's actor. So the clock itself
+ * tells which entries belong to plain values, and which may be forgotten. */
+enum twin { TWIN_ITEMS, TWIN_COUNTERS };
+#define ACTOR_E_MAX (UINT32_MAX - 2) /* of an actor that is no twin */
+
+static inline struct actor twin_of(struct actor actor, enum twin twin)
+{
+    return (struct actor){.run = prng_mix(actor.run) ^ actor.e, .e = ACTOR_E_MAX + 1 + twin};
+}
+
+static inline bool actor_is_twin(struct actor actor)
+{
+    return actor.e > ACTOR_E_MAX;
+}
+
+static inline bool actor_holds_items(struct actor actor)
+{
+    return actor.e == ACTOR_E_MAX + 1 + TWIN_ITEMS;
+}
+
+static inline bool actor_holds_counters(struct actor actor)
+{
+    return actor.e == ACTOR_E_MAX + 1 + TWIN_COUNTERS;
+}
+
+/* True of all actors of this run and of their twins, and of one other twin in 2^32. */
+static inline bool actor_may_be_of(struct actor actor, uint64_t run)
+{
+    return actor_is_twin(actor) ? (actor.run ^ prng_mix(run)) >> 32 == 0 : actor.run == run;
+}
 
 struct dot {
     struct actor actor;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/wire/rpc.h"
 
-#include "proto/wire/rpc_options.h"
+#include "proto/wire/rpc_change.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -26,6 +26,7 @@ static const struct {
     [RPC_TAKES_KEY] = {2, "bucket, key"},
     [RPC_TAKES_VALUE] = {3, "bucket, key, value"},
     [RPC_TAKES_AMOUNT] = {3, "bucket, key, amount"},
+    [RPC_TAKES_CHANGE] = {4, "bucket, key, type, change"},
 };
 
 /* Names of future methods and options. Clients could not tell if they meant something else. */
@@ -169,6 +170,8 @@ static int decode_parameters(struct reader *reader, enum rpc_parameters paramete
         r = decode_name(reader, "key", KEY_SIZE_MAX, &ret_request->key, ret_refusal);
     if (r == 0 && parameters == RPC_TAKES_AMOUNT)
         return decode_amount(reader, &ret_request->amount, ret_refusal);
+    if (r == 0 && parameters == RPC_TAKES_CHANGE)
+        return rpc_change_decode(reader, ret_request, ret_refusal);
     if (r == 0 && count > 2)
         r = decode_name(reader, "value", 0, &ret_request->value, ret_refusal);
     return r;
@@ -206,6 +209,11 @@ static int decode_call(struct reader *reader, struct rpc_request *ret_request,
         return rpc_refuse(
             ret_refusal, RPC_BAD_REQUEST,
             "register_touch needs the option 'ttl_ms'; with 0 the value never expires");
+    }
+    if (r == 0 && ret_request->change.counts && ret_request->options.retry) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "an increment cannot be repeated with 'retry', because it could count "
+                          "twice; register_add can");
     }
     return r;
 }
@@ -268,6 +276,8 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
         pack_bin(buffer, request->bucket);
     if (count > 1)
         pack_bin(buffer, request->key);
+    if (method->parameters == RPC_TAKES_CHANGE)
+        pack_str(buffer, data_type_name(request->change.type));
     if (method->parameters == RPC_TAKES_AMOUNT)
         pack_int(buffer, request->amount);
     else if (count > 2)

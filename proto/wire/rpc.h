@@ -28,12 +28,19 @@ MUST_CHECK bool rpc_quorum_parse(struct bytes word, int32_t *ret_value);
 /* The number that a quorum option means for n copies. */
 int32_t rpc_quorum_of(int32_t value, unsigned n);
 
+/* The type of a `change`, and what it does. The change itself stays packed, in `value`. */
+struct rpc_change {
+    uint8_t type;               /* enum data_type */
+    bool counts, adds, removes; /* `adds`: elements or values */
+};
+
 struct rpc_request {
     bool notification; /* to be ignored, whatever it says: nothing else is set */
     uint32_t id;       /* msgid */
     enum rpc_method method;
+    struct rpc_change change;
     struct bytes bucket, key, value;
-    int64_t amount; /* of register_add */
+    int64_t amount; /* of register_add, or of a counter's change */
     struct rpc_options options;
 };
 
@@ -57,7 +64,8 @@ struct rpc_request {
     X(NOT_READY, "not_ready") /* no layout yet, or stopping */                                     \
     X(REFUSED, "refused")     /* two clusters that may not mix */                                  \
     X(UNAUTHORIZED, "unauthorized")                                                                \
-    X(CONFLICT, "conflict") /* the condition of a write to a register does not hold */
+    X(CONFLICT, "conflict")     /* the condition of a write to a register does not hold */         \
+    X(WRONG_TYPE, "wrong_type") /* the key or a field has another data type */
 
 enum rpc_error {
     RPC_OK = 0,

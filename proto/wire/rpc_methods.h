@@ -16,6 +16,7 @@ enum rpc_parameters {
     RPC_TAKES_KEY,           /* bucket, key */
     RPC_TAKES_VALUE,         /* bucket, key, value */
     RPC_TAKES_AMOUNT,        /* bucket, key, integer */
+    RPC_TAKES_CHANGE,        /* bucket, key, type, change */
 };
 
 /* A method's traits also decide which options it accepts: see rpc_option_table.h. */
@@ -64,7 +65,8 @@ enum rpc_trait {
     X(REGISTER_PUT,    "register_put",    WRITE, VALUE,  RPC_WRITES_REGISTER,   coordinate)        \
     X(REGISTER_DELETE, "register_delete", WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
     X(REGISTER_TOUCH,  "register_touch",  WRITE, KEY,    RPC_WRITES_REGISTER,   coordinate)        \
-    X(REGISTER_ADD,    "register_add",    WRITE, AMOUNT, RPC_WRITES_REGISTER,   coordinate)
+    X(REGISTER_ADD,    "register_add",    WRITE, AMOUNT, RPC_WRITES_REGISTER,   coordinate)        \
+    X(CHANGE,  "change",  WRITE, CHANGE,        RPC_WRITES_KEY,                  coordinate)
 /* clang-format on */
 
 enum rpc_method {

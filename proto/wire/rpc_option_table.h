@@ -34,7 +34,8 @@ enum rpc_option_scope { RPC_PER_REQUEST, RPC_PER_BUCKET /* a bucket may give it 
 #define RPC_FOR(id)           ((uint64_t)RPC_TRAITS_END << RPC_##id)
 #define RPC_FOR_PLAIN_WRITES  (RPC_FOR(PUT) | RPC_FOR(DELETE))
 #define RPC_FOR_PLAIN         (RPC_FOR(GET) | RPC_FOR_PLAIN_WRITES)
-#define RPC_FOR_WRITE_QUORUMS (RPC_FOR_PLAIN_WRITES | RPC_FOR(DROP))
+#define RPC_FOR_QUORUMS       (RPC_FOR_PLAIN | RPC_FOR(CHANGE))
+#define RPC_FOR_WRITE_QUORUMS (RPC_FOR_PLAIN_WRITES | RPC_FOR(CHANGE) | RPC_FOR(DROP))
 #define RPC_FOR_CREATING      (RPC_FOR(REGISTER_PUT) | RPC_FOR(REGISTER_ADD))
 #define RPC_FOR_CONDITIONAL   (RPC_FOR_CREATING | RPC_FOR(REGISTER_DELETE) | RPC_FOR(REGISTER_TOUCH))
 #define RPC_FOR_ALL           UINT64_MAX
@@ -45,13 +46,14 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
 /* clang-format off */
 #define RPC_OPTIONS(X)                                                                             \
     /* n = 0 stands for the number of owners of the partition. */                                  \
-    X(N, n, COPIES, 0, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_PLAIN)                               \
-    X(R, r, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_PLAIN | RPC_PAGED) \
+    X(N, n, COPIES, 0, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_QUORUMS)                             \
+    X(R, r, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET,                            \
+      RPC_FOR_QUORUMS | RPC_PAGED)                                                                 \
     X(W, w, QUORUM, RPC_QUORUM_MAJORITY, 1, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITE_QUORUMS)     \
-    X(PR, pr, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_PLAIN)                             \
+    X(PR, pr, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_QUORUMS)                           \
     X(PW, pw, QUORUM, 1, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITE_QUORUMS)                     \
     X(DW, dw, QUORUM, 0, 0, RPC_COPIES_MAX, PER_BUCKET, RPC_FOR_WRITE_QUORUMS)                     \
-    X(SLOPPY, sloppy, BOOL, true, 0, 1, PER_BUCKET, RPC_FOR_PLAIN)                                 \
+    X(SLOPPY, sloppy, BOOL, true, 0, 1, PER_BUCKET, RPC_FOR_QUORUMS)                               \
     X(LWW, lww, BOOL, false, 0, 1, PER_BUCKET, RPC_FOR_PLAIN)                                      \
     X(NOTFOUND_OK, notfound_ok, BOOL, false, 0, 1, PER_BUCKET, RPC_FOR(GET))                       \
     X(TIMEOUT_MS, timeout_ms, COUNT, TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX, PER_BUCKET,            \
@@ -59,14 +61,14 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(RETURN_BODY, return_body, BOOL, false, 0, 1, PER_REQUEST,                                    \
       RPC_FOR_PLAIN_WRITES | RPC_FOR(LIST))                                                        \
     X(HEAD, head, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                    \
-    X(EXPLAIN, explain, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_PLAIN)                             \
-    X(CONTEXT, context, BYTES, {0}, 1, CONTEXT_TOKEN_SIZE_MAX, PER_REQUEST, RPC_FOR_PLAIN)         \
+    X(EXPLAIN, explain, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR_QUORUMS)                           \
+    X(CONTEXT, context, BYTES, {0}, 1, CONTEXT_TOKEN_SIZE_MAX, PER_REQUEST, RPC_FOR_QUORUMS)       \
     X(OVERWRITE, overwrite, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PUT))                          \
     X(REQUEST_ID, request_id, ID, {{0}}, 0, 0, PER_REQUEST, RPC_WRITES_KEY)                        \
     X(RETRY, retry, BOOL, false, 0, 1, PER_REQUEST, RPC_WRITES_KEY)                                \
     /* A value with ttl_ms = 0 never expires. */                                                   \
     X(TTL_MS, ttl_ms, TIME, 0, 0, TTL_MS_MAX, PER_BUCKET,                                          \
-      RPC_FOR(PUT) | RPC_FOR_CREATING | RPC_FOR(REGISTER_TOUCH))                                   \
+      RPC_FOR(PUT) | RPC_FOR(CHANGE) | RPC_FOR_CREATING | RPC_FOR(REGISTER_TOUCH))                 \
     X(TOKEN, token, BYTES, {0}, 1, AUTH_TOKEN_SIZE_MAX, PER_REQUEST, RPC_FOR(HELLO))               \
     /* Asks for the node's monotonic clock. deadline_ms and sent_ms are times on that clock. */    \
     X(CLOCK, clock, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))                                 \
@@ -79,7 +81,7 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(STRING_ERRORS, string_errors, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(HELLO))                \
     X(PLAN, plan, BOOL, false, 0, 1, PER_REQUEST, RPC_PLANNED)                                     \
     X(FORCE, force, BOOL, false, 0, 1, PER_REQUEST,                                                \
-      RPC_PLANNED | RPC_FOR(PUT) | RPC_FOR(REGISTER_PUT))                                          \
+      RPC_PLANNED | RPC_FOR(PUT) | RPC_FOR(CHANGE) | RPC_FOR(REGISTER_PUT))                        \
     X(LOST, lost, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(REMOVE) | RPC_FOR(REPAIR))               \
     X(PREFIX, prefix, BYTES, {0}, 0, KEY_SIZE_MAX, PER_REQUEST, RPC_PAGED)                         \
     X(CURSOR, cursor, BYTES, {0}, 0, RPC_CURSOR_SIZE_MAX, PER_REQUEST, RPC_PAGED)                  \
@@ -92,7 +94,10 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(AFTER_VERSION, after_version, TIME, 0, 0, RPC_TIME_MAX / 2, PER_REQUEST,                     \
       RPC_FOR(REGISTER_PUT) | RPC_FOR(REGISTER_DELETE))                                            \
     X(REGISTERS, registers, BOOL, false, 0, 1, PER_REQUEST, RPC_PAGED | RPC_FOR(LOCATE))           \
-    X(DELETED, deleted, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LIST))
+    X(DELETED, deleted, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(LIST))                             \
+    X(TYPED, typed, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(GET))                                  \
+    /* Unix time, instead of ttl_ms. With 0 nothing expires. */                                    \
+    X(EXPIRES_MS, expires_ms, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR(CHANGE))
 /* clang-format on */
 
 enum {

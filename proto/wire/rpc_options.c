@@ -325,6 +325,17 @@ static int check_conditions(const struct rpc_options *options, struct rpc_refusa
     return 0;
 }
 
+static int check_typed(const struct rpc_options *options, struct rpc_refusal *ret_refusal)
+{
+    if (options->typed && options->head)
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "options 'typed' and 'head' exclude each other");
+    if ((options->set & RPC_OPTION_EXPIRES_MS) && (options->set & RPC_OPTION_TTL_MS))
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "options 'expires_ms' and 'ttl_ms' exclude each other");
+    return check_counts(options, ret_refusal);
+}
+
 static int check_combination(const struct rpc_options *options, enum rpc_method method,
                              struct rpc_refusal *ret_refusal)
 {
@@ -349,6 +360,8 @@ static int check_combination(const struct rpc_options *options, enum rpc_method 
                           method == RPC_PUT ? "put without 'overwrite'"
                                             : "delete with a 'context'");
     }
+    if (options->set & (RPC_OPTION_TYPED | RPC_OPTION_EXPIRES_MS))
+        return check_typed(options, ret_refusal);
     return rpc_method_is(method, RPC_ON_REGISTER) ? check_conditions(options, ret_refusal)
                                                   : check_counts(options, ret_refusal);
 }

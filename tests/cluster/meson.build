@@ -48,6 +48,7 @@ cluster_tests = {
   'python_client': 'the Python client keeps the rules',
   'python_places': 'the Python client works wherever programs call it',
   'python_registers': 'registers and locks are exact from Python',
+  'types': 'counters, sets and maps answer as documented',
   'registers': 'registers answer as documented',
   'register_tool': 'the tool changes registers and holds locks',
   'register_listing': 'listings, exports, tokens and monitoring cover registers',
@@ -72,7 +73,7 @@ executable('libshoal_user', 'clients/libshoal_user.c', link_with: libshoal, buil
 # `tests/run --quick` runs these, and leaves out the suite `slow`.
 quick_tests = ['admin', 'auth', 'client_repeats', 'config', 'damage', 'founding', 'kill', 'limits',
   'listing', 'manual', 'members', 'protocol', 'purge', 'python_client', 'registers', 'released', 'requests',
-  'restores', 'tool', 'wipe']
+  'restores', 'tool', 'types', 'wipe']
 # These need the machine for themselves.
 soak_tests = {
   'overload': 'ten times too much load is refused early',

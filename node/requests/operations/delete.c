@@ -11,9 +11,14 @@ static bool delete_mints(const struct rpc_options *options)
     return options->lww && !context_token_is_empty(options->context);
 }
 
-static bool delete_repeatable(const struct rpc_options *options)
+static bool delete_is_last_write(const struct request *request)
 {
-    return delete_mints(options) || options->context.data;
+    return delete_mints(&request->options);
+}
+
+static bool delete_repeatable(const struct request *request)
+{
+    return delete_mints(&request->options) || request->options.context.data;
 }
 
 static bool delete_needs_read(const struct rpc_options *options)
@@ -31,18 +36,11 @@ static bool delete_after_read(struct requests *requests, struct request *request
 {
     const struct read_quorum *read = &request->read_quorum;
 
+    typed_after_read(request);
     if (delete_mints(&request->options) || request->has_context)
         return true;
     if (read->outcome != READ_OK && !read_quorum_may_delete(read)) {
-        const struct rpc_details details = {.needed = (int)request->r,
-                                            .got = (int)read_quorum_counted(read),
-                                            .may_apply = false,
-                                            .retry_after_ms = RPC_UNSAID};
-
-        request_fail(
-            requests, request, RPC_INCOMPLETE, &details,
-            "a delete without a context reads first, and fewer than r=%u replicas answered",
-            request->r);
+        change_fail_incomplete(requests, request, "a delete");
         return false;
     }
     change_take_read_context(requests, request);
@@ -69,11 +67,42 @@ static bool must_read_for_acks(const struct request *request, const struct objec
            context_token_is_empty(request->options.context);
 }
 
+/* Removes the items that the context saw, and leaves a context for the plain values. A last write
+ * without a context sees the coordinator's copy. */
+static enum request_next delete_items(struct requests *requests, struct request *request,
+                                      struct object_change *change)
+{
+    struct edit_rules rules;
+    enum request_next next = REQUEST_WRITES;
+
+    if (!request->options.context.data && change_find_attempt(requests, request, change))
+        return REQUEST_WRITES;
+    if (request->has_context)
+        next = typed_cover(requests, request, change);
+    else
+        context_of(&requests->replaced, change->object);
+    if (next != REQUEST_WRITES)
+        return next;
+    typed_begin(requests, request, change, &rules);
+    if (!request->has_context)
+        rules.seen = &requests->replaced;
+    edit_delete(&requests->editor, change->object, &rules);
+    typed_end(requests, change, &rules);
+    context_keep_plain(&request->context);
+    return REQUEST_WRITES;
+}
+
 static enum request_next delete_apply(struct requests *requests, struct request *request,
                                       struct object_change *change)
 {
     if (must_read_for_acks(request, change->object))
         return REQUEST_READS;
+    if (request->has_context ? request->context.typed : change->object->typed) {
+        const enum request_next next = delete_items(requests, request, change);
+
+        if (next != REQUEST_WRITES)
+            return next;
+    }
     if (delete_mints(&request->options)) {
         if (!change_find_attempt(requests, request, change))
             change_add_version(requests, request, change,
@@ -93,7 +122,7 @@ static enum request_next delete_apply(struct requests *requests, struct request 
 }
 
 /* The answer's context covers what was deleted, and nothing newer. */
-static unsigned delete_describe(struct requests *requests, const struct request *request,
+static unsigned delete_describe(struct requests *requests, struct request *request,
                                 const struct object *object, struct buffer *entries)
 {
     const struct object *found = &request->read_quorum.merged;
@@ -114,8 +143,8 @@ const struct operation delete_operation = {
     .start = forwarding_route,
     .repeatable = delete_repeatable,
     .needs_read = delete_needs_read,
-    .plan_read = writing_plan_read,
-    .mints = delete_mints,
+    .plan_read = typed_plan_read,
+    .mints = delete_is_last_write,
     .hash_content = delete_hash_content,
     .after_read = delete_after_read,
     .apply = delete_apply,

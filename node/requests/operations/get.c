@@ -37,10 +37,16 @@ static void answer_values(struct requests *requests, struct request *request)
     const struct read_quorum *read = &request->read_quorum;
     struct context *context = answer_context(requests, &read->merged);
     bool head = request->options.head;
+    size_t begin = 0;
 
     assert(read->outcome == READ_OK || (head && read->outcome == READ_E_DAMAGED));
-    pack_map(answer, 4U + head + request->options.explain);
-    if (read->outcome == READ_OK)
+    if (request->options.typed)
+        begin = pack_map_begin(answer);
+    else
+        pack_map(answer, 4U + head + request->options.explain);
+    if (begin)
+        answer_pack_typed(requests, request, &read->merged, answer);
+    else if (read->outcome == READ_OK)
         answer_pack_values(requests, request, &read->merged, answer);
     else
         pack_damaged_head(answer);
@@ -56,6 +62,8 @@ static void answer_values(struct requests *requests, struct request *request)
     pack_entry_uint(answer, "layout", requests->cluster->layout->digest);
     if (request->options.explain)
         explain_read(requests, request, answer);
+    if (begin)
+        pack_map_end(answer, begin);
     histogram_add(&requests->env->counters.siblings[0], &histogram_count,
                   read->merged.version_count);
     histogram_add(&requests->env->counters.get_bytes, &histogram_bytes, answer->size);

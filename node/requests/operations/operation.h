@@ -15,6 +15,7 @@
     X(RPC_GET, get_operation)                                                                      \
     X(RPC_PUT, put_operation)                                                                      \
     X(RPC_DELETE, delete_operation)                                                                \
+    X(RPC_CHANGE, change_operation)                                                                \
     X(RPC_REGISTER_GET, register_get_operation)                                                    \
     X(RPC_REGISTER_PUT, register_put_operation)                                                    \
     X(RPC_REGISTER_DELETE, register_delete_operation)                                              \
@@ -48,7 +49,7 @@ struct operation {
     enum request_next (*start)(struct requests *requests, struct request *request);
     /* If it is forwarded: whether a second coordinator may be asked while the first may still apply
      * it. */
-    bool (*repeatable)(const struct rpc_options *options);
+    bool (*repeatable)(const struct request *request);
     /* Writes: whether its coordinator must read from a quorum first. */
     bool (*needs_read)(const struct rpc_options *options);
     /* Optional: changes the options that an owner is sent. They may point into `scratch`. */
@@ -67,7 +68,7 @@ struct operation {
 
     bool needs_space; /* it is refused when the disk is nearly full */
     /* Whether it adds a version, which its request id names. */
-    bool (*mints)(const struct rpc_options *options);
+    bool (*mints)(const struct request *request);
     /* Tells apart different writes that a client gave the same request id. */
     uint64_t (*hash_content)(const struct request *request);
     /* Uses the result of a read from a quorum. False: it has failed the request. */
@@ -77,7 +78,7 @@ struct operation {
     enum request_next (*apply)(struct requests *requests, struct request *request,
                                struct object_change *change);
     /* Packs its own entries of the answer's map, given the changed object. Returns how many. */
-    unsigned (*describe)(struct requests *requests, const struct request *request,
+    unsigned (*describe)(struct requests *requests, struct request *request,
                          const struct object *object, struct buffer *entries);
 };
 

@@ -18,9 +18,9 @@ static enum request_next put_start(struct requests *requests, struct request *re
     return REQUEST_READS;
 }
 
-static bool always(const struct rpc_options *options)
+static bool always(const struct request *request)
 {
-    (void)options;
+    (void)request;
     return true;
 }
 
@@ -35,7 +35,8 @@ static void put_prepare_forward(const struct requests *requests, const struct re
                                 struct buffer *scratch, struct rpc_options *onward)
 {
     if (!onward->overwrite || onward->lww || !request->has_context ||
-        request->writing.was_applied || request->read_quorum.outcome != READ_OK)
+        request->writing.was_applied || request->read_quorum.outcome != READ_OK ||
+        request->context.typed)
         return;
     onward->set &= ~(RPC_OPTION_OVERWRITE | RPC_OPTION_R | RPC_OPTION_PR);
     onward->set |= RPC_OPTION_CONTEXT;
@@ -58,6 +59,22 @@ static bool put_after_read(struct requests *requests, struct request *request)
     return true;
 }
 
+/* The error is not `wrong_type`, because old clients repeat a put after a code that they do not
+ * know. True: the request was failed. */
+static bool fail_typed(struct requests *requests, struct request *request,
+                       const struct object *object)
+{
+    const unsigned types = object_types(object, requests->env->wall_ms);
+
+    if (types == 0 || types & 1U << DATA_PLAIN)
+        return false;
+    request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
+                 "the key holds a %s, which a put cannot replace; change it as a %s, or delete it "
+                 "first",
+                 data_type_name(data_type_first(types)), data_type_name(data_type_first(types)));
+    return true;
+}
+
 static enum request_next put_apply(struct requests *requests, struct request *request,
                                    struct object_change *change)
 {
@@ -65,14 +82,17 @@ static enum request_next put_apply(struct requests *requests, struct request *re
     struct version version = {.value = request->value,
                               .expires_ms = ttl_ms ? requests->env->wall_ms + ttl_ms : 0};
 
-    if (!change_find_attempt(requests, request, change))
-        change_add_version(requests, request, change, &version);
+    if (change_find_attempt(requests, request, change))
+        return REQUEST_WRITES;
+    if (change->object->typed && fail_typed(requests, request, change->object))
+        return REQUEST_ENDS;
+    change_add_version(requests, request, change, &version);
     return REQUEST_WRITES;
 }
 
 /* The client gets a context only if it knows all that the context covers. A retry may find its
  * version replaced by others. */
-static unsigned put_describe(struct requests *requests, const struct request *request,
+static unsigned put_describe(struct requests *requests, struct request *request,
                              const struct object *object, struct buffer *entries)
 {
     bool alone = object->version_count == 1 &&

@@ -197,21 +197,22 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
 
 /* --- the operations --- */
 
-static bool always(const struct rpc_options *options)
+static bool always(const struct request *request)
 {
-    (void)options;
+    (void)request;
     return true;
 }
 
 static bool never(const struct rpc_options *options)
 {
-    return !always(options);
+    (void)options;
+    return false;
 }
 
 /* Only the proposer can draw an id that is not too old for the register. */
-static bool has_id(const struct rpc_options *options)
+static bool has_id(const struct request *request)
 {
-    return options->set & RPC_OPTION_REQUEST_ID;
+    return request->options.set & RPC_OPTION_REQUEST_ID;
 }
 
 static void register_prepare_forward(const struct requests *requests, const struct request *request,

@@ -78,7 +78,7 @@ def test_a_store_is_whole_without_its_peers_and_with_more_loops(cluster):
                 node.kill()
 
 
-def test_registers_work_once_the_last_member_was_upgraded(cluster):
+def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster):
     def features(node):
         return node.call('hello')['features']
 
@@ -89,15 +89,19 @@ def test_registers_work_once_the_last_member_was_upgraded(cluster):
     wait_until('they have met', lambda: 'node2' not in str(
         refused('refused', '', first.call, 'register_get', 'jobs', 'lock')))
     refused('refused', 'node3', first.call, 'register_put', 'jobs', 'lock', b'ann')
+    refused('refused', 'node3', first.call, 'change', 'hits', 'home', 'counter', {'add': 1})
     assert features(first) == []
 
     start([last])
-    wait_until('all have the feature', lambda: all(features(n) == ['registers'] for n in nodes))
+    wait_until('all have the feature', lambda: all(features(n) == ['registers', 'types'] for n in nodes))
     assert 'features' not in (first.data / 'store/FORMAT').read_text()
     patiently(first.call, 'register_put', 'jobs', 'lock', b'ann')
     assert second.call('register_get', 'jobs', 'lock')['value'] == b'ann'
     wait_until('FORMAT names registers',
                lambda: (first.data / 'store/FORMAT').read_text().endswith('features registers\n'))
+    assert second.call('change', 'hits', 'home', 'counter', {'add': 1})['value'] == 1
+    wait_until('FORMAT names data types', lambda: all(
+        (node.data / 'store/FORMAT').read_text().endswith(' types\n') for node in nodes))
 
     for node in nodes:
         node.stop()
@@ -105,7 +109,7 @@ def test_registers_work_once_the_last_member_was_upgraded(cluster):
     assert checked.returncode == 0, checked
     first.start()
     wait_until('it serves', first.serves)
-    assert features(first) == ['registers']
+    assert features(first) == ['registers', 'types']
 
 
 def exported_keys(text):

@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `change`: adds to a counter, or adds and removes items of a set or a map (node/TYPES.md). */
+#include "node/requests/request.h"
+#include "proto/wire/rpc_change.h"
+#include "repair/tree.h"
+
+static enum request_next change_start(struct requests *requests, struct request *request)
+{
+    const char *old = cluster_lacks_feature(requests->cluster, FEATURE_TYPES);
+    enum request_next next;
+
+    if (old && request->forwarded_here) /* this node may learn of the upgrade a moment later */
+        return request_refuse(requests, request, MESSAGE_NOT_READY);
+    if (old) {
+        return request_fail(requests, request, RPC_REFUSED, &RPC_NOT_APPLIED,
+                            "counters, sets and maps work once all members have them; upgrade the "
+                            "member %s, or start it if it is down",
+                            old);
+    }
+    request->options.lww = false; /* a bucket's default */
+    if (request->change.counts)
+        request->options.set &= ~RPC_OPTION_REQUEST_ID;
+    next = forwarding_route(requests, request);
+    if (next == REQUEST_WRITES && request->change.type == DATA_COUNTER &&
+        increments_follow(requests, request))
+        return REQUEST_WAITS;
+    return next;
+}
+
+/* A second attempt would count again, or would remove what it finds later. */
+static bool change_repeatable(const struct request *request)
+{
+    return !request->change.counts && (!request->change.removes || request->options.context.data);
+}
+
+static bool change_needs_read(const struct rpc_options *options)
+{
+    return options->retry;
+}
+
+static bool change_mints(const struct request *request)
+{
+    return request->change.adds;
+}
+
+static uint64_t change_hash_content(const struct request *request)
+{
+    return tree_hash(request->change.type, request->value);
+}
+
+static bool change_after_read(struct requests *requests, struct request *request)
+{
+    const struct read_quorum *read = &request->read_quorum;
+
+    typed_after_read(request);
+    if (!request->change.removes || request->has_context)
+        return true;
+    if (read->outcome != READ_OK) {
+        change_fail_incomplete(requests, request, "a remove");
+        return false;
+    }
+    change_take_read_context(requests, request);
+    return true;
+}
+
+static enum request_next fail_wrong_type(struct requests *requests, struct request *request,
+                                         unsigned types)
+{
+    const enum data_type type = data_type_first(types);
+
+    return request_fail(requests, request, RPC_WRONG_TYPE, &RPC_NOT_APPLIED,
+                        "the key holds a %s%s, not a %s; delete it first, or use another key",
+                        data_type_name(type), type == DATA_PLAIN ? " value" : "",
+                        data_type_name(request->change.type));
+}
+
+static enum request_next fail_wrong_kind(struct requests *requests, struct request *request,
+                                         const struct item_change *wrong)
+{
+    const bool sets = wrong->adds == ITEM_VALUE;
+
+    return request_fail(requests, request, RPC_WRONG_TYPE, &RPC_NOT_APPLIED,
+                        "the field '%s' holds a %s, not a %s; remove it first",
+                        rpc_quote(wrong->name).text, sets ? "counter" : "value",
+                        sets ? "value" : "counter");
+}
+
+/* A key that joins have taken past a limit can still shrink, and its counters can count on. */
+static enum request_next check_limits(struct requests *requests, struct request *request,
+                                      const struct object *object, struct typed_usage before)
+{
+    const struct typed_usage after = typed_usage(object);
+    const unsigned knob = requests->env->config.type_items_max;
+    const unsigned items_max = knob ? knob : TYPED_ITEMS_MAX;
+    const char *type = data_type_name(request->change.type);
+
+    if (after.items > items_max && after.items > before.items) {
+        return request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
+                            "the %s would have %u items, but the limit is %u; remove some, or "
+                            "split it over several keys",
+                            type, after.items, items_max);
+    }
+    if (after.counter_bytes > TYPED_COUNTER_BYTES_MAX && after.counters > before.counters) {
+        return request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
+                            "the key's counters would take %zu bytes, but the limit is %d; remove "
+                            "some, or split them over several keys",
+                            after.counter_bytes, TYPED_COUNTER_BYTES_MAX);
+    }
+    if (after.bytes > TYPED_BYTES_MAX && after.bytes > before.bytes &&
+        (request->change.adds || after.items > before.items)) {
+        return request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
+                            "the %s would have %zu bytes, but the limit is %d; remove some items, "
+                            "or split it over several keys",
+                            type, after.bytes, TYPED_BYTES_MAX);
+    }
+    return REQUEST_WRITES;
+}
+
+/* Nearly all keys are too small for any limit, and their items need not be counted. */
+static bool may_pass_limits(const struct requests *requests, const struct request *request,
+                            const struct object_change *change)
+{
+    const size_t size = change->record ? change->record->object.size : 0;
+    const unsigned count = change->object->version_count + requests->editor.changes.count;
+
+    if (request->options.force)
+        return false;
+    if (request->reading.started || requests->env->config.type_items_max)
+        return true;
+    return count > (request->change.counts ? TYPED_ITEMS_MAX / 8 : TYPED_ITEMS_MAX) ||
+           size + 2 * request->value.size >
+               (request->change.counts ? TYPED_COUNTER_BYTES_MAX / 2 : TYPED_BYTES_MAX);
+}
+
+static void set_expiry(const struct requests *requests, const struct request *request,
+                       struct edit_rules *rules)
+{
+    const uint64_t now_ms = requests->env->wall_ms, ttl_ms = request->options.ttl_ms;
+
+    if (request->options.set & RPC_OPTION_EXPIRES_MS) {
+        rules->expires_ms = rules->window_ms = request->options.expires_ms;
+    } else if (ttl_ms > 0) {
+        rules->expires_ms = now_ms + ttl_ms;
+        rules->window_ms = (now_ms / ttl_ms + 1) * ttl_ms;
+    }
+}
+
+/* Fills the editor's changes. False: the request was failed. */
+static bool list_changes(struct requests *requests, struct request *request,
+                         struct edit_rules *rules)
+{
+    struct item_changes *changes = &requests->editor.changes;
+    const struct item_change *twice;
+
+    if (request->change.type == DATA_COUNTER) {
+        changes->count = 0;
+        item_changes_add(changes,
+                         (struct item_change){.adds = ITEM_COUNTER,
+                                              .amount = increments_sum(requests, request)});
+        rules->increments += request->writing.followers;
+        return true;
+    }
+    rpc_change_items(request->change.type, request->value, changes);
+    twice = item_changes_settle(changes);
+    if (twice) {
+        request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
+                     "the change writes the field '%s' twice", rpc_quote(twice->name).text);
+    }
+    return !twice;
+}
+
+/* Most changes meet a key of their own type, which its first version tells. */
+static unsigned other_types(const struct object *object, enum data_type type, uint64_t wall_ms)
+{
+    unsigned types;
+
+    if (object->version_count == 1 && version_data_type(&object->versions[0]) == type)
+        return 0;
+    if (object->version_count > 0 && version_data_type(&object->versions[0]) == type &&
+        !version_is_counter(&object->versions[0]) && object->versions[0].expires_ms == 0)
+        return 0;
+    types = object_types(object, wall_ms);
+    return types & 1U << type ? 0 : types;
+}
+
+static enum request_next change_apply(struct requests *requests, struct request *request,
+                                      struct object_change *change)
+{
+    const enum data_type type = request->change.type;
+    struct typed_usage before = {0};
+    const struct item_change *wrong;
+    struct edit_rules rules;
+    enum request_next next;
+    unsigned others;
+    bool is_large;
+
+    if (request->change.removes && !request->has_context)
+        return REQUEST_READS;
+    requests->editor.changes.count = 0;
+    if (request->change.adds && change_find_attempt(requests, request, change))
+        return REQUEST_WRITES;
+    next = request->has_context ? typed_cover(requests, request, change) : REQUEST_WRITES;
+    if (next != REQUEST_WRITES)
+        return next;
+    others = other_types(change->object, type, requests->env->wall_ms);
+    if (others)
+        return fail_wrong_type(requests, request, others);
+    typed_begin(requests, request, change, &rules);
+    set_expiry(requests, request, &rules);
+    if (!list_changes(requests, request, &rules))
+        return REQUEST_ENDS;
+    is_large = may_pass_limits(requests, request, change);
+    if (is_large)
+        before = typed_usage(change->object);
+    wrong = edit_change(&requests->editor, change->object, type, &rules);
+    if (wrong)
+        return fail_wrong_kind(requests, request, wrong);
+    typed_end(requests, change, &rules);
+    request->batch.expires_ms = rules.window_ms;
+    return is_large ? check_limits(requests, request, change->object, before) : REQUEST_WRITES;
+}
+
+static unsigned change_describe(struct requests *requests, struct request *request,
+                                const struct object *object, struct buffer *entries)
+{
+    const struct item_changes *changes = &requests->editor.changes;
+    const enum data_type type = request->change.type;
+    unsigned counters = 0;
+
+    if (type == DATA_COUNTER)
+        return increments_describe(request, changes->at[0].amount, entries);
+    pack_entry_uint(entries, "size", typed_size(object, type, requests->env->wall_ms));
+    if (type == DATA_SET)
+        return 1;
+    for (unsigned i = 0; i < changes->count; i++)
+        counters += changes->at[i].adds == ITEM_MAP_COUNTER;
+    pack_entry_array(entries, "counters", counters);
+    for (unsigned i = 0; i < changes->count; i++) {
+        if (changes->at[i].adds != ITEM_MAP_COUNTER)
+            continue;
+        pack_array(entries, 2);
+        pack_bin(entries, changes->at[i].name);
+        pack_int(entries, changes->at[i].amount);
+    }
+    return 2;
+}
+
+const struct operation change_operation = {
+    .counter = offsetof(struct counters, changes),
+    .start = change_start,
+    .repeatable = change_repeatable,
+    .needs_read = change_needs_read,
+    .plan_read = typed_plan_read,
+    .needs_space = true,
+    .mints = change_mints,
+    .hash_content = change_hash_content,
+    .after_read = change_after_read,
+    .apply = change_apply,
+    .describe = change_describe,
+};

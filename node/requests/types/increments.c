@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Batches of increments. No increment waits for others to arrive: a batch is open only while its
+ * leader waits for the key's lock, which is at least until the loop's turn ends. */
+#include "node/requests/request.h"
+#include "proto/model/typed_edit.h"
+
+enum {
+    BATCH_MAX = 1024,
+    DEADLINE_SLACK_MS = 50, /* a follower may lose so much of its time */
+};
+
+static bool is_simple(const struct request *request)
+{
+    return !request->options.explain && !request->options.context.data && !request->options.force;
+}
+
+static bool same_expiry(const struct rpc_options *a, const struct rpc_options *b)
+{
+    return a->ttl_ms == b->ttl_ms && a->expires_ms == b->expires_ms &&
+           !((a->set ^ b->set) & RPC_OPTION_EXPIRES_MS);
+}
+
+static bool same_quorums(const struct rpc_options *a, const struct rpc_options *b)
+{
+    return a->n == b->n && a->w == b->w && a->pw == b->pw && a->dw == b->dw &&
+           a->sloppy == b->sloppy;
+}
+
+static bool may_follow(const struct requests *requests, const struct request *request,
+                       const struct request *leader)
+{
+    const unsigned knob = requests->env->config.counter_batch_max;
+
+    return leader->stage == REQUEST_WRITING && !leader->done &&
+           leader->change.type == DATA_COUNTER &&
+           leader->writing.followers + 1U < (knob ? knob : BATCH_MAX) &&
+           leader->place.epoch == request->place.epoch && is_simple(leader) && is_simple(request) &&
+           leader->deadline_ms + DEADLINE_SLACK_MS >= request->deadline_ms &&
+           same_expiry(&leader->options, &request->options) &&
+           same_quorums(&leader->options, &request->options) &&
+           bytes_equal(leader->key, request->key) && bytes_equal(leader->bucket, request->bucket);
+}
+
+bool increments_follow(struct requests *requests, struct request *request)
+{
+    const struct store_key key = replica_key(&request->place, request->bucket, request->key);
+    struct replica_op *last = replica_last_in_line(requests->replica, &key);
+    struct request *leader;
+
+    if (!last || last->run != request->writing.op.run) /* it is no client's write */
+        return false;
+    leader = CONTAINER_OF(last, struct request, writing.op);
+    if (!may_follow(requests, request, leader))
+        return false;
+    assert(!leader->writing.started);
+    if (leader->writing.followers++ == 0)
+        TAILQ_INIT(&leader->batch.followers);
+    TAILQ_INSERT_TAIL(&leader->batch.followers, request, writing.in_queue);
+    request->batch.leader = leader;
+    request->stage = REQUEST_FOLLOWING;
+    return true;
+}
+
+void increments_leave(struct request *follower)
+{
+    struct request *leader = TAKE(follower->batch.leader);
+
+    assert(follower->stage == REQUEST_FOLLOWING);
+    if (!leader)
+        return;
+    TAILQ_REMOVE(&leader->batch.followers, follower, writing.in_queue);
+    leader->writing.followers--;
+}
+
+enum request_next increments_fail_late(struct requests *requests, struct request *follower)
+{
+    const bool applied = follower->batch.leader->writing.started;
+
+    return request_fail(requests, follower, RPC_TIMEOUT, &RPC_MAY_APPLY(applied), "%s",
+                        applied ? "the write quorum was not met in time"
+                                : "the timeout passed before this node could write");
+}
+
+int64_t increments_sum(struct requests *requests, struct request *leader)
+{
+    struct request *next = leader->writing.followers ? TAILQ_FIRST(&leader->batch.followers) : NULL;
+    uint64_t sum = (uint64_t)leader->amount;
+
+    for (struct request *follower; (follower = next);) {
+        next = TAILQ_NEXT(follower, writing.in_queue);
+        if (requests->env->now_ms >= follower->deadline_ms) /* after a pause its timer is late */
+            request_advance(requests, follower, increments_fail_late(requests, follower));
+        else
+            sum += (uint64_t)follower->amount;
+    }
+    leader->batch.value = (int64_t)(sum - (uint64_t)leader->amount);
+    return (int64_t)sum;
+}
+
+static unsigned pack_value(int64_t value, uint64_t expires_ms, struct buffer *entries)
+{
+    pack_str(entries, "value");
+    pack_int(entries, value);
+    if (expires_ms > 0)
+        pack_entry_uint(entries, "expires_ms", expires_ms);
+    return 1U + (expires_ms > 0);
+}
+
+/* Each increment is told the value that it would have seen without the batch. */
+unsigned increments_describe(struct request *leader, int64_t value, struct buffer *entries)
+{
+    struct request *follower;
+    uint64_t running = (uint64_t)value - (uint64_t)leader->batch.value;
+    const unsigned count = pack_value((int64_t)running, leader->batch.expires_ms, entries);
+
+    if (leader->writing.followers == 0)
+        return count;
+    TAILQ_FOREACH(follower, &leader->batch.followers, writing.in_queue)
+    {
+        running += (uint64_t)follower->amount;
+        follower->batch.value = (int64_t)running;
+    }
+    return count;
+}
+
+void increments_answer(struct requests *requests, struct request *leader)
+{
+    requests->env->counters.increments_batched += leader->writing.followers;
+    while (leader->writing.followers > 0) {
+        struct request *follower = TAILQ_FIRST(&leader->batch.followers);
+
+        follower->writing.siblings = leader->writing.siblings;
+        follower->writing.body_entries =
+            (uint8_t)pack_value(follower->batch.value, leader->batch.expires_ms, &follower->body);
+        writing_answer(requests, follower, &leader->write_quorum);
+        request_release(requests, follower);
+    }
+}
+
+void increments_disband(struct requests *requests, struct request *leader)
+{
+    assert(!leader->writing.started);
+    while (leader->writing.followers > 0) {
+        struct request *follower = TAILQ_FIRST(&leader->batch.followers);
+
+        increments_leave(follower);
+        request_advance(requests, follower, REQUEST_WRITES);
+    }
+}

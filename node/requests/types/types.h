@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What `change` and `delete` share for counters, sets and maps, and the batches of increments
+ * (node/TYPES.md). */
+#pragma once
+
+#include "node/requests/operations/operation.h"
+
+/* Increments of one counter that wait for the key's lock together become one write. The first one
+ * leads: it goes through the stages, and the followers share its outcome. */
+struct request_batch {
+    struct request_queue followers; /* valid while writing.followers > 0 */
+    struct request *leader;         /* in the stage REQUEST_FOLLOWING; NULL: it has left */
+    int64_t value;       /* a follower's answer; for a leader, the sum of its followers */
+    uint64_t expires_ms; /* of a leader's increments */
+};
+
+/* typed_write.c. The first is a `plan_read` that searches for what the request's context saw. */
+void typed_plan_read(struct requests *requests, struct request *request,
+                     struct read_options *options);
+void typed_after_read(struct request *request);
+/* Makes the object cover the request's context. The result is as for `apply`. */
+enum request_next typed_cover(struct requests *requests, struct request *request,
+                              struct object_change *change);
+/* Around each edit of requests->editor. */
+void typed_begin(struct requests *requests, const struct request *request,
+                 const struct object_change *change, struct edit_rules *ret_rules);
+void typed_end(struct requests *requests, struct object_change *change,
+               const struct edit_rules *rules);
+
+/* increments.c. True: the request now follows another. */
+bool increments_follow(struct requests *requests, struct request *request);
+/* Of the leader and its followers, when they are applied. Fails the followers that are late. */
+int64_t increments_sum(struct requests *requests, struct request *leader);
+/* A `describe`, given the counter's value after the whole batch. */
+unsigned increments_describe(struct request *leader, int64_t value, struct buffer *entries);
+/* The leader's write quorum has an outcome. */
+void increments_answer(struct requests *requests, struct request *leader);
+/* The leader has applied nothing, and will not: each follower goes on alone. */
+void increments_disband(struct requests *requests, struct request *leader);
+enum request_next increments_fail_late(struct requests *requests, struct request *follower);
+void increments_leave(struct request *follower);

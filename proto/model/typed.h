@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Counters, sets and maps, as readers and purging see them (node/TYPES.md). Each element, value and
+ * counter is a version of the key's object, an *item*. The value of such a version is:
+ *
+ *     size of the name u16 | name | nothing, the field's value, or a counter (counter.h)
+ *
+ * A counter's versions with the same kind, name and expiry are copies of one counter. */
+#pragma once
+
+#include "proto/model/object.h"
+
+enum data_type { DATA_NONE, DATA_COUNTER, DATA_SET, DATA_MAP, DATA_PLAIN };
+
+enum {
+    ITEM_NAME_SIZE_MAX = 1024,
+    /* A change may not add to a key beyond these limits. Joins may pass them. */
+    TYPED_ITEMS_MAX = 4096,
+    TYPED_BYTES_MAX = 256 << 10,
+    TYPED_COUNTER_BYTES_MAX = 64 << 10, /* a context holds them all */
+    COUNTER_IDLE_MAX = 8,               /* twins in a clock that have no counter */
+    COUNTER_SHARES_MAX = 16,            /* a counter with more asks for new epochs */
+};
+
+const char *data_type_name(enum data_type type);
+enum data_type data_type_of(struct bytes name); /* of a change; DATA_NONE: there is no such type */
+
+static inline enum data_type data_type_of_kind(unsigned kind)
+{
+    return kind == ITEM_COUNTER ? DATA_COUNTER : kind == ITEM_ELEMENT ? DATA_SET : DATA_MAP;
+}
+
+static inline enum data_type version_data_type(const struct version *version)
+{
+    return version_is_item(version) ? data_type_of_kind(version->type) : DATA_PLAIN;
+}
+
+static inline bool kind_is_counter(unsigned kind)
+{
+    return kind == ITEM_COUNTER || kind == ITEM_MAP_COUNTER;
+}
+
+/* The name in an item's encoded value. */
+static inline struct bytes item_name_in(struct bytes value)
+{
+    if (value.size < 2)
+        return bytes_of(NULL, 0);
+    return bytes_of(value.data + 2,
+                    MIN(value.size - 2, (size_t)(value.data[0] | value.data[1] << 8)));
+}
+
+static inline struct bytes item_payload_in(struct bytes value)
+{
+    const size_t head = 2 + item_name_in(value).size;
+
+    return value.size < head ? bytes_of(NULL, 0) : bytes_of(value.data + head, value.size - head);
+}
+
+static inline struct bytes item_name(const struct version *version)
+{
+    return item_name_in(version->value);
+}
+
+static inline struct bytes item_payload(const struct version *version)
+{
+    return item_payload_in(version->value);
+}
+
+/* --- what a reader sees --- */
+
+/* A bit, 1 << enum data_type, for each type that has a live value. */
+unsigned object_types(const struct object *object, uint64_t wall_ms);
+
+static inline enum data_type data_type_first(unsigned types)
+{
+    return types ? (enum data_type)__builtin_ctz(types) : DATA_NONE;
+}
+
+/* For object_shown: one live version of each of the three types that has one. Returns how many. */
+unsigned typed_shown(const struct object *object, uint64_t wall_ms,
+                     const struct version **ret_shown);
+/* How many elements a set has, or how many fields a map. */
+unsigned typed_size(const struct object *object, enum data_type type, uint64_t wall_ms);
+
+struct item {
+    enum item_kind kind;
+    struct bytes name;   /* empty for ITEM_COUNTER */
+    struct bytes value;  /* of ITEM_VALUE */
+    int64_t count;       /* of a counter */
+    uint64_t expires_ms; /* 0: never */
+};
+
+/* Views into the object's values. */
+struct items {
+    unsigned count;
+    struct item *at;
+};
+
+/* Replaces `items` with all that is live, sorted by kind, name and expiry. Each element and value
+ * is there once, and a counter once for each expiry. */
+void items_of(struct items *items, const struct object *object, uint64_t wall_ms);
+/* Leaves one item for each counter, with the sum of its windows and the last expiry. */
+void items_sum_windows(struct items *items);
+void items_fini(struct items *items);
+
+/* --- size --- */
+
+struct typed_usage {
+    unsigned items, counters;    /* versions, also expired and empty ones */
+    size_t bytes, counter_bytes; /* of all items, and of the counters as a context holds them */
+};
+struct typed_usage typed_usage(const struct object *object);
+
+/* Takes the twins for counters that have no version out of the clock, if there are more than
+ * `idle_max`. True: it has. */
+bool typed_trim(struct object *object, unsigned idle_max);
+/* For a purge: drops the versions of a counter that another one includes, and an empty counter that
+ * has only one version. Returns the bytes that this saves. */
+size_t typed_strip(struct object *object);
+
+/* --- contexts --- */
+
+/* For context_of: notes the counters that the context has seen. */
+void typed_note_counters(struct context *context, const struct object *object);
+/* Takes the next of them from `context->counters`. Sets only type, expiry and value. */
+bool typed_next_counter(struct reader *reader, struct version *ret_version);
+/* Leaves a context that covers only plain values. */
+void context_keep_plain(struct context *context);

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Applies a change or a delete to the items of an object (node/TYPES.md, "Writes"). */
+#pragma once
+
+#include "proto/model/counter.h"
+#include "proto/model/typed.h"
+
+/* What a change does to one name: it removes first, and then adds. */
+struct item_change {
+    struct bytes name;
+    struct bytes value; /* of ITEM_VALUE */
+    int64_t amount;     /* of a counter; the edit replaces it with the counter's value */
+    uint8_t adds;       /* enum item_kind; 0: nothing */
+    bool removes;
+};
+
+struct item_changes {
+    unsigned count, capacity;
+    struct item_change *at;
+};
+
+void item_changes_add(struct item_changes *changes, struct item_change change);
+/* Sorts them and leaves one for each name, as an edit needs them. Returns a change whose field is
+ * written twice, or NULL. */
+const struct item_change *item_changes_settle(struct item_changes *changes);
+
+struct edit_rules {
+    const struct context *seen; /* what removes take; the object must cover it. NULL: nothing */
+    struct actor actor;         /* of the record; its twins mint the new versions */
+    struct request_id id;       /* of the request */
+    uint8_t flags;              /* VERSION_NAMED and VERSION_RETRY, as for a put */
+    unsigned increments;        /* how many requests each amount stands for */
+    uint64_t wall_ms, stamp;    /* now */
+    uint64_t expires_ms;        /* of new elements and values */
+    uint64_t window_ms;         /* the expiry of increments */
+    uint64_t epoch;
+    uint64_t complete; /* the object has every write up to this epoch; 0: not known */
+};
+
+/* The memory of edits, and what the last one did. New versions look into it until the next one. */
+struct editor {
+    struct item_changes changes;
+    struct buffer hits, fresh, values;
+    struct counter counter, seen;
+
+    const struct version *named; /* the new version that has the request's id, or NULL */
+    bool minted, minted_counter;
+    unsigned folds;
+    unsigned unfolded; /* the most shares and resets of a counter that was written */
+};
+
+void editor_fini(struct editor *editor);
+
+/* Applies `editor->changes` to the items of one type. Returns NULL, or a change whose field has the
+ * other kind; the object must then be discarded. */
+const struct item_change *edit_change(struct editor *editor, struct object *object,
+                                      enum data_type type, const struct edit_rules *rules);
+/* Removes all that `rules->seen` saw, of all three types. */
+void edit_delete(struct editor *editor, struct object *object, const struct edit_rules *rules);
