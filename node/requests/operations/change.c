@@ -39,6 +39,15 @@ static bool change_needs_read(const struct rpc_options *options)
     return options->retry;
 }
 
+static void change_prepare_forward(const struct requests *requests, const struct request *request,
+                                   struct buffer *scratch, struct rpc_options *onward)
+{
+    (void)requests;
+    (void)request;
+    (void)scratch;
+    onward->set &= ~RPC_OPTION_SENT_MS; /* only `lww` uses it */
+}
+
 static bool change_mints(const struct request *request)
 {
     return request->change.adds;
@@ -251,6 +260,7 @@ const struct operation change_operation = {
     .start = change_start,
     .repeatable = change_repeatable,
     .needs_read = change_needs_read,
+    .prepare_forward = change_prepare_forward,
     .plan_read = typed_plan_read,
     .needs_space = true,
     .mints = change_mints,

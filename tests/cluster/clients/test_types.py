@@ -114,6 +114,7 @@ def check_repeats(nodes):
     nodes[1].call('change', 'b', 'cart', 'set', {'remove': ['a', 'b', 'c']}, {'w': 'all'})
     for node in nodes:
         assert node.call('change', 'b', 'cart', 'set', {'add': ['a', 'b', 'c']}, {**options, 'retry': True})['size'] == 0
+        assert add(node.call, 'owned', 1)['acks']['owners'] == 3  # another node has forwarded it
     owner = nodes[0].call('locate', 'b', 'hot')['owners'][0]['name']
     with next(node for node in nodes if node.name == owner).connect() as client:
         answers = client.pipeline([('change', 'b', 'hot', 'counter', {'add': 1})] * 1000)
