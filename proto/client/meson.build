@@ -2,8 +2,8 @@
 client_lib = static_library('shoal_client',
   'lib/callers.c', 'lib/client.c', 'lib/dispatch.c', 'lib/endpoint.c', 'lib/greeting.c',
   'lib/lock/lease.c', 'lib/lock/locks.c', 'lib/outcome.c',
-  'lib/page.c', 'lib/pending.c', 'lib/pick.c', 'lib/read_first.c', 'lib/refresh.c', 'lib/reply.c',
-  'lib/route.c', 'lib/timing.c',
+  'lib/answers/page.c', 'lib/pending.c', 'lib/pick.c', 'lib/read_first.c', 'lib/refresh.c', 'lib/reply.c',
+  'lib/route.c', 'lib/timing.c', 'lib/types/edits.c', 'lib/answers/items.c', 'lib/answers/wanted.c',
   include_directories: root, dependencies: [proto_dep, dep_msgpack],
   gnu_symbol_visibility: 'hidden')
 client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
@@ -17,7 +17,7 @@ client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: clien
 libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib], link_with: proto_lib,
   dependencies: [dep_msgpack, dep_sodium], version: meson.project_version(), soversion: '0.1',
   install: true)
-install_headers('shoal.h', 'shoal_register.h')
+install_headers('shoal.h', 'shoal_register.h', 'shoal_types.h')
 meson.add_install_script('ldconfig.sh')
 libdir = get_option('prefix') / get_option('libdir')
 libshoal_a = custom_target('libshoal.a', output: 'libshoal.a',
@@ -49,7 +49,8 @@ shoal = executable('shoal', commit_c,
   'tool/commands/lock.c', 'tool/commands/register.c',
   'tool/commands/bench.c', 'tool/commands/change.c', 'tool/commands/change_view.c',
   'tool/commands/change_wait.c', 'tool/commands/cluster_key.c', 'tool/commands/get_put.c',
-  'tool/commands/import.c', 'tool/commands/import_report.c',
+  'tool/commands/import.c',
+  'tool/commands/import_report.c',
   'tool/commands/list.c', 'tool/commands/load.c',
   'tool/commands/repair.c', 'tool/commands/status.c', 'tool/commands/top.c',
   dependencies: tool_dep, install: true)
@@ -67,4 +68,4 @@ unit_tests += {
   'proto/client/client_repeat': client_dep, 'proto/client/client_reply': client_dep,
   'proto/client/client_route': client_dep, 'proto/client/client_tool': tool_dep,
   'proto/client/client_lease': client_dep, 'proto/client/client_register': client_dep,
-  'proto/client/client_write': client_dep}
+  'proto/client/client_types': client_dep, 'proto/client/client_write': client_dep}

@@ -26,7 +26,8 @@
  *     } while (again);
  *
  * The whole of it, with its errors, is proto/client/examples/blocking.c in the source. For
- * conditional writes, exact counters and locks, see shoal_register.h.
+ * conditional writes, exact counters and locks, see shoal_register.h. For counters, sets and maps
+ * that the nodes merge, see shoal_types.h.
  *
  * HOW IT WORKS. A handle is told of a few nodes. It connects when there is work, learns the layout
  * from whoever answers (unless `no_routing`), and sends each request to an owner of its key:
@@ -173,7 +174,8 @@ enum shoal_method {
     SHOAL_REGISTER_PUT,    /* bucket, key, value */
     SHOAL_REGISTER_DELETE, /* bucket, key */
     SHOAL_REGISTER_TOUCH,  /* bucket, key: sets the expiry of a register that exists */
-    SHOAL_REGISTER_ADD     /* bucket, key, amount: adds to decimal digits, or to 0 if absent */
+    SHOAL_REGISTER_ADD,    /* bucket, key, amount: adds to decimal digits, or to 0 if absent */
+    SHOAL_CHANGE           /* for struct shoal_change_request only (shoal_types.h) */
 };
 
 /* A view of bytes that belong to somebody else. */
@@ -235,6 +237,8 @@ enum shoal_option {
     /* Has no member. A list of registers also has those that were deleted or have expired, until
      * they are purged. They have a version, and no value. */
     SHOAL_OPTION_DELETED = 1 << 28,
+    /* Has no member. get: answer for shoal_typed_open (shoal_types.h). Not with `head`. */
+    SHOAL_OPTION_TYPED = 1 << 29,
     /* Has no member. The read before an `overwrite` or a delete is left to the node, which saves a
      * round trip. Danger: if the request is repeated, its first attempt may arrive after the reply
      * (though within the timeout) and remove a newer value. */
@@ -373,6 +377,7 @@ struct shoal_reply {
  *     unknown_method                                       the node is older than the library
  *     unauthorized                                         another token (shoal_config)
  *     conflict                                             a register's condition failed
+ *     wrong_type                                           the key or field has another data type
  *
  * Treat a code that you do not know as `unknown`. */
 

@@ -59,6 +59,73 @@ int shoal_delete(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_by
     return call(shoal, &request, options, ret_reply);
 }
 
+int shoal_read(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+               const struct shoal_options *options, struct shoal_reply *ret_reply)
+{
+    struct shoal_options typed = options ? *options : (struct shoal_options){0};
+
+    typed.set |= SHOAL_OPTION_TYPED;
+    return shoal_get(shoal, bucket, key, &typed, ret_reply);
+}
+
+int shoal_change_call(struct shoal *shoal, const struct shoal_change_request *request,
+                      struct shoal_reply *ret_reply)
+{
+    uint64_t id = 0;
+    int r;
+
+    if (!shoal || !ret_reply)
+        return SHOAL_E_ARGUMENT;
+    /* Finds connections that were closed since the last call: an increment would be lost on one. */
+    r = shoal_step(shoal, 0);
+    if (r == 0)
+        r = shoal_change_submit(shoal, request, &id);
+    return r ? r : await(shoal, id, ret_reply);
+}
+
+static int call_change(struct shoal *shoal, struct shoal_change_request *request,
+                       const struct shoal_options *options, struct shoal_reply *ret_reply)
+{
+    if (options)
+        request->options = *options;
+    return shoal_change_call(shoal, request, ret_reply);
+}
+
+int shoal_add(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+              int64_t amount, const struct shoal_options *options, struct shoal_reply *ret_reply)
+{
+    struct shoal_change_request request = {
+        .type = SHOAL_TYPE_COUNTER, .bucket = bucket, .key = key, .amount = amount};
+
+    return call_change(shoal, &request, options, ret_reply);
+}
+
+int shoal_change_set(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+                     const struct shoal_edit *edits, size_t edit_count,
+                     const struct shoal_options *options, struct shoal_reply *ret_reply)
+{
+    struct shoal_change_request request = {.type = SHOAL_TYPE_SET,
+                                           .bucket = bucket,
+                                           .key = key,
+                                           .edits = edits,
+                                           .edit_count = edit_count};
+
+    return call_change(shoal, &request, options, ret_reply);
+}
+
+int shoal_change_map(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
+                     const struct shoal_edit *edits, size_t edit_count,
+                     const struct shoal_options *options, struct shoal_reply *ret_reply)
+{
+    struct shoal_change_request request = {.type = SHOAL_TYPE_MAP,
+                                           .bucket = bucket,
+                                           .key = key,
+                                           .edits = edits,
+                                           .edit_count = edit_count};
+
+    return call_change(shoal, &request, options, ret_reply);
+}
+
 int shoal_register_call(struct shoal *shoal, const struct shoal_register_request *request,
                         struct shoal_reply *ret_reply)
 {

@@ -286,6 +286,22 @@ int shoal_register_submit(struct shoal *shoal, const struct shoal_register_reque
     return r;
 }
 
+int shoal_change_submit(struct shoal *shoal, const struct shoal_change_request *request,
+                        uint64_t *ret_id)
+{
+    const uint64_t now_us = shoal_now_us();
+    uint64_t id = 0;
+    int r;
+
+    if (!shoal || !request)
+        return SHOAL_E_ARGUMENT;
+    follow_wall_clock(shoal);
+    r = client_submit_change(&shoal->client, request, now_us, &shoal->effects, &id);
+    if (r == 0 && ret_id)
+        *ret_id = id;
+    return r;
+}
+
 static void receive(struct shoal *shoal, uint64_t link)
 {
     for (unsigned i = 0; i < READS_MAX; i++) {

@@ -7,6 +7,7 @@
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/refresh.h"
 #include "proto/client/lib/timing.h"
+#include "proto/client/lib/types/edits.h"
 #include "proto/wire/auth.h"
 
 /* An answer of so many bytes is taken only if there is memory: for the buffer that holds it, which
@@ -398,6 +399,26 @@ int client_submit_hidden(struct client *client, const struct shoal_register_requ
                          uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
 {
     return submit_register((struct client_turn){client, effects, now_us}, request, true, ret_id);
+}
+
+int client_submit_change(struct client *client, const struct shoal_change_request *request,
+                         uint64_t now_us, struct client_effects *effects, uint64_t *ret_id)
+{
+    CLEANUP(buffer_fini) struct buffer packed = {0};
+    struct shoal_request plain;
+    struct pending *pending;
+    int r;
+
+    r = edits_pack(request, &packed, &plain);
+    if (r)
+        return r;
+    r = pending_add(&client->pending, &plain, now_us, &pending);
+    if (r)
+        return r;
+    *ret_id = pending->id;
+    edits_complete(pending, request);
+    begin(&(struct client_turn){client, effects, now_us}, pending);
+    return 0;
 }
 
 void client_step(struct client *client, const struct client_event *event,

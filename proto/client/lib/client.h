@@ -122,6 +122,9 @@ MUST_CHECK int client_submit_register(struct client *client,
 MUST_CHECK int client_submit_hidden(struct client *client,
                                     const struct shoal_register_request *request, uint64_t now_us,
                                     struct client_effects *effects, uint64_t *ret_id);
+MUST_CHECK int client_submit_change(struct client *client,
+                                    const struct shoal_change_request *request, uint64_t now_us,
+                                    struct client_effects *effects, uint64_t *ret_id);
 void client_step(struct client *client, const struct client_event *event,
                  struct client_effects *effects);
 uint64_t client_wake_us(const struct client *client); /* UINT64_MAX: nothing will be due */

@@ -90,7 +90,7 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     assert(turn->now_us < pending->deadline_us);
     if (pending_writes(pending) && pending_on_register(pending))
         give_caller_id(turn->client, pending, turn->now_us);
-    else if (pending_writes(pending))
+    else if (pending_writes(pending) && !pending->request.change.counts)
         give_request_id(turn->client, options, turn->now_us);
     read_first_decide(pending, link);
     if (has_deadline(pending)) {
@@ -307,10 +307,16 @@ static void repeat(struct client_turn *turn, struct pending *pending, unsigned i
         dispatch_pause(turn, pending, (uint64_t)CLIENT_PAUSE_US << (shift - 1));
 }
 
+/* The nodes cannot tell a repeated increment from a new one. */
+static bool might_count_twice(const struct pending *pending)
+{
+    return pending->request.change.counts && pending->maybe_applied;
+}
+
 bool dispatch_may_repeat(const struct client_turn *turn, const struct pending *pending)
 {
-    return !pending->once && pending->attempts < PENDING_ATTEMPTS_MAX &&
-           turn->now_us < pending->deadline_us;
+    return !pending->once && !might_count_twice(pending) &&
+           pending->attempts < PENDING_ATTEMPTS_MAX && turn->now_us < pending->deadline_us;
 }
 
 /* What libshoal does about each error. An error without a row is final. So is `overloaded`, because
@@ -351,6 +357,15 @@ static bool others_may_help(const struct pending *pending, enum rpc_error error)
     return rpc_method_is(pending->request.method, RPC_REPEATABLE);
 }
 
+/* Data types are refused until all members are upgraded. An increment is repeated only if the error
+ * rules out that it was applied. */
+static bool ends_change(const struct pending *pending, enum rpc_error error)
+{
+    return pending->request.method == RPC_CHANGE && pending_sends_write(pending) &&
+           (error == RPC_REFUSED || error == RPC_UNKNOWN_METHOD ||
+            (pending->request.change.counts && pending->reply.may_apply != 0));
+}
+
 /* Takes a node's error. False: the error is final. */
 static bool try_again(struct client_turn *turn, struct pending *pending, unsigned index,
                       struct link *link, enum rpc_error error)
@@ -364,7 +379,7 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
         turn->client->layout_us = MIN(turn->client->layout_us, turn->now_us + CLIENT_PAUSE_US);
     }
     shun(&turn->client->endpoints.at[index], error, turn->now_us);
-    if (!dispatch_may_repeat(turn, pending))
+    if (!dispatch_may_repeat(turn, pending) || ends_change(pending, error))
         return false;
     if (error_rules[error].repeat == AFTER_PAUSE) {
         repeat(turn, pending, index, false);
@@ -431,6 +446,9 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
+    if (pending->request.method == RPC_CHANGE ? pending_sends_write(pending)
+                                              : pending->request.options.typed)
+        reply_check_typed(&pending->reply, client->endpoints.at[index].address);
     if (response->failed && pending_on_register(pending)) {
         if (try_register_again(turn, pending, index, link, rpc_error_of(response->code),
                                notes.after_ms))
@@ -464,7 +482,9 @@ void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned i
     }
     fail(turn, pending, (int)index, pending->maybe_applied ? "unknown" : "unreachable", "%s %s; %s",
          turn->client->endpoints.at[index].address, reason,
-         pending->once ? "the request was to be sent once" : "there was no time to ask another");
+         pending->once                ? "the request was to be sent once"
+         : might_count_twice(pending) ? "an increment is never sent twice"
+                                      : "there was no time to ask another");
 }
 
 /* Says why nobody could be asked: who failed last, or that all were busy. */

@@ -13,7 +13,8 @@ enum {
      * two masks, so the protocol's options may use the bits of OPTIONS_OWN too. */
     OPTIONS_SHARED =
         (2 * SHOAL_OPTION_TTL_MS - 1) | SHOAL_OPTION_PLAN | SHOAL_OPTION_FORCE | SHOAL_OPTION_LOST,
-    OPTIONS_OWN = SHOAL_OPTION_NODE_READS | SHOAL_OPTION_REGISTERS | SHOAL_OPTION_DELETED,
+    OPTIONS_OWN = SHOAL_OPTION_NODE_READS | SHOAL_OPTION_REGISTERS | SHOAL_OPTION_DELETED |
+                  SHOAL_OPTION_TYPED,
 };
 
 /* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
@@ -29,7 +30,8 @@ static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RP
               "its quorum words are the protocol's");
 static_assert((int)SHOAL_HELLO == (int)RPC_HELLO && (int)SHOAL_PACE == (int)RPC_PACE &&
                   (int)SHOAL_REGISTER_GET == (int)RPC_REGISTER_GET &&
-                  (int)SHOAL_REGISTER_ADD == (int)RPC_REGISTER_ADD,
+                  (int)SHOAL_REGISTER_ADD == (int)RPC_REGISTER_ADD &&
+                  (int)SHOAL_CHANGE == (int)RPC_CHANGE,
               "and its methods");
 static_assert((int)SHOAL_REQUEST_ID_SIZE == (int)REQUEST_ID_SIZE, "and its request ids");
 static_assert((int)SHOAL_BUCKET_SIZE_MAX == (int)BUCKET_SIZE_MAX &&
@@ -279,6 +281,9 @@ static void copy_options(struct rpc_options *options, const struct shoal_options
     options->deleted = from->set & SHOAL_OPTION_DELETED;
     if (options->deleted)
         options->set |= RPC_OPTION_DELETED;
+    options->typed = from->set & SHOAL_OPTION_TYPED;
+    if (options->typed)
+        options->set |= RPC_OPTION_TYPED;
     options->ttl_ms = from->ttl_ms;
     if (from->set & SHOAL_OPTION_TIMEOUT_MS)
         options->timeout_ms = from->timeout_ms;

@@ -7,6 +7,7 @@
 #include "proto/client/lib/callers.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_register.h"
+#include "proto/client/shoal_types.h"
 #include "proto/wire/rpc.h"
 
 enum {

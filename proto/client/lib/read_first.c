@@ -12,7 +12,8 @@ static bool well_formed(struct rpc_request request)
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct rpc_refusal refusal;
 
-    request.value.size = 0;
+    if (request.method != RPC_CHANGE)
+        request.value.size = 0;
     rpc_request_encode(&request, &encoded);
     return rpc_request_decode(buffer_bytes(&encoded), &request, &refusal) == 0;
 }
@@ -22,10 +23,12 @@ static bool needs_read(const struct rpc_request *request, const struct link *lin
     const struct rpc_options *options = &request->options;
     const bool overwrites = (options->set & RPC_OPTION_OVERWRITE) && options->overwrite;
 
-    if (options->context.data || !(overwrites || request->method == RPC_DELETE))
+    if (options->context.data ||
+        !(overwrites || request->method == RPC_DELETE || request->change.removes))
         return false;
-    if (options->set & RPC_OPTION_LWW ? options->lww
-                                      : greeting_bucket_is_lww(link, request->bucket))
+    if (request->method != RPC_CHANGE &&
+        (options->set & RPC_OPTION_LWW ? options->lww
+                                       : greeting_bucket_is_lww(link, request->bucket)))
         return false;
     /* A request that the node will refuse is sent as it is, so that the error is about it. */
     return !link->read_only && well_formed(*request);
@@ -126,7 +129,7 @@ bool read_first_continue(struct pending *pending, uint64_t layout, unsigned copi
 
     if (reply->failed && !incomplete)
         return false;
-    if (pending->request.method == RPC_DELETE && incomplete) {
+    if (pending->request.method != RPC_PUT && incomplete) {
         (void)snprintf(reply->code, sizeof(reply->code), "%s", rpc_error_text(RPC_INCOMPLETE));
         return false;
     }

@@ -2,6 +2,7 @@
 #include "proto/client/lib/reply.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/lib/answers/items.h"
 #include "proto/client/lib/callers.h"
 #include "proto/msgpack/tree.h"
 
@@ -156,7 +157,7 @@ static bool measure(enum shoal_method method, bool head, const msgpack_object *r
         return false;
     if (rpc_method_is((enum rpc_method)method, RPC_ON_REGISTER))
         return is_register_result(method, result);
-    if (!wanted && method != SHOAL_PUT && method != SHOAL_DELETE)
+    if (!wanted && method != SHOAL_PUT && method != SHOAL_DELETE && method != SHOAL_CHANGE)
         return true;
     measure_explains(find_array(result, "explain"), parts);
     parts->values = find_array(result, key);
@@ -267,6 +268,13 @@ static uint64_t find_note(const msgpack_object *map, const char *key, uint64_t m
     return unpack_uint(unpack_find(map, key), max, &value) ? value : 0;
 }
 
+static void fail_malformed(struct shoal_reply *reply, const char *node)
+{
+    reply_fail(reply, "malformed", node, "the answer is not what the protocol says");
+    if (rpc_method_is((enum rpc_method)reply->method, RPC_WRITES_KEY))
+        reply->may_apply = 1;
+}
+
 struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_response *response,
                               bool head, const char *node)
 {
@@ -285,14 +293,21 @@ struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_respon
         fill_explanations(reply, &parts, text);
         fill_result(reply, response->result, &unpacked.root);
     } else {
-        reply_fail(reply, "malformed", node, "the answer is not what the protocol says");
-        if (rpc_method_is((enum rpc_method)reply->method, RPC_WRITES_KEY))
-            reply->may_apply = 1;
+        fail_malformed(reply, node);
         return (struct reply_notes){0};
     }
     return (struct reply_notes){find_note(&unpacked.root, "layout", UINT64_MAX),
                                 find_note(&unpacked.root, "timestamp_us", RPC_TIME_MAX),
                                 find_note(&unpacked.root, "after_ms", CALLERS_TIME_MS_MAX)};
+}
+
+void reply_check_typed(struct shoal_reply *reply, const char *node)
+{
+    if (reply->failed || items_result_well_formed(bytes_of(reply->result.data, reply->result.size),
+                                                  reply->method == SHOAL_CHANGE))
+        return;
+    shoal_reply_fini(reply);
+    fail_malformed(reply, node);
 }
 
 struct shoal_register shoal_register_of(const struct shoal_reply *reply)

@@ -24,6 +24,9 @@ struct reply_notes {
 struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_response *response,
                               bool head, const char *node);
 
+/* Turns the result of a change or of a get with `typed` into `malformed`, if it is. */
+void reply_check_typed(struct shoal_reply *reply, const char *node);
+
 /* A failure of the client's own. */
 void reply_fail(struct shoal_reply *reply, const char *code, const char *node, const char *message);
 

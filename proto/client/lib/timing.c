@@ -75,7 +75,8 @@ void timing_set_options(struct client_turn *turn, struct pending *pending, struc
         timing_ask(turn, link);
     options->deadline_ms = remote_clock_earliest(&link->clock, pending->deadline_us / 1000);
     options->set |= RPC_OPTION_DEADLINE_MS;
-    if (pending->request.method == RPC_DROP || pending_on_register(pending))
+    if (pending->request.method == RPC_DROP || pending->request.method == RPC_CHANGE ||
+        pending_on_register(pending))
         return;
     options->sent_ms = remote_clock_latest(&link->clock, pending->submitted_us / 1000);
     options->set |= RPC_OPTION_SENT_MS;

@@ -8,6 +8,7 @@
 #include <limits.h>
 #include <shoal.h>
 #include <shoal_register.h>
+#include <shoal_types.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -441,6 +442,33 @@ static void part_locks(const char *node)
     shoal_close(shoal); /* frees the other two */
 }
 
+static void part_types(const char *node)
+{
+    const struct shoal_bytes bucket = shoal_text("b"), name = shoal_text("n");
+    const struct shoal_edit edit = {.action = SHOAL_EDIT_ADD, .name = name, .amount = -3};
+    struct shoal *shoal = open_handle(node);
+    struct shoal_reply reply = {0};
+    struct shoal_typed typed;
+    struct shoal_item item;
+
+    CHECK(shoal_add(shoal, bucket, shoal_text("counter"), INT64_MIN, NULL, &reply) == 0);
+    CHECK(shoal_typed_open(&reply, &typed) && typed.value == INT64_MIN);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_change_set(shoal, bucket, shoal_text("set"), &edit, 1, NULL, &reply) == 0);
+    CHECK(shoal_typed_open(&reply, &typed) && typed.size == 1);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_change_map(shoal, bucket, shoal_text("set"), &edit, 1, NULL, &reply) == 0);
+    CHECK(!shoal_typed_open(&reply, &typed) && strcmp(reply.code, "wrong_type") == 0);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_change_map(shoal, bucket, shoal_text("map"), &edit, 1, NULL, &reply) == 0);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_read(shoal, bucket, shoal_text("map"), NULL, &reply) == 0);
+    CHECK(shoal_typed_open(&reply, &typed) && typed.type == SHOAL_TYPE_MAP &&
+          shoal_typed_next(&typed, &item) && item.count == -3);
+    shoal_reply_fini(&reply);
+    shoal_close(shoal);
+}
+
 int main(int argc, char **argv)
 {
     static const struct {
@@ -449,7 +477,7 @@ int main(int argc, char **argv)
     } parts[] = {
         {"arguments", part_arguments},   {"options", part_options}, {"fork", part_fork},
         {"neighbours", part_neighbours}, {"memory", part_memory},   {"modify", part_modify},
-        {"locks", part_locks},
+        {"locks", part_locks},           {"types", part_types},
     };
 
     for (unsigned i = 0; argc == 3 && i < sizeof(parts) / sizeof(parts[0]); i++) {

@@ -1,58 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads the answers to `list` and `drop` in place. */
-#include "proto/client/shoal.h"
-#include "proto/msgpack/read.h"
-
-/* A key of a map that the caller wants. A missing or nil one keeps `value` zero. */
-struct wanted {
-    const char *name;
-    enum packed_type type;
-    bool found;
-    struct packed value; /* for an array, `bytes` holds its packed elements */
-};
-
-static bool read_whole(struct reader *reader, struct packed *ret_value)
-{
-    struct reader whole = {0};
-
-    if (!packed_take(reader, &scan_answer, &whole.rest) || !packed_next(&whole, ret_value))
-        return false;
-    if (ret_value->type == PACKED_ARRAY)
-        ret_value->bytes = whole.rest;
-    return true;
-}
-
-/* Takes one map from `rest`. False: there is none, or a wanted key has another type. */
-static bool read_map(struct shoal_bytes *rest, struct wanted *wanted, unsigned count)
-{
-    struct reader reader = {.rest = bytes_of(rest->data, rest->size)};
-    struct packed map, value;
-    struct bytes name;
-
-    if (rest->size == 0 || !packed_next(&reader, &map) || map.type != PACKED_MAP)
-        return false;
-    for (uint64_t pair = 0; pair < map.number; pair++) {
-        if (!packed_bytes(&reader, &name) || !read_whole(&reader, &value))
-            return false;
-        for (unsigned i = 0; i < count; i++) {
-            if (!bytes_equal(name, bytes_of_string(wanted[i].name)))
-                continue;
-            wanted[i].found = true;
-            if (value.type == wanted[i].type)
-                wanted[i].value = value;
-            else if (value.type != PACKED_NIL)
-                return false;
-        }
-    }
-    *rest = shoal_view(reader.rest.data, reader.rest.size);
-    return true;
-}
-
-static struct shoal_bytes view_of(const struct wanted *wanted)
-{
-    return shoal_view(wanted->value.bytes.data, wanted->value.bytes.size);
-}
+#include "proto/client/lib/answers/items.h"
+#include "proto/client/lib/answers/wanted.h"
 
 /* Takes one map of `values`. Its bytes are NULL if the value is missing or nil. */
 static bool take_value(struct shoal_entry *entry, struct shoal_value *ret_value)
@@ -61,10 +11,10 @@ static bool take_value(struct shoal_entry *entry, struct shoal_value *ret_value)
                             {.name = "expires_ms", .type = PACKED_UINT},
                             {.name = "lww", .type = PACKED_BOOL}};
 
-    if (!read_map(&entry->rest, keys, ARRAY_SIZE(keys)))
+    if (!wanted_read(&entry->rest, keys, ARRAY_SIZE(keys)))
         return false;
-    *ret_value =
-        (struct shoal_value){view_of(&keys[0]), keys[1].value.number, keys[2].value.number != 0};
+    *ret_value = (struct shoal_value){wanted_view(&keys[0]), keys[1].value.number,
+                                      keys[2].value.number != 0};
     return true;
 }
 
@@ -78,18 +28,49 @@ uint64_t shoal_entry_version(const struct shoal_entry *entry)
     struct wanted version = {.name = "version", .type = PACKED_UINT};
     struct shoal_bytes values = entry ? entry->rest : shoal_view(NULL, 0);
 
-    return read_map(&values, &version, 1) ? version.value.number : 0;
+    return wanted_read(&values, &version, 1) ? version.value.number : 0;
+}
+
+static bool take_entry(struct shoal_page *page, struct shoal_entry *ret_entry,
+                       struct shoal_typed *ret_typed)
+{
+    struct wanted keys[] = {{.name = "bucket", .type = PACKED_BIN},
+                            {.name = "key", .type = PACKED_BIN},
+                            {.name = "values", .type = PACKED_ARRAY},
+                            {.name = "type", .type = PACKED_STR},
+                            {.name = "items", .type = PACKED_ARRAY}};
+
+    if (!page || !ret_entry || !wanted_read(&page->rest, keys, ARRAY_SIZE(keys)))
+        return false;
+    *ret_entry =
+        (struct shoal_entry){wanted_view(&keys[0]), wanted_view(&keys[1]), wanted_view(&keys[2])};
+    *ret_typed =
+        items_of_entry(keys[3].found ? items_type_named(keys[3].value.bytes) : SHOAL_TYPE_PLAIN,
+                       wanted_view(&keys[4]));
+    return true;
 }
 
 bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry)
 {
-    struct wanted keys[] = {{.name = "bucket", .type = PACKED_BIN},
-                            {.name = "key", .type = PACKED_BIN},
-                            {.name = "values", .type = PACKED_ARRAY}};
+    struct shoal_typed typed;
 
-    if (!page || !ret_entry || !read_map(&page->rest, keys, ARRAY_SIZE(keys)))
+    return take_entry(page, ret_entry, &typed);
+}
+
+/* The values that stand for a data type follow the plain ones. */
+bool shoal_page_next_typed(struct shoal_page *page, struct shoal_entry *ret_entry,
+                           struct shoal_typed *ret_typed)
+{
+    struct wanted type = {.name = "type", .type = PACKED_STR};
+    size_t plain_size = 0;
+
+    if (!ret_typed || !take_entry(page, ret_entry, ret_typed))
         return false;
-    *ret_entry = (struct shoal_entry){view_of(&keys[0]), view_of(&keys[1]), view_of(&keys[2])};
+    if (ret_typed->type == SHOAL_TYPE_PLAIN)
+        return true;
+    for (struct shoal_bytes rest = ret_entry->rest; wanted_read(&rest, &type, 1) && !type.found;)
+        plain_size = ret_entry->rest.size - rest.size;
+    ret_entry->rest.size = plain_size;
     return true;
 }
 
@@ -97,15 +78,18 @@ bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry)
 static bool is_well_formed(struct shoal_page page)
 {
     struct shoal_entry entry;
+    struct shoal_typed typed;
     struct shoal_value value;
 
-    while (shoal_page_next(&page, &entry)) {
+    while (take_entry(&page, &entry, &typed)) {
         const bool is_register = shoal_entry_version(&entry) > 0;
 
         while (take_value(&entry, &value))
             if (!value.bytes.data && !is_register)
                 return false;
         if (entry.rest.size > 0 || entry.bucket.size == 0 || entry.key.size == 0)
+            return false;
+        if (!items_well_formed(typed))
             return false;
     }
     return page.rest.size == 0;
@@ -120,13 +104,13 @@ bool shoal_page_open(const struct shoal_reply *reply, struct shoal_page *ret_pag
     struct shoal_bytes result = reply && !reply->failed ? reply->result : shoal_view(NULL, 0);
     struct shoal_page page;
 
-    if (!ret_page || !read_map(&result, keys, ARRAY_SIZE(keys)) || !keys[0].found ||
+    if (!ret_page || !wanted_read(&result, keys, ARRAY_SIZE(keys)) || !keys[0].found ||
         keys[2].found == keys[3].found)
         return false;
     page = (struct shoal_page){.cursor_size = keys[0].value.bytes.size,
                                .done_ppm = keys[1].value.number,
                                .count = keys[2].value.number + keys[3].value.number,
-                               .rest = view_of(&keys[2])};
+                               .rest = wanted_view(&keys[2])};
     if (page.cursor_size > sizeof(page.cursor) || !is_well_formed(page))
         return false;
     if (page.cursor_size > 0)

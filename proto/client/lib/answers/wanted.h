@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds keys in the packed maps of an answer, without allocating. */
+#pragma once
+
+#include "proto/client/shoal.h"
+#include "proto/msgpack/read.h"
+
+/* A key of a map that the caller wants. A missing or nil one keeps `value` zero. */
+struct wanted {
+    const char *name;
+    enum packed_type type; /* PACKED_NEGATIVE: a signed integer of 64 bits */
+    bool found;
+    struct packed value; /* for an array, `bytes` holds its packed elements */
+};
+
+/* Takes one map from `rest`. False: there is none, or a wanted key has another type. */
+MUST_CHECK bool wanted_read(struct shoal_bytes *rest, struct wanted *wanted, unsigned count);
+
+static inline struct shoal_bytes wanted_view(const struct wanted *wanted)
+{
+    return shoal_view(wanted->value.bytes.data, wanted->value.bytes.size);
+}
