@@ -4,6 +4,7 @@
 #include "node/listing/private.h"
 #include "proto/base/memory.h"
 #include "proto/model/context_token.h"
+#include "proto/wire/typed_answer.h"
 
 /* One page covers keys of many writers, so the key and its bucket decide, not an option. */
 static bool last_write_wins(const struct page_entry *entry, const struct node_config *config)
@@ -79,27 +80,77 @@ static void pack_register(const struct page_entry *entry, struct buffer *buffer)
         pack_entry_uint(buffer, "expires_ms", entry->state.expires_ms);
 }
 
-void entry_pack(const struct page_entry *entry, bool values, struct buffer *buffer)
+/* For clients that do not know data types: the value that a get would show. */
+static void pack_rendered(const struct items *items, enum data_type type, struct buffer *buffer)
 {
-    const struct version *winner = NULL;
+    CLEANUP(buffer_fini) struct buffer value = {0};
 
-    assert(entry->shown_count > 0 || entry->is_register);
-    pack_map(buffer, 2U + values);
-    pack_entry_bin(buffer, "bucket", entry->record.bucket);
-    pack_entry_bin(buffer, "key", entry->record.key);
-    if (!values)
-        return;
-    if (entry->is_register) {
-        pack_register(entry, buffer);
-        return;
+    items_render(items, type, &value);
+    pack_map(buffer, 2);
+    pack_entry_bin(buffer, "value", buffer_bytes(&value));
+    pack_entry_str(buffer, "type", data_type_name(type));
+}
+
+static void pack_item(const struct item *item, struct buffer *buffer)
+{
+    pack_map(buffer, 1U + (data_type_of_kind(item->kind) == DATA_MAP) + (item->expires_ms != 0));
+    if (item->kind != ITEM_COUNTER)
+        pack_entry_bin(buffer, item->kind == ITEM_ELEMENT ? "element" : "field", item->name);
+    if (item->kind == ITEM_VALUE)
+        pack_entry_bin(buffer, "value", item->value);
+    if (kind_is_counter(item->kind)) {
+        pack_str(buffer, "count");
+        pack_int(buffer, item->count);
     }
-    (void)object_shown(&entry->object, 0, true, &winner);
+    if (item->expires_ms != 0)
+        pack_entry_uint(buffer, "expires_ms", item->expires_ms);
+}
+
+static void pack_values(const struct page_entry *entry, const struct items *items,
+                        struct buffer *buffer)
+{
+    const struct version *latest[DATA_PLAIN] = {0}; /* the plain winner, and one of each type */
+
+    (void)object_shown(&entry->object, 0, true, latest);
     pack_entry_array(buffer, "values", entry->shown_count);
     for (unsigned i = 0; i < entry->shown_count; i++) {
         const struct version *version = entry->shown[i];
 
-        pack_version(version, version->flags & VERSION_LWW && version == winner, buffer);
+        if (version_is_item(version))
+            pack_rendered(items, version_data_type(version), buffer);
+        else
+            pack_version(version, version->flags & VERSION_LWW && version == latest[0], buffer);
     }
+    if (items->count > 0)
+        pack_entry_array(buffer, "items", items->count);
+    for (unsigned i = 0; i < items->count; i++)
+        pack_item(&items->at[i], buffer);
+}
+
+unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool values,
+                    struct buffer *buffer)
+{
+    const enum data_type type = entry->object.typed
+                                    ? data_type_first(object_types(&entry->object, env->wall_ms))
+                                    : DATA_PLAIN;
+    const bool typed = type != DATA_PLAIN;
+    CLEANUP(items_fini) struct items items = {0};
+
+    assert(entry->shown_count > 0 || entry->is_register);
+    if (typed && values)
+        items_of(&items, &entry->object, env->wall_ms);
+    pack_map(buffer, 2U + typed + values + (items.count > 0));
+    pack_entry_bin(buffer, "bucket", entry->record.bucket);
+    pack_entry_bin(buffer, "key", entry->record.key);
+    if (typed)
+        pack_entry_str(buffer, "type", data_type_name(type));
+    if (!values)
+        return 0;
+    if (entry->is_register)
+        pack_register(entry, buffer);
+    else
+        pack_values(entry, &items, buffer);
+    return entry->shown_count + items.count;
 }
 
 /* A tombstone that some owners lack may be of a delete that missed its quorum: it is repeated. */
@@ -141,10 +192,13 @@ void entry_encode_delete(const struct page_entry *entry, const struct env *env,
         return;
     }
     context_of(&context, &entry->object);
-    context_token_encode(&env->keys, request.bucket, request.key, &context, &encoded);
-    request.options.context = buffer_bytes(&encoded);
     request.options.set &= RPC_OPTION_W | RPC_OPTION_PW | RPC_OPTION_DW;
-    request.options.set |= RPC_OPTION_CONTEXT;
+    /* Counters that grew apart may not fit into a context. The delete then reads the key itself. */
+    if (context_token_size(&context) <= CONTEXT_TOKEN_SIZE_MAX) {
+        context_token_encode(&env->keys, request.bucket, request.key, &context, &encoded);
+        request.options.context = buffer_bytes(&encoded);
+        request.options.set |= RPC_OPTION_CONTEXT;
+    }
     request.options.set |= RPC_OPTION_LWW; /* false: a bucket's `lww` would remove unseen writes */
     rpc_request_encode(&request, buffer);
 }

@@ -273,10 +273,9 @@ static void add_entry(struct listing *listing, struct page *page, const struct p
     const size_t before = page->entries.size;
 
     assert(page->request.method == RPC_LIST);
-    entry_pack(entry, page->query.values, &page->entries);
+    page->values += entry_pack(entry, listing->env, page->query.values, &page->entries);
     listing->env->request_bytes += page->entries.size - before;
     page->keys++;
-    page->values += page->query.values ? entry->shown_count : 0;
 }
 
 static bool page_has_room(const struct page *page, const struct page_entry *entry)

@@ -36,7 +36,9 @@ struct page_entry {
 
 /* Takes the next record of a merged slice. False: there is none. */
 MUST_CHECK bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice);
-void entry_pack(const struct page_entry *entry, bool values, struct buffer *buffer);
+/* Returns how many values and items it has packed. */
+unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool values,
+                    struct buffer *buffer);
 bool entry_needs_delete(const struct page_entry *entry);
 /* Encodes the request that deletes exactly this entry's versions, at the quorum of `drop`. */
 void entry_encode_delete(const struct page_entry *entry, const struct env *env,

@@ -4,6 +4,7 @@
  * read, whichever bucket it belongs to. */
 #include "node/listing/private.h"
 #include "proto/base/memory.h"
+#include "proto/model/typed.h"
 
 struct scan {
     struct scan *next;
@@ -69,15 +70,22 @@ static void scan_end(struct listing *listing, struct scan *scan)
     scan_free(listing, scan);
 }
 
-/* Replaces `bytes` with a view into the scratch buffer. False: they are no object. */
+/* Replaces `bytes` with a view into the scratch buffer. False: they are no object. Items keep their
+ * names and counters, which decide whether the key exists and what a drop removes. */
 static bool strip_values(struct listing *listing, struct bytes *bytes)
 {
     struct object *object = &listing->object;
 
     if (!object_decode(object, *bytes))
         return false;
-    for (unsigned i = 0; i < object->version_count; i++)
-        object->versions[i].value.size = 0;
+    for (unsigned i = 0; i < object->version_count; i++) {
+        struct version *version = &object->versions[i];
+
+        if (!version_is_item(version))
+            version->value.size = 0;
+        else if (version->type == ITEM_VALUE)
+            version->value.size -= item_payload(version).size;
+    }
     buffer_clear(&listing->env->scratch);
     object_encode(object, &listing->env->scratch);
     *bytes = buffer_bytes(&listing->env->scratch);
