@@ -49,10 +49,11 @@ shoal = executable('shoal', commit_c,
   'tool/commands/lock.c', 'tool/commands/register.c',
   'tool/commands/bench.c', 'tool/commands/change.c', 'tool/commands/change_view.c',
   'tool/commands/change_wait.c', 'tool/commands/cluster_key.c', 'tool/commands/get_put.c',
-  'tool/commands/import.c',
-  'tool/commands/import_report.c',
+  'tool/commands/import.c', 'tool/commands/import_items.c',
+  'tool/commands/import_report.c', 'tool/commands/import_types.c',
   'tool/commands/list.c', 'tool/commands/load.c',
   'tool/commands/repair.c', 'tool/commands/status.c', 'tool/commands/top.c',
+  'tool/commands/types.c', 'tool/commands/types_view.c',
   dependencies: tool_dep, install: true)
 
 # Run by `deploy/cluster demo`, out of the build directory.

@@ -49,6 +49,7 @@ cluster_tests = {
   'python_places': 'the Python client works wherever programs call it',
   'python_registers': 'registers and locks are exact from Python',
   'types': 'counters, sets and maps answer as documented',
+  'types_tool': 'the tool changes, exports and imports data types',
   'registers': 'registers answer as documented',
   'register_tool': 'the tool changes registers and holds locks',
   'register_listing': 'listings, exports, tokens and monitoring cover registers',

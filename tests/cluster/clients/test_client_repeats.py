@@ -139,7 +139,7 @@ def with_tool(nodes, request, context):
 
 
 def test_libshoal(cluster):
-    check(cluster, with_tool, -1)
+    check(cluster, with_tool, -1, types=True)
 
 
 def test_python(cluster):

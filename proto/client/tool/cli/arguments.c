@@ -293,7 +293,9 @@ static bool looks_like_flag(const struct arguments *arguments, const char *word)
 {
     if (word[0] != '-' || word[1] == '\0')
         return false;
-    return arguments->command != COMMAND_REGISTER || word[1] < '0' || word[1] > '9'; /* an amount */
+    /* These commands take negative numbers. */
+    return arguments->command < COMMAND_COUNTER || arguments->command > COMMAND_REGISTER ||
+           word[1] < '0' || word[1] > '9';
 }
 
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)

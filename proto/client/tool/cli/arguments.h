@@ -7,12 +7,16 @@
 #include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_register.h"
+#include "proto/client/shoal_types.h"
 
 enum command {
     COMMAND_NONE,
     COMMAND_GET,
     COMMAND_PUT,
     COMMAND_DEL,
+    COMMAND_COUNTER,
+    COMMAND_SET,
+    COMMAND_MAP,
     COMMAND_REGISTER,
     COMMAND_LOCK,
     COMMAND_STATUS,
@@ -71,6 +75,8 @@ struct arguments {
     struct buffer context; /* of --context, decoded; `options` looks into it */
     bool sibling;          /* put: no overwrite */
     const char *file, *token_file;
+
+    bool reset; /* map add */
 
     bool if_absent, if_exists; /* register */
     struct integer_flag if_match, min, max;

@@ -7,6 +7,8 @@ enum {
     C_GET = 1 << COMMAND_GET,
     C_PUT = 1 << COMMAND_PUT,
     C_DEL = 1 << COMMAND_DEL,
+    C_MAP = 1 << COMMAND_MAP,
+    C_TYPES = 1 << COMMAND_COUNTER | 1 << COMMAND_SET | C_MAP,
     C_REGISTER = 1 << COMMAND_REGISTER,
     C_LOCK = 1 << COMMAND_LOCK,
     C_LOAD = 1 << COMMAND_LOAD,
@@ -36,12 +38,20 @@ enum {
     "Exit code 0: begun, or with --wait done; 2: refused, cancelled or overridden by\n"            \
     "another command, or not done in --seconds.\n"
 
+#define TYPES_MORE                                                                                 \
+    "The nodes merge concurrent changes. The first change gives a key its type, and\n"             \
+    "shoal del removes the key. Put -- before arguments that begin with a dash.\n"                 \
+    "Exit code 0: done; 1: not found (get); 2: error, also if the key has another type.\n"
+
 const struct command_text help_commands[] = {
     [COMMAND_NONE] = {"", "", 0, 0, "", ""},
-    [COMMAND_GET] = {"get", "BUCKET KEY", 2, 2, "prints the value of a key",
-                     "Exit code 0: one value; 1: not found; 2: error; 3: more than one value.\n"
-                     "Siblings, the values of concurrent writes, are printed with numbers;\n"
-                     "the context for resolving them is printed on standard error.\n"},
+    [COMMAND_GET] =
+        {"get", "BUCKET KEY", 2, 2, "prints the value of a key",
+         "Exit code 0: one value; 1: not found; 2: error; 3: more than one value.\n"
+         "Siblings, the values of concurrent writes, are printed with numbers;\n"
+         "the context for resolving them is printed on standard error.\n"
+         "A counter, set or map is shown for people, with its type and expiry. Scripts use\n"
+         "--json, or shoal counter|set|map get.\n"},
     [COMMAND_PUT] =
         {"put", "BUCKET KEY [VALUE | -]", 2, 3, "stores a value",
          "The value is an argument, '-' for standard input, or --file.\n"
@@ -50,6 +60,31 @@ const struct command_text help_commands[] = {
     [COMMAND_DEL] =
         {"del", "BUCKET KEY", 2, 2, "deletes a key (also: delete)",
          "With --context it deletes only the values that were read with that context.\n"},
+    [COMMAND_COUNTER] =
+        {"counter", "get|add BUCKET KEY [AMOUNT]", 3, 4, "reads a counter, or adds to it",
+         "  get BUCKET KEY            prints the value\n"
+         "  add BUCKET KEY [AMOUNT]   adds an integer, by default 1, and prints the value\n"
+         "With --ttl-ms the increment expires at the next multiple of that time. If add\n"
+         "fails, do not repeat it when the message says that it may be stored.\n" TYPES_MORE},
+    [COMMAND_SET] =
+        {"set", "get|add|remove BUCKET KEY ...", 3, ARGUMENTS_POSITIONAL_MAX,
+         "reads or changes a set",
+         "  get BUCKET KEY                 prints the elements, sorted, one on each line\n"
+         "  add BUCKET KEY ELEMENT...      adds them, and prints the size of the set\n"
+         "  remove BUCKET KEY ELEMENT...   removes them, likewise; a concurrent add wins\n"
+         "Use --json for elements that may contain line ends. With --ttl-ms the added\n"
+         "elements expire.\n" TYPES_MORE},
+    [COMMAND_MAP] =
+        {"map", "get|set|add|remove BUCKET KEY ...", 3, ARGUMENTS_POSITIONAL_MAX,
+         "reads or changes a map",
+         "A field holds a value or a counter.\n"
+         "  get BUCKET KEY                  prints a line for each field: name, tab, value\n"
+         "  get BUCKET KEY FIELD            prints the field's value\n"
+         "  set BUCKET KEY FIELD VALUE...   sets fields, and prints the size of the map\n"
+         "  add BUCKET KEY FIELD [AMOUNT]   adds to a counter, as shoal counter add does\n"
+         "  remove BUCKET KEY FIELD...      removes fields, and prints the size\n"
+         "With --json, get prints the whole map. With --ttl-ms the values that are set "
+         "expire.\n" TYPES_MORE},
     [COMMAND_REGISTER] =
         {"register", "get|put|del|add|touch BUCKET KEY [VALUE]", 3, 4,
          "reads or changes a register, atomically",
@@ -120,8 +155,8 @@ const struct command_text help_commands[] = {
     [COMMAND_EXPORT] =
         {"export", "[BUCKET]", 0, 1, "prints all keys and values, for import",
          "Redirect the output to a file. It has one line of JSON for each key, with all\n"
-         "siblings and their expiry, and one for each register, with its version. It is\n"
-         "not a snapshot: keys are read one by one.\n"},
+         "siblings, elements, fields or counts and their expiry, and one for each register,\n"
+         "with its version. It is not a snapshot: keys are read one by one.\n"},
     [COMMAND_IMPORT] =
         {"import", "FILE", 1, 1, "stores the keys of an export",
          "Adds the values that the cluster lacks, so it is safe to repeat. Other values\n"
@@ -130,7 +165,7 @@ const struct command_text help_commands[] = {
          "write. Standard input ('-') and pipes are checked while they are stored.\n"
          "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"
          "A register gets a higher version than in the file. One that has a value stays\n"
-         "as it is, unless --overwrite is given.\n"},
+         "as it is, unless --overwrite is given. So do counters and the fields of maps.\n"},
     [COMMAND_BENCH] =
         {"bench", "", 0, 0, "measures gets and puts",
          "Keeps NODES x CONNECTIONS x DEPTH requests under way (closed loop), on random\n"
@@ -212,31 +247,31 @@ const struct flag help_flags[] = {
     {"version", FLAG_ON, C_ALL, ARGUMENT(version), 0, 0, 0, NULL,
      "the version of the tool (also -V)"},
 
-    {"n", FLAG_NUMBER32, C_KEY, OPTION(n), SHOAL_OPTION_N, 1, COPIES_MAX, "NUMBER",
+    {"n", FLAG_NUMBER32, C_KEY | C_TYPES, OPTION(n), SHOAL_OPTION_N, 1, COPIES_MAX, "NUMBER",
      "how many copies quorum and all refer to"},
-    {"r", FLAG_QUORUM, C_KEY | C_PAGES | C_IMPORT, OPTION(r), SHOAL_OPTION_R, 1, COPIES_MAX,
-     "QUORUM", "answers to wait for when reading"},
-    {"w", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(w), SHOAL_OPTION_W, 1, COPIES_MAX,
-     "QUORUM", "acks to wait for when writing"},
-    {"pr", FLAG_QUORUM, C_KEY, OPTION(pr), SHOAL_OPTION_PR, 0, COPIES_MAX, "QUORUM",
+    {"r", FLAG_QUORUM, C_KEY | C_PAGES | C_IMPORT | C_TYPES, OPTION(r), SHOAL_OPTION_R, 1,
+     COPIES_MAX, "QUORUM", "answers to wait for when reading"},
+    {"w", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT | C_TYPES, OPTION(w), SHOAL_OPTION_W, 1,
+     COPIES_MAX, "QUORUM", "acks to wait for when writing"},
+    {"pr", FLAG_QUORUM, C_KEY | C_TYPES, OPTION(pr), SHOAL_OPTION_PR, 0, COPIES_MAX, "QUORUM",
      "how many of the answers must be owners'"},
-    {"pw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(pw), SHOAL_OPTION_PW, 0, COPIES_MAX,
-     "QUORUM", "how many of the acks must be owners'"},
-    {"dw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT, OPTION(dw), SHOAL_OPTION_DW, 0, COPIES_MAX,
-     "QUORUM", "how many of the acks must say: synced to disk"},
+    {"pw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT | C_TYPES, OPTION(pw), SHOAL_OPTION_PW, 0,
+     COPIES_MAX, "QUORUM", "how many of the acks must be owners'"},
+    {"dw", FLAG_QUORUM, C_WRITE | C_DROP | C_IMPORT | C_TYPES, OPTION(dw), SHOAL_OPTION_DW, 0,
+     COPIES_MAX, "QUORUM", "how many of the acks must say: synced to disk"},
     {"timeout-ms", FLAG_NUMBER32, C_ALL, OPTION(timeout_ms), SHOAL_OPTION_TIMEOUT_MS, 1,
      SHOAL_TIMEOUT_MS_MAX, "MS", "time for the request (5000; for health 1000)"},
-    {"no-sloppy", FLAG_OFF, C_KEY, OPTION(sloppy), SHOAL_OPTION_SLOPPY, 0, 0, NULL,
+    {"no-sloppy", FLAG_OFF, C_KEY | C_TYPES, OPTION(sloppy), SHOAL_OPTION_SLOPPY, 0, 0, NULL,
      "owners only: no node stands in for one that is down"},
     {"lww", FLAG_ON, C_KEY, OPTION(lww), SHOAL_OPTION_LWW, 0, 0, NULL,
      "last write wins; loses one of two concurrent writes"},
-    {"context", FLAG_CONTEXT, C_ONE, 0, SHOAL_OPTION_CONTEXT, 0, 0, "BASE64",
-     "put, del: replace what was read with it; get: nothing older"},
+    {"context", FLAG_CONTEXT, C_ONE | C_TYPES, 0, SHOAL_OPTION_CONTEXT, 0, 0, "BASE64",
+     "replace or remove what was read with it; get: nothing older"},
     {"notfound-ok", FLAG_ON, C_GET | C_BENCH, OPTION(notfound_ok), SHOAL_OPTION_NOTFOUND_OK, 0, 0,
      NULL, "take 'not found' from nodes that are not owners"},
     {"head", FLAG_ON, C_GET, OPTION(head), SHOAL_OPTION_HEAD, 0, 0, NULL,
      "sizes instead of values"},
-    {"explain", FLAG_ON, C_ONE, OPTION(explain), SHOAL_OPTION_EXPLAIN, 0, 0, NULL,
+    {"explain", FLAG_ON, C_ONE | C_TYPES, OPTION(explain), SHOAL_OPTION_EXPLAIN, 0, 0, NULL,
      "list the nodes that were asked, and their answers"},
     {"return-body", FLAG_ON, C_PUT | C_DEL, OPTION(return_body), SHOAL_OPTION_RETURN_BODY, 0, 0,
      NULL, "print the values that are there afterwards"},
@@ -245,8 +280,8 @@ const struct flag help_flags[] = {
      "read first and replace that: the default, except for import"},
     {"sibling", FLAG_ON, C_PUT | C_LOAD | C_BENCH, ARGUMENT(sibling), 0, 0, 0, NULL,
      "replace nothing: add the value beside the others"},
-    {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH | C_REGISTER | C_LOCK, OPTION(ttl_ms),
-     SHOAL_OPTION_TTL_MS, 0, UINT64_C(3155760000000), "MS",
+    {"ttl-ms", FLAG_NUMBER, C_PUT | C_LOAD | C_BENCH | C_REGISTER | C_LOCK | C_TYPES,
+     OPTION(ttl_ms), SHOAL_OPTION_TTL_MS, 0, UINT64_C(3155760000000), "MS",
      "the value expires after this time; 0: never"},
     {"after-us", FLAG_NUMBER, C_PUT | C_DEL | C_LOAD, ARGUMENT(after_us), 0, 0, UINT64_C(1) << 53,
      "US", "lww: win over the write that had this timestamp_us"},
@@ -254,6 +289,9 @@ const struct flag help_flags[] = {
      "16 bytes that name this write"},
     {"retry", FLAG_ON, C_PUT | C_DEL, OPTION(retry), SHOAL_OPTION_RETRY, 0, 0, NULL,
      "this may have been done under --request-id before"},
+
+    {"reset", FLAG_ON, C_MAP, ARGUMENT(reset), 0, 0, 0, NULL,
+     "add: remove the field first, so that it counts from 0"},
 
     {"if-absent", FLAG_ON, C_REGISTER, ARGUMENT(if_absent), 0, 0, 0, NULL,
      "put, add: only if the register has no value"},

@@ -45,6 +45,7 @@ static const char *advice(const struct shoal_reply *reply)
         {"too_many_siblings", "get the key, make one value of them, put it with --context"},
         {"not_ready", "shoal health shows which nodes serve"},
         {"unknown_method", "that node runs an older version: upgrade it, or ask another"},
+        {"wrong_type", "shoal get shows what the key holds"},
         {"overloaded", "try again later"},
         {"unauthorized",
          "name a file with a token that allows it: --token-file, or SHOAL_TOKEN_FILE"},
@@ -56,10 +57,15 @@ static const char *advice(const struct shoal_reply *reply)
         return "shoal status names damaged keys; put or delete each, or give all up with shoal "
                "repair --lost --wait";
     }
+    if (reply->method == SHOAL_CHANGE && reply->may_apply == 1)
+        return "read the key to see; an increment that you repeat may count twice";
     if (reply->method >= SHOAL_REGISTER_GET && reply->may_apply == 1)
         return "read the register to see";
-    if (reply->method >= SHOAL_REGISTER_GET && strcmp(code, "unavailable") == 0)
+    if (reply->method >= SHOAL_REGISTER_GET && reply->method <= SHOAL_REGISTER_ADD &&
+        strcmp(code, "unavailable") == 0)
         return "try again when a majority of the owners is up";
+    if (tool_lacks_types(reply))
+        code = "unknown_method";
     if (reply->method == SHOAL_LIST && strcmp(code, "unavailable") == 0)
         return "try again when more nodes answer; --r 1 needs fewer, but may miss recent changes";
     if (reply->method == SHOAL_DROP && reply->retry_after_ms >= 0)
@@ -162,6 +168,8 @@ static const struct {
     [COMMAND_WEIGHT] = {tool_change, false},    [COMMAND_ZONE] = {tool_change, false},
     [COMMAND_CANCEL] = {tool_change, false},    [COMMAND_HOLD] = {tool_change, false},
     [COMMAND_REGISTER] = {tool_register, true}, [COMMAND_LOCK] = {tool_lock, true},
+    [COMMAND_COUNTER] = {tool_data_type, true}, [COMMAND_SET] = {tool_data_type, true},
+    [COMMAND_MAP] = {tool_data_type, true},
 };
 
 /* Replaces the text by its first line that is neither blank nor a comment. */

@@ -19,6 +19,7 @@ struct tool {
 enum exit_code tool_get(struct tool *tool);
 enum exit_code tool_put(struct tool *tool);
 enum exit_code tool_del(struct tool *tool);
+enum exit_code tool_data_type(struct tool *tool); /* counter, set, map */
 enum exit_code tool_register(struct tool *tool);
 enum exit_code tool_lock(struct tool *tool);
 enum exit_code tool_locate(struct tool *tool);
@@ -52,6 +53,13 @@ void tool_print_replicas(const json_t *members); /* of a status */
 bool tool_owns_data(const json_t *member);       /* it is neither a stray nor removed */
 /* Prints a space, then a bucket or key as one word, whatever its bytes are. */
 void tool_print_name(const char *base64);
+/* Prints control characters, invalid UTF-8 and the characters in `special` as \xNN. */
+void tool_print_escaped(struct shoal_bytes bytes, const char *special);
+void tool_print_typed(const struct shoal_reply *reply, const struct shoal_typed *typed);
+/* --verbose and --explain: who answered, and how. */
+void tool_print_details(const struct tool *tool, const struct shoal_reply *reply);
+/* Whether a get with SHOAL_OPTION_TYPED has failed because a node is older than data types. */
+bool tool_lacks_types(const struct shoal_reply *reply);
 
 enum { NODE_NAME_SIZE = 64 };
 /* What one node says of itself; the caller owns it. `*ret_serving`: it takes requests. */

@@ -42,8 +42,7 @@ static void print_count(const char *name, int count)
         (void)fprintf(stderr, ", %s %d", name, count);
 }
 
-/* --verbose and --explain: who answered, and how. */
-static void print_details(const struct tool *tool, const struct shoal_reply *reply)
+void tool_print_details(const struct tool *tool, const struct shoal_reply *reply)
 {
     if (tool->arguments.verbose) {
         (void)fprintf(stderr, "answered by %s in %.1f ms", reply->node,
@@ -102,7 +101,7 @@ static void print_get(const struct tool *tool, const struct shoal_reply *reply)
         printf("%zu bytes\n", reply->values[i].size);
     if (!arguments->options.head)
         print_values(reply);
-    print_details(tool, reply);
+    tool_print_details(tool, reply);
     if (reply->value_count == 0)
         tool_complain("not found: %s %s", arguments->positional[0], arguments->positional[1]);
     if (reply->value_count > 1) {
@@ -127,16 +126,63 @@ static enum exit_code call_for_key(struct tool *tool, struct shoal_request reque
     return tool_call(tool, &request, ret_reply);
 }
 
+bool tool_lacks_types(const struct shoal_reply *reply)
+{
+    return reply->failed && reply->method == SHOAL_GET && strcmp(reply->code, "bad_request") == 0 &&
+           strstr(reply->message, "'typed'");
+}
+
+/* Asks for the key's type, unless the node is too old for that. */
+static int get_typed(const struct tool *tool, struct shoal_reply *ret_reply)
+{
+    const struct shoal_options *options = &tool->arguments.options;
+    const struct shoal_bytes bucket = shoal_text(tool->arguments.positional[0]);
+    const struct shoal_bytes key = shoal_text(tool->arguments.positional[1]);
+
+    if (!options->head) {
+        const int r = shoal_read(tool->shoal, bucket, key, options, ret_reply);
+
+        if (r || !tool_lacks_types(ret_reply))
+            return r;
+        shoal_reply_fini(ret_reply);
+    }
+    return shoal_get(tool->shoal, bucket, key, options, ret_reply);
+}
+
+static void print_json(const struct shoal_reply *reply, bool has_data_type)
+{
+    json_t *json = json_of_reply(reply);
+
+    if (!has_data_type) {
+        (void)json_object_del(json, "type");
+        (void)json_object_del(json, "others");
+    }
+    json_print(json);
+}
+
 enum exit_code tool_get(struct tool *tool)
 {
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    const int r = get_typed(tool, &reply);
+    struct shoal_typed typed;
+    bool has_data_type;
 
-    if (call_for_key(tool, (struct shoal_request){.method = SHOAL_GET}, &reply) != TOOL_OK)
-        return TOOL_ERROR;
-    if (tool->arguments.json)
-        json_print(json_of_reply(&reply));
-    else
+    if (r)
+        return tool_refused(r);
+    if (reply.failed)
+        return tool_failed(tool, &reply);
+    has_data_type = shoal_typed_open(&reply, &typed) && typed.type != SHOAL_TYPE_NONE &&
+                    typed.type != SHOAL_TYPE_PLAIN;
+    if (tool->arguments.json) {
+        print_json(&reply, has_data_type);
+    } else if (has_data_type) {
+        tool_print_typed(&reply, &typed);
+        tool_print_details(tool, &reply);
+    } else {
         print_get(tool, &reply);
+    }
+    if (has_data_type)
+        return typed.others ? TOOL_SIBLINGS : TOOL_OK;
     if (reply.value_count == 0)
         return TOOL_NOT_FOUND;
     return reply.value_count > 1 ? TOOL_SIBLINGS : TOOL_OK;
@@ -152,7 +198,7 @@ static enum exit_code write_key(struct tool *tool, struct shoal_request request)
         json_print(json_of_reply(&reply));
     } else {
         print_values(&reply);
-        print_details(tool, &reply);
+        tool_print_details(tool, &reply);
         if (reply.siblings > 1)
             tool_complain("done; the key has %d siblings now", reply.siblings);
     }

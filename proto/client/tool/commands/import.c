@@ -5,47 +5,19 @@
  * fit, and puts them one after another. So a second run writes only what the first one left.
  *
  * A register is written on the condition that it is absent, with a version above the file's. After
- * a conflict it is only read, for the report. */
+ * a conflict it is only read, for the report. import_types.c has the steps for data types. */
 #include "proto/base/memory.h"
 #include "proto/client/tool/cli/interrupt.h"
 #include "proto/client/tool/cli/progress.h"
-#include "proto/client/tool/cli/retry.h"
 #include "proto/client/tool/cli/wait.h"
-#include "proto/client/tool/commands/import_report.h"
-#include "proto/client/tool/commands/key_set.h"
-#include "proto/client/tool/formats/export_file.h"
+#include "proto/client/tool/commands/import_items.h"
+#include "proto/client/tool/commands/import_job.h"
 #include "proto/model/register.h"
 #include "proto/wire/rpc.h"
 
 #include <inttypes.h>
 
-enum { JOBS_MAX = 64, JOBS_BYTES = 8 << 20, REFUSALS_SHOWN = 10, PIPE_KEY_SET_BYTES = 4 << 20 };
-
-/* One key that is under way. Its values are put from the last to the first. */
-struct job {
-    struct export_key *key;       /* NULL: the job is free */
-    struct shoal_request request; /* of a register's request, only the method */
-    struct buffer context;        /* what the first put replaces */
-    enum fate fate;
-    uint64_t failing_us;
-    unsigned written;           /* values */
-    bool was_empty, has_others; /* the key had no values; it keeps some that the file lacks */
-    bool forced;                /* it passes the cluster's limits */
-    bool in_doubt;              /* a failed write of a register may have been applied */
-    bool paused;                /* its request failed, and will be repeated */
-};
-
-struct import {
-    struct tool *tool;
-    struct job jobs[JOBS_MAX];
-    unsigned job_count, paused_count;
-    size_t job_bytes;
-    struct patience patience;
-    struct key_limits limits; /* all zeroes: not asked yet */
-    struct key_set stored;
-    struct import_counts counts;
-    bool stopped; /* no more keys are begun */
-};
+enum { JOBS_BYTES = 8 << 20, REFUSALS_SHOWN = 10, PIPE_KEY_SET_BYTES = 4 << 20 };
 
 static bool same(struct shoal_bytes a, struct shoal_bytes b)
 {
@@ -67,6 +39,8 @@ static bool remember(struct import *import, const struct export_key *key)
 
 static void job_end(struct import *import, struct job *job)
 {
+    if (job->key->type != SHOAL_TYPE_PLAIN)
+        import_end_typed(import, job);
     if (job->fate == FATE_STORED && job->written == 0)
         job->fate = FATE_EXPIRED;
     if (job->fate == FATE_STORED && !remember(import, job->key))
@@ -92,7 +66,7 @@ static bool has_expired(const struct shoal_value *value)
 }
 
 /* `lww` and `ttl_ms` are always named, so that the bucket's defaults do not change the data. */
-static void prepare(const struct import *import, struct job *job, enum shoal_method method)
+void import_prepare(const struct import *import, struct job *job, enum shoal_method method)
 {
     struct shoal_options options = import->tool->arguments.options;
     const uint32_t quorums =
@@ -101,6 +75,8 @@ static void prepare(const struct import *import, struct job *job, enum shoal_met
     options.overwrite = false;
     options.set &= quorums | SHOAL_OPTION_TIMEOUT_MS;
     options.set |= SHOAL_OPTION_LWW;
+    if (method == SHOAL_GET && (!import->untyped || job->key->item_count > 0))
+        options.set |= SHOAL_OPTION_TYPED;
     if (method == SHOAL_PUT)
         options.set |= SHOAL_OPTION_CONTEXT | SHOAL_OPTION_TTL_MS;
     if (method == SHOAL_PUT && job->forced)
@@ -148,18 +124,24 @@ static int submit_register(const struct import *import, const struct job *job)
 
 static void submit(struct import *import, struct job *job)
 {
+    bool sent = true;
     int r;
 
     if (job->request.method == SHOAL_PUT)
         job->request.options.ttl_ms = ttl_ms_of(&job->key->values[job->key->value_count - 1]);
-    r = job->key->version ? submit_register(import, job)
-                          : shoal_submit(import->tool->shoal, &job->request, NULL);
+    if (job->key->version)
+        r = submit_register(import, job);
+    else if (job->request.method == SHOAL_CHANGE)
+        r = import_submit_change(import, job, &sent);
+    else
+        r = shoal_submit(import->tool->shoal, &job->request, NULL);
     check_outcome(import, r);
     if (r) {
         job->fate = job->written > 0 || job->request.options.retry || job->in_doubt ? FATE_UNCERTAIN
                                                                                     : FATE_REFUSED;
-        job_end(import, job);
     }
+    if (r || !sent)
+        job_end(import, job);
 }
 
 static void put_next(struct import *import, struct job *job)
@@ -173,7 +155,7 @@ static void put_next(struct import *import, struct job *job)
         return;
     }
     value = &job->key->values[job->key->value_count - 1];
-    prepare(import, job, SHOAL_PUT);
+    import_prepare(import, job, SHOAL_PUT);
     job->request.value = value->bytes;
     job->request.options.lww = value->lww;
     job->request.options.context = shoal_view(job->context.data, job->context.size);
@@ -215,7 +197,7 @@ static void keep_missing(struct job *job, const struct shoal_reply *found)
     }
 }
 
-static void print_refusal(const struct import *import, const struct job *job, const char *code,
+void import_print_refusal(const struct import *import, const struct job *job, const char *code,
                           const char *message)
 {
     if (import->counts.fates[FATE_REFUSED] + import->counts.fates[FATE_UNCERTAIN] < REFUSALS_SHOWN)
@@ -242,8 +224,8 @@ static bool check_limits(const struct import *import, struct job *job, unsigned 
                                key->unedited && !job->has_others ? &key->source : NULL);
     if (passed == LIMIT_COUNT || key->value_count == 0 || import->tool->arguments.force)
         return true;
-    print_refusal(import, job, passed == LIMIT_SIBLINGS ? "too_many_siblings" : "too_large",
-                  key_limits_explain(&import->limits, &used, passed, text));
+    import_print_refusal(import, job, passed == LIMIT_SIBLINGS ? "too_many_siblings" : "too_large",
+                         key_limits_explain(&import->limits, &used, passed, text));
     return false;
 }
 
@@ -264,14 +246,27 @@ static void take_found(struct import *import, struct job *job, const struct shoa
 
 static void take_result(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
-    if (reply->method == SHOAL_PUT) {
-        job->key->value_count--;
+    if (reply->method != SHOAL_GET) {
+        job->key->value_count -= reply->method == SHOAL_PUT;
+        job->was_empty |= job->clears;
+        job->clears = false;
         job->written++;
         buffer_clear(&job->context);
-    } else {
+        import_items_stored(job->key);
+    } else if (!import_take_typed(import, job, reply)) {
         take_found(import, job, reply);
     }
-    put_next(import, job);
+    if (job->clears && job->fate != FATE_REFUSED) {
+        import_prepare(import, job, SHOAL_DELETE);
+        job->request.options.set |= SHOAL_OPTION_CONTEXT;
+        job->request.options.context = shoal_view(job->context.data, job->context.size);
+        submit(import, job);
+    } else if (job->key->item_count > 0) {
+        import_prepare(import, job, SHOAL_CHANGE);
+        submit(import, job);
+    } else {
+        put_next(import, job);
+    }
 }
 
 static void write_register(struct import *import, struct job *job)
@@ -283,7 +278,7 @@ static void write_register(struct import *import, struct job *job)
 static void begin_register(struct import *import, struct job *job)
 {
     if (job->key->version > rpc_option_rows[RPC_ROW_AFTER_VERSION].max) {
-        print_refusal(import, job, "too_large", "a version above 2^52 cannot be imported");
+        import_print_refusal(import, job, "too_large", "a version above 2^52 cannot be imported");
     } else if (check_limits(import, job, 0, NULL)) {
         write_register(import, job);
         return;
@@ -330,6 +325,8 @@ static void pause_job(struct import *import, struct job *job, const struct shoal
         options->retry = true;
         memcpy(options->request_id, reply->request_id, sizeof(options->request_id));
     }
+    if (reply->method == SHOAL_CHANGE && reply->may_apply != 0)
+        import_read_again(import, job);
     job->paused = true;
     import->paused_count++;
 }
@@ -342,16 +339,17 @@ static bool take_back(const struct import *import, struct job *job)
     CLEANUP(shoal_reply_fini) struct shoal_reply deleted = {0};
     struct export_key *key = job->key;
 
-    prepare(import, job, SHOAL_GET);
-    if (!job->was_empty || shoal_call(import->tool->shoal, &job->request, &found) != 0 ||
-        found.failed || found.value_count != job->written)
+    import_prepare(import, job, SHOAL_GET);
+    if (!job->was_empty || key->item_count > 0 ||
+        shoal_call(import->tool->shoal, &job->request, &found) != 0 || found.failed ||
+        found.value_count != job->written)
         return false;
     key->value_count += job->written;
     for (unsigned i = 0; i < found.value_count; i++) {
         if (!remove_equal(key, found.values[i]))
             return false;
     }
-    prepare(import, job, SHOAL_DELETE);
+    import_prepare(import, job, SHOAL_DELETE);
     job->request.options.set |= SHOAL_OPTION_CONTEXT;
     job->request.options.context = found.context;
     return shoal_call(import->tool->shoal, &job->request, &deleted) == 0 && !deleted.failed;
@@ -363,20 +361,22 @@ static bool stops_import(const struct job *job, const char *code)
 {
     if (job->forced && (strcmp(code, "bad_request") == 0 || strcmp(code, "unauthorized") == 0))
         return false;
-    return strcmp(code, "too_large") != 0 && strcmp(code, "too_many_siblings") != 0;
+    return strcmp(code, "too_large") != 0 && strcmp(code, "too_many_siblings") != 0 &&
+           strcmp(code, "wrong_type") != 0;
 }
 
 static void take_failure(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
-    const bool may_apply = job->in_doubt || (reply->method == SHOAL_PUT &&
-                                             (reply->may_apply != 0 || job->request.options.retry));
+    const bool may_apply =
+        job->in_doubt || (reply->method != SHOAL_GET && reply->may_apply == 1) ||
+        (reply->method == SHOAL_PUT && (reply->may_apply != 0 || job->request.options.retry));
 
     if (!import->stopped && stops_import(job, reply->code)) {
         import->stopped = true;
         (void)fprintf(stderr, "shoal: line %" PRIu64 ": %s: %s\n", job->key->line, reply->code,
                       reply->message);
     } else if (!import->stopped) {
-        print_refusal(import, job, reply->code, reply->message);
+        import_print_refusal(import, job, reply->code, reply->message);
     }
     job->fate = FATE_REFUSED;
     if (may_apply || (job->written > 0 && (reply_may_pass(reply) || !take_back(import, job))))
@@ -402,6 +402,13 @@ static bool found_damage(const struct shoal_reply *reply)
            strstr(reply->message, "the last copy of this key");
 }
 
+static void get_untyped(struct import *import, struct job *job)
+{
+    import->untyped = true;
+    import_prepare(import, job, SHOAL_GET);
+    submit(import, job);
+}
+
 static void await_replies(struct import *import)
 {
     struct shoal *shoal = import->tool->shoal;
@@ -416,8 +423,12 @@ static void await_replies(struct import *import)
         const bool damaged = found_damage(&reply);
 
         job->in_doubt |= job->key->version && reply.failed && reply.may_apply == 1;
-        if (!damaged && !import->stopped &&
-            retry_repeats(&import->patience, import->tool, &reply, &job->failing_us))
+        if (tool_lacks_types(&reply) && job->key->item_count == 0)
+            get_untyped(import, job);
+        else if (import_forces_change(import, job, &reply))
+            submit(import, job);
+        else if (!damaged && !import->stopped &&
+                 retry_repeats(&import->patience, import->tool, &reply, &job->failing_us))
             pause_job(import, job, &reply);
         else if (job->key->version && (!reply.failed || strcmp(reply.code, "conflict") == 0))
             take_register_reply(import, job, &reply);
@@ -474,7 +485,8 @@ static void begin_key(struct import *import, struct export_key *key)
         return;
     }
     arrange_values(key);
-    *job = (struct job){.key = key, .fate = key->value_count > 0 ? FATE_STORED : FATE_EXPIRED};
+    *job = (struct job){.key = key, .collided = import_items_arrange(key, unix_now_ms())};
+    job->fate = key->value_count + key->item_count > 0 ? FATE_STORED : FATE_EXPIRED;
     import->job_count++;
     import->job_bytes += key->size;
     if (key->version) {
@@ -482,7 +494,7 @@ static void begin_key(struct import *import, struct export_key *key)
     } else if (job->fate == FATE_EXPIRED) {
         job_end(import, job);
     } else {
-        prepare(import, job, SHOAL_GET);
+        import_prepare(import, job, SHOAL_GET);
         submit(import, job);
     }
 }

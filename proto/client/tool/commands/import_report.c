@@ -30,8 +30,10 @@ void import_report(const struct import_counts *counts, bool complete, bool as_js
     }
     print_count(counts->conflicts, "keys that had other values, and have siblings now",
                 "--overwrite leaves only the file's values");
-    print_count(counts->fates[FATE_KEPT] - counts->kept_registers,
+    print_count(counts->fates[FATE_KEPT] - counts->kept_registers - counts->kept_typed,
                 "lww keys that keep the value they had", "--overwrite replaces it");
+    print_count(counts->kept_typed, "counters and maps that keep values they had",
+                "--overwrite leaves only the file's values");
     print_count(counts->kept_registers, "registers that keep the value they had",
                 "--overwrite stores the file's values, also in locks that are held");
     print_count(

@@ -12,11 +12,16 @@
 
 enum { REGISTER_OPTIONS = SHOAL_OPTION_REGISTERS | SHOAL_OPTION_DELETED };
 
+struct listed {
+    struct shoal_entry entry;
+    struct shoal_typed typed;
+};
+
 struct walk {
     struct tool *tool;
     enum shoal_method method;
     const char *doing; /* for the progress bar; NULL: none */
-    void (*take)(struct walk *walk, struct shoal_entry entry); /* NULL: only count */
+    void (*take)(struct walk *walk, const struct listed *listed); /* NULL: only count */
     struct patience patience;
     struct key_limits limits; /* export: for the header */
     struct export_totals exported;
@@ -77,7 +82,7 @@ static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
 {
     const struct shoal_request request = page_request(&walk->tool->arguments, walk->method, page);
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-    struct shoal_entry entry;
+    struct listed listed;
     const enum exit_code code = interrupted() ? TOOL_ERROR : fetch(walk, &request, &reply);
     uint64_t count;
 
@@ -88,8 +93,8 @@ static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
     if (!shoal_page_open(&reply, page))
         return tool_complain("%s sent a malformed page", reply.node);
     count = page->count;
-    while (walk->take && shoal_page_next(page, &entry))
-        walk->take(walk, entry);
+    while (walk->take && shoal_page_next_typed(page, &listed.entry, &listed.typed))
+        walk->take(walk, &listed);
     if (fflush(stdout) != 0 || ferror(stdout)) {
         walk->uncounted = true;
         return TOOL_ERROR;
@@ -170,13 +175,17 @@ static void hint_at_registers(const struct walk *walk, const char *verb)
         tool_complain("found no plain keys, but there are registers; --registers %s them", verb);
 }
 
-static void print_key(struct walk *walk, struct shoal_entry entry)
+static void print_key(struct walk *walk, const struct listed *listed)
 {
+    const struct shoal_bytes key = listed->entry.key;
+    const enum shoal_type type = listed->typed.type;
+
     if (walk->tool->arguments.json) {
-        json_print(json_pack("{s:o}", "key", json_bytes(bytes_of(entry.key.data, entry.key.size))));
+        json_print(json_pack("{s:o, s:s*}", "key", json_bytes(bytes_of(key.data, key.size)), "type",
+                             type == SHOAL_TYPE_PLAIN ? NULL : shoal_type_name(type)));
         return;
     }
-    (void)fwrite(entry.key.data, 1, entry.key.size, stdout);
+    (void)fwrite(key.data, 1, key.size, stdout);
     (void)fputc('\n', stdout);
 }
 
@@ -248,11 +257,11 @@ enum exit_code tool_drop(struct tool *tool)
     return code;
 }
 
-static void export_key(struct walk *walk, struct shoal_entry entry)
+static void export_key(struct walk *walk, const struct listed *listed)
 {
     if (walk->plain_follows && walk->exported.keys == 0)
         export_write_header(stdout, &walk->limits, true);
-    export_write_key(stdout, &walk->exported, entry);
+    export_write_key(stdout, &walk->exported, listed->entry, listed->typed);
 }
 
 enum exit_code tool_export(struct tool *tool)

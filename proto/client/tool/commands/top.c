@@ -128,16 +128,11 @@ static void ask_member(struct rankings *all, const json_t *member)
     }
 }
 
-void tool_print_name(const char *base64)
+void tool_print_escaped(struct shoal_bytes bytes, const char *special)
 {
-    CLEANUP(buffer_fini) struct buffer name = {0};
-
-    if (!base64_decode(base64, &name))
-        return;
-    (void)fputc(' ', stdout);
-    for (size_t at = 0; at < name.size;) {
-        const uint8_t *next = name.data + at;
-        const size_t size = strchr(" \\", *next) ? 0 : text_character_size(next, name.size - at);
+    for (size_t at = 0; at < bytes.size;) {
+        const uint8_t *next = (const uint8_t *)bytes.data + at;
+        const size_t size = strchr(special, *next) ? 0 : text_character_size(next, bytes.size - at);
 
         if (size > 0)
             printf("%.*s", (int)size, (const char *)next);
@@ -145,6 +140,16 @@ void tool_print_name(const char *base64)
             printf("\\x%02x", *next);
         at += MAX(size, (size_t)1);
     }
+}
+
+void tool_print_name(const char *base64)
+{
+    CLEANUP(buffer_fini) struct buffer name = {0};
+
+    if (!base64_decode(base64, &name))
+        return;
+    (void)fputc(' ', stdout);
+    tool_print_escaped(shoal_view(name.data, name.size), " \\");
 }
 
 static void print_rows(const char *heading, const json_t *rows, double seconds)

@@ -3,10 +3,12 @@
 
 #include "proto/base/base64.h"
 #include "proto/base/memory.h"
-#include "proto/model/object.h"
+#include "proto/client/tool/cli/arguments.h"
+#include "proto/model/typed.h"
 #include "proto/msgpack/json.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdarg.h>
 
 enum { FORMAT_PLAIN = 1, FORMAT_REGISTERS = 2, CHECK_TEXT_SIZE = 17 };
@@ -20,6 +22,18 @@ struct field {
 static const struct field bucket_field = {"bucket", "bucket_base64", 1, SHOAL_BUCKET_SIZE_MAX};
 static const struct field key_field = {"key", "key_base64", 1, SHOAL_KEY_SIZE_MAX};
 static const struct field value_field = {"value", "value_base64", 0, SHOAL_VALUE_SIZE_MAX};
+static const struct field element_field = {"element", "element_base64", 0, ITEM_NAME_SIZE_MAX};
+static const struct field name_field = {"field", "field_base64", 0, ITEM_NAME_SIZE_MAX};
+
+/* Programs that read JSON round larger numbers, so larger counts are strings. */
+#define EXACT_MAX (INT64_C(1) << 53)
+
+enum shoal_type export_item_type(const struct shoal_item *item)
+{
+    if (item->kind == SHOAL_ITEM_COUNTER)
+        return SHOAL_TYPE_COUNTER;
+    return item->kind == SHOAL_ITEM_ELEMENT ? SHOAL_TYPE_SET : SHOAL_TYPE_MAP;
+}
 
 /* --- checksums: of the content, so that another spelling of the same JSON passes --- */
 
@@ -40,6 +54,12 @@ static uint64_t check_of_names(struct shoal_bytes bucket, struct shoal_bytes key
 static uint64_t check_add_value(uint64_t check, const struct shoal_value *value)
 {
     return check_add(check, value->expires_ms * 2 + value->lww, value->bytes);
+}
+
+static uint64_t check_add_item(uint64_t check, const struct shoal_item *item)
+{
+    check = check_add(check, item->expires_ms * 8 + item->kind, item->name);
+    return check_add(check, (uint64_t)item->count, item->value);
 }
 
 static const char *check_text(uint64_t check, char text[static CHECK_TEXT_SIZE])
@@ -87,9 +107,43 @@ void export_write_header(FILE *file, const struct key_limits *limits, bool regis
                          "limits", key_limits_json(limits)));
 }
 
-void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry)
+static json_t *json_of_item(const struct shoal_item *item)
 {
-    json_t *line = json_object(), *values = json_array();
+    const bool exact = item->count > -EXACT_MAX && item->count < EXACT_MAX;
+    json_t *map = json_object();
+
+    if (item->kind != SHOAL_ITEM_COUNTER)
+        set_field(map, item->kind == SHOAL_ITEM_ELEMENT ? &element_field : &name_field, item->name);
+    if (item->kind == SHOAL_ITEM_VALUE)
+        set_field(map, &value_field, item->value);
+    else if (item->kind != SHOAL_ITEM_ELEMENT)
+        (void)json_object_set_new(map, "count",
+                                  exact ? json_integer(item->count)
+                                        : json_sprintf("%" PRId64, item->count));
+    if (item->expires_ms)
+        (void)json_object_set_new(map, "expires_ms", json_integer((json_int_t)item->expires_ms));
+    return map;
+}
+
+/* A tool that is older than data types refuses a line with these members. Returns the checksum. */
+static uint64_t set_items(json_t *line, struct shoal_typed typed, uint64_t check)
+{
+    json_t *items = json_array();
+
+    for (struct shoal_item item; shoal_typed_next(&typed, &item);) {
+        (void)json_array_append_new(items, json_of_item(&item));
+        check = check_add_item(check, &item);
+    }
+    (void)json_object_set_new(line, "type", json_string(shoal_type_name(typed.type)));
+    (void)json_object_set_new(line, "items", items);
+    return check;
+}
+
+void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry,
+                      struct shoal_typed typed)
+{
+    json_auto_t *values = json_array();
+    json_t *line = json_object();
     const uint64_t version = shoal_entry_version(&entry);
     uint64_t check = check_of_names(entry.bucket, entry.key, version);
     char text[CHECK_TEXT_SIZE];
@@ -110,7 +164,10 @@ void export_write_key(FILE *file, struct export_totals *totals, struct shoal_ent
         (void)json_array_append_new(values, map);
         check = check_add_value(check, &value);
     }
-    (void)json_object_set_new(line, "values", values);
+    if (typed.type == SHOAL_TYPE_PLAIN || json_array_size(values) > 0)
+        (void)json_object_set(line, "values", values);
+    if (typed.type != SHOAL_TYPE_PLAIN)
+        check = set_items(line, typed, check);
     (void)json_object_set_new(line, "check", json_string(check_text(check, text)));
     write_line(file, line);
     totals->keys++;
@@ -164,6 +221,14 @@ static bool take_field(struct export_reader *reader, json_t *map, const struct f
     return true;
 }
 
+static bool read_expiry(struct export_reader *reader, double expires_ms, uint64_t *ret_expires_ms)
+{
+    if (expires_ms < 0 || expires_ms > 0x1p53)
+        return refuse(reader, "'expires_ms' is no Unix time in milliseconds");
+    *ret_expires_ms = (uint64_t)expires_ms;
+    return true;
+}
+
 static bool read_value(struct export_reader *reader, json_t *map, uint8_t **at,
                        struct shoal_value *ret_value)
 {
@@ -177,27 +242,94 @@ static bool read_value(struct export_reader *reader, json_t *map, uint8_t **at,
         json_unpack_ex(map, &error, 0, "{s?F, s?b !}", "expires_ms", &expires_ms, "lww", &lww))
         return refuse(reader, "a value may have the number 'expires_ms' and the boolean 'lww': %s",
                       error.text);
-    if (expires_ms < 0 || expires_ms > 0x1p53)
-        return refuse(reader, "'expires_ms' is no Unix time in milliseconds");
-    ret_value->expires_ms = (uint64_t)expires_ms;
     ret_value->lww = lww;
+    return read_expiry(reader, expires_ms, &ret_value->expires_ms);
+}
+
+static bool has_field(const json_t *map, const struct field *field)
+{
+    return json_object_get(map, field->name) || json_object_get(map, field->base64_name);
+}
+
+static bool take_count(struct export_reader *reader, json_t *map, int64_t *ret_count)
+{
+    const json_t *count = json_object_get(map, "count");
+    const double real = json_real_value(count);
+
+    if (json_is_integer(count))
+        *ret_count = json_integer_value(count);
+    else if (json_is_real(count) && fabs(real) < 0x1p53 &&
+             !islessgreater(real, (double)(int64_t)real))
+        *ret_count = (int64_t)real;
+    else if (!json_is_string(count) || !arguments_integer(json_string_value(count), ret_count))
+        return refuse(reader, "an item needs 'element', 'field' and 'value', or a 'count' that is "
+                              "an integer of 64 bits");
+    (void)json_object_del(map, "count");
+    return true;
+}
+
+static bool read_item(struct export_reader *reader, json_t *map, uint8_t **at,
+                      struct shoal_item *ret_item)
+{
+    double expires_ms = 0;
+    json_error_t error;
+    bool good;
+
+    if (has_field(map, &element_field)) {
+        ret_item->kind = SHOAL_ITEM_ELEMENT;
+        good = take_field(reader, map, &element_field, at, &ret_item->name);
+    } else if (has_field(map, &value_field)) {
+        ret_item->kind = SHOAL_ITEM_VALUE;
+        good = take_field(reader, map, &name_field, at, &ret_item->name) &&
+               take_field(reader, map, &value_field, at, &ret_item->value);
+    } else if (has_field(map, &name_field)) {
+        ret_item->kind = SHOAL_ITEM_MAP_COUNTER;
+        good = take_field(reader, map, &name_field, at, &ret_item->name) &&
+               take_count(reader, map, &ret_item->count);
+    } else {
+        ret_item->kind = SHOAL_ITEM_COUNTER;
+        good = take_count(reader, map, &ret_item->count);
+    }
+    if (good && json_unpack_ex(map, &error, 0, "{s?F !}", "expires_ms", &expires_ms))
+        return refuse(reader, "an item may also have the number 'expires_ms': %s", error.text);
+    return good && read_expiry(reader, expires_ms, &ret_item->expires_ms);
+}
+
+/* Moves the type and the items out of the line. */
+static bool take_items(struct export_reader *reader, json_t *line, uint8_t **at,
+                       struct export_key *key)
+{
+    const char *told = json_string_value(json_object_get(line, "type")), *type;
+
+    for (unsigned i = 0; i < key->item_count; i++) {
+        if (!read_item(reader, json_array_get(json_object_get(line, "items"), i), at,
+                       &key->items[i].item))
+            return false;
+    }
+    type = shoal_type_name(export_item_type(&key->items[0].item));
+    if (!told || strcmp(told, type) != 0)
+        return refuse(reader, "the first item belongs to a %s, so 'type' must be \"%s\"", type,
+                      type);
+    (void)json_object_del(line, "type");
+    (void)json_object_del(line, "items");
     return true;
 }
 
 static bool fill_key(struct export_reader *reader, json_t *line, struct export_key *key)
 {
-    uint8_t *at = (uint8_t *)&key->values[key->value_count];
+    uint8_t *at = (uint8_t *)&key->items[key->item_count];
     char text[CHECK_TEXT_SIZE];
     const char *told = NULL;
     unsigned lww_count = 0;
     json_error_t error;
-    json_t *values;
+    json_t *values = NULL;
     uint64_t check;
 
     if (!take_field(reader, line, &bucket_field, &at, &key->bucket) ||
-        !take_field(reader, line, &key_field, &at, &key->key))
+        !take_field(reader, line, &key_field, &at, &key->key) ||
+        (key->item_count > 0 && !take_items(reader, line, &at, key)))
         return false;
-    if (json_unpack_ex(line, &error, 0, "{s:o, s?s !}", "values", &values, "check", &told))
+    if (json_unpack_ex(line, &error, 0, "{s?o, s?s !}", "values", &values, "check", &told))
         return refuse(reader, "a key may have 'values' and the string 'check': %s", error.text);
     check = check_of_names(key->bucket, key->key, key->version);
     for (unsigned i = 0; i < key->value_count; i++) {
@@ -206,6 +338,8 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
         check = check_add_value(check, &key->values[i]);
         lww_count += key->values[i].lww;
     }
+    for (unsigned i = 0; i < key->item_count; i++)
+        check = check_add_item(check, &key->items[i].item);
     assert(at <= (uint8_t *)key + key->size);
     if (told && strcmp(told, check_text(check, text)) != 0)
         return refuse(reader, "the checksum does not match, so the line is damaged; if you edited "
@@ -221,7 +355,7 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
     return true;
 }
 
-/* Moves the version out of the line, and checks the number of values. */
+/* Moves the version out of the line, and checks the numbers of values and items. */
 static bool take_version(struct export_reader *reader, json_t *line, uint64_t *ret_version)
 {
     const json_t *version = json_object_get(line, "register_version");
@@ -229,6 +363,15 @@ static bool take_version(struct export_reader *reader, json_t *line, uint64_t *r
     const size_t count = json_array_size(values);
     const double number = json_number_value(version);
 
+    if (json_object_get(line, "items")) {
+        const size_t item_count = json_array_size(json_object_get(line, "items"));
+
+        if (item_count == 0 || item_count > OBJECT_ITEMS_MAX || version)
+            return refuse(reader, "'items' must be an array of 1 to %d items; a register has none",
+                          OBJECT_ITEMS_MAX);
+        if (!values)
+            return true;
+    }
     if (!version) {
         return (count > 0 && count <= OBJECT_VERSIONS_MAX) ||
                refuse(reader, "'values' must be an array of 1 to %d values", OBJECT_VERSIONS_MAX);
@@ -245,7 +388,9 @@ static bool take_version(struct export_reader *reader, json_t *line, uint64_t *r
 static struct export_key *read_key(struct export_reader *reader, json_t *line, size_t text_size)
 {
     const size_t count = json_array_size(json_object_get(line, "values"));
-    const size_t size = sizeof(struct export_key) + count * sizeof(struct shoal_value) + text_size;
+    const size_t item_count = json_array_size(json_object_get(line, "items"));
+    const size_t size = sizeof(struct export_key) + count * sizeof(struct shoal_value) +
+                        item_count * sizeof(struct export_item) + text_size;
     CLEANUP(mem_freep) struct export_key *key = NULL;
     uint64_t version = 0;
 
@@ -256,6 +401,8 @@ static struct export_key *read_key(struct export_reader *reader, json_t *line, s
     key->line = reader->lines.number;
     key->size = size;
     key->value_count = (unsigned)count;
+    key->item_count = (unsigned)item_count;
+    key->items = (struct export_item *)(void *)&key->values[count];
     return fill_key(reader, line, key) ? TAKE(key) : NULL;
 }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/client/shoal.h"
+#include "proto/client/shoal_types.h"
 #include "proto/client/tool/commands/key_limits.h"
 #include "proto/client/tool/formats/lines.h"
 
@@ -15,8 +16,16 @@ struct export_totals {
 
 /* `registers`: some follow. Tools that do not know them then refuse the file at its first line. */
 void export_write_header(FILE *file, const struct key_limits *limits, bool registers);
-void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry);
+void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry,
+                      struct shoal_typed typed);
 void export_write_end(FILE *file, const struct export_totals *totals);
+
+enum shoal_type export_item_type(const struct shoal_item *item);
+
+struct export_item {
+    struct shoal_item item;
+    bool taken, done; /* for import_items.h */
+};
 
 /* One key of the file, in one piece of memory. */
 struct export_key {
@@ -26,6 +35,9 @@ struct export_key {
     uint64_t version;         /* of a register, which has one value or none; 0: a plain key */
     bool unedited;            /* it has its checksum */
     struct key_limits source; /* of the cluster that exported it */
+    enum shoal_type type;     /* set by import_items_arrange */
+    unsigned item_count;
+    struct export_item *items;
     unsigned value_count;
     struct shoal_value values[];
 };
