@@ -105,8 +105,12 @@ export interface ListOptions {
 export interface Entry<Value = Buffer> {
   bucket: Buffer;
   key: Buffer;
-  /** Empty without the option `values`. */
+  /** Empty without the option `values`. A counter, set or map is not among them. */
   values: Value[];
+  /** Only a counter, set or map has it. */
+  type?: DataType;
+  /** With the option `values`: the counter, set or map, as `read` gives it. */
+  value?: number | bigint | Set<Name> | Map<Name, Value | number | bigint>;
 }
 
 /** What became of one node of the key's preference list. */
@@ -137,6 +141,63 @@ export interface Written<Value = Buffer> {
   values?: Value[];
   explain?: Explanation[];
 }
+
+export type DataType = 'counter' | 'set' | 'map';
+/** An element or a field's name. It is a Buffer only if it is not valid UTF-8. */
+export type Name = string | Buffer;
+/** A single string or Uint8Array is one name. */
+export type Names = Data | Iterable<Data>;
+export type Fields<Content> = Readonly<Record<string, Content>> | ReadonlyMap<Data, Content>;
+
+export type TypedReadOptions = Omit<GetOptions, 'lww' | 'head'>;
+
+export interface AddOptions extends Pick<WriteOptions, 'n' | 'w' | 'pw' | 'dw' | 'sloppy' | 'timeoutMs'> {
+  /** Elements and values expire after it; increments at its next multiple in Unix time. */
+  ttlMs?: number;
+  /** Unix time, in place of `ttlMs`; 0 means never. */
+  expiresMs?: number;
+}
+
+export interface ChangeOptions extends AddOptions, RepeatOptions, Pick<ReadOptions, 'r' | 'pr'> {
+  /** Removes come first. They take what `context` saw, or without one what is there now. */
+  remove?: Names;
+  context?: Uint8Array;
+}
+
+export interface SetChange extends ChangeOptions {
+  add?: Names;
+}
+
+export interface MapChange<Input = Data> extends ChangeOptions {
+  set?: Fields<Input>;
+  /** Increments of counters. They exclude `retry`. */
+  add?: Fields<number | bigint>;
+}
+
+export interface ChangedMap {
+  /** The number of fields. */
+  size: number;
+  /** The new values of the counters in `add`. */
+  counters: Map<Name, number | bigint>;
+}
+
+/** A key of any type. A counter is a BigInt from 2^53 on. */
+export type Typed<Value = Buffer> = {
+  /** A delete or a remove with it takes only what this read saw. */
+  context: Buffer;
+  /** Unix time, if the key is a counter and all its increments expire. */
+  expiresMs?: number;
+  /** Unix times of the elements or fields that expire. */
+  expiry: Map<Name, number>;
+  /** Further types, after concurrent first writes of different types. */
+  others: (DataType | 'plain')[];
+  explain?: Explanation[];
+} & (
+  | { type: 'counter', value: number | bigint }
+  | { type: 'set', value: Set<Name> }
+  | { type: 'map', value: Map<Name, Value | number | bigint> }
+  | { type: 'plain', value: Value[] }
+  | { type: null, value: null });
 
 export interface TimeoutOptions {
   timeoutMs?: number;
@@ -299,6 +360,11 @@ export interface Bucket<Value = Buffer, Input = Value> {
   delete(key: Data, options?: DeleteOptions): Promise<Written<Value>>;
   update(key: Data, merge: (values: Value[]) => Input | Promise<Input>,
     options?: UpdateOptions): Promise<Written<Value>>;
+  read(key: Data, options?: TypedReadOptions): Promise<Typed<Value>>;
+  add(key: Data, amount: bigint, options?: AddOptions): Promise<bigint>;
+  add(key: Data, amount?: number | bigint, options?: AddOptions): Promise<number | bigint>;
+  changeSet(key: Data, change: SetChange): Promise<number>;
+  changeMap(key: Data, change: MapChange<Input>): Promise<ChangedMap>;
   list(options?: ListOptions): AsyncGenerator<Entry<Value>, void>;
 }
 
@@ -323,6 +389,18 @@ export class Client {
    */
   update(bucket: Data, key: Data, merge: (values: Buffer[]) => Data | Promise<Data>,
     options?: UpdateOptions): Promise<Written>;
+  /** Reads a counter, a set, a map, or the values of a plain key. An empty set or map is absent. */
+  read(bucket: Data, key: Data, options?: TypedReadOptions): Promise<Typed>;
+  /**
+   * Adds `amount`, by default 1, to a counter. Returns its value, which may lack concurrent increments:
+   * a BigInt if `amount` is one, and from 2^53 on. After an error with `mayApply` it may have counted.
+   */
+  add(bucket: Data, key: Data, amount: bigint, options?: AddOptions): Promise<bigint>;
+  add(bucket: Data, key: Data, amount?: number | bigint, options?: AddOptions): Promise<number | bigint>;
+  /** Removes and adds elements in one step, and returns the size of the set. */
+  changeSet(bucket: Data, key: Data, change: SetChange): Promise<number>;
+  /** Removes fields, sets values and adds to counters in one step. */
+  changeMap(bucket: Data, key: Data, change: MapChange): Promise<ChangedMap>;
   /** Yields the keys of a bucket, or with `null` of all buckets, unsorted. */
   list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
   /** Resolves if a node of the cluster answers, and rejects otherwise. */
@@ -369,3 +447,5 @@ export class TooManySiblings extends ShoalError {}
 export class Unauthorized extends ShoalError {}
 /** Too few nodes can be reached or can serve. */
 export class Unavailable extends ShoalError {}
+/** The key, or a field of the map, has another type. */
+export class WrongType extends ShoalError {}

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A handle for one bucket, with default options and decoded values; index.d.ts describes it.
+import { toFields } from './data_types.js';
 import { KNOWN, exact, given, protocolOptions, toBytes } from './options.js';
 
 /** @import { Bucket as Api, BucketOptions, BucketRegisters as RegistersApi, Client, Codec, Data } from '../index.js' */
@@ -148,17 +149,39 @@ export class Bucket {
       await this.#client.update(this.#name, key, encoded, this.#options('update', options)));
   }
 
+  /** @type {Api<any>['read']} */
+  async read(key, options) {
+    return this.#decodedValue(await this.#client.read(this.#name, key, this.#options('read', options)));
+  }
+
+  /** @param {Data} key @param {any} [amount] @param {Options} [options] @returns {Promise<any>} */
+  async add(key, amount, options) {
+    return this.#client.add(this.#name, key, amount, this.#options('add', options));
+  }
+
+  /** @type {Api<any>['changeSet']} */
+  async changeSet(key, change) {
+    return this.#client.changeSet(this.#name, key, this.#options('changeSet', change));
+  }
+
+  /** @type {Api<any>['changeMap']} */
+  async changeMap(key, change) {
+    const set = toFields('set', change?.set, (value) => this.#codec.encode(value));
+    return this.#client.changeMap(this.#name, key, { ...this.#options('changeMap', change), set });
+  }
+
   /** @type {Api<any>['list']} */
   async* list(options) {
     for await (const entry of this.#client.list(this.#name, this.#options('list', options))) {
-      yield this.#decoded(entry);
+      yield this.#decodedValue(this.#decoded(entry));
     }
   }
 
   /** Adds the defaults that make sense for this call. @param {keyof KNOWN} method @param {Options} [own] */
   #options(method, own) {
     const defaults = defaultsFor(method, this.#defaults);
-    const { context, overwrite = defaults.overwrite && !context } = given(own);
+    const { context, expiresMs, overwrite = defaults.overwrite && !context } = given(own);
+    if (expiresMs !== undefined) delete defaults.ttlMs;
     if (context) delete defaults.overwrite;
     if (method === 'list') delete defaults.returnBody;
     if ((method === 'put' && !overwrite) || (method === 'delete' && context)) {
@@ -171,6 +194,15 @@ export class Bucket {
   /** @template {{values?: Buffer[]}} T @param {T} result @returns {T} */
   #decoded(result) {
     result.values &&= result.values.map((bytes) => this.#codec.decode(bytes));
+    return result;
+  }
+
+  /** The codec is for values, not for names or counters. @template {{type?: string?, value?: any}} T @param {T} result */
+  #decodedValue(result) {
+    if (result.type === 'plain') result.value = this.#decoded({ values: result.value }).values;
+    for (const [name, content] of result.type === 'map' ? result.value ?? [] : []) {
+      if (Buffer.isBuffer(content)) result.value.set(name, this.#codec.decode(content));
+    }
     return result;
   }
 }

@@ -3,16 +3,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Bucket } from './bucket.js';
 import { Cluster } from './cluster.js';
+import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
 import { ShoalError } from './errors.js';
 import { Lock } from './lock.js';
-import { given, protocolOptions, splitOptions, toBytes } from './options.js';
+import { exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request } from './request.js';
 import { defaultNodes, defaultToken, parseNodes, parseUrl } from './settings.js';
 
 export {
   BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout, TooLarge,
-  TooManySiblings, Unauthorized, Unavailable,
+  TooManySiblings, Unauthorized, Unavailable, WrongType,
 } from './errors.js';
 export { sessionStore } from './session_store.js';
 
@@ -21,9 +22,11 @@ export { sessionStore } from './session_store.js';
 
 const UPDATE_ROUNDS = 8;
 
-/** @param {{bucket: Buffer, key: Buffer, values?: {value: Buffer}[]}} entry */
-function entryOf({ bucket, key, values = [] }) {
-  return { bucket, key, values: values.map(({ value }) => value) };
+/** @param {{bucket: Buffer, key: Buffer, values?: {value: Buffer, type?: string}[], type?: string, items?: []}} entry */
+function entryOf({ bucket, key, values = [], type, items }) {
+  if (!type) return { bucket, key, values: values.map(({ value }) => value) };
+  const plain = values.filter((each) => !each.type).map(({ value }) => value);
+  return { bucket, key, values: plain, type, ...items && { value: valueOfItems(type, items) } };
 }
 
 /** @implements {Api} */
@@ -99,6 +102,30 @@ export class Client {
       }
       await sleep(Math.random() * (2 << round)); // so that writers fall out of step
     }
+  }
+
+  /** @type {Api['read']} */
+  async read(bucket, key, options) {
+    return this.#request([bucket, key], protocolOptions('read', options)).read(typedOf);
+  }
+
+  /** @param {Data} bucket @param {Data} key @param {number | bigint} amount @param {Options} [options] */
+  async add(bucket, key, amount = 1, options = undefined) {
+    return this.#request([bucket, key], protocolOptions('add', options)).change(Change.ofCounter(amount),
+      ({ value }) => /** @type {any} */ (typeof amount === 'bigint' ? BigInt(value) : exact(BigInt(value))));
+  }
+
+  /** @type {Api['changeSet']} */
+  async changeSet(bucket, key, change) {
+    const { add, remove, ...options } = protocolOptions('changeSet', change);
+    return this.#request([bucket, key], options).change(Change.ofSet(add, remove), ({ size }) => Number(BigInt(size)));
+  }
+
+  /** @type {Api['changeMap']} */
+  async changeMap(bucket, key, change) {
+    const { set, add, remove, ...options } = protocolOptions('changeMap', change);
+    return this.#request([bucket, key], options).change(Change.ofMap(set, add, remove),
+      ({ size, counters = [] }) => ({ size: Number(BigInt(size)), counters: mapOf(counters) }));
   }
 
   /** @type {Api['list']} */

@@ -25,6 +25,7 @@ export class TooLarge extends ShoalError {}
 export class TooManySiblings extends ShoalError {}
 export class Unauthorized extends ShoalError {}
 export class Unavailable extends ShoalError {}
+export class WrongType extends ShoalError {}
 
 const CLASSES = new Map(Object.entries({
   bad_request: BadRequest, context_expired: ContextExpired, disk_full: Full, memory_full: Full,
@@ -32,7 +33,7 @@ const CLASSES = new Map(Object.entries({
   too_many_siblings: TooManySiblings, unauthorized: Unauthorized, unavailable: Unavailable,
   unreachable: Unavailable, incomplete: Unavailable, stale: Unavailable, not_ready: Unavailable,
   refused: Unavailable, disk_failed: Unavailable, unknown: Unavailable, conflict: Conflict,
-  lock_lost: LockLost,
+  lock_lost: LockLost, wrong_type: WrongType,
 }));
 
 /** @param {string} code @param {string} message @param {Record<string, unknown>} [details] */

@@ -41,6 +41,9 @@ export class Output {
     } else if (typeof value === 'bigint') {
       this.#header(value < 0 ? 0xd3 : 0xcf, 0, 0, 8);
       this.#end = this.#buffer.writeBigInt64BE(value, this.#end);
+    } else if (value instanceof Map) {
+      this.#sized(0x80, 16, 0xdd, value.size, 0);
+      for (const pair of value) pair.forEach((each) => this.write(each));
     } else {
       const names = Object.keys(value);
       this.#sized(0x80, 16, 0xdd, names.length, 0);

@@ -7,6 +7,8 @@ import { errorOf } from './errors.js';
 
 const READ = ['n', 'r', 'pr', 'sloppy', 'lww', 'explain', 'timeoutMs'];
 const WRITE = [...READ, 'w', 'pw', 'dw', 'returnBody'];
+const INCREMENT = ['n', 'w', 'pw', 'dw', 'sloppy', 'ttlMs', 'expiresMs', 'timeoutMs'];
+const CHANGE = [...INCREMENT, 'add', 'remove', 'r', 'pr', 'context', 'requestId', 'retry'];
 const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
 export const KNOWN = {
   client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger'],
@@ -17,6 +19,10 @@ export const KNOWN = {
   update: [...WRITE, 'ttlMs'],
   ping: ['timeoutMs'],
   bucket: [...WRITE, 'notfoundOk', 'overwrite', 'ttlMs'],
+  read: ['n', 'r', 'pr', 'sloppy', 'explain', 'timeoutMs', 'context', 'notfoundOk'],
+  add: INCREMENT,
+  changeSet: CHANGE,
+  changeMap: [...CHANGE, 'set'],
   register_get: ['timeoutMs'],
   register_put: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'afterVersion'],
   register_delete: CONDITIONAL,
@@ -35,13 +41,13 @@ const PROTOCOL_NAMES = Object.fromEntries(Object.values(KNOWN).flat()
  * A copy, so that all attempts send the same bytes.
  * @param {string} name @param {unknown} data @param {number} least @param {number} most
  */
-export function toBytes(name, data, least, most) {
+export function toBytes(name, data, least, most, code = 'bad_request') {
   if (typeof data !== 'string' && !isUint8Array(data)) {
     throw new TypeError(`${name} must be a string or a Uint8Array, not ${typeof data}`);
   }
   const bytes = Buffer.from(data);
   if (bytes.length < least || bytes.length > most) {
-    throw errorOf(name === 'value' ? 'too_large' : 'bad_request',
+    throw errorOf(name === 'value' ? 'too_large' : code,
       `${name} has ${bytes.length} bytes; it must have ${least} to ${most}`);
   }
   return bytes;
@@ -92,6 +98,8 @@ function protocolValue(name, value) {
     throw new TypeError("option 'requestId' must be 16 bytes or a UUID");
   case 'ifMatch': case 'afterVersion': case 'min': case 'max':
     return toInt64(name, value);
+  case 'add': case 'remove': case 'set':
+    return value; // a Change checks them
   case 'bucket':
     return toBytes(name, value, 1, 255);
   case 'signal':
@@ -132,7 +140,7 @@ export function splitOptions(options) {
     Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name)));
   return [
     without('w', 'pw', 'dw', 'ttl_ms', 'overwrite', 'context', 'return_body', 'request_id', 'retry',
-      'explain'),
+      'explain', 'expires_ms'),
     without('r', 'pr', 'overwrite'),
   ];
 }

@@ -10,6 +10,7 @@ import { checkTimeout, splitOptions, toBytes } from './options.js';
 /** @import { ClientOptions, Data, Read, Written } from '../index.js' */
 /** @import { Cluster, Key, Use } from './cluster.js' */
 /** @import { Answer, Connection } from './connection.js' */
+/** @import { Change } from './data_types.js' */
 /** @import { ShoalError } from './errors.js' */
 /** @import { Node } from './hosts.js' */
 /** @import { Options } from './options.js' */
@@ -24,7 +25,7 @@ const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
 const CANNOT_WRITE = ['disk_full', 'disk_failed', 'memory_full', 'clock_skew'];
 const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'];
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
-const NO_REGISTERS = ['refused', 'unknown_method']; // while a member is too old, no node serves them
+const TOO_OLD = ['refused', 'unknown_method']; // an old member rules out registers and changes
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
 
 /** @param {unknown} values */
@@ -63,6 +64,8 @@ export class Request {
   #place;
   /** @type {RegisterWrite | undefined} */
   #registerWrite;
+  /** Set after the read that may precede it. @type {Change | undefined} */
+  #change;
   #options;
   #timeoutMs;
   #onRequest;
@@ -121,6 +124,28 @@ export class Request {
         if (this.#options.context === null) return writtenOf({ ...seen, siblings: 0, values });
       }
       return this.#write('delete', []);
+    });
+  }
+
+  /** @template T @param {(answer: Answer) => T} resultOf */
+  read(resultOf) {
+    return this.#run('get', () => this.#call('get', { ...this.#options, typed: true }, []).then(resultOf));
+  }
+
+  /** @template T @param {Change} change @param {(answer: Answer) => T} resultOf */
+  change(change, resultOf) {
+    if (change.increments && this.#mayApply) {
+      throw errorOf('bad_request', 'retry excludes add: an increment would count twice');
+    }
+    return this.#run('change', async () => {
+      if (change.removes && !('context' in this.#options)) await this.#readContext(false);
+      delete this.#options.r; // they are for that read
+      delete this.#options.pr;
+      if (!change.increments) this.#identify();
+      this.#change = change;
+      // A context of no bytes covers nothing, but the node would read again.
+      const packed = change.pack(this.#options.context !== null);
+      return resultOf(await this.#call('change', this.#options, [change.type, packed]));
     });
   }
 
@@ -262,12 +287,16 @@ export class Request {
     return writtenOf({ ...seen, siblings: (seen.values ?? seen.sizes).length, context: null });
   }
 
-  /** @param {string} method @param {Buffer[]} value */
-  async #write(method, value) {
+  #identify() {
     if (!this.#options.request_id) {
       this.#options.request_id = randomFillSync(Buffer.allocUnsafe(16));
       this.#options.request_id.writeUIntBE(Date.now(), 0, 6);
     }
+  }
+
+  /** @param {string} method @param {Buffer[]} value */
+  async #write(method, value) {
+    this.#identify();
     const answer = await this.#call(method, this.#options, value);
     const [stamp, known] = [Number(answer.timestamp_us ?? 0), this.#cluster.timestampUs];
     // A node answers below `after_us` if that came from a clock that was far ahead.
@@ -281,7 +310,8 @@ export class Request {
    * @param {Map<Node, ShoalError>} [refusals]
    */
   async #call(method, options, params, share = 1, attempt = 1, refusals = undefined) {
-    const writes = method === 'put' || method === 'delete' || method === 'drop' || !!this.#registerWrite;
+    const writes = method === 'put' || method === 'delete' || method === 'change' || method === 'drop' ||
+      !!this.#registerWrite;
     const use = writes || this.#place !== this.#key ? 'write' : 'read'; // the first owner serves a register
     for (; ; attempt++) {
       const connection = this.#cluster.ready(this.#place, use, refusals, now()) ??
@@ -293,6 +323,7 @@ export class Request {
           const times = await connection.timeOptions(this.submitted, this.deadline, this.#afterUs);
           if (method === 'put' || method === 'delete') Object.assign(sent, times, { retry });
           else sent.deadline_ms = times.deadline_ms;
+          if (this.#change?.increments === false) sent.retry = retry;
         }
         sent.timeout_ms = Math.ceil((this.deadline - now()) * share);
         if (sent.timeout_ms <= 0 || this.done) throw this.#timeout();
@@ -306,6 +337,7 @@ export class Request {
       } catch (cause) {
         const error = asShoalError(cause);
         if (error.details.may_apply === false && error.code !== 'unknown') this.#mayApply = retry;
+        if (this.#change && error.code === 'unknown_method') this.#mayApply = retry;
         if (error.code === 'conflict') this.#mayApply = false; // it is the outcome of all attempts
         if (method === 'drop' && error.code === 'unreachable' && this.#mayApply) {
           // The node may go on until the deadline, and must not remove what the program writes next.
@@ -325,10 +357,13 @@ export class Request {
    */
   async #beforeRepeat(connection, error, attempt, refusals) {
     if (!REPEATABLE.includes(error.code)) throw error;
-    if (this.#place !== this.#key && NO_REGISTERS.includes(error.code)) throw error;
+    if ((this.#change || this.#place !== this.#key) && TOO_OLD.includes(error.code)) throw error;
     if (this.#registerWrite && 'after_ms' in error.details) throw error; // no node has the receipt
     if (error.code === 'not_ready') connection.doubtClock(); // it may have jumped past the deadline
     this.#cluster.shun(connection.node, CANNOT_WRITE.includes(error.code) ? ['write'] : ['read', 'write']);
+    if (this.#change?.increments && this.#mayApply) {
+      throw error.code === 'unreachable' ? errorOf('unknown', `the increment may have counted: ${error.message}`) : error;
+    }
     const pause = TRANSIENT.includes(error.code) ? PAUSE_MS << (attempt - 1) : 0;
     if (!pause) refusals.set(connection.node, error);
     if (attempt === ATTEMPTS_MAX || refusals.size > REFUSALS_MAX || now() + pause >= this.deadline) {
