@@ -3,16 +3,17 @@
 from ._async import AsyncClient
 from ._bucket import AsyncBucket, Bucket, Codec, DecodedEntry, DecodedRead, DecodedWritten
 from ._errors import (BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout,
-                      TooLarge, TooManySiblings, Unauthorized, Unavailable)
+                      TooLarge, TooManySiblings, Unauthorized, Unavailable, WrongType)
 from ._lock import AsyncLock, Lock
 from ._register_bucket import AsyncBucketRegisters, BucketRegisters, DecodedRegister, DecodedRegisterEntry
 from ._registers import AsyncRegisters, Registers
 from ._sync import Client
-from ._types import Entry, Quorum, Read, Register, RegisterEntry, Report, Sum, Versioned, Written
+from ._types import (ChangedMap, Entry, Quorum, Read, Register, RegisterEntry, Report, Sum, Typed, Versioned,
+                     Written)
 
 __all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'AsyncRegisters', 'BadRequest',
-           'Bucket', 'BucketRegisters', 'Client', 'Codec', 'Conflict', 'ContextExpired', 'DecodedEntry',
-           'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry', 'DecodedWritten', 'Entry', 'Full',
-           'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'Register', 'RegisterEntry', 'Registers',
-           'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge', 'TooManySiblings', 'Unauthorized',
-           'Unavailable', 'Versioned', 'Written']
+           'Bucket', 'BucketRegisters', 'ChangedMap', 'Client', 'Codec', 'Conflict', 'ContextExpired',
+           'DecodedEntry', 'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry', 'DecodedWritten',
+           'Entry', 'Full', 'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'Register', 'RegisterEntry',
+           'Registers', 'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge', 'TooManySiblings', 'Typed',
+           'Unauthorized', 'Unavailable', 'Versioned', 'Written', 'WrongType']

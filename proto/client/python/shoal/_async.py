@@ -14,8 +14,9 @@ from ._loop import Driver
 from ._registers import AsyncRegisters
 from ._request import Request
 from ._system import new_request_id
-from ._types import (BucketOptions, Data, DeleteOptions, Entry, GetOptions, ListOptions, LockOptions,
-                     PutOptions, Read, UpdateOptions, Written)
+from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Entry,
+                     Fields, GetOptions, ListOptions, LockOptions, Names, PutOptions, Read, Typed,
+                     TypedReadOptions, UpdateOptions, Written)
 from ._update import Update
 
 
@@ -81,6 +82,30 @@ class AsyncClient(BaseClient):
                 update.done = await self.put(bucket, key, value, context=seen.context,
                                              **update.write)
         return update.done
+
+    async def read(self, bucket: Data, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
+        """Reads a counter, a set, a map, or the values of a plain key. An empty set or map is absent."""
+        return cast(Typed, await self._run(self._typed_request('read', options).get(bucket, key)))
+
+    async def add(self, bucket: Data, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
+        """Adds to a counter. Returns its value, which may lack concurrent increments. After an error
+        with `may_apply` it may have counted."""
+        return cast(int, await self._run(self._typed_request('add', options).add(bucket, key, amount)))
+
+    async def change_set(self, bucket: Data, key: Data, *, add: Names | None = None,
+                         remove: Names | None = None, **options: Unpack[ChangeOptions]) -> int:
+        """Removes and adds elements in one step, and returns the size of the set. A remove takes what
+        `context` saw, or without one what is there now."""
+        request = self._typed_request('change', options)
+        return cast(int, await self._run(request.change_set(bucket, key, add, remove, new_request_id())))
+
+    async def change_map(self, bucket: Data, key: Data, *, set: Fields[Data] | None = None,
+                         add: Fields[int] | None = None, remove: Names | None = None,
+                         **options: Unpack[ChangeOptions]) -> ChangedMap:
+        """Removes fields, sets values and adds to counters in one step."""
+        request = self._typed_request('change', options)
+        request.change_map(bucket, key, set, add, remove, new_request_id())
+        return cast(ChangedMap, await self._run(request))
 
     async def list(self, bucket: Data | None = None, *, prefix: Data = b'', values: bool = False,
                    **options: Unpack[ListOptions]) -> AsyncIterator[Entry]:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Self
 
 from ._cluster import Cluster, log
+from ._data_types import TypedRequest
 from ._errors import ShoalError
 from ._options import check_options
 from ._register_request import RegisterRequest
@@ -59,6 +60,11 @@ class BaseClient:
     def _register_request(self, method: str, options: Mapping[str, object]) -> RegisterRequest:
         self._notice_fork()
         return RegisterRequest(self._cluster, method, check_options(method, options), self._timeout_ms, now())
+
+    def _typed_request(self, call: str, options: Mapping[str, object]) -> TypedRequest:
+        self._notice_fork()
+        method = 'get' if call == 'read' else 'change'
+        return TypedRequest(self._cluster, method, check_options(call, options), self._timeout_ms, now())
 
     def _report(self, request: Request) -> None:
         assert self._on_request

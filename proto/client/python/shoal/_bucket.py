@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Handles for one bucket, with default options and decoded values."""
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
+from ._data_types import convert_fields
 from ._options import KNOWN, Options, check_options, to_bytes
 from ._register_bucket import AsyncBucketRegisters, BucketRegisters
-from ._types import (Data, DeleteOptions, Entry, GetOptions, ListOptions, PutOptions, Read,
-                     UpdateOptions, Written)
+from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Entry, Fields, GetOptions,
+                     ListOptions, Names, PutOptions, Read, Typed, TypedReadOptions, UpdateOptions, Written)
 
 if TYPE_CHECKING:
     from ._async import AsyncClient
@@ -46,6 +48,8 @@ class _Handle:
         defaults = {name: value for name, value in self._defaults.items() if name in KNOWN[method]}
         if 'context' in checked:
             defaults.pop('overwrite', None)
+        if 'expires_ms' in checked:
+            defaults.pop('ttl_ms', None)
         if method == 'list':
             defaults.pop('return_body', None)
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
@@ -68,7 +72,18 @@ class _Handle:
                               values=done.values and self._decode(done.values))
 
     def _entry(self, entry: Entry) -> DecodedEntry:
-        return DecodedEntry(entry.bucket, entry.key, self._decode(entry.values))
+        return DecodedEntry(entry.bucket, entry.key, self._decode(entry.values), entry.type,
+                            self._decode_value(entry.value))
+
+    def _typed(self, seen: Typed) -> Typed:
+        return replace(seen, value=self._decode_value(seen.value))
+
+    def _decode_value(self, value: object) -> object:
+        """The codec is for values, not for names or counters."""
+        if self._codec and isinstance(value, dict):
+            return {name: self._codec.loads(content) if isinstance(content, bytes) else content
+                    for name, content in value.items()}
+        return self._decode(value) if isinstance(value, list) else value
 
 
 class Bucket(_Handle):
@@ -98,6 +113,23 @@ class Bucket(_Handle):
         return self._written(self._client.update(
             self.name, key, lambda values: self._encode(merge(self._decode(values))),
             **self._options('update', options)))
+
+    def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
+        return self._typed(self._client.read(self.name, key, **self._options('read', options)))
+
+    def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
+        return self._client.add(self.name, key, amount, **self._options('add', options))
+
+    def change_set(self, key: Data, *, add: Names | None = None, remove: Names | None = None,
+                   **options: Unpack[ChangeOptions]) -> int:
+        return self._client.change_set(
+            self.name, key, add=add, remove=remove, **self._options('change', options))
+
+    def change_map(self, key: Data, *, set: Fields[Any] | None = None, add: Fields[int] | None = None,
+                   remove: Names | None = None, **options: Unpack[ChangeOptions]) -> ChangedMap:
+        return self._client.change_map(
+            self.name, key, set=convert_fields('set', set, self._encode), add=add, remove=remove,
+            **self._options('change', options))
 
     def list(self, *, prefix: Data = b'', values: bool = False,
              **options: Unpack[ListOptions]) -> Iterator[DecodedEntry]:
@@ -135,6 +167,23 @@ class AsyncBucket(_Handle):
 
         return self._written(
             await self._client.update(self.name, key, encoded, **self._options('update', options)))
+
+    async def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> Typed:
+        return self._typed(await self._client.read(self.name, key, **self._options('read', options)))
+
+    async def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
+        return await self._client.add(self.name, key, amount, **self._options('add', options))
+
+    async def change_set(self, key: Data, *, add: Names | None = None, remove: Names | None = None,
+                         **options: Unpack[ChangeOptions]) -> int:
+        return await self._client.change_set(
+            self.name, key, add=add, remove=remove, **self._options('change', options))
+
+    async def change_map(self, key: Data, *, set: Fields[Any] | None = None, add: Fields[int] | None = None,
+                         remove: Names | None = None, **options: Unpack[ChangeOptions]) -> ChangedMap:
+        return await self._client.change_map(
+            self.name, key, set=convert_fields('set', set, self._encode), add=add, remove=remove,
+            **self._options('change', options))
 
     async def list(self, *, prefix: Data = b'', values: bool = False,
                    **options: Unpack[ListOptions]) -> AsyncIterator[DecodedEntry]:

@@ -66,11 +66,15 @@ class Unavailable(ShoalError):
     """Too few nodes can be reached or can serve."""
 
 
+class WrongType(ShoalError):
+    """The key, or a field of the map, has another type."""
+
+
 _CLASSES: dict[str, type[ShoalError]] = {
     'bad_request': BadRequest, 'context_expired': ContextExpired, 'disk_full': Full,
     'memory_full': Full, 'overloaded': Overloaded, 'timeout': Timeout, 'too_large': TooLarge,
     'too_many_siblings': TooManySiblings, 'unauthorized': Unauthorized,
-    'conflict': Conflict, 'lock_lost': LockLost,
+    'conflict': Conflict, 'lock_lost': LockLost, 'wrong_type': WrongType,
     **dict.fromkeys(['unavailable', 'unreachable', 'incomplete', 'stale', 'not_ready', 'refused',
                      'disk_failed', 'unknown'], Unavailable),
 }

@@ -6,10 +6,10 @@ from typing import Any
 from uuid import UUID
 
 from ._errors import error_of
-from ._types import (BucketOptions, Data, DeleteOptions, ExpiryOptions, GetOptions, ListOptions,
-                     LockOptions, PageOptions, PutOptions, ReadOptions, RegisterAddOptions,
-                     RegisterDeleteOptions, RegisterPutOptions, RegisterTouchOptions, TimeoutOptions,
-                     UpdateOptions)
+from ._types import (AddOptions, BucketOptions, ChangeOptions, Data, DeleteOptions, ExpiryOptions,
+                     GetOptions, ListOptions, LockOptions, PageOptions, PutOptions, ReadOptions,
+                     RegisterAddOptions, RegisterDeleteOptions, RegisterPutOptions, RegisterTouchOptions,
+                     TimeoutOptions, TypedReadOptions, UpdateOptions)
 
 Options = dict[str, Any]
 
@@ -24,17 +24,19 @@ KNOWN = {
     'register_add': RegisterAddOptions.__annotations__.keys(),
     'register_list': PageOptions.__annotations__.keys(), 'register_drop': PageOptions.__annotations__.keys(),
     'modify': ExpiryOptions.__annotations__.keys(), 'lock': LockOptions.__annotations__.keys(),
+    'read': TypedReadOptions.__annotations__.keys(), 'add': AddOptions.__annotations__.keys(),
+    'change': ChangeOptions.__annotations__.keys(),
 }
 _KINDS: dict[str, type | tuple[type, ...]] = {
     **dict.fromkeys(['n', 'limit', 'timeout_ms', 'if_match', 'after_version', 'min', 'max', 'wait_ms'], int),
     **dict.fromkeys(['r', 'pr', 'w', 'pw', 'dw'], (int, str)),
     'context': bytes, 'request_id': (bytes, UUID), 'ttl_ms': (int, timedelta), 'ttl': timedelta,
-    'holder': str,
+    'holder': str, 'expires_ms': int,
 }  # all others are bool
 _FOR_THE_READ = ReadOptions.__annotations__.keys() - {'explain'}
 
 
-def to_bytes(name: str, data: Data, least: int, most: int) -> bytes:
+def to_bytes(name: str, data: Data, least: int, most: int, code: str = 'bad_request') -> bytes:
     if isinstance(data, str):
         encoded = data.encode()
     elif isinstance(data, (bytes, bytearray, memoryview)):
@@ -42,9 +44,17 @@ def to_bytes(name: str, data: Data, least: int, most: int) -> bytes:
     else:
         raise TypeError(f'{name} must be bytes or str, not {type(data).__name__}')
     if not least <= len(encoded) <= most:
-        raise error_of('too_large' if name == 'value' else 'bad_request',
+        raise error_of('too_large' if name == 'value' else code,
                        f'{name} has {len(encoded)} bytes; it must have {least} to {most}')
     return encoded
+
+
+def to_amount(amount: int) -> int:
+    if not isinstance(amount, int):
+        raise TypeError(f'amount must be int, not {type(amount).__name__}')
+    if not -1 << 63 <= amount < 1 << 63:
+        raise error_of('bad_request', 'amount must fit into 64 bits with a sign')
+    return int(amount)
 
 
 def check_options(method: str, options: Mapping[str, object]) -> Options:

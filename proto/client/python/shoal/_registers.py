@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Unpack, cast
 
 from ._base import BaseClient
 from ._errors import Conflict, ShoalError, error_of
-from ._options import check_options, to_bytes
+from ._options import check_options, to_amount, to_bytes
 from ._request import Request
 from ._steps import Returned, Steps, follow, follow_async, pauses
 from ._system import new_request_id, now
@@ -40,11 +40,7 @@ class RegisterCalls:
         return self.write('register_put', bucket, key, options, to_bytes('value', value, 0, 8 << 20))
 
     def add(self, bucket: Data, key: Data, amount: int, options: Given) -> Request:
-        if not isinstance(amount, int):
-            raise TypeError(f'amount must be int, not {type(amount).__name__}')
-        if not -1 << 63 <= amount < 1 << 63:
-            raise error_of('bad_request', 'amount must fit into 64 bits with a sign')
-        return self.write('register_add', bucket, key, options, int(amount))
+        return self.write('register_add', bucket, key, options, to_amount(amount))
 
     def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes, options: Given) -> Request:
         return self._request('register_list', options).page(bucket, prefix, values, cursor)

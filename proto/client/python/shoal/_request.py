@@ -8,7 +8,7 @@ from ._cluster import Cluster, Node
 from ._errors import ShoalError, error_of
 from ._link import Link
 from ._options import Options, split_options, to_bytes
-from ._types import Answer, Data, Entry, Page, Read, Written
+from ._types import Answer, Data, Entry, Page, Read, Written, value_of_items
 
 _ATTEMPTS_MAX = 8
 _REFUSALS_MAX = 3
@@ -23,7 +23,7 @@ _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
 T = TypeVar('T')
 Name = tuple[bytes, bytes]  # bucket and key
-Call = tuple[str, tuple[bytes | int | None, ...], Options]  # method, parameters, options
+Call = tuple[str, tuple[bytes | str | int | None, ...], Options]  # method, parameters, options
 # Yields calls, and gets the answer or the final error of each. None waits until a node is ready.
 Plan = Generator[Call | None, Answer, T]
 
@@ -212,7 +212,9 @@ class Request:
         return [self._entry(each) for each in answer['entries']], answer['cursor']
 
     def _entry(self, entry: Answer) -> object:
-        return Entry(entry['bucket'], entry['key'], [v['value'] for v in entry.get('values', ())])
+        plain = [each['value'] for each in entry.get('values', ()) if 'type' not in each]
+        value = value_of_items(entry['type'], entry['items']) if 'items' in entry else None
+        return Entry(entry['bucket'], entry['key'], plain, entry.get('type'), value)
 
     def _ping(self) -> Plan[bool]:
         yield 'ping', (), self._options

@@ -1,15 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Arguments and results of requests."""
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal, TypedDict, TypeVar
 from uuid import UUID
 
 Data = bytes | bytearray | memoryview | str
 Quorum = int | Literal['one', 'quorum', 'all']
 Answer = dict[str, Any]
 Explanation = list[dict[str, Any]]
+DataType = Literal['counter', 'set', 'map']
+Names = Data | Iterable[Data]  # a single str or bytes is one name
+_Content = TypeVar('_Content')
+Fields = Mapping[str, _Content] | Mapping[bytes, _Content] | Mapping[str | bytes, _Content]
 
 
 class ReadOptions(TypedDict, total=False):
@@ -68,6 +73,31 @@ class ExpiryOptions(TimeoutOptions, total=False):
     ttl: timedelta | None
 
 
+class TypedReadOptions(TimeoutOptions, total=False):
+    n: int | None
+    r: Quorum | None
+    pr: Quorum | None
+    sloppy: bool | None
+    explain: bool | None
+    context: bytes | None
+    notfound_ok: bool | None
+
+
+class AddOptions(ExpiryOptions, total=False):
+    n: int | None
+    w: Quorum | None
+    pw: Quorum | None
+    dw: Quorum | None
+    sloppy: bool | None
+    expires_ms: int | None
+
+
+class ChangeOptions(AddOptions, RepeatOptions, total=False):
+    r: Quorum | None
+    pr: Quorum | None
+    context: bytes | None
+
+
 class ConditionOptions(RepeatOptions, total=False):
     if_exists: bool | None
     if_match: int | None
@@ -110,10 +140,13 @@ class ListOptions(TypedDict, total=False):
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A listed key. `values` is empty unless they were asked for."""
+    """A listed key. `values` is empty unless they were asked for. A counter, set or map has a `type`,
+    and in place of `values` the `value` that a read gives."""
     bucket: bytes
     key: bytes
     values: list[bytes]
+    type: DataType | None = field(default=None, repr=False)
+    value: Any = field(default=None, repr=False)
 
 
 Page = tuple[list[object], bytes | None]  # entries, and the cursor of the next page
@@ -143,6 +176,25 @@ class Written:
     # With `return_body`.
     values: list[bytes] | None = field(default=None, kw_only=True, repr=False)
     explain: Explanation | None = field(default=None, kw_only=True, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Typed:
+    """A key of any type. `value` is an int, a set, a dict, the list of a plain key's values, or None if
+    the key is absent. A delete or a remove with `context` takes only what this read saw."""
+    type: DataType | Literal['plain'] | None
+    value: Any
+    context: bytes = field(repr=False)
+    expires_ms: int | None  # Unix time, if the key is a counter and all its increments expire
+    expiry: dict[bytes, int]  # Unix times of the elements or fields that expire
+    others: list[str]  # further types, after concurrent first writes of different types
+    explain: Explanation | None = field(default=None, kw_only=True, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedMap:
+    size: int  # the number of fields
+    counters: dict[bytes, int]  # the new values of the counters in `add`
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,3 +238,29 @@ class Report:
 
 
 Hook = Callable[[Report], object]
+
+
+def value_of(answer: Answer) -> object:
+    """Takes the answer to a get with `typed`."""
+    match answer['type']:
+        case 'counter':
+            return answer['value']
+        case 'set':
+            return set(answer['elements'])
+        case 'map':
+            return dict([*answer['fields'], *answer['counters']])
+        case 'plain':
+            return list(answer['values'])
+    return None
+
+
+def value_of_items(kind: str, items: list[Answer]) -> object:
+    """Takes the items of a listed key. A counter has one for each window."""
+    sums: Counter[bytes | None] = Counter()
+    for item in items:
+        if 'count' in item:
+            name = item.get('field')
+            sums[name] = (sums[name] + item['count'] + (1 << 63)) % (1 << 64) - (1 << 63)
+    return value_of({'type': kind, 'value': sums.pop(None, 0), 'counters': sums.items(),
+                     'elements': [item['element'] for item in items if 'element' in item],
+                     'fields': [(item['field'], item['value']) for item in items if 'value' in item]})
