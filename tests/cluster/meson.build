@@ -29,6 +29,7 @@ cluster_tests = {
   'guards': 'mistakes do not widen access',
   'hostile': 'what no client sends does no harm',
   'last_copy': 'a damaged last copy is never silently missing',
+  'client_types': 'counters, sets and maps work in Python and Node.js',
   'libshoal': 'the client library is fit for strangers',
   'listing': 'list, drop, export and import agree',
   'limits': 'what passes a limit is refused',

@@ -29,12 +29,12 @@ def key_for(request):
     return kind if kind in TYPES else 'sum' if request == 'register_add' else 'k'
 
 
-def cases(types):
+def cases():
     lines = pathlib.Path(__file__).with_name('client_repeats.txt').read_text().splitlines()
     rows = [line.split('|') for line in lines if line and not line.startswith('#')]
     assert rows
     return [(request.strip(), words(answers), words(calls), result.strip())
-            for request, answers, calls, result in rows if types or key_for(request) not in TYPES]
+            for request, answers, calls, result in rows]
 
 
 def time_of(options):
@@ -80,10 +80,10 @@ def check_writes(request, calls):
             assert request in INCREMENTS or one['request_id'] == other['request_id']
 
 
-def check(cluster, perform, column, types=False):
+def check(cluster, perform, column):
     proxies = behind_proxies(cluster, 'abcde')
     node, addresses = proxies[0].node, ','.join(proxy.address for proxy in proxies)
-    for request, answers, expected, result in cases(types):
+    for request, answers, expected, result in cases():
         node.call('put', 'b', 'k', 'before', {'w': 3})
         calls, left = [], list(answers)
         for proxy in proxies:
@@ -139,7 +139,7 @@ def with_tool(nodes, request, context):
 
 
 def test_libshoal(cluster):
-    check(cluster, with_tool, -1, types=True)
+    check(cluster, with_tool, -1)
 
 
 def test_python(cluster):

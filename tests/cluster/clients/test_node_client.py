@@ -42,8 +42,12 @@ def prepare():
                     ignore=shutil.ignore_patterns('node_modules'))
 
 
+def camel(name):
+    return re.sub('_(.)', lambda m: m[1].upper(), name)
+
+
 def camel_case(options):
-    return {re.sub('_(.)', lambda m: m[1].upper(), name): value for name, value in options.items()}
+    return {camel(name): value for name, value in options.items()}
 
 
 class Client:
@@ -70,7 +74,7 @@ class Client:
             self.process.kill()
 
     def __getattr__(self, method):
-        return lambda *arguments, **options: self._call(method, *arguments, camel_case(options))
+        return lambda *arguments, **options: self._call(camel(method), *arguments, camel_case(options))
 
     def list(self, bucket, **options):
         step = self._call('list', bucket, camel_case(options))
@@ -96,7 +100,7 @@ class Client:
         while True:
             kind, content = inbox.get(timeout=2 * SLOW_S)
             if kind == 'done':
-                return types.SimpleNamespace(**content)
+                return types.SimpleNamespace(**content) if isinstance(content, dict) else content
             if kind == 'failed':
                 raise type(content['name'], (Exception,), content)(content['message'])
             self._send('merged', arguments[2](content))
