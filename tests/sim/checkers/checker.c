@@ -51,7 +51,7 @@ void checker_broken(struct checker *checker, unsigned promise, int key, const ch
     va_end(arguments);
     printf("\n");
     if (key >= LEDGER_KEYS)
-        printf("  the key is register %d\n", key - LEDGER_KEYS);
+        printf("  the key is number %d of the registers and the typed keys\n", key - LEDGER_KEYS);
     else if (key >= 0)
         ledger_print(&checker->ledger, (unsigned)key);
     (void)fflush(stdout);

@@ -22,6 +22,7 @@
  *  16 members disagree on an epoch, or a change of members does not end
  *  17 a full node gets partitions or copies them, or a full cluster cannot grow
  *  18 a register breaks one of the promises in register_checker.h
+ *  19 a counter, a set or a map breaks one of those in types/checker.h
  *
  * "Covers" is decided by dots: contexts are opened with the cluster's key. */
 #pragma once

@@ -13,13 +13,17 @@ enum {
     REPAIR_S = 10,  /* from then until all owners hold the same */
     READ_TIMEOUT_MS = 3000,
     READS_MAX = 5,
-    ALL_KEYS = LEDGER_KEYS + REGISTER_KEYS, /* here, the registers follow the plain keys */
+    /* Here, the registers follow the plain keys, and the typed keys come last. */
+    FIRST_TYPED = LEDGER_KEYS + REGISTER_KEYS,
+    ALL_KEYS = FIRST_TYPED + TYPES_KEYS,
 };
 
 static struct store_key store_key_of(const struct sim_cluster *cluster, unsigned key)
 {
     struct store_key at = {.space = STORE_OWN};
 
+    if (key >= FIRST_TYPED)
+        return cluster->types_checker.keys[key - FIRST_TYPED].at;
     if (key >= LEDGER_KEYS)
         return cluster->register_checker.keys[key - LEDGER_KEYS].at;
     at.bucket = ledger_bucket(key);
@@ -31,12 +35,16 @@ static struct store_key store_key_of(const struct sim_cluster *cluster, unsigned
 
 static unsigned owners_of(const struct sim_cluster *cluster, unsigned key)
 {
+    if (key >= FIRST_TYPED)
+        return types_owners(cluster, key - FIRST_TYPED);
     return key < LEDGER_KEYS ? cluster->checker.owners[key]
                              : register_owners(cluster, key - LEDGER_KEYS);
 }
 
 static unsigned first_owner(const struct sim_cluster *cluster, unsigned key)
 {
+    if (key >= FIRST_TYPED)
+        return types_owner(cluster, key - FIRST_TYPED, 0);
     return key < LEDGER_KEYS ? cluster->first_owner[key]
                              : register_owner(cluster, key - LEDGER_KEYS, 0);
 }
@@ -119,7 +127,8 @@ static const char *unrest(const struct sim_cluster *cluster)
         return "the operator still waits";
     if (faults_rotating(&cluster->faults))
         return "key rotation is stuck";
-    return workload_idle(&cluster->workload) && registers_idle(&cluster->registers)
+    return workload_idle(&cluster->workload) && registers_idle(&cluster->registers) &&
+                   types_idle(&cluster->types)
                ? NULL
                : "a client still waits";
 }
@@ -377,8 +386,9 @@ bool cluster_judge(struct sim_cluster *cluster)
 
     /* A message that the network held back may still bring news. */
     if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US) || !cluster_ask(cluster) ||
-        !cluster_quiet(cluster) || !give_up_unknown_keys(cluster) ||
-        !register_checker_end(cluster) || !cluster_purged(cluster) || !cluster_quiet(cluster))
+        !cluster_quiet(cluster) || !give_up_unknown_keys(cluster) || !types_checker_end(cluster) ||
+        !register_checker_end(cluster) || !cluster_purged(cluster) || !cluster_quiet(cluster) ||
+        !types_checker_erased(cluster))
         return false;
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         cluster->checker.started_us[i] = cluster->driver.machines[i].started_us;
@@ -387,7 +397,7 @@ bool cluster_judge(struct sim_cluster *cluster)
                 read_disk(cluster, i, loop, &holdings);
     }
     for (unsigned key = 0; key < ALL_KEYS; key++) {
-        if (key < LEDGER_KEYS) /* the trees show that the copies of a register are equal */
+        if (key < LEDGER_KEYS) /* the trees show that the copies of other keys are equal */
             judge_key(cluster, key, holdings.at[key]);
         for (unsigned i = 0; i < DRIVER_NODES; i++)
             buffer_fini(&holdings.at[key][i]);

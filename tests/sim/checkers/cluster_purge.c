@@ -38,6 +38,7 @@ void cluster_on_step(void *context, const struct driver_part *part)
     if (machine >= DRIVER_NODES)
         return;
     register_checker_stepped(context, part);
+    types_checker_stepped(context, part);
     checker->horizons[machine] = MAX(checker->horizons[machine], part->node->replica.horizon.epoch);
     checker->ahead_ms[machine] = MAX(checker->ahead_ms[machine], part->machine->skew_ms);
     for (unsigned i = 0; layout && i < layout->member_count && others == 0; i++)
@@ -65,6 +66,7 @@ void cluster_on_appended(void *context, const struct driver_part *part,
         }
         at += record.size;
         if (record.kind == LOG_PUT && key->space == STORE_OWN && key->bucket.size > 0 &&
+            types_key_find(key) < 0 &&
             object_decode(&checker->decoded,
                           bytes_of(rest.data + record.header_size, record.object_size)))
             checker_on_disk(checker, (unsigned)ledger_key_find(key->bucket, key->key),
@@ -91,6 +93,10 @@ void cluster_on_purge(void *context, const struct driver_part *part,
             continue; /* damaged: the other owners show it */
         if (record.record.key.bucket.size == 0 && record.record.object.size > 0) {
             register_checker_purged(cluster, machine, &record.record);
+            continue;
+        }
+        if (types_key_find(&record.record.key) >= 0) {
+            types_notice_purged(cluster, machine, (unsigned)types_key_find(&record.record.key));
             continue;
         }
         if (!object_decode(&checker->decoded, record.record.object))

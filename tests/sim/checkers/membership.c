@@ -200,6 +200,7 @@ void membership_give_up(struct sim_cluster *cluster, unsigned machine)
     cluster->membership.given_up |= 1U << machine;
     checker_given_up(&cluster->checker, machine);
     register_checker_lost(cluster, machine, true);
+    types_checker_lost(cluster, machine, true, 0);
     membership_publish(cluster);
 }
 
@@ -274,7 +275,7 @@ void membership_on_erasing(void *context, const struct driver_part *part,
         unsigned key, owners;
 
         if (is_unconfirmed(part, &items[i]) || !cluster_peek(part, &items[i], &record) ||
-            record.record.key.bucket.size == 0 ||
+            record.record.key.bucket.size == 0 || types_key_find(&record.record.key) >= 0 ||
             !object_decode(&cluster->checker.decoded, record.record.object))
             continue;
         key = (unsigned)ledger_key_find(record.record.key.bucket, record.record.key.key);

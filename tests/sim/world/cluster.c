@@ -25,6 +25,7 @@ static void on_stored(void *context, unsigned machine, const struct store_record
                       uint64_t write)
 {
     struct sim_cluster *cluster = context;
+    const int typed_key = types_key_find(&record->key);
 
     if (machine >= DRIVER_NODES) {
         cluster->clone_records++;
@@ -36,6 +37,11 @@ static void on_stored(void *context, unsigned machine, const struct store_record
     cluster->stored_us = cluster->heap.now_us;
     if (record->key.bucket.size == 0) {
         register_checker_stored(cluster, machine, record, write);
+        return;
+    }
+    if (typed_key >= 0) {
+        if (types_checker_stored(cluster, machine, (unsigned)typed_key, record->object))
+            types_notice_applied(cluster, machine);
         return;
     }
     checker_stored(&cluster->checker, machine, record);
@@ -64,6 +70,7 @@ static void on_synced(void *context, unsigned machine, unsigned loop, uint64_t c
 static void on_doubted(void *context, unsigned machine, unsigned loop)
 {
     register_checker_doubted(context, machine);
+    ((struct sim_cluster *)context)->types_checker.doubted |= 1U << machine;
     checker_doubted(&((struct sim_cluster *)context)->checker, machine, loop);
 }
 
@@ -79,6 +86,7 @@ static void on_lost(void *context, unsigned node, bool wiped, uint64_t silent_si
             cluster_find_survivors(cluster, node, &machine->parts[MACHINE_LOOP + loop].disk);
     checker_lost(&cluster->checker, node, wiped, silent_since_us);
     register_checker_lost(cluster, node, wiped);
+    types_checker_lost(cluster, node, wiped, silent_since_us);
 }
 
 static void on_log(void *context, unsigned machine, uint64_t level, struct bytes line)
@@ -239,8 +247,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     uint32_t enabled;
 
     *cluster = (struct sim_cluster){.options = *options, .prng = {.state = options->seed}};
-    network_init(&cluster->network, &cluster->heap, REGISTERS_ENDPOINT + 1,
-                 prng_next(&cluster->prng));
+    network_init(&cluster->network, &cluster->heap, TYPES_ENDPOINT + 1, prng_next(&cluster->prng));
     cluster->network.stream_timeout_us = 5 * SECOND_US;
     draw_driver(cluster, &config);
     cluster->partitions = config.partitions;
@@ -267,6 +274,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     faults_init(&cluster->faults, &cluster->driver, enabled, CLUSTER_FAULT_KIND,
                 prng_next(&cluster->prng));
     registers_init(cluster);
+    types_init(cluster);
 }
 
 void sim_cluster_fini(struct sim_cluster *cluster)
@@ -283,6 +291,8 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     workload_fini(&cluster->workload);
     checker_fini(&cluster->checker);
     register_checker_fini(&cluster->register_checker);
+    types_fini(&cluster->types);
+    types_checker_fini(&cluster->types_checker);
     heap_fini(&cluster->heap);
 }
 
@@ -303,6 +313,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
             operator_network(cluster, &arrived);
         else if (arrived.at == REGISTERS_ENDPOINT)
             registers_network(cluster, &arrived);
+        else if (arrived.at == TYPES_ENDPOINT)
+            types_network(cluster, &arrived);
         else
             workload_network(&cluster->workload, &arrived);
     } else if (event->kind < DRIVER_KIND_END) {
@@ -317,6 +329,8 @@ static void dispatch(struct sim_cluster *cluster, const struct heap_event *event
         operator_event(cluster);
     } else if (event->kind >= CLUSTER_REGISTERS_KIND) {
         registers_event(cluster, event);
+    } else if (event->kind >= CLUSTER_TYPES_KIND) {
+        types_event(cluster, event);
     } else {
         faults_event(&cluster->faults, event);
     }
@@ -402,6 +416,7 @@ bool cluster_form(struct sim_cluster *cluster)
     }
     membership_begin(cluster);
     register_checker_start(cluster);
+    types_checker_start(cluster);
     return true;
 }
 

@@ -7,6 +7,7 @@
 
 #include "node/store/log/log.h"
 #include "tests/sim/checkers/membership.h"
+#include "tests/sim/types/clients.h"
 #include "tests/sim/world/faults.h"
 #include "tests/sim/world/operator.h"
 #include "tests/sim/world/registers.h"
@@ -15,7 +16,8 @@
 enum {
     CLUSTER_FAULT_KIND = WORKLOAD_KIND_END,
     CLUSTER_OPERATOR_KIND = CLUSTER_FAULT_KIND + 2,
-    CLUSTER_REGISTERS_KIND
+    CLUSTER_TYPES_KIND,
+    CLUSTER_REGISTERS_KIND = CLUSTER_TYPES_KIND + TYPES_EVENTS
 };
 
 struct cluster_options {
@@ -27,6 +29,7 @@ struct cluster_options {
     unsigned n_max;   /* copies; 0: whatever the seed says */
     bool scripted;    /* a scenario: formation is undisturbed, and the last client uses libshoal */
     bool registers;   /* the run has registers; otherwise the seed decides */
+    bool types;       /* the same for counters, sets and maps */
     bool bursts; /* clients work at full pace only around faults: for many seeds in little time */
     bool log;    /* print what the nodes log and store */
 };
@@ -40,6 +43,8 @@ struct sim_cluster {
     struct workload workload;
     struct registers registers;
     struct register_checker register_checker;
+    struct types_clients types;
+    struct types_checker types_checker;
     struct faults faults;
     struct membership membership;
     struct operator_state admin;

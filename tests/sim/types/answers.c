@@ -1,0 +1,290 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The requests for typed keys: what each one may remove, and what its answer must show. */
+#include "proto/base/memory.h"
+#include "proto/model/context_token.h"
+#include "tests/sim/world/cluster.h"
+
+/* What a context covers. */
+struct sight {
+    struct context context;
+    struct add_set adds;
+    struct buffer counters; /* struct types_counter */
+};
+
+static void sight_fini(struct sight *sight)
+{
+    context_fini(&sight->context);
+    buffer_fini(&sight->counters);
+}
+
+static void open_context(struct sim_cluster *cluster, unsigned key, struct bytes token,
+                         struct sight *sight)
+{
+    const struct types_key *held = &cluster->types_checker.keys[key];
+    CLEANUP(buffer_fini) struct buffer versions = {0};
+    const struct types_counter *counters;
+    struct version version = {0};
+    struct reader reader;
+
+    if (context_token_decode(&cluster->checker.keys, held->at.bucket, held->at.key, token,
+                             &sight->context) != 0)
+        types_broken(cluster, key, "a context cannot be opened");
+    for (unsigned i = 0; i < held->mint_count; i++) {
+        if (!version_vector_covers(&sight->context.clock, held->mints[i].dot))
+            continue;
+        adds_put(&sight->adds, held->mints[i].add);
+        adds_join(&sight->adds, &held->mints[i].replaces);
+    }
+    reader = (struct reader){.rest = buffer_bytes(&sight->context.counters)};
+    while (typed_next_counter(&reader, &version))
+        buffer_append(&versions, &version, sizeof(version));
+    types_read_counters(
+        cluster, key,
+        &(struct object){.versions = (struct version *)versions.data,
+                         .version_count = (unsigned)(versions.size / sizeof(version))},
+        &sight->counters);
+    counters = (const struct types_counter *)sight->counters.data;
+    for (size_t i = 0; i < sight->counters.size / sizeof(*counters); i++)
+        adds_join(&sight->adds, &counters[i].added);
+}
+
+/* --- requests ------------------------------------------------------------------------------- */
+
+bool types_checker_has_room(const struct types_key *key, unsigned adds)
+{
+    unsigned bits = 0;
+
+    for (unsigned i = 0; i < TYPES_AMOUNT_BITS; i++)
+        bits += key->pending[i] == 0;
+    return bits >= adds && key->add_count + adds <= TYPES_ADDS;
+}
+
+static void begin_add(struct sim_cluster *cluster, struct types_key *held, unsigned item)
+{
+    struct types_add add = {.op = held->op_count, .item = item};
+
+    assert(types_checker_has_room(held, 1));
+    if (held->add_count % 64 == 0)
+        held->adds = mem_resize(held->adds, held->add_count + 64, sizeof(add));
+    if (kind_is_counter(item / TYPES_NAMES)) {
+        do
+            held->next_bit = (held->next_bit + 1) % TYPES_AMOUNT_BITS;
+        while (held->pending[held->next_bit] != 0);
+        held->pending[held->next_bit] = held->add_count + 1;
+        add.amount = UINT64_C(1) << held->next_bit;
+        add.amount |= prng_next(&cluster->types.prng) << TYPES_AMOUNT_BITS;
+    }
+    held->adds[held->add_count++] = add;
+}
+
+unsigned types_checker_begin(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
+                             struct bytes context)
+{
+    struct types_key *held = &cluster->types_checker.keys[key];
+    CLEANUP(sight_fini) struct sight sight = {0};
+    struct types_op *kept;
+
+    if (held->op_count % 64 == 0)
+        held->ops = mem_resize(held->ops, held->op_count + 64, sizeof(*op));
+    kept = &held->ops[held->op_count];
+    *kept = *op;
+    kept->begin_us = cluster->heap.now_us;
+    kept->first_add = held->add_count;
+    kept->blind = op->removes && context.size == 0;
+    if (op->removes && !kept->blind)
+        open_context(cluster, key, context, &sight);
+    version_vector_copy(&kept->clock, &sight.context.clock);
+    for (unsigned add = 0; add < held->add_count && op->removes; add++) {
+        if (!(op->removes >> held->adds[add].item & 1))
+            continue;
+        if (adds_have(&sight.adds, add))
+            adds_put(&kept->seen, add);
+        if (adds_have(&sight.adds, add) || (kept->blind && held->adds[add].applied))
+            adds_put(&held->removable, add);
+    }
+    for (unsigned item = 0; item < TYPES_ITEMS; item++)
+        held->blind[item].open += kept->blind && op->removes >> item & 1;
+    for (unsigned i = 0; i < op->add_count; i++)
+        begin_add(cluster, held, op->items[i]);
+    cluster->types_checker.requests++;
+    return held->op_count++;
+}
+
+/* --- what a get shows ----------------------------------------------------------------------- */
+
+static bool read_item(const struct types_key *key, unsigned kind, const msgpack_object *name,
+                      const msgpack_object *value, struct types_shown *shown)
+{
+    struct bytes bytes = {0};
+    const int item = !name || unpack_bytes(name, &bytes) ? types_item_find(kind, bytes) : -1;
+
+    if (item < 0 || shown->items >> item & 1)
+        return false;
+    shown->items |= 1U << item;
+    if (kind_is_counter(kind))
+        shown->values[item] = value->via.u64;
+    if (kind != ITEM_VALUE)
+        return true;
+    if (!unpack_bytes(value, &bytes))
+        return false;
+    shown->values[item] = types_add_of_value(key, (unsigned)item, bytes);
+    return shown->values[item] < TYPES_ADDS;
+}
+
+bool types_read_shown(const struct types_key *key, const msgpack_object *result,
+                      struct types_shown *ret_shown)
+{
+    static const char *const lists[] = {
+        [ITEM_ELEMENT] = "elements", [ITEM_VALUE] = "fields", [ITEM_MAP_COUNTER] = "counters"};
+    const msgpack_object *value = unpack_find(result, "value");
+    bool fits;
+
+    *ret_shown = (struct types_shown){0};
+    fits = !value || read_item(key, ITEM_COUNTER, NULL, value, ret_shown);
+    for (unsigned kind = ITEM_ELEMENT; kind <= ITEM_MAP_COUNTER; kind++) {
+        const msgpack_object *list = unpack_find(result, lists[kind]);
+
+        for (unsigned i = 0; list && i < list->via.array.size; i++) {
+            const msgpack_object *entry = &list->via.array.ptr[i];
+            const msgpack_object *name = kind == ITEM_ELEMENT ? entry : entry->via.array.ptr;
+
+            fits &= read_item(key, kind, name, name + 1, ret_shown);
+        }
+    }
+    return fits;
+}
+
+/* A context leaves out empty versions, so it tells a counter's value only if no other reset has
+ * taken one of its increments. */
+static void check_counter(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
+                          const struct sight *sight, const struct types_shown *shown, unsigned item)
+{
+    const struct types_key *held = &cluster->types_checker.keys[key];
+    const struct types_counter *counters = (const struct types_counter *)sight->counters.data;
+    const uint64_t begin_ms = cluster->checker.epoch_ms + op->begin_us / 1000 +
+                              (uint64_t)cluster->types_checker.behind_ms;
+    struct add_set live = {0}, certain;
+
+    for (size_t i = 0; i < sight->counters.size / sizeof(*counters); i++) {
+        const struct types_counter *counter = &counters[i];
+
+        if (counter->item != item || (counter->expires_ms > 0 && counter->expires_ms <= begin_ms))
+            continue;
+        if (types_may_have_expired(cluster, counter->expires_ms))
+            return;
+        adds_join(&live, &counter->added);
+        adds_take(&live, &counter->reset);
+    }
+    certain = live;
+    adds_take(&certain, &held->reset);
+    if (memcmp(&certain, &live, sizeof(live)) == 0 &&
+        (shown->values[item] != types_sum(held, &live) ||
+         (shown->items >> item & 1) != (adds_next(&live, 0) < TYPES_ADDS)))
+        types_broken(cluster, key, "node %u shows another value of item %u than its context saw",
+                     op->node, item);
+}
+
+static void check_shown(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
+                        const struct sight *sight, const struct types_shown *shown)
+{
+    const struct types_key *held = &cluster->types_checker.keys[key];
+    uint32_t covered = 0;
+
+    ADDS_FOR_EACH(add, &sight->adds)
+    {
+        const unsigned item = held->adds[add].item;
+
+        if (held->ops[held->adds[add].op].state == OP_REFUSED)
+            types_broken(cluster, key, "a get sees add %u, which was refused", add);
+        if (item / TYPES_NAMES != ITEM_VALUE || shown->values[item] == add)
+            covered |= 1U << item;
+        if (item > 0 && adds_have(&held->minted, add) && !(shown->items >> item & 1) &&
+            !types_may_be_gone(cluster, key, add))
+            types_broken(cluster, key, "node %u hides add %u, which its context covers", op->node,
+                         add);
+    }
+    for (unsigned item = 0; item < TYPES_ITEMS; item++) {
+        if (kind_is_counter(item / TYPES_NAMES))
+            check_counter(cluster, key, op, sight, shown, item);
+        else if ((shown->items & ~covered) >> item & 1)
+            types_broken(cluster, key, "node %u shows item %u, which its context lacks", op->node,
+                         item);
+    }
+}
+
+static void check_overlap(struct sim_cluster *cluster, unsigned key, const struct types_op *read,
+                          const struct sight *sight)
+{
+    const struct types_key *held = &cluster->types_checker.keys[key];
+
+    for (unsigned add = 0; add < held->add_count; add++) {
+        const struct types_op *write = &held->ops[held->adds[add].op];
+
+        if (!adds_have(&sight->adds, add) && !adds_have(&held->replaced, add) &&
+            write->state == OP_DONE && write->end_us < read->begin_us && held->adds[add].applied &&
+            write->owners + read->owners > cluster->n_max &&
+            !types_may_be_gone(cluster, key, add) && !types_losers(cluster, write))
+            types_broken(cluster, key, "a read of %u owners lacks add %u, which %u owners took",
+                         read->owners, add, write->owners);
+    }
+}
+
+static void check_get(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
+                      const msgpack_object *result)
+{
+    CLEANUP(sight_fini) struct sight sight = {0};
+    struct types_shown shown;
+    struct bytes token;
+
+    if (!unpack_bytes(unpack_find(result, "context"), &token) ||
+        !types_read_shown(&cluster->types_checker.keys[key], result, &shown)) {
+        types_broken(cluster, key, "node %u gives a malformed answer", op->node);
+        return;
+    }
+    if (cluster->checker.outsiders >> op->node & 1)
+        return;
+    open_context(cluster, key, token, &sight);
+    check_overlap(cluster, key, op, &sight);
+    if (op->options.typed)
+        check_shown(cluster, key, op, &sight, &shown);
+}
+
+/* --- answers -------------------------------------------------------------------------------- */
+
+/* A refused increment keeps no bit, so the checker notices if a node applies it later. */
+static void end_add(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
+                    unsigned add)
+{
+    struct types_key *held = &cluster->types_checker.keys[key];
+    const bool expires = op->options.ttl_ms > 0 || op->options.expires_ms > 0;
+
+    for (unsigned bit = 0; bit < TYPES_AMOUNT_BITS; bit++)
+        if (held->pending[bit] == add + 1)
+            held->pending[bit] = 0;
+    if (op->state == OP_DONE && !held->adds[add].applied && !expires && !cluster->checker.outsiders)
+        types_broken(cluster, key, "add %u is acknowledged, and no node has stored it", add);
+}
+
+void types_checker_ended(struct sim_cluster *cluster, unsigned key, unsigned index,
+                         const msgpack_object *result)
+{
+    struct types_key *held = &cluster->types_checker.keys[key];
+    struct types_op *op = &held->ops[index];
+
+    op->end_us = cluster->heap.now_us;
+    if (op->state == OP_UNKNOWN)
+        return;
+    for (unsigned i = 0; i < op->add_count; i++)
+        end_add(cluster, key, op, op->first_add + i);
+    for (unsigned item = 0; item < TYPES_ITEMS && op->blind; item++) {
+        if (!(op->removes >> item & 1))
+            continue;
+        held->blind[item].open--;
+        /* A node that forwarded it may have made another attempt. */
+        held->blind[item].until_us =
+            MAX(held->blind[item].until_us, op->end_us + op->options.timeout_ms * UINT64_C(1000));
+    }
+    if (op->method == RPC_GET && result)
+        check_get(cluster, key, op, result);
+}
