@@ -59,7 +59,7 @@ shoal = executable('shoal', commit_c,
 # Run by `deploy/cluster demo`, out of the build directory.
 executable('shoal-demo',
   'io/process.c',
-  'tool/demo/claims.c',
+  'tool/demo/cart.c', 'tool/demo/claims.c',
   'tool/demo/demo.c', 'tool/demo/records.c', 'tool/demo/replicas.c', 'tool/demo/status.c',
   'tool/demo/storm.c',
   dependencies: [tool_dep, dep_msgpack])

@@ -17,6 +17,7 @@ static const char *const rules[] = {
     [DEMO_REGISTER] = "every name has exactly one winner, and every counter is exact",
     [DEMO_STUCK] = "the cluster recovers within a minute",
     [DEMO_REPLICA] = "each replica alone has every acknowledged write, and all three are equal",
+    [DEMO_CART] = "each zone alone can change a cart, and the merge has all changes",
 };
 
 void demo_broken(struct demo *demo, enum demo_rule rule, const char *format, ...)
@@ -139,8 +140,12 @@ static bool run(struct demo *demo)
     step(6, "A node loses its store and refills it, while no client reads");
     if (!demo_wipe(demo))
         return false;
-    step(7, "Is every replica complete? Each is read while the other two are off");
-    return demo_verify_replicas(demo);
+    step(7,
+         "Is every replica complete? Each is read, and changes a cart, while the others are off");
+    if (!demo_fill_cart(demo) || !demo_verify_replicas(demo))
+        return false;
+    step(8, "Does the cart have the changes of all three zones?");
+    return demo_verify_cart(demo);
 }
 
 static void print_tally(const char *name, const struct tally *tally)

@@ -3,13 +3,14 @@
  * shoal-demo: what `deploy/cluster demo` runs against its six nodes. Loads a file, reads it back,
  * kills two nodes under load, starts them again, and checks that everything that was acknowledged
  * is there, and that registers gave exact results. Then it wipes a node, and checks each replica
- * alone. Not installed. */
+ * alone; each also changes a cart, which the nodes merge. Not installed. */
 #pragma once
 
 #include "proto/base/bytes.h"
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_register.h"
+#include "proto/client/shoal_types.h"
 #include "proto/client/tool/cli/tally.h"
 
 enum {
@@ -52,6 +53,7 @@ enum demo_rule {
     DEMO_REGISTER,  /* a name without exactly one winner, or a wrong count */
     DEMO_STUCK,     /* something did not come to an end in time */
     DEMO_REPLICA,   /* one replica lacks a write, or differs from another */
+    DEMO_CART,      /* a change of the cart has failed, or the merge is wrong */
     DEMO_RULES,
 };
 
@@ -98,6 +100,11 @@ bool demo_verify_zone(struct demo *demo, unsigned zone, uint64_t *ret_digest); /
 /* claims.c: the storm's writes to registers. */
 bool demo_claim_some(struct demo *demo, uint64_t elapsed_us); /* does not wait */
 bool demo_verify_claims(struct demo *demo);
+
+/* cart.c: before the zones run alone, in each of them, and afterwards. */
+bool demo_fill_cart(struct demo *demo);
+bool demo_change_cart(struct demo *demo, unsigned zone);
+bool demo_verify_cart(struct demo *demo);
 
 /* replicas.c */
 bool demo_wipe(struct demo *demo);

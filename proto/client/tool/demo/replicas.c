@@ -59,7 +59,7 @@ bool demo_verify_replicas(struct demo *demo)
         printf("  -- only zone %c runs: node%u and node%u\n", 'a' + zone, zone + 1,
                zone + 1 + DEMO_ZONES);
         if (!order_each(demo, "start", zone, DEMO_ZONES) || !demo_wait_zone(demo, zone) ||
-            !demo_verify_zone(demo, zone, &digests[zone]) ||
+            !demo_verify_zone(demo, zone, &digests[zone]) || !demo_change_cart(demo, zone) ||
             !order_each(demo, "kill", zone, DEMO_ZONES))
             return false;
         printf("  digest of all its values: %016" PRIx64 "\n", digests[zone]);
