@@ -11,7 +11,7 @@
  *
  *     const struct shoal_edit edits[] = {{.action = SHOAL_EDIT_ADD, .name = shoal_text("milk")},
  *                                        {.action = SHOAL_EDIT_REMOVE, .name = shoal_text("tea")}};
- *     if (shoal_change_set(shoal, bucket, key, edits, 2, NULL, &done) || done.failed)
+ *     if (shoal_change_set(shoal, bucket, key, (struct shoal_edits){edits, 2}, NULL, &done))
  *         ...
  *     if (shoal_read(shoal, bucket, key, NULL, &seen) || !shoal_typed_open(&seen, &cart))
  *         ...
@@ -61,6 +61,11 @@ struct shoal_edit {
     int64_t amount; /* may be negative; sums wrap at 64 bits */
 };
 
+struct shoal_edits {
+    const struct shoal_edit *at;
+    size_t count;
+};
+
 struct shoal_change_request {
     enum shoal_type type; /* counter, set or map */
     struct shoal_bytes bucket, key;
@@ -91,12 +96,12 @@ SHOAL_MUST_CHECK int shoal_add(struct shoal *shoal, struct shoal_bytes bucket,
                                struct shoal_bytes key, int64_t amount,
                                const struct shoal_options *options, struct shoal_reply *ret_reply);
 SHOAL_MUST_CHECK int shoal_change_set(struct shoal *shoal, struct shoal_bytes bucket,
-                                      struct shoal_bytes key, const struct shoal_edit *edits,
-                                      size_t edit_count, const struct shoal_options *options,
+                                      struct shoal_bytes key, struct shoal_edits edits,
+                                      const struct shoal_options *options,
                                       struct shoal_reply *ret_reply);
 SHOAL_MUST_CHECK int shoal_change_map(struct shoal *shoal, struct shoal_bytes bucket,
-                                      struct shoal_bytes key, const struct shoal_edit *edits,
-                                      size_t edit_count, const struct shoal_options *options,
+                                      struct shoal_bytes key, struct shoal_edits edits,
+                                      const struct shoal_options *options,
                                       struct shoal_reply *ret_reply);
 /* shoal_get with SHOAL_OPTION_TYPED. The reply's `values` are only the plain ones. */
 SHOAL_MUST_CHECK int shoal_read(struct shoal *shoal, struct shoal_bytes bucket,

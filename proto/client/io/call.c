@@ -101,27 +101,27 @@ int shoal_add(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes
 }
 
 int shoal_change_set(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
-                     const struct shoal_edit *edits, size_t edit_count,
-                     const struct shoal_options *options, struct shoal_reply *ret_reply)
+                     struct shoal_edits edits, const struct shoal_options *options,
+                     struct shoal_reply *ret_reply)
 {
     struct shoal_change_request request = {.type = SHOAL_TYPE_SET,
                                            .bucket = bucket,
                                            .key = key,
-                                           .edits = edits,
-                                           .edit_count = edit_count};
+                                           .edits = edits.at,
+                                           .edit_count = edits.count};
 
     return call_change(shoal, &request, options, ret_reply);
 }
 
 int shoal_change_map(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
-                     const struct shoal_edit *edits, size_t edit_count,
-                     const struct shoal_options *options, struct shoal_reply *ret_reply)
+                     struct shoal_edits edits, const struct shoal_options *options,
+                     struct shoal_reply *ret_reply)
 {
     struct shoal_change_request request = {.type = SHOAL_TYPE_MAP,
                                            .bucket = bucket,
                                            .key = key,
-                                           .edits = edits,
-                                           .edit_count = edit_count};
+                                           .edits = edits.at,
+                                           .edit_count = edits.count};
 
     return call_change(shoal, &request, options, ret_reply);
 }

@@ -446,6 +446,7 @@ static void part_types(const char *node)
 {
     const struct shoal_bytes bucket = shoal_text("b"), name = shoal_text("n");
     const struct shoal_edit edit = {.action = SHOAL_EDIT_ADD, .name = name, .amount = -3};
+    const struct shoal_edits edits = {&edit, 1};
     struct shoal *shoal = open_handle(node);
     struct shoal_reply reply = {0};
     struct shoal_typed typed;
@@ -454,13 +455,13 @@ static void part_types(const char *node)
     CHECK(shoal_add(shoal, bucket, shoal_text("counter"), INT64_MIN, NULL, &reply) == 0);
     CHECK(shoal_typed_open(&reply, &typed) && typed.value == INT64_MIN);
     shoal_reply_fini(&reply);
-    CHECK(shoal_change_set(shoal, bucket, shoal_text("set"), &edit, 1, NULL, &reply) == 0);
+    CHECK(shoal_change_set(shoal, bucket, shoal_text("set"), edits, NULL, &reply) == 0);
     CHECK(shoal_typed_open(&reply, &typed) && typed.size == 1);
     shoal_reply_fini(&reply);
-    CHECK(shoal_change_map(shoal, bucket, shoal_text("set"), &edit, 1, NULL, &reply) == 0);
+    CHECK(shoal_change_map(shoal, bucket, shoal_text("set"), edits, NULL, &reply) == 0);
     CHECK(!shoal_typed_open(&reply, &typed) && strcmp(reply.code, "wrong_type") == 0);
     shoal_reply_fini(&reply);
-    CHECK(shoal_change_map(shoal, bucket, shoal_text("map"), &edit, 1, NULL, &reply) == 0);
+    CHECK(shoal_change_map(shoal, bucket, shoal_text("map"), edits, NULL, &reply) == 0);
     shoal_reply_fini(&reply);
     CHECK(shoal_read(shoal, bucket, shoal_text("map"), NULL, &reply) == 0);
     CHECK(shoal_typed_open(&reply, &typed) && typed.type == SHOAL_TYPE_MAP &&

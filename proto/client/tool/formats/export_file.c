@@ -107,9 +107,14 @@ void export_write_header(FILE *file, const struct key_limits *limits, bool regis
                          "limits", key_limits_json(limits)));
 }
 
+static json_t *json_of_count(int64_t count)
+{
+    return count > -EXACT_MAX && count < EXACT_MAX ? json_integer(count)
+                                                   : json_sprintf("%" PRId64, count);
+}
+
 static json_t *json_of_item(const struct shoal_item *item)
 {
-    const bool exact = item->count > -EXACT_MAX && item->count < EXACT_MAX;
     json_t *map = json_object();
 
     if (item->kind != SHOAL_ITEM_COUNTER)
@@ -117,9 +122,7 @@ static json_t *json_of_item(const struct shoal_item *item)
     if (item->kind == SHOAL_ITEM_VALUE)
         set_field(map, &value_field, item->value);
     else if (item->kind != SHOAL_ITEM_ELEMENT)
-        (void)json_object_set_new(map, "count",
-                                  exact ? json_integer(item->count)
-                                        : json_sprintf("%" PRId64, item->count));
+        (void)json_object_set_new(map, "count", json_of_count(item->count));
     if (item->expires_ms)
         (void)json_object_set_new(map, "expires_ms", json_integer((json_int_t)item->expires_ms));
     return map;
