@@ -157,17 +157,16 @@ def test_the_python_of_the_readme_works_as_written(cluster):
 RECIPES_IN_CONFLICT = """
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
-from baskets import add, baskets, items, remove
+from baskets import add, carts, products
 from locks import db, publish, reports
 
-add('eve', 'milk')
-old = baskets.get('eve')
-remove('eve', 'milk')
-assert baskets.put('eve', old.values[0], context=old.context).siblings == 2
-assert not items('eve'), 'a sibling brought a removed item back'
 with ThreadPoolExecutor(3) as pool:
-    list(pool.map(add, ['eve'] * 3, ['jam', 'milk', 'tea']))
-assert sorted(items('eve').values()) == ['jam', 'milk', 'tea']
+    list(pool.map(add, ['eve'] * 3, ['jam', 'milk', 'milk']))
+ordered = carts.read('eve')
+assert ordered.value == {b'jam': 1, b'milk': 2}
+add('eve', 'milk')
+carts.delete('eve', context=ordered.context)
+assert products('eve') == {b'milk': 1}, 'the checkout took more or less than it saw'
 with db.lock('locks', 'report') as lock:
     publish('newer', lock.token)
 with contextlib.suppress(RuntimeError):
@@ -180,10 +179,10 @@ def test_the_recipes_work_as_written(cluster):
     node = cluster.start('abc')[0]
     for name, heading in {'names': '## Unique names', 'locks': '## Locks', 'counts': 'and quotas',
                           'rates': '## Rate limits', 'sessions': '## Sessions',
-                          'baskets': 'with removable items'}.items():
+                          'baskets': '## A cart', 'views': '## Views and likes'}.items():
         python(cluster, f'{name}.py', snippet(RECIPES, 'python', heading))
     python(cluster, 'conflict.py', RECIPES_IN_CONFLICT)
-    assert node.call('register_get', 'rates', 'ann')['expires_ms']
+    assert node.call('get', 'rates', 'ann', {'typed': True})['expires_ms']
 
 
 if __name__ == '__main__':
