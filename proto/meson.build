@@ -23,7 +23,7 @@ unit_tests += {
   'proto/expiry': proto_dep, 'proto/hash': proto_dep,
   'proto/object': proto_dep, 'proto/object_codec': proto_dep,
   'proto/object_retry': proto_dep, 'proto/register': proto_dep, 'proto/request_id': proto_dep,
-  'proto/version_vector': proto_dep}
+  'proto/typed': proto_dep, 'proto/version_vector': proto_dep}
 unit_tests += {
   'proto/channel': proto_dep, 'proto/datagram_cipher': proto_dep, 'proto/key_ring': proto_dep,
   'proto/message': proto_dep, 'proto/msgpack': proto_dep, 'proto/noise': proto_dep,

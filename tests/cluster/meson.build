@@ -18,6 +18,7 @@ cluster_tests = {
   'crowds': 'crowds of clients are bounded',
   'config': 'settings come from where they should',
   'disk': 'disks that fail, fill up or hang are survived',
+  'carts': 'eight writers count and fill carts through splits and kills',
   'django': 'Django keeps its cache and sessions in registers',
   'damage': 'damaged files are noticed and made good',
   'expiry': 'expired values give their room back',

@@ -37,6 +37,7 @@ static struct controls {
     int64_t missing_ip;    /* not 0: no socket can be bound to this IPv4 address */
     int64_t lookup_ms;     /* each lookup of pod.test takes so much longer */
     int64_t lookups_stale; /* so many of the next lookups of pod.test give 127.0.0.2 */
+    int64_t only_port; /* not 0: sockets with another local port cannot send, without io_uring */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -103,6 +104,32 @@ int connect(int fd, const struct sockaddr *addr, socklen_t len)
         return -1;
     }
     return (int)syscall(SYS_connect, fd, addr, len);
+}
+
+static bool is_cut(int fd)
+{
+    const int64_t port = controls ? __atomic_load_n(&controls->only_port, __ATOMIC_RELAXED) : 0;
+    struct sockaddr_in at = {0};
+    socklen_t size = sizeof(at);
+
+    return port != 0 && getsockname(fd, (struct sockaddr *)&at, &size) == 0 &&
+           at.sin_family == AF_INET && ntohs(at.sin_port) != port;
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+ssize_t send(int fd, const void *data, size_t size, int flags)
+{
+    if (!is_cut(fd))
+        return syscall(SYS_sendto, fd, data, size, flags, NULL, 0);
+    errno = ECONNRESET;
+    return -1;
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+ssize_t sendto(int fd, const void *data, size_t size, int flags, const struct sockaddr *addr,
+               socklen_t len)
+{
+    return is_cut(fd) ? (ssize_t)size : syscall(SYS_sendto, fd, data, size, flags, addr, len);
 }
 
 int bind(int fd, const struct sockaddr *addr, socklen_t len)

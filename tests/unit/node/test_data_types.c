@@ -1,0 +1,373 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Counters, sets and maps on whole nodes: contexts, collisions, folding, purging and batches. */
+#include "node/machine.h"
+#include "tests/unit/support/node_fixture.h"
+
+enum { EPOCH_MS = 1000, LAG = 3 };
+
+static void configure(struct node_config *config)
+{
+    config->epoch_ms = config->purge_delay_ms = EPOCH_MS;
+    config->counter_shares_max = 3;
+    config->counter_idle_max = 2;
+}
+
+static struct fixture *begin(void **state, unsigned count)
+{
+    struct fixture *f = *state;
+
+    node_rig_init(&f->rig, count, 3);
+    f->rig.configure = configure;
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 2000);
+    return f;
+}
+
+/* Steps the node without ending its turn. The change has one part with one item. */
+static uint32_t send_change(struct fixture *f, unsigned machine, const char *key, const char *part,
+                            const char *element, int64_t amount)
+{
+    CLEANUP(buffer_fini) struct buffer change = {0};
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    struct event event = {.kind = EVENT_CLIENT_BYTES, .from = NODE_RIG_CLIENT};
+
+    pack_map(&change, 1);
+    pack_str(&change, part);
+    if (element) {
+        pack_array(&change, 1);
+        pack_str(&change, element);
+    } else {
+        pack_int(&change, amount);
+    }
+    rpc_request_encode(&(struct rpc_request){.id = ++f->rig.requests,
+                                             .method = RPC_CHANGE,
+                                             .change.type = element ? DATA_SET : DATA_COUNTER,
+                                             .bucket = text("b"),
+                                             .key = text(key),
+                                             .value = buffer_bytes(&change),
+                                             .options = f->options},
+                       &bytes);
+    event.bytes = buffer_bytes(&bytes);
+    node_rig_step(&f->rig, machine, &event);
+    return f->rig.requests;
+}
+
+static uint32_t end_turn(struct fixture *f, unsigned machine, uint32_t request)
+{
+    node_rig_feed(&f->rig, machine, &(struct event){.kind = EVENT_TICK});
+    node_rig_run(&f->rig, 20);
+    return request;
+}
+
+static uint32_t add(struct fixture *f, unsigned machine, int64_t amount)
+{
+    return end_turn(f, machine, send_change(f, machine, "k", "add", NULL, amount));
+}
+
+static uint32_t change_set(struct fixture *f, unsigned machine, const char *part, const char *name)
+{
+    return end_turn(f, machine, send_change(f, machine, "k", part, name, 0));
+}
+
+static uint32_t get(struct fixture *f, unsigned machine)
+{
+    struct rpc_options options;
+
+    rpc_options_default(&options);
+    options.set = RPC_OPTION_TYPED | RPC_OPTION_R;
+    options.typed = true;
+    options.r = f->rig.filter ? 1 : RPC_QUORUM_ALL;
+    return end_turn(f, machine, node_rig_get(&f->rig, machine, "k", &options));
+}
+
+static int64_t number(struct fixture *f, uint32_t request, const char *name)
+{
+    return node_rig_number(&f->rig, request, name, NULL);
+}
+
+static void use_context(struct fixture *f, uint32_t request)
+{
+    f->options.set |= RPC_OPTION_CONTEXT;
+    f->options.context = node_rig_context(&f->rig, request);
+    assert_non_null(f->options.context.data);
+}
+
+static bool loses_applies(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context;
+    (void)from;
+    (void)to;
+    return message->kind != MESSAGE_APPLY;
+}
+
+/* From now on each owner has only what it coordinates or reads. */
+static void keep_apart(struct fixture *f)
+{
+    f->rig.filter = loses_applies;
+    f->rig.no_exchange = true;
+    set_quorum(f, RPC_OPTION_W, 1);
+}
+
+static struct replica *replica(struct fixture *f, unsigned machine)
+{
+    return &f->rig.machines[machine].node->replica;
+}
+
+static size_t stored_size(struct fixture *f, unsigned machine)
+{
+    const struct cluster *cluster = replica(f, machine)->cluster;
+    struct place place;
+    struct store_key key;
+
+    cluster_place(cluster, cluster->epoch, text("b"), text("k"), &place);
+    key = replica_key(&place, text("b"), text("k"));
+    return store_size(replica(f, machine)->store, &key);
+}
+
+static void restart(struct fixture *f, unsigned machine)
+{
+    node_rig_kill(&f->rig, machine);
+    node_rig_start(&f->rig, machine);
+    node_rig_run(&f->rig, 3 * EPOCH_MS);
+}
+
+static void test_a_remove_fetches_what_its_context_saw(void **state)
+{
+    struct fixture *f = begin(state, 3);
+
+    keep_apart(f);
+    (void)change_set(f, 0, "add", "x");
+    (void)change_set(f, 0, "add", "y");
+    use_context(f, get(f, 0));
+    assert_int_equal(number(f, change_set(f, 1, "remove", "x"), "size"), 1);
+
+    node_rig_kill(&f->rig, 0);
+    node_rig_kill(&f->rig, 1);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, change_set(f, 2, "remove", "x")), "stale");
+    assert_string_equal(code(f, end_turn(f, 2, node_rig_delete(&f->rig, 2, "k", &f->options))),
+                        "stale");
+}
+
+static void test_colliding_types_all_stay_until_a_delete(void **state)
+{
+    struct fixture *f = begin(state, 3);
+
+    keep_apart(f);
+    (void)add(f, 0, 5);
+    (void)change_set(f, 1, "add", "x");
+    (void)end_turn(f, 2, node_rig_put(&f->rig, 2, "k", text("one"), &f->options));
+    f->rig.filter = NULL;
+    use_context(f, get(f, 0));
+    assert_int_equal(number(f,
+                            end_turn(f, 2, node_rig_put(&f->rig, 2, "k", text("two"), &f->options)),
+                            "siblings"),
+                     3);
+    rpc_options_default(&f->options);
+    assert_int_equal(number(f, add(f, 1, 1), "value"), 6);
+    assert_int_equal(number(f, change_set(f, 2, "add", "y"), "size"), 2);
+    assert_int_equal(number(f, end_turn(f, 0, node_rig_delete(&f->rig, 0, "k", NULL)), "siblings"),
+                     0);
+}
+
+static void test_an_owner_that_missed_a_delete_counts_on(void **state)
+{
+    struct fixture *f = begin(state, 3);
+
+    (void)add(f, 0, 1);
+    use_context(f, get(f, 0));
+    keep_apart(f);
+    (void)end_turn(f, 0, node_rig_delete(&f->rig, 0, "k", &f->options));
+    f->options.set &= ~RPC_OPTION_CONTEXT;
+    (void)add(f, 1, 10);
+    f->rig.filter = NULL;
+    assert_int_equal(number(f, get(f, 2), "value"), 10);
+}
+
+static void test_a_counter_stays_small_through_restarts_and_is_erased(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    enum { RESTARTS = 30 };
+
+    for (unsigned i = 0; i < RESTARTS; i++) {
+        restart(f, i % 3);
+        for (unsigned machine = 0; machine < 3; machine++) {
+            assert_string_equal(code(f, add(f, machine, 1)), "");
+            assert_in_range(stored_size(f, (machine + 1) % 3), 1, 600);
+        }
+    }
+    assert_int_equal(number(f, get(f, 0), "value"), 3 * RESTARTS);
+    assert_true(replica(f, 0)->store_features & feature_bit(FEATURE_TYPES));
+    (void)node_rig_delete(&f->rig, 0, "k", NULL);
+    node_rig_run(&f->rig, 20 * EPOCH_MS);
+    assert_int_equal(stored_size(f, 0) + stored_size(f, 1) + stored_size(f, 2), 0);
+}
+
+/* No other key waits for a purge, and the counter never rests. */
+static void test_shares_ask_for_epochs_and_are_folded_behind_the_horizon(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    const uint64_t *folds = &replica(f, 0)->env->counters.counter_folds;
+
+    for (unsigned i = 0; i < 2; i++) {
+        restart(f, 1);
+        (void)add(f, 1, 1);
+    }
+    for (unsigned i = 0; i < 100 && *folds == 0; i++) {
+        const struct counter *counter = &f->rig.machines[0].node->requests.editor.counter;
+
+        (void)add(f, i % 3, 1);
+        assert_true(*folds == 0 ||
+                    counter->added.base.through + LAG <= replica(f, 0)->horizon.epoch);
+        node_rig_run(&f->rig, EPOCH_MS / 5);
+    }
+    assert_true(*folds > 0);
+}
+
+static bool loses_purges(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    return message->kind != MESSAGE_PURGE && (to != 0 || loses_applies(context, from, to, message));
+}
+
+static void test_an_owner_does_not_fold_what_it_may_lack(void **state)
+{
+    struct fixture *f = begin(state, 3);
+
+    f->rig.filter = loses_purges;
+    f->options.set = RPC_OPTION_TIMEOUT_MS; /* an epoch waits for the writes under way */
+    f->options.timeout_ms = 100;
+    f->rig.no_exchange = true;
+    for (unsigned i = 0; i < 30; i++) {
+        (void)add(f, i % 3, 1);
+        replica(f, 0)->unfolded_in = replica(f, 0)->cluster->epoch->number;
+        node_rig_run(&f->rig, EPOCH_MS / 2);
+    }
+    assert_true(replica(f, 0)->cluster->epoch->number > 2 * LAG);
+    f->rig.filter = NULL;
+    assert_int_equal(number(f, get(f, 0), "value"), 30);
+}
+
+static void test_an_owner_whose_twin_left_the_clock_takes_another(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    uint32_t next_e;
+
+    f->rig.no_exchange = true;
+    (void)add(f, 0, 1);
+    for (unsigned i = 0; i < 3; i++) {
+        node_rig_kill(&f->rig, 1);
+        node_rig_start(&f->rig, 1);
+        node_rig_run(&f->rig, 500);
+        assert_string_equal(code(f, add(f, 1, 1)), "");
+    }
+    next_e = replica(f, 0)->next_e;
+    assert_int_equal(number(f, add(f, 0, 1), "value"), 5);
+    assert_int_equal(replica(f, 0)->next_e, next_e + 1);
+}
+
+static bool loses_forwarded(void *context, unsigned from, unsigned to,
+                            const struct message *message)
+{
+    (void)to;
+    if (message->kind == MESSAGE_FORWARDED)
+        *(unsigned *)context = from;
+    return message->kind != MESSAGE_FORWARDED;
+}
+
+static void test_a_lost_increment_is_not_forwarded_again(void **state)
+{
+    struct fixture *f = begin(state, 4);
+    char key[NODE_RIG_KEY_SIZE];
+    unsigned coordinator = 3;
+    uint32_t request;
+
+    node_rig_key(&f->rig, (unsigned[]){0, 1, 2}, 3, 0, key);
+    f->rig.filter = loses_forwarded;
+    f->rig.filter_context = &coordinator;
+    request = end_turn(f, 3, send_change(f, 3, key, "add", NULL, 1));
+    f->rig.filter = NULL;
+    node_rig_kill(&f->rig, coordinator);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, request), "unknown");
+    assert_int_equal(f->rig.frames[MESSAGE_FORWARD], 1);
+}
+
+static void test_a_retry_of_a_removed_add_changes_nothing(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    struct rpc_options retry;
+
+    name_request(f, 1);
+    request_id_stamp(&f->options.request_id, node_rig_wall_ms(&f->rig));
+    (void)change_set(f, 0, "add", "x");
+    set_retry(f);
+    retry = f->options;
+    rpc_options_default(&f->options);
+    (void)change_set(f, 1, "remove", "x");
+    f->options = retry;
+    assert_int_equal(number(f, change_set(f, 2, "add", "x"), "size"), 0);
+}
+
+static void test_increments_of_one_turn_are_one_write(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    const uint32_t first = send_change(f, 0, "k", "add", NULL, 1);
+
+    (void)send_change(f, 0, "k", "add", NULL, 10);
+    (void)send_change(f, 0, "k", "add", NULL, 100);
+    set_quorum(f, RPC_OPTION_W, RPC_QUORUM_ALL);
+    (void)add(f, 0, 1000);
+    assert_int_equal(number(f, first, "value"), 1);
+    assert_int_equal(number(f, first + 1, "value"), 11);
+    assert_int_equal(number(f, first + 2, "value"), 111);
+    assert_int_equal(node_rig_number(&f->rig, first + 3, "acks", "owners"), 3);
+    assert_int_equal(f->rig.frames[MESSAGE_APPLY], 4);
+    assert_int_equal(number(f, get(f, 1), "value"), 1111);
+}
+
+static void test_followers_share_a_failure_and_outlive_a_late_leader(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    uint32_t first;
+
+    (void)add(f, 0, 1);
+    node_rig_run(&f->rig, 500);
+    f->rig.machines[0].reads_stall = true;
+    first = send_change(f, 0, "k", "add", NULL, 10);
+    (void)add(f, 0, 100);
+    node_rig_run(&f->rig, TIMEOUT_MS_DEFAULT);
+    f->rig.machines[0].reads_stall = false;
+    node_rig_release(&f->rig);
+    assert_string_equal(code(f, first), "");
+    assert_int_equal(number(f, get(f, 1), "value"),
+                     11 + (number(f, first + 1, "may_apply") == 0 ? 0 : 100));
+
+    f->rig.filter = loses_applies;
+    first = send_change(f, 0, "k", "add", NULL, 1);
+    (void)add(f, 0, 1);
+    node_rig_run(&f->rig, TIMEOUT_MS_DEFAULT);
+    assert_string_equal(code(f, first + 1), "timeout");
+    assert_int_equal(number(f, first + 1, "may_apply"), 1);
+}
+
+#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_remove_fetches_what_its_context_saw),
+        TEST(test_colliding_types_all_stay_until_a_delete),
+        TEST(test_an_owner_that_missed_a_delete_counts_on),
+        TEST(test_a_counter_stays_small_through_restarts_and_is_erased),
+        TEST(test_shares_ask_for_epochs_and_are_folded_behind_the_horizon),
+        TEST(test_an_owner_does_not_fold_what_it_may_lack),
+        TEST(test_an_owner_whose_twin_left_the_clock_takes_another),
+        TEST(test_a_lost_increment_is_not_forwarded_again),
+        TEST(test_a_retry_of_a_removed_add_changes_nothing),
+        TEST(test_increments_of_one_turn_are_one_write),
+        TEST(test_followers_share_a_failure_and_outlive_a_late_leader),
+    };
+
+    return hash_start() < 0 ? 1 : cmocka_run_group_tests(tests, NULL, NULL);
+}
