@@ -233,18 +233,46 @@ static bool decode_both(struct replica *replica, const struct store_record *foun
     return merge->replaces || object_decode(&replica->incoming, merge->object);
 }
 
+/* The successor comes of one change, so the version with its name is the latest of an actor. Fills
+ * replica->news with all of those. */
+static bool may_replace_items(struct replica *replica, const struct object *object)
+{
+    unsigned first = 0;
+
+    buffer_clear(&replica->news);
+    for (unsigned i = 0; i < object->clock.count; i++) {
+        const struct actor actor = object->clock.at[i].actor;
+        const unsigned end = LOWER_BOUND(at, object->version_count,
+                                         actor_compare(object->versions[at].dot.actor, actor) <= 0);
+        const struct version *latest = end > first ? &object->versions[end - 1] : NULL;
+
+        first = end;
+        if (actor.run == replica->run || twin_may_be_of(actor, replica->run))
+            return false;
+        if (latest && (!version_is_item(latest) || (latest->flags & VERSION_RETRY)))
+            return false;
+        if (latest && (latest->flags & VERSION_NAMED))
+            replica_add_news(replica, latest);
+    }
+    return true;
+}
+
 bool replica_may_replace(struct replica *replica, struct bytes successor)
 {
     struct object *object = &replica->incoming;
 
+    if (!object_decode(object, successor))
+        return false;
+    if (object->typed)
+        return may_replace_items(replica, object);
     /* Only the record tells which siblings are new, and whether a retry was replaced. */
-    if (!object_decode(object, successor) || object->version_count > 1)
+    if (object->version_count > 1)
         return false;
     if (object->version_count == 1 && (object->versions[0].flags & VERSION_RETRY))
         return false;
     /* Only the record names this run's actor, and has the counter that shows lost history. */
     for (unsigned i = 0; i < object->clock.count; i++)
-        if (actor_may_be_of(object->clock.at[i].actor, replica->run))
+        if (object->clock.at[i].actor.run == replica->run)
             return false;
     return true;
 }
@@ -321,8 +349,10 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
         changed = store_hints_targets(replica->store, &record); /* it is damaged */
     }
     replica_check_evidence(replica, found, local, &incoming->clock);
-    replica_find_news(replica, merge->key, local, incoming);
-    order = object_compare(local, incoming);
+    if (!merge->replaces || !incoming->typed)
+        replica_find_news(replica, merge->key, local, incoming);
+    order =
+        merge->replaces && !object_empty(incoming) ? OBJECT_OLDER : object_compare(local, incoming);
     changed |= order == OBJECT_OLDER || order == OBJECT_CONCURRENT;
     if (order == OBJECT_CONCURRENT)
         object_join(local, incoming);

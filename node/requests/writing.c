@@ -206,7 +206,8 @@ static int store_object(struct requests *requests, struct request *request,
         request->writing.written = requests->replica->appended;
         return 0;
     }
-    if (found && object->version_count <= 1)
+    /* After a read, the object may bring the others more than this one change. */
+    if (found && (object->version_count <= 1 || (object->typed && !request->reading.started)))
         request->writing.predecessor = tree_hash(record.key.position, found->object);
     if (object->typed)
         replica_note_typed(requests->replica);

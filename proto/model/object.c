@@ -71,9 +71,14 @@ void object_check(const struct object *object)
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
 
-        assert(covers_next(&object->clock, &cursor, version->dot));
-        assert(i == 0 || dot_compare(version[-1].dot, version->dot) < 0);
-        assert(!ids_have(dead_ids(object), &version->request_id));
+        if (i > 0 && actor_equal(version[-1].dot.actor, version->dot.actor)) {
+            assert(version[-1].dot.counter < version->dot.counter);
+            assert(version->dot.counter <= object->clock.at[cursor].counter);
+        } else {
+            assert(covers_next(&object->clock, &cursor, version->dot));
+            assert(i == 0 || dot_compare(version[-1].dot, version->dot) < 0);
+        }
+        assert(object->dead_count == 0 || !ids_have(dead_ids(object), &version->request_id));
     }
     assert(object->dead_count <= OBJECT_DEAD_IDS_MAX);
     for (unsigned i = 1; i < object->dead_count; i++)
@@ -402,6 +407,8 @@ unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool 
     const struct version *few[16];
     CLEANUP(mem_freep) const struct version **more = NULL;
 
+    if (object->version_count > ARRAY_SIZE(few) && object->typed && typed_is_one_set(object))
+        return 1;
     if (object->version_count > ARRAY_SIZE(few))
         more = mem_alloc(object->version_count * sizeof(struct version *));
     return object_shown(object, wall_ms, lww, more ? more : few);

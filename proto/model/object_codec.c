@@ -15,7 +15,14 @@
 
 enum {
     OBJECT_FORMAT = 1,
-    VERSION_SIZE_MIN = 2 + 8 + REQUEST_ID_SIZE + 1 + 1 + 1 + 4, /* of an empty value */
+    /* The head of a version: where its parts lie. */
+    COUNTER_AT = 2,
+    ID_AT = COUNTER_AT + 8,
+    FLAGS_AT = ID_AT + REQUEST_ID_SIZE,
+    TYPE_AT,
+    FIELDS_AT,
+    HEAD_SIZE,
+    VERSION_SIZE_MIN = HEAD_SIZE + 4, /* of an empty value */
     FIELD_STAMP = 1 << 0,
     FIELD_EXPIRES = 1 << 1,
 };
@@ -53,23 +60,37 @@ static bool read_ids(struct reader *reader, struct id_set list)
     return true;
 }
 
-static void append_version(struct buffer *buffer, const struct version *version, unsigned actor)
+/* Sets of a thousand items pass through here, so each head is written and read in one piece. */
+static inline void append_version(struct buffer *buffer, const struct version *version,
+                                  unsigned actor)
 {
-    unsigned fields =
-        (version->stamp ? FIELD_STAMP : 0U) | (version->expires_ms ? FIELD_EXPIRES : 0U);
+    const uint32_t size = htole32((uint32_t)version->value.size);
+    uint8_t *head, *at;
 
     assert(version->value.size <= UINT32_MAX);
-    buffer_append_u16(buffer, (uint16_t)actor);
-    buffer_append_u64(buffer, version->dot.counter);
-    buffer_append(buffer, version->request_id.bytes, REQUEST_ID_SIZE);
-    buffer_append_u8(buffer, version->flags);
-    buffer_append_u8(buffer, version->type);
-    buffer_append_u8(buffer, (uint8_t)fields);
-    if (version->stamp)
-        buffer_append_u64(buffer, version->stamp);
-    if (version->expires_ms)
-        buffer_append_u64(buffer, version->expires_ms);
-    buffer_append_u32(buffer, (uint32_t)version->value.size);
+    buffer_reserve(buffer,
+                   VERSION_SIZE_MIN + (version->stamp ? 8U : 0U) + (version->expires_ms ? 8U : 0U));
+    head = buffer->data + buffer->size;
+    at = head + HEAD_SIZE;
+    head[0] = (uint8_t)actor;
+    head[1] = (uint8_t)(actor >> 8);
+    bytes_store64(head + COUNTER_AT, version->dot.counter);
+    memcpy(head + ID_AT, version->request_id.bytes, REQUEST_ID_SIZE);
+    head[FLAGS_AT] = version->flags;
+    head[TYPE_AT] = version->type;
+    head[FIELDS_AT] = 0;
+    if (version->stamp) {
+        head[FIELDS_AT] |= FIELD_STAMP;
+        bytes_store64(at, version->stamp);
+        at += 8;
+    }
+    if (version->expires_ms) {
+        head[FIELDS_AT] |= FIELD_EXPIRES;
+        bytes_store64(at, version->expires_ms);
+        at += 8;
+    }
+    memcpy(at, &size, sizeof(size));
+    buffer->size += (size_t)(at - head) + sizeof(size);
 }
 
 static void append_value_hash(struct buffer *buffer, struct bytes value,
@@ -96,7 +117,7 @@ static void append_object(struct buffer *buffer, const struct object *object,
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
 
-        while (actor_compare(object->clock.at[actor].actor, version->dot.actor) < 0)
+        while (!actor_equal(object->clock.at[actor].actor, version->dot.actor))
             actor++;
         append_version(buffer, version, actor);
         if (tree_key)
@@ -126,42 +147,56 @@ void object_encode(const struct object *object, struct buffer *buffer)
     append_object(buffer, object, NULL);
 }
 
-static bool read_version(struct version *version, const struct version_vector *clock,
-                         struct reader *reader)
+/* Takes a version from `rest`, and returns its head. Sets only its times and its value. NULL: the
+ * bytes end before. */
+static inline const uint8_t *take_version(struct bytes *rest, struct version *ret_version)
 {
-    unsigned actor = reader_u16(reader);
-    struct bytes id;
-    uint8_t fields;
+    const uint8_t *head = rest->data;
+    size_t size = VERSION_SIZE_MIN;
 
-    version->dot.counter = reader_u64(reader);
-    id = reader_bytes(reader, REQUEST_ID_SIZE);
-    version->flags = reader_u8(reader);
-    version->type = reader_u8(reader);
-    fields = reader_u8(reader);
-    version->stamp = fields & FIELD_STAMP ? reader_u64(reader) : 0;
-    version->expires_ms = fields & FIELD_EXPIRES ? reader_u64(reader) : 0;
-    version->value = reader_bytes(reader, reader_u32(reader));
-    if (reader->failed || fields & ~(FIELD_STAMP | FIELD_EXPIRES))
-        return false;
-    if ((fields & FIELD_STAMP) && version->stamp == 0)
-        return false;
-    if ((fields & FIELD_EXPIRES) && version->expires_ms == 0)
-        return false;
-    if (actor >= clock->count)
-        return false;
-    if (version->dot.counter == 0 || version->dot.counter > clock->at[actor].counter)
-        return false;
-    version->dot.actor = clock->at[actor].actor;
-    memcpy(version->request_id.bytes, id.data, REQUEST_ID_SIZE);
-    return true;
+    if (rest->size < size)
+        return NULL;
+    ret_version->stamp = ret_version->expires_ms = 0;
+    if (head[FIELDS_AT] != 0) {
+        size +=
+            (head[FIELDS_AT] & FIELD_STAMP ? 8U : 0U) + (head[FIELDS_AT] & FIELD_EXPIRES ? 8U : 0U);
+        if (rest->size < size)
+            return NULL;
+        if (head[FIELDS_AT] & FIELD_STAMP)
+            ret_version->stamp = bytes_load64(head + HEAD_SIZE);
+        if (head[FIELDS_AT] & FIELD_EXPIRES)
+            ret_version->expires_ms = bytes_load64(head + size - 4 - 8);
+    }
+    ret_version->value = bytes_of(head + size, bytes_load32(head + size - 4));
+    size += ret_version->value.size;
+    if (rest->size < size)
+        return NULL;
+    *rest = bytes_of(head + size, rest->size - size);
+    return head;
+}
+
+static inline unsigned actor_in(const uint8_t *head)
+{
+    return head[0] | (unsigned)head[1] << 8;
+}
+
+static bool fields_are_canonical(unsigned fields, const struct version *version)
+{
+    return fields ==
+           ((version->stamp ? FIELD_STAMP : 0U) | (version->expires_ms ? FIELD_EXPIRES : 0U));
 }
 
 static bool read_versions(struct object *object, struct reader *reader)
 {
-    unsigned count = reader_u16(reader);
+    const unsigned count = reader_u16(reader);
+    const struct version_vector clock = object->clock;
+    const struct ids dead = {object->dead, object->dead_count};
+    struct bytes rest = reader->rest;
+    uint64_t former_counter = 0;
+    unsigned former_actor = 0;
 
     if (reader->failed || (count > OBJECT_VERSIONS_MAX && !object->typed) ||
-        count > reader->rest.size / VERSION_SIZE_MIN)
+        count > rest.size / VERSION_SIZE_MIN)
         return false;
     if (count > object->version_capacity) {
         object->versions = mem_resize(object->versions, count, sizeof(*object->versions));
@@ -169,16 +204,30 @@ static bool read_versions(struct object *object, struct reader *reader)
     }
     for (unsigned i = 0; i < count; i++) {
         struct version *version = &object->versions[i];
+        const uint8_t *head = take_version(&rest, version);
+        unsigned actor;
+        uint64_t counter;
 
-        if (!read_version(version, &object->clock, reader))
+        if (!head || (head[FIELDS_AT] != 0 && !fields_are_canonical(head[FIELDS_AT], version)))
             return false;
-        if (i > 0 && dot_compare(version[-1].dot, version->dot) >= 0)
+        actor = actor_in(head);
+        counter = bytes_load64(head + COUNTER_AT);
+        /* The clock is sorted, so the indexes of actors have the order of the dots. */
+        if (actor < former_actor || counter <= (actor == former_actor ? former_counter : 0))
             return false;
-        /* version_count is still 0: this asks the dead ids alone. */
-        if (object_has_request(object, &version->request_id, NULL))
+        if (actor >= clock.count || counter > clock.at[actor].counter)
+            return false;
+        version->dot.actor = clock.at[actor].actor;
+        version->dot.counter = former_counter = counter;
+        former_actor = actor;
+        memcpy(version->request_id.bytes, head + ID_AT, REQUEST_ID_SIZE);
+        version->flags = head[FLAGS_AT];
+        version->type = head[TYPE_AT];
+        if (dead.count > 0 && ids_have(dead, &version->request_id))
             return false;
     }
     object->version_count = count;
+    reader->rest = rest;
     return true;
 }
 
@@ -207,37 +256,21 @@ bool object_decode(struct object *object, struct bytes bytes)
     return false;
 }
 
-/* Returns the index of the version's actor. */
-static unsigned add_to_outlook(struct object_outlook *outlook, struct reader *reader,
-                               bool *ret_empty_counter)
+static inline void add_to_outlook(struct object_outlook *outlook, const struct version *version,
+                                  unsigned flags)
 {
-    const unsigned actor = reader_u16(reader);
-    uint64_t expires_ms = UINT64_MAX;
-    uint8_t flags, type, fields;
+    const uint64_t expires_ms = version->expires_ms ? version->expires_ms : UINT64_MAX;
 
-    (void)reader_bytes(reader, 8 + REQUEST_ID_SIZE);
-    flags = reader_u8(reader);
-    type = reader_u8(reader);
-    fields = reader_u8(reader);
-    if (fields & FIELD_STAMP) {
-        const uint64_t passed_ms = (reader_u64(reader) >> 16) + 1;
-
-        outlook->end_ms = MAX(outlook->end_ms, passed_ms);
-    }
-    if (fields & FIELD_EXPIRES)
-        expires_ms = reader_u64(reader);
-    (void)reader_bytes(reader, reader_u32(reader));
-    if (flags & VERSION_DELETED) {
-        *ret_empty_counter |= kind_is_counter(type);
-        return actor;
-    }
+    if (version->stamp)
+        outlook->end_ms = MAX(outlook->end_ms, (version->stamp >> 16) + 1);
+    if (flags & VERSION_DELETED)
+        return;
     outlook->deleted = false;
     outlook->end_ms = MAX(outlook->end_ms, expires_ms);
     outlook->expiry_ms = MIN(outlook->expiry_ms, expires_ms);
-    return actor;
 }
 
-static size_t counter_surplus(struct bytes bytes)
+static __attribute__((noinline)) size_t counter_surplus(struct bytes bytes)
 {
     CLEANUP(object_fini) struct object object = {0};
 
@@ -256,11 +289,17 @@ bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
     outlook.surplus = reader_bytes(&reader, (size_t)reader_u16(&reader) * DOT_SIZE).size;
     outlook.surplus += reader_bytes(&reader, (size_t)reader_u16(&reader) * REQUEST_ID_SIZE).size;
     for (unsigned left = reader_u16(&reader); left > 0 && !reader.failed; left--) {
-        const unsigned actor = add_to_outlook(&outlook, &reader, &empty_counter);
+        struct version version;
+        const uint8_t *head = take_version(&reader.rest, &version);
 
-        if (actor != former)
+        if (!head)
+            return false;
+        add_to_outlook(&outlook, &version, head[FLAGS_AT]);
+        if (head[FLAGS_AT] & VERSION_DELETED)
+            empty_counter |= kind_is_counter(head[TYPE_AT]);
+        if (actor_in(head) != former)
             outlook.surplus -= MIN(outlook.surplus, (size_t)DOT_SIZE);
-        former = actor;
+        former = actor_in(head);
     }
     if (empty_counter && !outlook.deleted)
         outlook.surplus += counter_surplus(bytes);

@@ -202,6 +202,16 @@ static unsigned find_types(const struct object *object, uint64_t wall_ms,
     return types;
 }
 
+bool typed_is_one_set(const struct object *object)
+{
+    for (unsigned i = 0; i < object->version_count; i++) {
+        if (object->versions[i].type != ITEM_ELEMENT)
+            return false;
+    }
+    return object->version_count > 0 && version_is_item(&object->versions[0]) &&
+           version_visible(&object->versions[0], UINT64_MAX);
+}
+
 unsigned object_types(const struct object *object, uint64_t wall_ms)
 {
     const struct version *shown[DATA_PLAIN + 1];

@@ -76,6 +76,8 @@ static inline enum data_type data_type_first(unsigned types)
     return types ? (enum data_type)__builtin_ctz(types) : DATA_NONE;
 }
 
+/* A quick test. True: the object has only elements, and one of them never expires. */
+bool typed_is_one_set(const struct object *object);
 /* For object_shown: one live version of each of the three types that has one. Returns how many. */
 unsigned typed_shown(const struct object *object, uint64_t wall_ms,
                      const struct version **ret_shown);

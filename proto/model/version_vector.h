@@ -46,10 +46,10 @@ static inline bool actor_holds_counters(struct actor actor)
     return actor.e == ACTOR_E_MAX + 1 + TWIN_COUNTERS;
 }
 
-/* True of all actors of this run and of their twins, and of one other twin in 2^32. */
-static inline bool actor_may_be_of(struct actor actor, uint64_t run)
+/* True of the twins of this run's actors, and of one other twin in 2^32. */
+static inline bool twin_may_be_of(struct actor actor, uint64_t run)
 {
-    return actor_is_twin(actor) ? (actor.run ^ prng_mix(run)) >> 32 == 0 : actor.run == run;
+    return actor_is_twin(actor) && (actor.run ^ prng_mix(run)) >> 32 == 0;
 }
 
 struct dot {
@@ -62,6 +62,11 @@ struct version_vector {
     unsigned count, capacity;
     struct dot *at;
 };
+
+static inline bool actor_equal(struct actor a, struct actor b)
+{
+    return a.run == b.run && a.e == b.e;
+}
 
 int actor_compare(struct actor a, struct actor b);
 int dot_compare(struct dot a, struct dot b);

@@ -56,12 +56,13 @@ static uint64_t complete_epoch(const struct requests *requests, const struct req
 {
     const struct replica *replica = requests->replica;
     const struct epoch *epoch = request->place.epoch;
+    const uint64_t horizon = replica->horizon.epoch;
 
-    if (replica->horizon.epoch <= FOLD_LAG || request->writing.op.key.space != STORE_OWN ||
+    if (horizon <= FOLD_LAG || request->writing.op.key.space != STORE_OWN ||
         request->writing.found_damage || epoch != requests->cluster->epoch ||
         epoch->stage != EPOCH_STABLE || !replica_votes(replica, &request->writing.op.key))
         return 0;
-    return replica->horizon.epoch - FOLD_LAG;
+    return horizon - FOLD_LAG;
 }
 
 void typed_begin(struct requests *requests, const struct request *request,
