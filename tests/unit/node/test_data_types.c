@@ -9,6 +9,7 @@ enum { EPOCH_MS = 1000, LAG = 3 };
 static void configure(struct node_config *config)
 {
     config->epoch_ms = config->purge_delay_ms = EPOCH_MS;
+    config->seed = config->run; /* members tell a restart by a number that is drawn from it */
     config->counter_shares_max = 3;
     config->counter_idle_max = 2;
 }
@@ -200,7 +201,7 @@ static void test_a_counter_stays_small_through_restarts_and_is_erased(void **sta
     assert_int_equal(number(f, get(f, 0), "value"), 3 * RESTARTS);
     assert_true(replica(f, 0)->store_features & feature_bit(FEATURE_TYPES));
     (void)node_rig_delete(&f->rig, 0, "k", NULL);
-    node_rig_run(&f->rig, 20 * EPOCH_MS);
+    node_rig_run(&f->rig, 10 * EPOCH_MS);
     assert_int_equal(stored_size(f, 0) + stored_size(f, 1) + stored_size(f, 2), 0);
 }
 
