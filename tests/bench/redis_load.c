@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Load for a redis on loopback, like `shoal bench --mode update`. Each connection sends DEPTH SETs
- * of random keys and one WAIT 1, reads the replies, and begins again. Prints one line of JSON.
- * redis-benchmark cannot mix two commands.
+ * of random keys and one WAIT 1, reads the replies, and begins again. Prints one line of JSON. With
+ * VALUE_SIZE 0 it sends INCR instead of SET. redis-benchmark cannot mix two commands.
  *
  *     redis_load PORT CONNECTIONS DEPTH KEYS VALUE_SIZE SECONDS */
 #include "proto/base/bytes.h"
@@ -42,7 +42,12 @@ static void send_commands(struct client *client)
     char head[128];
 
     buffer_clear(commands);
-    for (uint64_t i = 0; i < load.depth; i++) {
+    for (uint64_t i = 0; i < load.depth && load.value_size == 0; i++) {
+        (void)snprintf(head, sizeof(head), "*2\r\n$4\r\nINCR\r\n$16\r\nsum%013" PRIu64 "\r\n",
+                       prng_below(&load.prng, load.keys));
+        buffer_append(commands, head, strlen(head));
+    }
+    for (uint64_t i = 0; i < load.depth && load.value_size > 0; i++) {
         (void)snprintf(head, sizeof(head),
                        "*3\r\n$3\r\nSET\r\n$16\r\nkey%013" PRIu64 "\r\n$%" PRIu64 "\r\n",
                        prng_below(&load.prng, load.keys), load.value_size);

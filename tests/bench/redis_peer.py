@@ -40,6 +40,10 @@ class Redis:
         numbers = self.port, connections, depth, self.keys, self.value_size, seconds
         return json.loads(subprocess.check_output([self.generator, *map(str, numbers)]))
 
+    def increment(self, connections: int, depth: int, keys: int, seconds: int) -> dict[str, int]:
+        numbers = self.port, connections, depth, keys, 0, seconds
+        return json.loads(subprocess.check_output([self.generator, *map(str, numbers)]))
+
     def end(self) -> None:
         for process in self.processes:
             process.kill()

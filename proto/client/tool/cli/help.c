@@ -176,6 +176,8 @@ const struct command_text help_commands[] = {
          "  get      only gets\n"
          "  insert   puts of new keys, in order\n"
          "  update   puts with the context of the key's previous put, or else of a get\n"
+         "  counter-add    increments of counters\n"
+         "  set-add        adds to a set one of --value-size different elements\n"
          "  register-get, register-add   gets of registers, or additions of 1\n"
          "  register-put   puts with if_match of the last version seen. Conflicts are\n"
          "                 counted apart; with --keys 1 all requests contend\n"},

@@ -26,6 +26,8 @@ enum bench_mode {
     MODE_INSERT,
     MODE_UPDATE,
     MODE_GET,
+    MODE_COUNTER_ADD,
+    MODE_SET_ADD,
     MODE_REGISTER_GET,
     MODE_REGISTER_PUT,
     MODE_REGISTER_ADD,
@@ -154,6 +156,28 @@ static int submit_register(struct bench *bench, const struct shoal_request *plai
     return shoal_register_submit(bench->tool->shoal, &request, NULL);
 }
 
+static int submit_change(struct bench *bench, const struct shoal_request *plain)
+{
+    char element[KEY_TEXT_SIZE];
+    struct shoal_edit edit = {.action = SHOAL_EDIT_ADD};
+    struct shoal_change_request request = {.type = SHOAL_TYPE_COUNTER,
+                                           .bucket = plain->bucket,
+                                           .key = plain->key,
+                                           .amount = bench->mode == MODE_COUNTER_ADD,
+                                           .options = plain->options,
+                                           .tag = tag_of(bench, plain->tag)};
+
+    if (bench->mode == MODE_SET_ADD) {
+        (void)snprintf(element, sizeof(element), "e%07" PRIu64,
+                       prng_below(&bench->prng, MAX(bench->arguments->value_size, UINT64_C(1))));
+        edit.name = shoal_text(element);
+        request.type = SHOAL_TYPE_SET;
+        request.edits = &edit;
+        request.edit_count = 1;
+    }
+    return shoal_change_submit(bench->tool->shoal, &request, NULL);
+}
+
 static void take_register_reply(struct bench *bench, const struct shoal_reply *reply)
 {
     const bool conflict = strcmp(reply->code, "conflict") == 0;
@@ -183,8 +207,9 @@ static int submit(struct bench *bench)
         bench->mode == MODE_INSERT ? bench->inserted : prng_below(&bench->prng, arguments->keys);
     (void)snprintf(key, sizeof(key), "key%013" PRIu64, request.tag);
     request.key = shoal_text(key);
-    if (bench->mode >= MODE_REGISTER_GET) {
-        r = submit_register(bench, &request);
+    if (bench->mode >= MODE_COUNTER_ADD) {
+        r = bench->mode >= MODE_REGISTER_GET ? submit_register(bench, &request)
+                                             : submit_change(bench, &request);
         bench->sent += r == 0;
         return r;
     }
@@ -210,7 +235,7 @@ static void take_replies(struct bench *bench)
 
     while (shoal_next(bench->tool->shoal, &reply)) {
         reply.latency_us += reply.tag >> 32;
-        if (reply.method >= SHOAL_REGISTER_GET)
+        if (bench->mode >= MODE_REGISTER_GET)
             take_register_reply(bench, &reply);
         else
             tally_add(reply.method == SHOAL_GET ? &bench->gets : &bench->puts, &reply);
@@ -324,6 +349,8 @@ static bool mode_of(const char *name, enum bench_mode *ret_mode)
                                         [MODE_INSERT] = "insert",
                                         [MODE_UPDATE] = "update",
                                         [MODE_GET] = "get",
+                                        [MODE_COUNTER_ADD] = "counter-add",
+                                        [MODE_SET_ADD] = "set-add",
                                         [MODE_REGISTER_GET] = "register-get",
                                         [MODE_REGISTER_PUT] = "register-put",
                                         [MODE_REGISTER_ADD] = "register-add"};
@@ -374,7 +401,8 @@ static enum exit_code run_once(struct bench *bench, const struct arguments *argu
     int r;
 
     if (!mode_of(arguments->mode, &bench->mode)) {
-        return tool_complain("--mode takes mixed, insert, update, get, register-get, register-put "
+        return tool_complain("--mode takes mixed, insert, update, get, counter-add, set-add, "
+                             "register-get, register-put "
                              "or register-add, not '%s'",
                              arguments->mode);
     }
