@@ -276,6 +276,10 @@ static void dispatch(struct node *node, const struct event *event)
         replica_disk_space(&node->replica, event);
         room_report(node);
         break;
+    case EVENT_TLS:
+        assert(event->bytes.size == sizeof(node->env.tls));
+        memcpy(&node->env.tls, event->bytes.data, event->bytes.size);
+        break;
     case EVENT_KEYS:
     case EVENT_TOKENS:
     case EVENT_RELOADED:

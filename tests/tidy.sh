@@ -45,6 +45,7 @@ BEGIN {
     libraries["^ini[.]h$"] = "node/io"
     libraries["^csv[.]h$"] = "proto/client/tool"
     libraries["^(msgpack|sodium|jansson)([.]h|/)"] = "proto"
+    libraries["^openssl/"] = "proto"
 
     # The C library as far as it only computes. Only the folders called io may include more, and of
     # what these headers have beside that, the tool, which is a program, may use streams and getenv.
@@ -274,6 +275,7 @@ self_test()
     plant node/io/a.c '#include <msgpack.h>' 'msgpack.h outside proto'
     plant node/a.c '#include <msgpack/unpack.h>' 'msgpack/unpack.h outside proto'
     plant ring/a.c '#include <sodium.h>' 'sodium.h outside proto'
+    plant node/io/a.c '#include <openssl/ssl.h>' 'openssl/ssl.h outside proto'
     plant gossip/a.c '#include <sys/socket.h>' 'sys/socket.h outside'
     plant node/a.c '/* why */ x = malloc(3);' 'proto/base/memory.c only'
     plant node/io/a.c 'free (x);' 'proto/base/memory.c only'

@@ -127,7 +127,16 @@ enum event_kind {
     EVENT_RELOADED, /* from, write = `to` and `offset` of RELOAD; bytes = why a file cannot be
                        used, a sentence; empty: all can */
     EVENT_STOP,     /* to the control: drain, leave, stop cleanly */
+    EVENT_TLS,      /* bytes = struct tls_report: it has changed */
     EVENT_TOLD,     /* from = machine of this node, bytes = note (node/base/loop_message.h) */
+};
+
+/* What the driver of a loop knows about TLS, if that is on. */
+struct tls_report {
+    uint64_t plain, encrypted;   /* client connections */
+    uint64_t memory_bytes;       /* that the encrypted ones may take */
+    uint64_t expires_ms;         /* of the certificate in use; Unix time */
+    char error[NODE_ERROR_SIZE]; /* why the certificate's files cannot be used; "": they can */
 };
 
 /* `now_ms` is monotonic and the only clock for timeouts; `wall_ms` (Unix time) is for lww

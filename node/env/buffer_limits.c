@@ -41,6 +41,8 @@ struct buffer_limits buffer_limits_of(const struct node_config *config, uint64_t
         .partial = MAX(room / 16, chosen_half),
         .peer = room / 32,
         .reads = room / 32,
+        .tls = room / BUFFER_LIMITS_TLS_PART,
+        .handshakes = room / 16,
         .ids = room / 16,
         .spare = room / 64,
         .store = {.unsynced = MAX(room / 8, config->chosen.unsynced), .buffer = room / 16}};

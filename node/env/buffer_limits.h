@@ -10,6 +10,8 @@
 
 #include "node/env/config.h"
 
+enum { BUFFER_LIMITS_TLS_PART = 4 }; /* divides what the keys leave */
+
 struct buffer_limits {
     uint64_t key_bytes; /* index and hints; past it new keys are refused */
     uint64_t room;
@@ -19,8 +21,10 @@ struct buffer_limits {
     uint64_t partial;  /* requests that have not arrived whole */
     uint64_t peer;     /* for one link: replies; read repair; calls whose sender has given up */
     uint64_t reads;    /* from the disk */
-    uint64_t ids;      /* of recent puts */
-    uint64_t spare;    /* an empty buffer, or a list of free structs, that is kept for reuse */
+    uint64_t tls;      /* TLS connections of clients */
+    uint64_t handshakes;
+    uint64_t ids;   /* of recent puts */
+    uint64_t spare; /* an empty buffer, or a list of free structs, that is kept for reuse */
     struct store_memory_limits store;
 };
 

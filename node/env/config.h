@@ -30,6 +30,16 @@ struct config_list {
     char *origins[CONFIG_LIST_MAX]; /* of each value, for messages; only the daemon sets them */
 };
 
+enum tls_mode { TLS_OFF, TLS_OPTIONAL, TLS_REQUIRED, TLS_AUTO };
+
+static inline const char *tls_mode_name(uint64_t mode)
+{
+    static const char *const names[] = {"off", "optional", "required", "auto"};
+
+    assert(mode < ARRAY_SIZE(names));
+    return names[mode];
+}
+
 struct node_config {
     /* The settings. settings.c gives the meaning, the range and the default of each. Only the
      * daemon reads the paths, the addresses, `seeds` and `admin_host`; "" means none. */
@@ -45,6 +55,8 @@ struct node_config {
 
     char *listen_node, *advertise_node, *listen_client, *advertise_client, *listen_admin;
     char *client_auth_file;
+    char *tls_certificate_file, *tls_key_file, *tls_client_ca_file;
+    uint32_t tls; /* enum tls_mode; the daemon replaces TLS_AUTO */
     struct config_list admin_host;
     bool client_open, admin_shows_names;
     bool io_uring; /* the daemon clears it if the system refuses io_uring */

@@ -19,7 +19,10 @@ void env_init(struct env *env, const struct node_config *config)
 
 void env_limit_buffers(struct env *env, uint64_t key_bytes)
 {
-    env->limits = buffer_limits_of(&env->config, key_bytes);
+    env->limits = buffer_limits_of(&env->config, key_bytes + env->tls.memory_bytes);
+    /* TLS connections stay for long, so keys cannot count on their memory. */
+    env->limits.key_bytes -= MIN(env->limits.key_bytes, env->tls.memory_bytes);
+    env->limits.tls += env->tls.memory_bytes / BUFFER_LIMITS_TLS_PART;
     env->config.inflight_bytes_max = MIN(env->inflight_setting, env->limits.inflight);
     env->config.client_bytes_max = MIN(env->client_setting, env->limits.client);
     /* A share of little memory is full at a modest load, which must not be refused. */

@@ -19,7 +19,8 @@ struct env {
     uint64_t now_ms, now_us, wall_ms, wall_us, busy_us, started_ms;
     uint64_t store_id, incarnation; /* incarnation 0: not known yet */
     uint64_t start; /* INCARNATION_STEP times the loop's count of starts, plus a random part */
-    struct node_config config;   /* with its own copies of what it points to */
+    struct node_config config; /* with its own copies of what it points to */
+    struct tls_report tls;
     struct buffer_limits limits; /* they also lower two limits in `config`: env_limit_buffers */
     uint64_t inflight_setting, client_setting; /* these two as they were configured */
     uint64_t intake_max;  /* with more `request_bytes`, requests wait in the clients' sockets */

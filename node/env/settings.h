@@ -24,6 +24,7 @@ enum setting_kind {
     SETTING_PERCENT,    /* uint32_t, in parts per million */
     SETTING_BOOLEAN,    /* bool */
     SETTING_LEVEL,      /* uint32_t, an enum log_level */
+    SETTING_TLS,        /* uint32_t, an enum tls_mode */
 };
 
 struct setting {

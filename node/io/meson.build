@@ -20,10 +20,11 @@ io_lib = static_library('io', admin_page,
   'net/links.c', 'net/listener.c', 'net/net.c', 'net/partial_messages.c', 'net/resolver.c',
   'net/sealing.c', 'net/stream.c', 'net/transfer.c', 'net/unread_answers.c',
   'start/allocator.c', 'start/core_dump.c', 'start/reload.c',
+  'tls/certificates.c', 'tls/client_tls.c',
   include_directories: root,
-  dependencies: [env_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
+  dependencies: [env_dep, tls_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 io_dep = declare_dependency(link_with: io_lib, include_directories: root,
-  dependencies: [env_dep, proto_dep, dep_ev, dep_uring, dep_inih, dep_threads])
+  dependencies: [env_dep, tls_dep, dep_ev, dep_uring, dep_inih, dep_threads])
 
 # Whole stores, while no node uses them.
 store_tools_lib = static_library('store_tools',

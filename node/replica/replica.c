@@ -25,9 +25,10 @@ uint64_t replica_memory(const struct replica *replica)
     const struct env *env = replica->env;
     const struct store *store = replica->store;
     const uint64_t used = (store ? store_memory(store) : 0) + recent_memory(replica->recent) +
-                          env->request_bytes + env->peer_bytes;
+                          env->request_bytes + env->peer_bytes + env->tls.memory_bytes;
+    const uint64_t lasting = (store ? store_key_memory(store) : 0) + env->tls.memory_bytes;
 
-    return MAX(used, buffer_limits_key_claim(&env->config, store ? store_key_memory(store) : 0));
+    return MAX(used, buffer_limits_key_claim(&env->config, lasting));
 }
 
 void replica_limit_memory(struct replica *replica)

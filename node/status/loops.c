@@ -94,6 +94,8 @@ void loops_own_status(const struct node *node, struct loop_status *status)
                                    .repairs = counters->repairs,
                                    .handed_off = counters->handed_off};
     status->clients = node->clients.connections.count;
+    status->plain_clients = node->env.config.tls == TLS_OFF ? status->clients : node->env.tls.plain;
+    status->tls_clients = node->env.tls.encrypted;
     status->requests = node->requests.count;
     status->request_bytes = node->env.request_bytes;
     status->requests_queued = node->requests.queued_count;

@@ -474,6 +474,21 @@ static void pack_versions(struct buffer *buffer)
     pack_entry_uint(buffer, "store", STORE_FORMAT_VERSION);
 }
 
+static void pack_tls(const struct node *node, const struct loop_status *sum, struct buffer *buffer)
+{
+    enum { DAY_MS = 86400 * 1000 };
+    const uint64_t expires_ms = node->env.tls.expires_ms;
+
+    pack_entry_map(buffer, "tls", 6);
+    pack_entry_str(buffer, "mode", tls_mode_name(node->env.config.tls));
+    pack_entry_uint(buffer, "connections", sum->tls_clients);
+    pack_entry_uint(buffer, "plain_connections", sum->plain_clients);
+    pack_entry_uint(buffer, "expires_ms", expires_ms);
+    pack_entry_uint(buffer, "days_left",
+                    (expires_ms - MIN(node->env.wall_ms, expires_ms)) / DAY_MS);
+    pack_entry_text(buffer, "error", node->env.tls.error);
+}
+
 void status_pack(const struct node *node, const struct client *client, struct buffer *buffer)
 {
     const struct auth_token *token = client ? client_token(&node->clients, client) : NULL;
@@ -502,6 +517,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
                     digest64(bytes_of(&node->env.store_id, sizeof(node->env.store_id))));
     pack_entry_bool(buffer, "insecure", node->env.config.cluster_key == NULL);
     pack_entry_text(buffer, "tokens_error", node->clients.tokens_error);
+    pack_tls(node, &sum, buffer);
     pack_store(&sum, buffer);
     damaged_keys_pack(node, &sum, client, buffer);
     pack_entry_text(buffer, "catching_up", sum.catching_up);

@@ -5,6 +5,7 @@
 #include "node/io/log.h"
 #include "node/io/loop/timer.h"
 #include "node/io/net/net.h"
+#include "node/io/net/stream.h"
 #include "node/metrics/exposition.h"
 
 #include <errno.h>
@@ -28,6 +29,7 @@ static void close_connection(struct admin_connection *connection)
     ev_timer_stop(loop, &connection->patience);
     (void)close(connection->fd);
     connection->fd = -1;
+    tls_free(TAKE(connection->tls));
     buffer_fini(&connection->input);
     buffer_fini(&connection->output);
 }
@@ -87,6 +89,32 @@ static enum http_status render_path(struct admin_source *source, struct bytes pa
     return HTTP_NOT_FOUND;
 }
 
+/* Why TLS keeps this page from the client; NULL: it does not. */
+static const char *tls_refusal(const struct admin_connection *connection)
+{
+    static const char *const probes[] = {"/healthz", "/readyz", "/caught-up"};
+    const struct admin *admin = connection->admin;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(probes); i++) {
+        if (bytes_equal(connection->request.path, bytes_of_string(probes[i])))
+            return NULL;
+    }
+    if (connection->tls)
+        return tls_is_anonymous(connection->tls) ? "this page requires a client certificate" : NULL;
+    if (admin->certificates && admin->config->tls == TLS_REQUIRED)
+        return "this page requires TLS: use https://";
+    return NULL;
+}
+
+static void append_answer(struct admin_connection *connection, const struct http_answer *answer)
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+
+    http_answer_append(answer, connection->tls ? &text : &connection->output);
+    if (connection->tls && tls_seal(connection->tls, buffer_bytes(&text), &connection->output) == 0)
+        tls_close(connection->tls, &connection->output);
+}
+
 /* With HTTP_OK the body is the requested page. */
 static void send_response(struct admin_connection *connection, enum http_status status)
 {
@@ -100,11 +128,15 @@ static void send_response(struct admin_connection *connection, enum http_status 
     } else {
         answer.status = status;
         add_line(&body, http_status_text(status));
-        if (status == HTTP_FORBIDDEN)
+        if (status == HTTP_FORBIDDEN && tls_refusal(connection))
+            add_line(&body, tls_refusal(connection));
+        else if (!connection->tls && tls_begins(buffer_bytes(&connection->input)))
+            add_line(&body, measure_found_tls);
+        else if (status == HTTP_FORBIDDEN)
             add_line(&body, "use an IP address, or add this host name to the setting admin_host");
     }
     answer.body = buffer_bytes(&body);
-    http_answer_append(&answer, &connection->output);
+    append_answer(connection, &answer);
 }
 
 /* --- the exchange --- */
@@ -129,10 +161,12 @@ static void flush_response(struct admin_connection *connection)
         return;
     }
     connection->sent += (size_t)MAX(sent, 0);
-    if (connection->sent == output->size)
+    if (connection->sent < output->size)
+        ev_io_start(connection->admin->loop, &connection->writer);
+    else if (connection->asked && connection->awaited == 0)
         end_response(connection);
     else
-        ev_io_start(connection->admin->loop, &connection->writer);
+        ev_io_stop(connection->admin->loop, &connection->writer); /* it was a handshake's */
 }
 
 static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
@@ -205,7 +239,7 @@ static void take_request(struct admin_connection *connection, struct bytes arriv
     if (r == HTTP_E_MORE)
         return;
     connection->asked = true;
-    if (r == 0 && !check_host(connection)) {
+    if (r == 0 && (tls_refusal(connection) || !check_host(connection))) {
         status = HTTP_FORBIDDEN;
     } else if (r == 0 && needs_snapshot(connection)) {
         timer_start(connection->admin->loop, &connection->patience, patience_s);
@@ -213,6 +247,45 @@ static void take_request(struct admin_connection *connection, struct bytes arriv
     }
     send_response(connection, status);
     flush_response(connection);
+}
+
+static void take_records(struct admin_connection *connection, struct bytes arrived)
+{
+    CLEANUP(buffer_fini) struct buffer content = {0};
+    int r = connection->shaken ? 0 : tls_handshake(connection->tls, &arrived, &connection->output);
+
+    connection->shaken = r == 0;
+    if (r == 0)
+        r = tls_open(connection->tls, arrived, &content, &connection->output);
+    if (r == TLS_E_FAILED) {
+        char address[ADDRESS_TEXT_SIZE];
+
+        address_text(&connection->address, address);
+        log_write(LOG_WARNING, "admin-refused code=tls client=%s reason=\"it %s\"", address,
+                  tls_failure(connection->tls));
+        buffer_reserve(&connection->output, 1);
+        connection->asked = true; /* the alert is its answer */
+    }
+    if (connection->sent < connection->output.size || connection->asked)
+        flush_response(connection);
+    if (connection->fd >= 0 && !connection->asked && content.size > 0)
+        take_request(connection, buffer_bytes(&content));
+}
+
+static void take_bytes(struct admin_connection *connection, struct bytes arrived)
+{
+    struct certificates *certificates = connection->admin->certificates;
+    const bool begins_tls = !connection->heard && certificates && tls_begins(arrived);
+
+    connection->heard = true;
+    if (begins_tls)
+        connection->tls = certificates_accept(certificates, true);
+    if (connection->tls)
+        take_records(connection, arrived);
+    else if (begins_tls)
+        close_connection(connection); /* there is no memory */
+    else
+        take_request(connection, arrived);
 }
 
 static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
@@ -229,7 +302,7 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
     else if (got == 0)
         ev_io_stop(loop, &connection->reader); /* it may still take its answer */
     else if (!connection->asked)
-        take_request(connection, bytes_of(bytes, (size_t)got));
+        take_bytes(connection, bytes_of(bytes, (size_t)got));
 }
 
 static void on_deadline(struct ev_loop *loop, ev_timer *watcher, int events)

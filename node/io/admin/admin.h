@@ -5,11 +5,15 @@
  * never blocks on one: after ADMIN_WAIT_MS it shows the previous snapshot.
  *
  * A connection carries one request and lives for five seconds at most. When all slots are taken the
- * oldest connection is closed, so one client cannot lock others out. */
+ * oldest connection is closed, so one client cannot lock others out.
+ *
+ * With TLS, the first byte of a connection tells it from plain text. The probes answer in both, and
+ * without a client certificate, because a kubelet has none. */
 #pragma once
 
 #include "node/io/admin/host.h"
 #include "node/io/net/listener.h"
+#include "node/io/tls/certificates.h"
 #include "node/node.h"
 
 #include <ev.h>
@@ -43,7 +47,9 @@ struct admin_connection {
     uint64_t number;
     bool asked, finished; /* its request is here; its answer is sent, and the peer was told */
     struct http_request request;
-    uint64_t awaited; /* snapshot that the answer waits for; 0: none */
+    bool heard, shaken;     /* its first byte has arrived; its handshake is complete */
+    struct tls_stream *tls; /* NULL: plain text */
+    uint64_t awaited;       /* snapshot that the answer waits for; 0: none */
     struct buffer input, output;
     size_t sent;
     ev_io reader, writer;
@@ -52,8 +58,9 @@ struct admin_connection {
 
 struct admin {
     struct ev_loop *loop;
-    struct admin_source *source;      /* the caller's */
-    const struct node_config *config; /* the caller's */
+    struct admin_source *source;       /* the caller's */
+    const struct node_config *config;  /* the caller's */
+    struct certificates *certificates; /* the caller's, set before admin_start; NULL: no TLS */
     bool loopback;
     struct listener listener;
     uint64_t accepted;

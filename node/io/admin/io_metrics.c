@@ -13,11 +13,18 @@ enum { STAT_SIZE = 1024, SECOND_US = 1000000 };
 
 void io_metrics_take(const struct loop *loop, struct io_metrics *ret_metrics)
 {
-    *ret_metrics = (struct io_metrics){.disk = loop->disk.counters,
-                                       .clients = loop->clients.connections.traffic,
-                                       .links = loop->links.connections.traffic,
-                                       .link_count = loop->links.connections.count,
-                                       .turn_us = loop->turn_us};
+    const struct client_tls *tls = &loop->clients.tls;
+
+    *ret_metrics =
+        (struct io_metrics){.disk = loop->disk.counters,
+                            .clients = loop->clients.connections.traffic,
+                            .links = loop->links.connections.traffic,
+                            .link_count = loop->links.connections.count,
+                            .plain_clients = tls->certificates ? tls->counts[CLIENT_PLAIN]
+                                                               : loop->clients.connections.count,
+                            .tls_clients = tls->counts[CLIENT_TLS],
+                            .tls_failures = tls->failures,
+                            .turn_us = loop->turn_us};
 }
 
 void io_metrics_take_gossip(const struct control_loop *loop, struct io_metrics *metrics)
@@ -139,6 +146,13 @@ void io_metrics_text(const struct io_metrics *metrics, struct buffer *text)
     pairs_text(pairs, ARRAY_SIZE(pairs), text);
     exposition_one(text, "shoal_peer_connections", EXPOSITION_GAUGE,
                    "Connections to and from peers.", metrics->link_count);
+    exposition_one(text, "shoal_plain_connections", EXPOSITION_GAUGE,
+                   "Client connections without TLS.", metrics->plain_clients);
+    exposition_one(text, "shoal_tls_connections", EXPOSITION_GAUGE, "Client connections with TLS.",
+                   metrics->tls_clients);
+    exposition_one(text, "shoal_tls_handshake_failures_total", EXPOSITION_COUNTER,
+                   "TLS handshakes at the client port that failed or passed a limit.",
+                   metrics->tls_failures);
     disk_text(&metrics->disk, text);
     one_histogram(text, "shoal_loop_turn_duration_seconds",
                   "Work of the event loop between two waits.", &metrics->turn_us);

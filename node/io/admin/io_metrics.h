@@ -12,6 +12,7 @@ struct io_metrics {
     struct disk_counters disk;
     struct traffic clients, links;
     uint64_t link_count;
+    uint64_t plain_clients, tls_clients, tls_failures;
     struct {
         uint64_t sent, sent_bytes, received, received_bytes, unsent, unopened;
     } gossip;

@@ -171,6 +171,8 @@ static void show_metrics(struct admin_source *source, struct buffer *text)
     io_metrics_take_gossip(&snapshots->threads->control_loop, &io);
     metrics_text(sum, text);
     io_metrics_text(&io, text);
+    if (source->admin->certificates)
+        certificates_metrics_text(source->admin->certificates, text);
     process_metrics_text(text);
 }
 

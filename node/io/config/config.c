@@ -99,6 +99,15 @@ static bool level_of(const char *text, uint64_t *ret_level)
     return false;
 }
 
+static bool tls_mode_of(const char *text, uint64_t *ret_mode)
+{
+    for (*ret_mode = TLS_OFF; *ret_mode <= TLS_AUTO; ++*ret_mode) {
+        if (strcmp(tls_mode_name(*ret_mode), text) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* Whether the text is a valid value. For a number, *ret_number gets it. */
 static bool parse_setting(const struct setting *setting, const char *text, uint64_t *ret_number)
 {
@@ -115,6 +124,8 @@ static bool parse_setting(const struct setting *setting, const char *text, uint6
         return is_host_port(text);
     case SETTING_LEVEL:
         return level_of(text, ret_number);
+    case SETTING_TLS:
+        return tls_mode_of(text, ret_number);
     case SETTING_BOOLEAN:
         valid = value_boolean(text, &boolean);
         *ret_number = boolean;
@@ -157,6 +168,9 @@ static void describe(const struct setting *setting, char *text, size_t size)
         return;
     case SETTING_LEVEL:
         (void)snprintf(text, size, "error, warning, info or debug");
+        return;
+    case SETTING_TLS:
+        (void)snprintf(text, size, "required, optional, off or auto");
         return;
     case SETTING_BOOLEAN:
         (void)snprintf(text, size, "true or false");
@@ -298,6 +312,23 @@ static void check_key(const struct node_config *config, char *ret_error)
     }
 }
 
+static void check_tls(struct config *config, char *ret_error)
+{
+    const struct node_config *node = &config->node;
+
+    if (node->tls == TLS_OPTIONAL && *node->tls_client_ca_file) {
+        config_warn(config, "tls_client_ca_file",
+                    "with tls = optional, plain connections need no certificate");
+    }
+    if (node->tls == TLS_OFF || *node->tls_certificate_file)
+        return;
+    if (node->tls != TLS_AUTO)
+        config_invalid(ret_error, "tls = %s needs tls_certificate_file", tls_mode_name(node->tls));
+    else if (*node->tls_key_file || *node->tls_client_ca_file)
+        config_invalid(ret_error, "%s needs tls_certificate_file",
+                       *node->tls_key_file ? "tls_key_file" : "tls_client_ca_file");
+}
+
 bool config_is_default(const struct config *config, const char *key)
 {
     const struct setting *setting = setting_find(key);
@@ -403,6 +434,7 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
     }
     check_ports(&config->node, ret_error);
     check_key(&config->node, ret_error);
+    check_tls(config, ret_error);
     warn_ignored(config);
     return ret_error[0] ? CONFIG_E_INVALID : 0;
 }

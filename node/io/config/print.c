@@ -37,6 +37,8 @@ static void number_text(enum setting_kind kind, uint64_t number, char text[stati
         (void)snprintf(text, VALUE_TEXT_SIZE, "%s", number ? "true" : "false");
     else if (kind == SETTING_LEVEL)
         (void)snprintf(text, VALUE_TEXT_SIZE, "%s", config_level_names[number]);
+    else if (kind == SETTING_TLS)
+        (void)snprintf(text, VALUE_TEXT_SIZE, "%s", tls_mode_name(number));
     else
         (void)snprintf(text, VALUE_TEXT_SIZE, "%" PRIu64, number);
 }

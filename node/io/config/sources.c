@@ -171,11 +171,16 @@ int config_read_text(struct config *config, const char *path, const char *text,
  * SHOAL_PORT_7401_TCP_ADDR, SHOAL_CLIENT_SERVICE_PORT, ... */
 static bool is_others(const char *key)
 {
+    static const char *const names[] = {"CONFIG",           "NODES",    "TOKEN_FILE", "CA_FILE",
+                                        "CERTIFICATE_FILE", "KEY_FILE", "SERVER_NAME"};
     const char *port = strstr(key, "_PORT");
 
-    return strcmp(key, "CONFIG") == 0 || strcmp(key, "NODES") == 0 ||
-           strcmp(key, "TOKEN_FILE") == 0 || strncmp(key, "SERVICE_", 8) == 0 ||
-           strstr(key, "_SERVICE_") || strcmp(key, "PORT") == 0 || strncmp(key, "PORT_", 5) == 0 ||
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
+        if (strcmp(key, names[i]) == 0)
+            return true;
+    }
+    return strncmp(key, "SERVICE_", 8) == 0 || strstr(key, "_SERVICE_") ||
+           strcmp(key, "PORT") == 0 || strncmp(key, "PORT_", 5) == 0 ||
            (port && (port[5] == '\0' || port[5] == '_'));
 }
 

@@ -243,6 +243,7 @@ int control_loop_init(struct control_loop *loop, const struct control_loop_optio
                                   .data = options->data,
                                   .sealing = options->sealing,
                                   .auth_path = options->auth_path,
+                                  .certificates = options->certificates,
                                   .post = options->post,
                                   .stop_timeout_ms = options->stop_timeout_ms,
                                   .seeds = options->seeds};
@@ -275,6 +276,8 @@ int control_loop_run(struct control_loop *loop, struct control *control)
         exit_loop(loop, EXIT_FAILURE);
     }
     datagram_start(&loop->datagram);
+    if (loop->certificates)
+        certificates_start(loop->certificates, loop->ev);
     ev_prepare_start(loop->ev, &loop->prepare);
     ev_signal_start(loop->ev, &loop->terminate);
     ev_signal_start(loop->ev, &loop->interrupt);
@@ -297,6 +300,8 @@ bool control_loop_fini(struct control_loop *loop)
     ev_timer_stop(loop->ev, &loop->wake);
     ev_timer_stop(loop->ev, &loop->stop);
     ev_signal_stop(loop->ev, &loop->hangup);
+    if (loop->certificates)
+        certificates_stop(loop->certificates, loop->ev);
     stopped = resolver_fini(&loop->resolver);
     datagram_fini(&loop->datagram);
     mailbox_fini(&loop->mailbox);

@@ -4,7 +4,7 @@
  * gossip's datagrams, the seeds' names, the `cluster` file, signals. It handles no data.
  *
  * SIGTERM and SIGINT stop the node. A second one ends it at once, even if a thread hangs. SIGHUP
- * reads the keys and the tokens again. */
+ * reads the keys, the tokens and the certificate again. */
 #pragma once
 
 #include "node/control/control.h"
@@ -13,15 +13,17 @@
 #include "node/io/loop/mailbox.h"
 #include "node/io/net/datagram.h"
 #include "node/io/net/resolver.h"
+#include "node/io/tls/certificates.h"
 
 struct control_loop_options {
     struct address node_address; /* to listen on, UDP */
     uint32_t stop_timeout_ms;
-    const struct config_list *seeds; /* the caller's */
-    struct data_dir *data;           /* the caller's */
-    struct sealing *sealing;         /* the caller's */
-    const char *auth_path;           /* of client_auth_file, the caller's; NULL: none */
-    const struct post *post;         /* the caller's */
+    const struct config_list *seeds;   /* the caller's */
+    struct data_dir *data;             /* the caller's */
+    struct sealing *sealing;           /* the caller's */
+    const char *auth_path;             /* of client_auth_file, the caller's; NULL: none */
+    struct certificates *certificates; /* the caller's; NULL: TLS is off */
+    const struct post *post;           /* the caller's */
 };
 
 /* Fields are private, but for `mailbox`. */
@@ -32,6 +34,7 @@ struct control_loop {
     struct data_dir *data;
     struct sealing *sealing;
     const char *auth_path;
+    struct certificates *certificates;
     const struct post *post;
     struct mailbox mailbox;
     uint32_t stop_timeout_ms;

@@ -388,6 +388,7 @@ static void limit_buffers(struct loop *loop)
     const struct buffer_limits *limits = node_buffer_limits(loop->node);
 
     client_port_limit(&loop->clients, limits->unsent, limits->partial);
+    client_tls_limit(&loop->clients.tls, limits);
     loop->disk.helper_bytes_max = limits->reads;
     deferred_shrink(&loop->deferred, limits->spare);
     if (loop->machine == MACHINE_LOOP)
@@ -403,7 +404,7 @@ static void on_sweep(struct ev_loop *ev, ev_timer *watcher, int events)
     (void)events;
     close_stalled_clients(loop);
     limit_buffers(loop);
-    connections_sweep(&loop->clients.connections, now_ms);
+    client_port_sweep(&loop->clients, now_ms);
     connections_sweep(&loop->links.connections, now_ms);
 }
 

@@ -8,6 +8,7 @@ enum {
     READ_SIZE = 256 << 10,   /* per turn: the readable connections of a set share it, ... */
     READ_SIZE_MIN = 4 << 10, /* ... but each gets this, and the rest of a message it has begun; */
     READ_CURBED = 1 << 10,   /* where the owner wants less, only this */
+    READ_OPENING = 2 << 10,  /* the first message of a TLS client fits */
     ARRIVED_SIZE = TRANSFERS_MAX * READ_SIZE_MIN,
 };
 
@@ -20,6 +21,8 @@ static size_t read_size(const struct connection *connection)
     size_t kept = connection->input.kept.size, need = connection->input.need;
     size_t share = (size_t)READ_SIZE / MAX(set->readers, set->readers_before);
 
+    if (connection->opening)
+        return READ_OPENING;
     if (connection->granted > 0 || connections_keep_much(set, 0))
         share = 0;
     share = set->curbed ? READ_CURBED : MAX(share, (size_t)READ_SIZE_MIN);

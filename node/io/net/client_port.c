@@ -21,12 +21,13 @@ enum {
 
 /* Fields are private. */
 struct client_connection {
-    struct connection connection;
+    struct tls_client base;
     TAILQ_ENTRY(client_connection) in_strangers; /* while connection.stranger is set */
     bool surplus;                                /* accepted when there were too many already */
     /* The next `stale_bytes` of its input lay unread through a stall of `stall_ms`. The kernel
      * knows the age of the last message only. */
     size_t stale_bytes;
+    size_t stale_records; /* with TLS: the bytes of that stall that are still in the socket */
     uint64_t stall_ms, last_age_ms;
 };
 
@@ -35,34 +36,35 @@ static struct client_port *clients_of(struct connection *connection)
     return connection->set->owner;
 }
 
+static struct client_connection *client_of(struct connection *connection)
+{
+    return CONTAINER_OF(connection, struct client_connection, base.connection);
+}
+
 static void stranger_remove(struct connection *connection)
 {
-    struct client_connection *client =
-        CONTAINER_OF(connection, struct client_connection, connection);
+    struct client_connection *client = client_of(connection);
 
     if (connection->stranger)
         TAILQ_REMOVE(&clients_of(connection)->strangers, client, in_strangers);
     connection->stranger = false;
 }
 
-static void refuse_surplus(struct connection *connection, struct bytes message)
+/* Answers the request with an error, and closes the connection. */
+static void refuse(struct connection *connection, struct bytes message, enum rpc_error error,
+                   const char *code, const char *words)
 {
     const struct rpc_details details = RPC_RETRY_AFTER(SURPLUS_RETRY_MS, false);
     CLEANUP(buffer_fini) struct buffer answer = {0};
     CLEANUP(buffer_fini) struct buffer scratch = {0};
-    char words[RPC_MESSAGE_SIZE_MAX], address[ADDRESS_TEXT_SIZE];
     struct rpc_request request;
     struct rpc_refusal refusal;
 
-    (void)snprintf(words, sizeof(words),
-                   "this node has its connections_max of %u connections; use another node, or one "
-                   "connection for many requests",
-                   clients_of(connection)->connections_max);
-    address_text(&connection->address, address);
-    log_write(LOG_WARNING, "client-refused code=connections_max client=%s reason=\"%s\"", address,
-              words);
+    log_write(LOG_WARNING, "client-refused code=%s client=%s reason=\"%s\"", code,
+              connection_name(connection).text, words);
     if (rpc_request_decode(message, &request, &refusal) != RPC_E_GARBAGE) {
-        rpc_error_encode(&answer, request.id, RPC_OVERLOADED, words, &details);
+        rpc_error_encode(&answer, request.id, error, words,
+                         error == RPC_OVERLOADED ? &details : &RPC_NOT_APPLIED);
         connection_send(connection, request.options.string_errors
                                         ? rpc_with_string_error(buffer_bytes(&answer), &scratch)
                                         : buffer_bytes(&answer));
@@ -70,12 +72,23 @@ static void refuse_surplus(struct connection *connection, struct bytes message)
     connection_close(connection);
 }
 
+static void refuse_surplus(struct connection *connection, struct bytes message)
+{
+    char words[RPC_MESSAGE_SIZE_MAX];
+
+    (void)snprintf(words, sizeof(words),
+                   "this node has its connections_max of %u connections; use another node, or one "
+                   "connection for many requests",
+                   clients_of(connection)->connections_max);
+    refuse(connection, message, RPC_OVERLOADED, "connections_max", words);
+}
+
 /* How long the client's next message may have lain unread in a stall. */
 static uint64_t take_waited_ms(struct client_connection *client, size_t message_size)
 {
     if (client->stale_bytes == 0)
         return 0;
-    if (message_size == client->stale_bytes)
+    if (message_size == client->stale_bytes && client->stale_records == 0)
         client->stall_ms = MIN(client->stall_ms, client->last_age_ms);
     client->stale_bytes -= MIN(client->stale_bytes, message_size);
     return client->stall_ms;
@@ -83,13 +96,23 @@ static uint64_t take_waited_ms(struct client_connection *client, size_t message_
 
 static void on_message(struct connection *connection, struct bytes message)
 {
-    struct client_connection *client =
-        CONTAINER_OF(connection, struct client_connection, connection);
+    struct client_connection *client = client_of(connection);
     const struct client_port *clients = clients_of(connection);
 
     client->surplus = client->surplus && clients->connections.count > clients->connections_max;
     if (client->surplus) {
         refuse_surplus(connection, message);
+        return;
+    }
+    if (client->base.kind == CLIENT_UNWANTED) {
+        refuse(connection, message, RPC_REFUSED, "tls_required",
+               "this node requires TLS and got plain text: use shoals://HOST:PORT or --tls");
+        return;
+    }
+    if (client->base.kind == CLIENT_SURPLUS) {
+        refuse(connection, message, RPC_OVERLOADED, "tls_memory",
+               "TLS connections have used their share of this node's memory_max; use another node, "
+               "or fewer connections");
         return;
     }
     feed_event(clients->feed, (struct event){.kind = EVENT_CLIENT_BYTES,
@@ -105,6 +128,9 @@ static void on_refused(struct connection *connection, const char *why)
                                                             .from = connection->id,
                                                             .address = connection->address,
                                                             .bytes = bytes_of_string(why)});
+    /* Text tells a TLS client more than the end of the connection does. */
+    if (why == measure_found_tls && !clients_of(connection)->tls.certificates)
+        connection_send(connection, bytes_of_string(why));
     connection_close(connection);
 }
 
@@ -118,18 +144,45 @@ static void on_finished(struct connection *connection)
 static void on_ended(struct connection *connection, int error)
 {
     stranger_remove(connection);
+    if (clients_of(connection)->tls.certificates)
+        client_tls_ended(&clients_of(connection)->tls, &client_of(connection)->base);
     feed_event(clients_of(connection)->feed, (struct event){.kind = EVENT_CLIENT_CLOSED,
                                                             .from = connection->id,
                                                             .address = connection->address,
                                                             .error = error});
 }
 
+/* Records are larger than their content, so those that lay unread in a stall are opened apart. */
+static void on_tls_bytes(struct connection *connection, struct bytes arrived)
+{
+    struct client_connection *client = client_of(connection);
+    struct client_tls *tls = &clients_of(connection)->tls;
+    const size_t stale = MIN(client->stale_records, arrived.size);
+
+    if (!client->base.stream) {
+        if (client->base.kind != CLIENT_SILENT || tls_begins(arrived))
+            client->stale_bytes = 0; /* they were no requests */
+        client_tls_greet(tls, &client->base, arrived);
+        return;
+    }
+    client->stale_records -= stale;
+    if (stale > 0)
+        client_tls_open(tls, &client->base, bytes_of(arrived.data, stale), &client->stale_bytes);
+    if (stale < arrived.size)
+        client_tls_open(tls, &client->base, bytes_of(arrived.data + stale, arrived.size - stale),
+                        NULL);
+}
+
+/* Plain connections are not `sealed`, and so skip the functions for TLS. */
 static const struct connection_type client_type = {
     .name = "client",
     .size = sizeof(struct client_connection),
     .measure = measure_request,
     .output_pause = OUTPUT_PAUSE,
     .output_max = OUTPUT_MAX,
+    .on_bytes = on_tls_bytes,
+    .seal = client_tls_seal,
+    .seal_end = client_tls_seal_end,
     .on_message = on_message,
     .on_refused = on_refused,
     .on_finished = on_finished,
@@ -144,7 +197,7 @@ static void evict_oldest_stranger(struct client_port *clients)
 
     if (TAILQ_EMPTY(&clients->strangers))
         return;
-    connection = &TAILQ_FIRST(&clients->strangers)->connection;
+    connection = &TAILQ_FIRST(&clients->strangers)->base.connection;
     log_write(LOG_WARNING,
               "client-refused code=crowded client=%s reason=\"connections_max (%u) is reached, "
               "and it had shown no token\"",
@@ -164,9 +217,11 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     struct client_port *clients = CONTAINER_OF(listener, struct client_port, listener);
     struct connection *connection =
         connection_new(&clients->connections, fd, address, CONNECTION_OPEN);
-    struct client_connection *client =
-        CONTAINER_OF(connection, struct client_connection, connection);
+    struct client_connection *client = client_of(connection);
 
+    connection->sealed = clients->tls.certificates != NULL;
+    if (connection->sealed)
+        client_tls_accepted(&clients->tls, &client->base);
     if (clients->connections.count > clients->connections_max)
         evict_oldest_stranger(clients);
     client->surplus = clients->connections.count > clients->connections_max;
@@ -197,7 +252,9 @@ int client_port_init(struct client_port *clients, const struct address *address,
     clients->listener.on_accept = on_accept;
     connections_init(&clients->connections, &client_type, batch, clients);
     client_port_limit(clients, options->unsent_bytes_max, options->unsent_bytes_max);
-    return 0;
+    if (!options->certificates)
+        return 0;
+    return client_tls_init(&clients->tls, options->certificates, &clients->connections, feed);
 }
 
 void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint64_t partial_bytes)
@@ -210,9 +267,18 @@ void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint6
     set->spare_max = set->kept_max / 4;
 }
 
+void client_port_sweep(struct client_port *clients, uint64_t now_ms)
+{
+    if (clients->tls.certificates)
+        client_tls_sweep(&clients->tls, now_ms);
+    connections_sweep(&clients->connections, now_ms);
+}
+
 void client_port_start(struct client_port *clients)
 {
     listener_start(&clients->listener);
+    if (clients->tls.certificates)
+        client_tls_sweep(&clients->tls, 0); /* the core learns of the certificate */
 }
 
 void client_port_stop(struct client_port *clients)
@@ -223,12 +289,14 @@ void client_port_stop(struct client_port *clients)
 /* The machine was suspended for `suspended_ms` of the stall, which TCP's ages do not count. */
 static void note_stall(struct connection *connection, uint64_t stall_ms, uint64_t suspended_ms)
 {
-    struct client_connection *client =
-        CONTAINER_OF(connection, struct client_connection, connection);
+    struct client_connection *client = client_of(connection);
+    const size_t unread = net_unread(connection->fd);
+    const bool stale = client->stale_bytes || client->stale_records;
 
-    client->stall_ms = client->stale_bytes ? MAX(client->stall_ms, stall_ms) : stall_ms;
-    client->stale_bytes = connection->input.kept.size + net_unread(connection->fd);
-    if (client->stale_bytes)
+    client->stall_ms = stale ? MAX(client->stall_ms, stall_ms) : stall_ms;
+    client->stale_records = client->base.stream ? unread : 0;
+    client->stale_bytes = connection->input.kept.size + unread - client->stale_records;
+    if (client->stale_bytes || client->stale_records)
         client->last_age_ms = MIN(net_silent_ms(connection->fd), client->stall_ms) + suspended_ms;
 }
 
@@ -312,4 +380,6 @@ void client_port_fini(struct client_port *clients)
 {
     listener_stop(&clients->listener);
     connections_fini(&clients->connections);
+    if (clients->tls.certificates)
+        client_tls_fini(&clients->tls);
 }

@@ -10,12 +10,14 @@
  * - Incomplete requests may take as much; grants.c and partial_messages.c enforce that.
  * - A connection beyond `connections_max` gets `overloaded` and is closed. If tokens are required,
  *   the oldest connection without one is closed instead.
- * - A half-closed client that reads nothing for 30 s is closed. */
+ * - A half-closed client that reads nothing for 30 s is closed.
+ * - TLS has limits of its own: node/io/tls/client_tls.h. */
 #pragma once
 
 #include "node/io/loop/feed.h"
 #include "node/io/net/connection.h"
 #include "node/io/net/listener.h"
+#include "node/io/tls/client_tls.h"
 
 #include <sys/queue.h>
 
@@ -25,12 +27,14 @@ struct clients_options {
     unsigned connections_max;
     unsigned surplus_max;      /* so many more are accepted to be refused; others wait */
     uint64_t unsent_bytes_max; /* for all clients: unread answers, and incomplete requests */
+    struct certificates *certificates; /* the caller's; NULL: TLS is off */
 };
 
 struct client_port {
     struct connections connections;
     TAILQ_HEAD(, client_connection) strangers; /* not yet authorised, oldest first */
     struct listener listener;
+    struct client_tls tls;
     struct feed *feed;
     unsigned connections_max, surplus_max;
     uint64_t awake_ms;     /* of the last client_port_awake */
@@ -45,6 +49,8 @@ MUST_CHECK int client_port_init(struct client_port *clients, const struct addres
                                 struct feed *feed);
 /* Bounds unread answers and incomplete requests, but not above `unsent_bytes_max`. */
 void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint64_t partial_bytes);
+/* Twice a second: ends connections that are overdue. */
+void client_port_sweep(struct client_port *clients, uint64_t now_ms);
 void client_port_start(struct client_port *clients);
 void client_port_stop(struct client_port *clients); /* accepts no more */
 /* The loop calls this before and after it reads from sockets. After a long gap between two calls

@@ -80,9 +80,10 @@ static void slot_give(struct connections *set, uint64_t id)
 /* Watches the socket only while its input could be used. */
 static void arm(struct connection *connection)
 {
-    bool reads = connection->state == CONNECTION_LINGERING ||
-                 (connection->state == CONNECTION_OPEN && !connection->paused &&
-                  !connection->choked && !connection->late && !connection->finished);
+    bool reads =
+        connection->state == CONNECTION_LINGERING ||
+        (connection->state == CONNECTION_OPEN && !connection->paused && !connection->choked &&
+         !connection->late && !connection->finished && !connection->held);
 
     if (reads)
         ev_io_start(connection->set->loop, &connection->reader);
@@ -242,7 +243,7 @@ void connection_after_receive(struct connection *connection, const void *data, s
         on_half_close(connection);
     else if (got <= 0)
         connection_end(connection, (int)-got);
-    else if (connection->state == CONNECTION_OPEN && set->type->on_bytes)
+    else if (connection->state == CONNECTION_OPEN && connection->sealed)
         set->type->on_bytes(connection, bytes_of(data, (size_t)got));
     else
         connection_receive(connection, bytes_of(data, (size_t)got));
@@ -281,14 +282,20 @@ void connection_after_send(struct connection *connection)
     connection->taking |= sent > 0;
     if (sent > 0 && connection->state == CONNECTION_FLUSHING)
         connection->closing_since_ms = now_ms();
+    if (connection->state == CONNECTION_FLUSHING && connection_queued(connection) == 0 &&
+        set->type->seal_end)
+        set->type->seal_end(connection, output_open(&connection->output));
     if (connection_queued(connection) == 0) {
         ev_io_stop(set->loop, &connection->writer);
         connections_shrink(set, &connection->output.queue);
+        connections_shrink(set, &connection->content.queue);
         if (connection->state == CONNECTION_FLUSHING)
             linger(connection);
     } else {
         if (connections_over_spare(set, &connection->output.queue))
             output_tighten(&connection->output);
+        if (connections_over_spare(set, &connection->content.queue))
+            output_tighten(&connection->content);
         ev_io_start(set->loop, &connection->writer);
     }
     if (connection->choked && unsent(connection) <= set->type->output_pause / 2) {
@@ -349,6 +356,7 @@ struct connection *connection_new(struct connections *set, int fd, const struct 
                                       .fd = fd,
                                       .state = state,
                                       .address = *address,
+                                      .sealed = set->type->seal != NULL,
                                       .input.measure = set->type->measure};
     connection->id = slot_take(set, connection);
     set->count++;
@@ -401,9 +409,7 @@ static void note_sent(struct connection *connection)
 
 static struct buffer *open_content(struct connection *connection)
 {
-    bool seals = connection->set->type->seal;
-
-    return output_open(seals ? &connection->content : &connection->output);
+    return output_open(connection->sealed ? &connection->content : &connection->output);
 }
 
 void connection_promise(struct connection *connection, size_t size)
@@ -457,6 +463,12 @@ void connection_resume(struct connection *connection)
 {
     connection->paused = false;
     note_resumed(connection);
+}
+
+void connection_hold(struct connection *connection, bool held)
+{
+    connection->held = held;
+    arm(connection);
 }
 
 void connection_close(struct connection *connection)

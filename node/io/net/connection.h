@@ -30,6 +30,9 @@ struct connection {
     int fd;
     enum connection_state state;
     bool paused;               /* the core has paused reading */
+    bool held;                 /* the owner has, for work on another thread */
+    bool opening;              /* set by the owner: in a handshake, so little is read at a time */
+    bool sealed;               /* by the type's functions; the owner may clear it at first */
     bool choked;               /* reading stops until the peer takes its answers */
     bool reads_on;             /* never choked, because it waits for the peer's answers */
     bool finished;             /* the peer sends no more, and may still read */
@@ -67,6 +70,8 @@ struct connection_type {
      * connection_receive what it holds; `seal` appends to `wire` what is to leave for `content`. */
     void (*on_bytes)(struct connection *connection, struct bytes arrived);
     void (*seal)(struct connection *connection, struct bytes content, struct buffer *wire);
+    /* Appends what tells the peer that nothing follows, once only. May be NULL. */
+    void (*seal_end)(struct connection *connection, struct buffer *wire);
     void (*on_message)(struct connection *connection, struct bytes message);
     void (*on_refused)(struct connection *connection, const char *why);
     /* The peer has half-closed. The owner closes the connection when all is answered. NULL: the end
@@ -144,8 +149,9 @@ void connection_receive(struct connection *connection, struct bytes content);
 struct buffer *connection_wire(struct connection *connection);
 void connection_pause(struct connection *connection);
 void connection_resume(struct connection *connection);
-void connection_close(struct connection *connection);          /* after what is queued */
-void connection_end(struct connection *connection, int error); /* at once; calls on_ended */
+void connection_hold(struct connection *connection, bool held); /* reads nothing meanwhile */
+void connection_close(struct connection *connection);           /* after what is queued */
+void connection_end(struct connection *connection, int error);  /* at once; calls on_ended */
 
 /* The other end's address, for the log. */
 struct connection_name {

@@ -97,6 +97,7 @@ static void sweep_buffers(struct connection *connection)
     connection->taking = false;
     set->stalled += connection->stalled ? connection->counted : 0;
     connections_shrink(set, &connection->output.queue);
+    connections_shrink(set, &connection->content.queue);
     connections_shrink(set, &connection->input.kept);
     connection_count_kept(connection);
 }

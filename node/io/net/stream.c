@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/net/stream.h"
 
+#include "proto/io/tls.h"
 #include "proto/msgpack/write.h"
 #include "proto/wire/message.h"
+
+const char measure_found_tls[] = "this is a TLS handshake, but TLS is off on this node";
 
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
 {
@@ -11,6 +14,10 @@ int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
                                          "nested too deeply: a request may have 8 levels"};
     const int r = message_size(bytes, &scan_request, ret_size, ret_why);
 
+    if (tls_begins(bytes) && ret_why) {
+        *ret_why = measure_found_tls;
+        return SCAN_E_REFUSED;
+    }
     for (unsigned i = 0; r == SCAN_E_REFUSED && ret_why && i < ARRAY_SIZE(limits); i++) {
         if (strncmp(limits[i], *ret_why, strlen(*ret_why)) == 0)
             *ret_why = limits[i];

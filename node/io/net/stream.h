@@ -14,6 +14,9 @@ enum stream_limits {
 /* Where the first message in `bytes` ends, in the terms of message_size (proto/msgpack/write.h). */
 typedef int measure_function(struct bytes bytes, size_t *ret_size, const char **ret_why);
 
+/* The reason that measure_request gives for a TLS handshake. */
+extern const char measure_found_tls[];
+
 int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why); /* clients */
 int measure_frame(struct bytes bytes, size_t *ret_size, const char **ret_why);   /* links */
 

@@ -67,6 +67,18 @@ static int reload_tokens(struct control_loop *loop, char *ret_error)
     return 0;
 }
 
+/* Adds its sentence to the one in `error`. */
+static void reload_certificate(struct control_loop *loop, char *error)
+{
+    const size_t before = MIN(strlen(error), (size_t)NODE_ERROR_SIZE / 2);
+    char why[NODE_ERROR_SIZE];
+
+    if (loop->certificates && certificates_reload(loop->certificates, why) != 0) {
+        (void)snprintf(error + before, NODE_ERROR_SIZE - before,
+                       "%sthe old certificate stays in use: %.470s", before ? "; " : "", why);
+    }
+}
+
 void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SIZE])
 {
     char keys[NODE_ERROR_SIZE] = "", tokens[NODE_ERROR_SIZE] = "";
@@ -80,4 +92,5 @@ void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SI
     } else {
         (void)snprintf(ret_error, NODE_ERROR_SIZE, "the old tokens stay valid: %.480s", tokens);
     }
+    reload_certificate(loop, ret_error);
 }

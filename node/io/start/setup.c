@@ -82,6 +82,14 @@ static int read_tokens(struct setup *setup, char *ret_error)
     return r;
 }
 
+static int read_certificate(struct setup *setup, char *ret_error)
+{
+    if (setup->node.tls == TLS_OFF)
+        return 0;
+    setup->options.control.certificates = &setup->certificates;
+    return certificates_init(&setup->certificates, &setup->node, ret_error);
+}
+
 static void draw(struct node_config *node)
 {
     random_fill(&node->run, sizeof(node->run));
@@ -291,6 +299,7 @@ static void set_options(struct setup *setup)
     const unsigned descriptors_max = MAX(fifth / setup->node.loops, 1U);
     struct clients_options clients = {
         .connections_max = MAX(connections_max / setup->node.loops, 1U),
+        .certificates = setup->options.control.certificates,
         .surplus_max = MIN(descriptors_max, (unsigned)CLIENTS_SURPLUS_MAX),
         .unsent_bytes_max =
             MAX(config->inflight_bytes_max / 2 / setup->node.loops, (uint64_t)UNSENT_BYTES_MIN)};
@@ -356,6 +365,8 @@ int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
         setup->stores[i].data = setup->data;
     setup->node = config->node;
     setup->node.has_seeds = config->node.seeds.count > 0;
+    if (setup->node.tls == TLS_AUTO)
+        setup->node.tls = *setup->node.tls_certificate_file ? TLS_REQUIRED : TLS_OFF;
     setup_memory(setup);
     (void)snprintf(setup->node.commit, sizeof(setup->node.commit), "%s", source_commit);
     setup->node.aes = noise_has_aes();
@@ -366,6 +377,8 @@ int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
         r = read_keys(setup, ret_error);
     if (r == 0)
         r = read_tokens(setup, ret_error);
+    if (r == 0)
+        r = read_certificate(setup, ret_error);
     return r;
 }
 
@@ -451,6 +464,7 @@ static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error
                   "counts, and its members\"",
                   listen);
     }
+    setup->admin->certificates = setup->options.control.certificates;
     admin_start(setup->admin);
     snapshots_start_timeline(&setup->snapshots);
     log_write(LOG_INFO, "admin listen_admin=%s", listen);
@@ -507,6 +521,7 @@ void setup_fini(struct setup *setup)
     buffer_fini(&setup->cluster);
     buffer_fini(&setup->tokens);
     sealing_fini(&setup->sealing);
+    certificates_fini(&setup->certificates);
     explicit_bzero(&setup->identity, sizeof(setup->identity));
     *setup = (struct setup){0};
 }

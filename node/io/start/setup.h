@@ -28,6 +28,7 @@ struct setup {
     struct buffer cluster, tokens; /* files */
     struct setup_store stores[LOOPS_MAX];
     struct sealing sealing;
+    struct certificates certificates;
     struct address client_address, admin_address; /* port 0: none */
     struct node_config node;                      /* common to all loops */
     struct node_config nodes[LOOPS_MAX];
@@ -55,8 +56,8 @@ MUST_CHECK int setup_init(struct setup *setup, const struct config *config,
  * this neither opens its store nor asks whether its ports are free. */
 MUST_CHECK int setup_dry_run(const struct config *config, char ret_error[static NODE_ERROR_SIZE]);
 
-/* The steps that setup_init and setup_dry_run share: addresses, keys and tokens. Call setup_fini
- * afterwards. */
+/* The steps that setup_init and setup_dry_run share: addresses, keys, tokens and the certificate.
+ * Call setup_fini afterwards. */
 MUST_CHECK int setup_begin(struct setup *setup, const struct config *config, bool dry_run,
                            char ret_error[static NODE_ERROR_SIZE]);
 /* A step of setup_begin. Waits up to a minute for each name that does not resolve yet, and for each

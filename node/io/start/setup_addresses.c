@@ -115,7 +115,8 @@ static int resolve_client(struct setup *setup, char *ret_error)
     if (r != 0)
         return r;
     if (!address_is_loopback(&setup->client_address) && !config->client_open &&
-        !*config->client_auth_file) {
+        !*config->client_auth_file &&
+        !(config->tls == TLS_REQUIRED && *config->tls_client_ca_file)) {
         return node_refuse(
             ret_error,
             "listen_client = %s can be reached from other machines, and clients are not "

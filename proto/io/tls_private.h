@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+
+#include "proto/io/tls.h"
+
+#include <openssl/ssl.h>
+
+struct tls_context {
+    SSL_CTX *ssl;
+    BIO_METHOD *buffers; /* here, because libshoal has no global state */
+    unsigned references; /* atomic */
+};
+
+/* Connects OpenSSL to the buffers of a stream. NULL: there is no memory. */
+BIO_METHOD *tls_buffers_new(void);
+
+/* OpenSSL's words for its last error. Clears its errors. */
+const char *tls_take_reason(void);
