@@ -9,25 +9,27 @@ client_lib = static_library('shoal_client',
 client_dep = declare_dependency(link_with: client_lib, dependencies: proto_dep)
 
 client_io_lib = static_library('shoal_client_io',
-  'io/call.c', 'io/lock.c', 'io/shoal.c', 'io/socket.c',
+  'io/call.c', 'io/lock.c', 'io/secure.c', 'io/shoal.c', 'io/socket.c',
   include_directories: root, dependencies: client_dep, gnu_symbol_visibility: 'hidden')
-client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: client_dep)
+client_io_dep = declare_dependency(link_with: client_io_lib, dependencies: [client_dep, tls_dep])
 
 # For others: shoal.h says what is visible. Its soname names each version, for structs may grow.
-libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib], link_with: proto_lib,
+libshoal = shared_library('shoal', link_whole: [client_io_lib, client_lib],
+  link_with: [tls_lib, proto_lib],
   dependencies: [dep_msgpack, dep_sodium], version: meson.project_version(), soversion: '0.1',
   install: true)
 install_headers('shoal.h', 'shoal_register.h', 'shoal_types.h')
 meson.add_install_script('ldconfig.sh')
 libdir = get_option('prefix') / get_option('libdir')
 libshoal_a = custom_target('libshoal.a', output: 'libshoal.a',
-  input: [proto_lib, client_lib, client_io_lib],
+  input: [proto_lib, tls_lib, client_lib, client_io_lib],
   command: [find_program('prelink.sh'), '@OUTPUT@', '@INPUT@'],
   env: {'LINK': ' '.join(cc.cmd_array() + (get_option('b_lto') ? ['-flto'] : []))},
   install: true, install_dir: libdir, install_tag: 'devel')
 import('pkgconfig').generate(libshoal, name: 'shoal', filebase: 'shoal',
   description: 'Client of Shoal, a leaderless replicated key-value store',
-  libraries_private: [dep_msgpack.name() == 'msgpack' ? '-lmsgpackc' : '-lmsgpack-c', '-lsodium'])
+  libraries_private: [dep_msgpack.name() == 'msgpack' ? '-lmsgpackc' : '-lmsgpack-c', '-lsodium',
+    '-lssl', '-lcrypto', '-ldl', '-pthread'])
 foreach example : ['blocking', 'event_loop']
   executable('example_' + example, 'examples/' + example + '.c', link_with: libshoal,
     override_options: 'c_std=c99')

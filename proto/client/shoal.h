@@ -92,6 +92,12 @@
  * those whose address is a name then count as unreachable. A handle connects to whatever addresses
  * the nodes that you named tell.
  *
+ * TLS. A handle uses TLS if shoal_open_tls made it, or if any node is named "shoals://host:port".
+ * It then uses TLS for every node, and never falls back to plain text. A node's certificate must be
+ * for the host in its address: the one that you gave, or the one that a verified node told in the
+ * layout. A node that fails the check is unreachable, and the reply's message names the cause.
+ * OpenSSL, which does the work, has global state of its own.
+ *
  * LIMITS. At most SHOAL_REQUESTS_MAX requests and SHOAL_REQUEST_BYTES_MAX bytes of them wait or are
  * under way; past that shoal_submit refuses with SHOAL_E_FULL: take replies first. Answers that
  * nobody takes are bounded too: past SHOAL_REPLY_BYTES_MAX a request fails with `no_room`. A
@@ -134,6 +140,7 @@ enum {
     SHOAL_TIMEOUT_MS_MAX = 60000,
     SHOAL_REQUEST_ID_SIZE = 16,
     SHOAL_CODE_SIZE = 24,
+    SHOAL_ERROR_SIZE = 512,
     SHOAL_NODE_SIZE = 272 /* "host:port" */
 };
 
@@ -143,7 +150,8 @@ enum shoal_outcome {
     SHOAL_E_FULL,      /* too much is under way or not taken yet: call shoal_step, shoal_next */
     SHOAL_E_SIZE,      /* bucket, key, value or context are too large, or bucket or key empty */
     SHOAL_E_OPTIONS,   /* an option is out of its range; context, ttl_ms or lww not in `set` */
-    SHOAL_E_ARGUMENT   /* a pointer is NULL that may not be, or there is no such method */
+    SHOAL_E_ARGUMENT,  /* a pointer is NULL that may not be, or there is no such method */
+    SHOAL_E_TLS        /* a file for TLS cannot be used: shoal_open_tls says why */
 };
 
 enum shoal_method {
@@ -387,15 +395,27 @@ struct shoal_config {
     unsigned connections; /* to each node, dialled as they are needed; 0: one, which is plenty */
     bool no_routing;      /* talk to the named nodes only, in turn, and learn no layout */
     bool numeric_only;    /* never look up a name: see "names" */
-    /* Where nodes ask for one; copied; NULL: none. Danger: nothing between clients and nodes is
-     * encrypted, so whoever listens learns it, and what is read and written. */
+    /* Where nodes ask for one; copied; NULL: none. Danger: without TLS an eavesdropper learns it,
+     * and what is read and written. */
     const char *token;
+};
+
+/* The files are PEM, and are read when the handle is opened. NULL or "" leaves a field unset. */
+struct shoal_tls {
+    const char *ca_file;          /* the nodes' authorities; unset: those of the system */
+    const char *certificate_file; /* with its chain, for nodes that ask for a client certificate */
+    const char *key_file;         /* unset: the key is in `certificate_file` */
+    const char *server_name;      /* that every node's certificate must have; unset: see "TLS" */
 };
 
 struct shoal;
 
 /* Makes a handle; connects to nobody yet, so that a cluster that is down is no error here. */
 SHOAL_MUST_CHECK int shoal_open(const struct shoal_config *config, struct shoal **ret_shoal);
+/* The same with TLS; `tls` may be NULL for the defaults. `ret_error` is NULL, or has room for
+ * SHOAL_ERROR_SIZE bytes. After a failure it holds a sentence with the file and the cause. */
+SHOAL_MUST_CHECK int shoal_open_tls(const struct shoal_config *config, const struct shoal_tls *tls,
+                                    char *ret_error, struct shoal **ret_shoal);
 /* Drops what is under way: those writes may apply or not. `shoal` may be NULL. */
 void shoal_close(struct shoal *shoal);
 

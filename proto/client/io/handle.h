@@ -3,6 +3,7 @@
  * What the files of libshoal's driver share. */
 #pragma once
 
+#include "proto/client/io/secure.h"
 #include "proto/client/io/socket.h"
 #include "proto/client/lib/lock/locks.h"
 
@@ -14,6 +15,7 @@ struct shoal {
     int epoll_fd;
     bool numeric_only;
     struct socket_names names;
+    struct secure secure;
     unsigned count;
     struct connection *connections;
     uint8_t *input;

@@ -9,13 +9,14 @@
 #include "proto/client/io/handle.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <sys/epoll.h>
 #include <sys/random.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { EVENTS_MAX = 64, READ_SIZE = 1 << 16, READS_MAX = 8 };
+enum { EVENTS_MAX = 64, READ_SIZE = 1 << 16, READS_MAX = 8, SEAL_SIZE = 1 << 16 };
 
 /* What a new handle takes at first, with links to all that it may be told of. */
 enum { OPEN_SIZE = 1 << 20 };
@@ -26,6 +27,7 @@ struct connection {
     uint64_t link; /* the machine's name for it: places are used again, links are not */
     bool connecting;
     uint32_t watched; /* epoll events */
+    struct secure_link tls;
 };
 
 static uint64_t read_us(clockid_t clock)
@@ -55,14 +57,12 @@ static int start(struct shoal *shoal, const struct client_config *machine)
     return r;
 }
 
-int shoal_open(const struct shoal_config *config, struct shoal **ret_shoal)
+static int open_plain(const struct shoal_config *config, struct shoal **ret_shoal)
 {
     struct client_config machine;
     struct shoal *shoal;
     int r;
 
-    if (!config || !ret_shoal || (config->node_count && !config->nodes))
-        return SHOAL_E_ARGUMENT;
     if (config->connections > SHOAL_CONNECTIONS_MAX)
         return SHOAL_E_OPTIONS;
     machine = (struct client_config){.nodes = config->nodes,
@@ -92,6 +92,52 @@ int shoal_open(const struct shoal_config *config, struct shoal **ret_shoal)
     return 0;
 }
 
+/* With `tls` NULL, the names of the nodes decide about TLS. */
+static int open_handle(const struct shoal_config *config, const struct shoal_tls *tls,
+                       char ret_error[static SHOAL_ERROR_SIZE], struct shoal **ret_shoal)
+{
+    const char *nodes[SHOAL_NODES_MAX];
+    struct shoal_config bare;
+    struct shoal *shoal = NULL;
+    bool secure = tls != NULL;
+    int r;
+
+    if (!config || !ret_shoal || (config->node_count && !config->nodes))
+        return SHOAL_E_ARGUMENT;
+    if (config->node_count > SHOAL_NODES_MAX)
+        return SHOAL_E_NODES;
+    for (unsigned i = 0; i < config->node_count; i++)
+        nodes[i] = config->nodes[i] ? endpoint_without_scheme(config->nodes[i], &secure) : NULL;
+    bare = *config;
+    bare.nodes = nodes;
+    r = open_plain(&bare, &shoal);
+    if (shoal && secure)
+        r = secure_init(&shoal->secure, tls ? tls : &(struct shoal_tls){0}, ret_error);
+    if (r == 0)
+        *ret_shoal = shoal;
+    else
+        shoal_close(shoal);
+    return r;
+}
+
+int shoal_open(const struct shoal_config *config, struct shoal **ret_shoal)
+{
+    char error[SHOAL_ERROR_SIZE];
+
+    return open_handle(config, NULL, error, ret_shoal);
+}
+
+int shoal_open_tls(const struct shoal_config *config, const struct shoal_tls *tls, char *ret_error,
+                   struct shoal **ret_shoal)
+{
+    char error[SHOAL_ERROR_SIZE] = "";
+    const int r = open_handle(config, tls ? tls : &(struct shoal_tls){0}, error, ret_shoal);
+
+    if (r && ret_error)
+        (void)snprintf(ret_error, SHOAL_ERROR_SIZE, "%s", error[0] ? error : shoal_outcome_text(r));
+    return r;
+}
+
 /* Leaves the epoll set alone: after a fork it is the other process's too. */
 void shoal_close(struct shoal *shoal)
 {
@@ -100,7 +146,9 @@ void shoal_close(struct shoal *shoal)
     for (unsigned i = 0; i < shoal->count; i++) {
         if (shoal->connections[i].fd >= 0)
             (void)close(shoal->connections[i].fd);
+        secure_link_fini(&shoal->connections[i].tls);
     }
+    secure_fini(&shoal->secure);
     (void)close(shoal->epoll_fd);
     socket_names_fini(&shoal->names);
     locks_fini(&shoal->locks);
@@ -141,6 +189,7 @@ static void drop(struct shoal *shoal, struct connection *connection)
         (void)epoll_ctl(shoal->epoll_fd, EPOLL_CTL_DEL, connection->fd, NULL);
     (void)close(connection->fd);
     connection->fd = -1;
+    secure_link_fini(&connection->tls);
 }
 
 /* A failed watch leaves the connection as it was: the machine's timers end it. */
@@ -161,13 +210,20 @@ static void step(struct shoal *shoal, struct client_event event)
     client_step(&shoal->client, &event, &shoal->effects);
 }
 
+/* The reason may belong to the connection, so that is dropped last. */
+static void give_up(struct shoal *shoal, struct connection *connection, const char *reason)
+{
+    step(shoal,
+         (struct client_event){.kind = CLIENT_CLOSED, .link = connection->link, .reason = reason});
+    drop(shoal, connection);
+}
+
 static void lose(struct shoal *shoal, struct connection *connection, int error)
 {
-    const struct client_event event = {
-        .kind = CLIENT_CLOSED, .link = connection->link, .reason = socket_reason(error)};
-
-    drop(shoal, connection);
-    step(shoal, event);
+    give_up(shoal, connection,
+            connection->tls.shaking
+                ? "broke off the TLS handshake: is TLS on there, and is it not overloaded?"
+                : socket_reason(error));
 }
 
 static void open_connection(struct shoal *shoal, const struct client_effect *effect)
@@ -195,6 +251,33 @@ static void open_connection(struct shoal *shoal, const struct client_effect *eff
     watch(shoal, connection, EPOLLOUT);
 }
 
+/* Seals a little at a time, so that the machine sees the progress of a large request. */
+static void send_records(struct shoal *shoal, struct connection *connection)
+{
+    struct secure_link *tls = &connection->tls;
+
+    for (;;) {
+        struct bytes output = client_output(&shoal->client, connection->link);
+        ssize_t sent;
+
+        output.size = MIN(output.size, (size_t)SEAL_SIZE);
+        if (tls->wire.size == 0 && output.size > 0 && !tls->shaking) {
+            if (tls_seal(tls->stream, output, &tls->wire) != 0) {
+                give_up(shoal, connection, tls_failure(tls->stream));
+                return;
+            }
+            client_sent(&shoal->client, connection->link, output.size, shoal_now_us());
+        }
+        if (tls->wire.size == 0)
+            break;
+        sent = send(connection->fd, tls->wire.data, tls->wire.size, MSG_NOSIGNAL);
+        if (sent < 0)
+            break; /* after an error the next read finds it, or the node's alert before it */
+        buffer_consume(&tls->wire, (size_t)sent);
+    }
+    watch(shoal, connection, tls->wire.size ? EPOLLIN | EPOLLOUT : EPOLLIN);
+}
+
 static void send_output(struct shoal *shoal, struct connection *connection)
 {
     struct bytes output = client_output(&shoal->client, connection->link);
@@ -202,6 +285,10 @@ static void send_output(struct shoal *shoal, struct connection *connection)
 
     if (connection->connecting)
         return;
+    if (connection->tls.stream) {
+        send_records(shoal, connection);
+        return;
+    }
     while (output.size) {
         sent = send(connection->fd, output.data, output.size, MSG_NOSIGNAL);
         if (sent < 0 && (errno == EAGAIN || errno == EINTR)) {
@@ -302,6 +389,41 @@ int shoal_change_submit(struct shoal *shoal, const struct shoal_change_request *
     return r;
 }
 
+/* The machine learns of the connection only when the node's certificate is verified. */
+static void take_records(struct shoal *shoal, struct connection *connection, struct bytes arrived)
+{
+    const bool was_shaking = connection->tls.shaking;
+    const char *failure = secure_receive(&shoal->secure, &connection->tls, arrived);
+    struct client_event event = {.kind = CLIENT_CONNECTED, .link = connection->link};
+
+    if (was_shaking && !connection->tls.shaking)
+        step(shoal, event);
+    event.kind = CLIENT_BYTES;
+    event.bytes = buffer_bytes(&shoal->secure.content);
+    if (!connection->tls.shaking)
+        step(shoal, event); /* even without content: a part of a record is no silence */
+    if (failure) {
+        /* The alert tells the node's log why. */
+        (void)send(connection->fd, connection->tls.wire.data, connection->tls.wire.size,
+                   MSG_NOSIGNAL);
+        give_up(shoal, connection, failure);
+    } else if (connection->tls.wire.size > 0) {
+        send_records(shoal, connection);
+    }
+}
+
+static void begin_handshake(struct shoal *shoal, struct connection *connection)
+{
+    const char *address = client_address(&shoal->client, connection->link);
+    const char *failure =
+        address ? secure_begin(&shoal->secure, &connection->tls, address) : "was given up";
+
+    if (failure)
+        give_up(shoal, connection, failure);
+    else
+        send_records(shoal, connection);
+}
+
 static void receive(struct shoal *shoal, uint64_t link)
 {
     for (unsigned i = 0; i < READS_MAX; i++) {
@@ -317,9 +439,13 @@ static void receive(struct shoal *shoal, uint64_t link)
             lose(shoal, connection, size < 0 ? -errno : -ECONNRESET);
             return;
         }
-        step(shoal, (struct client_event){.kind = CLIENT_BYTES,
-                                          .link = link,
-                                          .bytes = bytes_of(shoal->input, (size_t)size)});
+        if (connection->tls.stream) {
+            take_records(shoal, connection, bytes_of(shoal->input, (size_t)size));
+        } else {
+            step(shoal, (struct client_event){.kind = CLIENT_BYTES,
+                                              .link = link,
+                                              .bytes = bytes_of(shoal->input, (size_t)size)});
+        }
         carry_out_all(shoal);
         if (size < READ_SIZE)
             return;
@@ -341,7 +467,10 @@ static void happened(struct shoal *shoal, uint64_t link, uint32_t events)
         }
         connection->connecting = false;
         watch(shoal, connection, EPOLLIN);
-        step(shoal, (struct client_event){.kind = CLIENT_CONNECTED, .link = link});
+        if (shoal->secure.context)
+            begin_handshake(shoal, connection);
+        else
+            step(shoal, (struct client_event){.kind = CLIENT_CONNECTED, .link = link});
         return;
     }
     if (events & EPOLLOUT)

@@ -36,8 +36,7 @@ const char *socket_reason(int error)
     }
 }
 
-/* Splits "host:port" and "[v6]:port"; the text was checked by endpoint_address_valid. */
-static void split(const char *address, char host[static SHOAL_NODE_SIZE], const char **ret_port)
+void socket_split(const char *address, char host[static SHOAL_NODE_SIZE], const char **ret_port)
 {
     const char *colon = strrchr(address, ':');
     const bool brackets = address[0] == '[';
@@ -119,7 +118,7 @@ static uint64_t look_up(const struct socket_target *target, struct socket_name *
 
     *ret_name = (struct socket_name){0};
     memcpy(ret_name->address, target->address, strlen(target->address) + 1);
-    split(target->address, host, &port);
+    socket_split(target->address, host, &port);
     ret_name->error = getaddrinfo(host, port, &hints, &ret_name->found);
     if (ret_name->error)
         ret_name->found = NULL;

@@ -21,6 +21,9 @@ struct socket_names {
 
 void socket_names_fini(struct socket_names *names);
 
+/* Splits "host:port" and "[v6]:port"; the text was checked by endpoint_address_valid. */
+void socket_split(const char *address, char host[static SHOAL_NODE_SIZE], const char **ret_port);
+
 struct socket_target {
     const char *address; /* "host:port" */
     unsigned attempt;    /* takes turns among several addresses of one name */

@@ -56,6 +56,18 @@ bool endpoint_address_valid(const char *address)
     return true;
 }
 
+const char *endpoint_without_scheme(const char *node, bool *ret_tls)
+{
+    static const char secure[] = "shoals://", plain[] = "shoal://";
+
+    if (strncasecmp(node, plain, strlen(plain)) == 0)
+        return node + strlen(plain);
+    if (strncasecmp(node, secure, strlen(secure)) != 0)
+        return node;
+    *ret_tls = true;
+    return node + strlen(secure);
+}
+
 int endpoints_add(struct endpoints *endpoints, const char *address)
 {
     unsigned place = endpoints->count;

@@ -84,6 +84,9 @@ void endpoints_fini(struct endpoints *endpoints);
 /* Whether the text is "host:port" or "[v6]:port", printable, and fits. */
 bool endpoint_address_valid(const char *address);
 
+/* Takes "shoals://" or "shoal://" off a node as users name it. The first sets *ret_tls. */
+const char *endpoint_without_scheme(const char *node, bool *ret_tls);
+
 /* The index of an address, which is added if it is new; -1: the table is full. */
 int endpoints_add(struct endpoints *endpoints, const char *address);
 void endpoint_forget(struct endpoints *endpoints, unsigned index); /* its links must be gone */

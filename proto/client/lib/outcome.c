@@ -16,6 +16,7 @@ const char *shoal_outcome_text(int outcome)
                             "quorums: up to 255; a lock's ttl_ms: 100 to 86,400,000), or given but "
                             "not named in `set`",
         [SHOAL_E_ARGUMENT] = "an argument is missing, or there is no such method",
+        [SHOAL_E_TLS] = "a certificate, a key or a CA file cannot be used",
     };
 
     if (outcome < 0)

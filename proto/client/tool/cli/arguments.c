@@ -83,6 +83,7 @@ static bool add_node(struct arguments *arguments, const char *node)
 {
     if (arguments->node_count == SHOAL_NODES_MAX)
         return complain("more than %d nodes are named", SHOAL_NODES_MAX);
+    node = endpoint_without_scheme(node, &arguments->tls);
     if (!endpoint_address_valid(node)) {
         return complain("a node is named HOST:PORT or [IPv6]:PORT, not '%s'%s", node,
                         strpbrk(node, ", ;")
@@ -186,9 +187,11 @@ static const char *flag_name(const char *word)
     return word + (word[1] == '-' ? 2 : 1);
 }
 
+typedef __uint128_t flag_set; /* a bit for each row of help_flags */
+
 /* Parses the flag at argv[*at], and its value; moves *at to what it used last. */
 static bool parse_flag(struct arguments *arguments, int argc, char *const *argv, int *at,
-                       uint64_t *seen)
+                       flag_set *seen)
 {
     const char *name = flag_name(argv[*at]);
     const size_t size = strcspn(name, "=");
@@ -204,7 +207,7 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
     }
     if (!takes_value(flag) && value)
         return complain("--%s takes no value", flag->name);
-    *seen |= UINT64_C(1) << (flag - help_flags);
+    *seen |= (flag_set)1 << (flag - help_flags);
     return set_value(arguments, flag, value);
 }
 
@@ -235,12 +238,12 @@ static bool parse_word(struct arguments *arguments, const char *word)
 }
 
 /* What only makes sense once everything was read. */
-static bool check(struct arguments *arguments, uint64_t seen)
+static bool check(struct arguments *arguments, flag_set seen)
 {
     const struct command_text *command = &help_commands[arguments->command];
 
     for (unsigned i = 0; i < help_flag_count; i++) {
-        if ((seen & UINT64_C(1) << i) && !(help_flags[i].commands & 1U << arguments->command))
+        if ((seen & (flag_set)1 << i) && !(help_flags[i].commands & 1U << arguments->command))
             return complain("--%s has no meaning for %s", help_flags[i].name, command->name);
     }
     if (arguments->positional_count < command->min ||
@@ -276,6 +279,30 @@ static bool add_nodes(struct arguments *arguments, const char *text)
     return true;
 }
 
+/* A variable that asks for TLS also holds for the nodes of --node, so that no token goes out in
+ * plain text by mistake. SHOAL_TLS is the node's setting: a health check in its container follows
+ * it. */
+static void choose_tls(struct arguments *arguments, const char *nodes)
+{
+    struct shoal_tls *tls = &arguments->tls_settings;
+    const struct {
+        const char **value, *variable;
+    } settings[] = {{&tls->ca_file, "SHOAL_CA_FILE"},
+                    {&tls->certificate_file, "SHOAL_CERTIFICATE_FILE"},
+                    {&tls->key_file, "SHOAL_KEY_FILE"},
+                    {&tls->server_name, "SHOAL_SERVER_NAME"}};
+    const char *mode = getenv("SHOAL_TLS");
+
+    if ((nodes && strcasestr(nodes, "shoals://")) || (mode && strcmp(mode, "required") == 0))
+        arguments->tls = true;
+    for (unsigned i = 0; i < ARRAY_SIZE(settings); i++) {
+        if (*settings[i].value)
+            arguments->tls = true;
+        else
+            *settings[i].value = getenv(settings[i].variable);
+    }
+}
+
 static void set_defaults(struct arguments *arguments)
 {
     *arguments = (struct arguments){.connections = 1,
@@ -301,7 +328,7 @@ static bool looks_like_flag(const struct arguments *arguments, const char *word)
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)
 {
     bool flags_over = false;
-    uint64_t seen = 0;
+    flag_set seen = 0;
 
     set_defaults(arguments);
     for (int i = 1; i < argc; i++) {
@@ -328,6 +355,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
         return false;
     if (arguments->node_count == 0 && nodes && !add_nodes(arguments, nodes))
         return false;
+    choose_tls(arguments, nodes);
     return arguments->node_count > 0 || add_node(arguments, NODE_DEFAULT);
 }
 

@@ -69,6 +69,8 @@ struct arguments {
     unsigned node_count;
     char *nodes_text; /* what SHOAL_NODES held, cut up; `nodes` looks into it */
     bool json, verbose, no_route, help, version;
+    bool tls;
+    struct shoal_tls tls_settings;
 
     struct shoal_options options;
     uint64_t after_us;

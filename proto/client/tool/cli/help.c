@@ -244,6 +244,16 @@ const struct flag help_flags[] = {
      "ask the named nodes themselves, not the owners of the key"},
     {"token-file", FLAG_TEXT, C_ALL, ARGUMENT(token_file), 0, 0, 0, "FILE",
      "holds the token that nodes ask for (SHOAL_TOKEN_FILE)"},
+    {"tls", FLAG_ON, C_ALL, ARGUMENT(tls), 0, 0, 0, NULL,
+     "use TLS, as with shoals://HOST:PORT or any of the next four flags"},
+    {"ca-file", FLAG_TEXT, C_ALL, ARGUMENT(tls_settings.ca_file), 0, 0, 0, "FILE",
+     "the nodes' authorities (SHOAL_CA_FILE; those of the system)"},
+    {"certificate-file", FLAG_TEXT, C_ALL, ARGUMENT(tls_settings.certificate_file), 0, 0, 0, "FILE",
+     "a client certificate, if nodes ask for one (SHOAL_CERTIFICATE_FILE)"},
+    {"key-file", FLAG_TEXT, C_ALL, ARGUMENT(tls_settings.key_file), 0, 0, 0, "FILE",
+     "the key of that certificate (SHOAL_KEY_FILE)"},
+    {"server-name", FLAG_TEXT, C_ALL, ARGUMENT(tls_settings.server_name), 0, 0, 0, "NAME",
+     "verify this name for all nodes, not their hosts (SHOAL_SERVER_NAME)"},
     {"help", FLAG_ON, C_ALL, ARGUMENT(help), 0, 0, 0, NULL,
      "this text, or that of a command (also -h, shoal help)"},
     {"version", FLAG_ON, C_ALL, ARGUMENT(version), 0, 0, 0, NULL,
@@ -361,7 +371,7 @@ const struct flag help_flags[] = {
 };
 const unsigned help_flag_count = ARRAY_SIZE(help_flags);
 
-static_assert(ARRAY_SIZE(help_flags) <= 64, "flags that were seen are bits of one number");
+static_assert(ARRAY_SIZE(help_flags) <= 128, "flags that were seen are bits of one number");
 
 static void print_flag(const struct flag *flag)
 {
@@ -406,5 +416,5 @@ void arguments_help(enum command command)
     puts("\nQUORUM is a number, or one, quorum or all.\n"
          "Exit codes: 0 done; 1 not found; 2 error; 3 more than one value (get);\n"
          "4 conflict (register). shoal lock has its own.\n"
-         "Without --node, the tool uses SHOAL_NODES: HOST:PORT,HOST:PORT,...");
+         "Without --node, the tool uses SHOAL_NODES: [shoals://]HOST:PORT,HOST:PORT,...");
 }

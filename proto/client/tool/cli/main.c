@@ -52,6 +52,10 @@ static const char *advice(const struct shoal_reply *reply)
     };
     const char *code = reply->code;
 
+    if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "certificate"))
+        return "see --ca-file, --server-name and --certificate-file in shoal help";
+    if (strcmp(code, "unreachable") == 0 && strstr(reply->message, "TLS"))
+        return NULL;
     if (strstr(reply->message, "damaged") &&
         (strcmp(code, "incomplete") == 0 || strcmp(code, "unavailable") == 0)) {
         return "shoal status names damaged keys; put or delete each, or give all up with shoal "
@@ -131,12 +135,21 @@ FILE *tool_open_input(const char *name)
     return file;
 }
 
+/* `ret_error` gets a sentence, or may be NULL. */
+static int open_handle(const struct tool *tool, const struct shoal_config *config, char *ret_error,
+                       struct shoal **ret_shoal)
+{
+    if (tool->arguments.tls)
+        return shoal_open_tls(config, &tool->arguments.tls_settings, ret_error, ret_shoal);
+    return shoal_open(config, ret_shoal);
+}
+
 int tool_open_node(const struct tool *tool, const char *node, struct shoal **ret_shoal)
 {
     const struct shoal_config config = {
         .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
 
-    return shoal_open(&config, ret_shoal);
+    return open_handle(tool, &config, NULL, ret_shoal);
 }
 
 int tool_stay_with(struct tool *tool, const char *node)
@@ -219,11 +232,14 @@ static enum exit_code open_and_run(struct tool *tool)
                                         .connections = (unsigned)arguments->connections,
                                         .no_routing = !routes,
                                         .token = tool->token};
+    char error[SHOAL_ERROR_SIZE];
     enum exit_code code;
     int r;
 
     assert(commands[arguments->command].run);
-    r = shoal_open(&config, &tool->shoal);
+    r = open_handle(tool, &config, error, &tool->shoal);
+    if (r == SHOAL_E_TLS)
+        return tool_complain("%s", error);
     if (r)
         return tool_refused(r);
     r = shoal_write_after(tool->shoal, arguments->after_us);

@@ -27,6 +27,19 @@ static void print_damaged_keys(const json_t *status)
     }
 }
 
+static void print_tls(const json_t *tls)
+{
+    if (!tls || json_has_string(tls, "mode", "off"))
+        return;
+    printf("  TLS            %s: %lld connections, and %lld plain ones; the certificate has %lld "
+           "days left\n",
+           json_get_string(tls, "mode"), json_get_number(tls, "connections"),
+           json_get_number(tls, "plain_connections"), json_get_number(tls, "days_left"));
+    if (json_get_string(tls, "error")[0])
+        printf("  ALARM          the certificate's files cannot be used: %s\n",
+               json_get_string(tls, "error"));
+}
+
 static void print_alarms(const json_t *status, const json_t *layout)
 {
     const char *catching_up = json_get_string(status, "catching_up");
@@ -76,6 +89,7 @@ static void print_alarms(const json_t *status, const json_t *layout)
     }
     if (json_get_bool(layout, "zones_shared"))
         puts("  ALARM          too few zones: some partition has two owners in one");
+    print_tls(json_object_get(status, "tls"));
     if (json_get_bool(status, "insecure"))
         puts("  insecure       no cluster key: anyone who reaches the node ports can join");
 }

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * libshoal's side of TLS: the settings of a handle, and the state of one connection. */
+#pragma once
+
+#include "proto/client/shoal.h"
+#include "proto/io/tls.h"
+
+/* All zeroes is a handle without TLS. */
+struct secure {
+    struct tls_context *context;
+    char *server_name;     /* NULL: each node's own */
+    struct buffer content; /* of the records that arrived last */
+};
+
+/* All zeroes is a connection without TLS. */
+struct secure_link {
+    struct tls_stream *stream;
+    bool shaking;       /* the handshake is under way */
+    struct buffer wire; /* to be sent */
+};
+
+/* SHOAL_E_TLS with a sentence, or 0. */
+MUST_CHECK int secure_init(struct secure *secure, const struct shoal_tls *settings,
+                           char ret_error[static SHOAL_ERROR_SIZE]);
+void secure_fini(struct secure *secure);
+
+/* Both return NULL, or a phrase that says why the connection must end. It lives as long as the
+ * link. The first begins the handshake with the node at "host:port". The second fills
+ * `secure->content`, also if it fails afterwards. */
+const char *secure_begin(struct secure *secure, struct secure_link *link, const char *address);
+const char *secure_receive(struct secure *secure, struct secure_link *link, struct bytes arrived);
+void secure_link_fini(struct secure_link *link);
