@@ -31,6 +31,16 @@ export interface ClientOptions {
   onRequest?: (report: Report) => unknown;
   /** Is told when a node fails, and when it is back. */
   logger?: Logger;
+  /** Use TLS for all nodes. So do a node named shoals://HOST:PORT and each of the next four options. */
+  tls?: boolean;
+  /** The nodes' authorities, in PEM. Default: SHOAL_CA_FILE, or those of Node.js. */
+  caFile?: string;
+  /** For nodes that ask for a client certificate. Default: SHOAL_CERTIFICATE_FILE. */
+  certificateFile?: string;
+  /** Default: SHOAL_KEY_FILE, or the certificate's file. */
+  keyFile?: string;
+  /** Verify this name for all nodes, not their hosts. Default: SHOAL_SERVER_NAME. */
+  serverName?: string;
 }
 
 export interface ReadOptions {

@@ -9,7 +9,8 @@ import { Lock } from './lock.js';
 import { exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request } from './request.js';
-import { defaultNodes, defaultToken, parseNodes, parseUrl } from './settings.js';
+import { asksForTls, defaultNodes, defaultToken, parseNodes, parseUrl } from './settings.js';
+import { Tls } from './tls.js';
 
 export {
   BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout, TooLarge,
@@ -49,7 +50,10 @@ export class Client {
       if (!named) throw error;
       warning = /** @type {Error} */ (error).message;
     }
-    this.#cluster = new Cluster(seeds, token, checked.cluster_id, checked.logger);
+    const secure = checked.tls || asksForTls(nodes ?? undefined) ||
+      ['ca_file', 'certificate_file', 'key_file', 'server_name'].some((name) => name in checked);
+    const tls = secure ? new Tls(checked) : undefined;
+    this.#cluster = new Cluster(seeds, token, checked.cluster_id, checked.logger, tls);
     this.#timeoutMs = checked.timeout_ms ?? 5000;
     this.#onRequest = checked.on_request;
     /** @type {Api['registers']} */
@@ -60,7 +64,7 @@ export class Client {
   /** @param {string | URL} url @param {ClientOptions} [options] */
   static fromUrl(url, options) {
     const parsed = parseUrl(url);
-    return new this(parsed.nodes, { ...parsed.options, ...given(options) });
+    return new this(parsed.nodes, { ...parsed.options, ...given(options), ...parsed.tls && { tls: true } });
   }
 
   get clusterId() {

@@ -21,6 +21,7 @@ const NAME_FAILING_AGE_MAX_MS = 1500;
 const debug = debuglog('shoal');
 
 /** @import { Logger } from '../index.js' */
+/** @import { Tls } from './tls.js' */
 /** @typedef {'read' | 'write'} Use */
 /** @typedef {{has(node: Node): boolean, size: number} | undefined} Refusers */
 /** @typedef {[Buffer, Buffer] | null} Key */
@@ -32,7 +33,7 @@ export class Cluster {
   #token;
   /** @type {Map<string, Host>} */
   #hosts = new Map();
-  /** By numeric address. @type {Map<string, Node>} */
+  /** By numeric address, and with TLS by name too. @type {Map<string, Node>} */
   #nodes = new Map();
   /** @type {Layout | undefined} */
   #layout;
@@ -45,8 +46,12 @@ export class Cluster {
   #reads = Math.floor(Math.random() * 2 ** 20); // counted to spread them over the owners
   #pickedAt = 0;
 
-  /** @param {string[]} seeds @param {string} [token] @param {string} [id] @param {Logger} [logger] */
-  constructor(seeds, token, id, logger) {
+  /**
+   * @param {string[]} seeds @param {string} [token] @param {string} [id] @param {Logger} [logger]
+   * @param {Tls} [tls]
+   */
+  constructor(seeds, token, id, logger, tls) {
+    this.tls = tls;
     this.id = id;
     this.logger = logger;
     this.#seeds = new Set(seeds);
@@ -188,18 +193,20 @@ export class Cluster {
 
   /** @param {string} address @param {Host} host */
   #node(address, host) {
-    const node = this.#nodes.get(address) ??
-      new Node(address, host.numeric ? address : `${host.address} (${address})`);
-    this.#nodes.set(address, node);
+    // An address may pass from one name to another, and with it the certificate.
+    const name = this.tls?.nameFor(host.name) ?? '';
+    const node = this.#nodes.get(`${name} ${address}`) ??
+      new Node(address, host.numeric ? address : `${host.address} (${address})`, name);
+    this.#nodes.set(`${name} ${address}`, node);
     return node;
   }
 
   /** Forgets the nodes that neither the layout nor a name has; busy ones at a later call. */
   #dropStrays() {
     const known = new Set([...this.#hosts.values()].flatMap((host) => host.nodes));
-    for (const [address, node] of this.#nodes) {
+    for (const [key, node] of this.#nodes) {
       if (known.has(node) || node.dialling || node.connection?.idleSince(Infinity) === false) continue;
-      this.#nodes.delete(address);
+      this.#nodes.delete(key);
       node.close('left the cluster');
     }
   }

@@ -8,6 +8,7 @@ import { Framer } from './framer.js';
 import { splitAddress } from './layout.js';
 import { Output, decode } from './msgpack.js';
 import { Slots } from './slots.js';
+import { tlsFailure } from './tls.js';
 
 /** @import { Cluster } from './cluster.js' */
 /** @import { ShoalError } from './errors.js' */
@@ -60,9 +61,11 @@ export class Connection {
   constructor(node, cluster) {
     this.node = node;
     this.#cluster = cluster;
-    this.#socket = connect({ ...splitAddress(node.address), noDelay: true })
+    const [address, { tls }] = [splitAddress(node.address), cluster];
+    this.#socket = (tls ? tls.connect(address, node.name) : connect({ ...address, noDelay: true }))
       .on('data', (chunk) => this.#receive(chunk))
-      .on('error', (/** @type {NodeJS.ErrnoException} */ { code }) => this.close(`failed: ${code}`))
+      .on('error', (/** @type {NodeJS.ErrnoException} */ error) =>
+        this.close(tls ? tlsFailure(error, node.name) : `failed: ${error.code}`))
       .on('close', () => this.close('closed the connection'))
       .unref();
     this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();

@@ -17,8 +17,12 @@ export class Node {
   retryAt = 0;
   shunnedUntil = { read: 0, write: 0 };
 
-  /** `label` is for messages. @param {string} address @param {string} label */
-  constructor(address, label) {
+  /**
+   * `label` is for messages. With TLS, its certificate must have `name`.
+   * @param {string} address @param {string} label @param {string} name
+   */
+  constructor(address, label, name) {
+    this.name = name;
     this.address = address;
     this.label = label;
   }

@@ -11,7 +11,8 @@ const INCREMENT = ['n', 'w', 'pw', 'dw', 'sloppy', 'ttlMs', 'expiresMs', 'timeou
 const CHANGE = [...INCREMENT, 'add', 'remove', 'r', 'pr', 'context', 'requestId', 'retry'];
 const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
 export const KNOWN = {
-  client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger'],
+  client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger', 'tls', 'caFile', 'certificateFile',
+    'keyFile', 'serverName'],
   get: [...READ, 'context', 'notfoundOk', 'head'],
   put: [...WRITE, 'context', 'overwrite', 'ttlMs', 'requestId', 'retry'],
   delete: [...WRITE, 'context', 'requestId', 'retry'],

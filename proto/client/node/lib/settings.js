@@ -5,15 +5,21 @@ import { splitAddress } from './layout.js';
 
 const PORT = 7401;
 const TOKEN_FILE_BYTES_MAX = 1 << 16;
-const URL_FORM = /^shoal:\/\/(?:([^/?#]*)@)?([^/?#@]+)\/?(?:\?([^#@]*))?$/i;
+const URL_FORM = /^shoals?:\/\/(?:([^/?#]*)@)?([^/?#@]+)\/?(?:\?([^#@]*))?$/i;
+const SECURE = /^\s*shoals:\/\//i;
+
+/** Whether any of them is named shoals://. @param {string | readonly string[]} [nodes] */
+export function asksForTls(nodes = process.env.SHOAL_NODES ?? '') {
+  return (typeof nodes === 'string' ? nodes.split(',') : nodes).some((node) => SECURE.test(node));
+}
 
 /** @param {string | readonly string[]} nodes */
 export function parseNodes(nodes) {
-  if (typeof nodes === 'string' && nodes.includes('://')) {
-    throw new TypeError('nodes are written HOST:PORT; for a URL, use Client.fromUrl');
-  }
   const listed = typeof nodes === 'string' ? nodes.split(',') : nodes;
-  const addresses = listed.map((address) => address.trim()).filter(Boolean);
+  const addresses = listed.map((address) => address.replace(SECURE, '').trim()).filter(Boolean);
+  if (addresses.some((address) => /[/@?]/.test(address))) {
+    throw new TypeError('nodes are written HOST:PORT or shoals://HOST:PORT; for a URL, use Client.fromUrl');
+  }
   if (addresses.length === 0) throw new TypeError('name at least one node, as HOST:PORT');
   addresses.forEach(splitAddress);
   return addresses;
@@ -21,7 +27,7 @@ export function parseNodes(nodes) {
 
 /** @param {string} nodes */
 function withPorts(nodes) {
-  return parseNodes(nodes.split(',').map((host) => host.trim()).filter(Boolean)
+  return parseNodes(nodes.split(',').map((host) => host.trim().replace(/^shoals?:\/\//i, '')).filter(Boolean)
     .map((host) => /:[^\]]*$/.test(host) ? host : `${host}:${PORT}`));
 }
 
@@ -29,7 +35,8 @@ function withPorts(nodes) {
 export function parseUrl(url) {
   const match = URL_FORM.exec(String(url).trim());
   if (!match) {
-    throw new TypeError('a URL is written shoal://[TOKEN@]HOST[:PORT][,HOST[:PORT]...][?NAME=VALUE]');
+    throw new TypeError('a URL is written shoal://[TOKEN@]HOST[:PORT][,HOST[:PORT]...][?NAME=VALUE], ' +
+      'or shoals://... for TLS');
   }
   /** @type {import('../index.js').ClientOptions} */
   const options = match[1] ? { token: decodeURIComponent(match[1]) } : {};
@@ -44,7 +51,7 @@ export function parseUrl(url) {
       throw new TypeError(`timeout_ms in the URL must be a number, not '${value}'`);
     }
   }
-  return { nodes: withPorts(decodeURIComponent(match[2])), options };
+  return { nodes: withPorts(decodeURIComponent(match[2])), options, tls: SECURE.test(match[0]) };
 }
 
 export function defaultNodes() {

@@ -10,7 +10,7 @@ from ._errors import ShoalError
 from ._options import check_options
 from ._register_request import RegisterRequest
 from ._request import Request
-from ._settings import clean_token, default_nodes, default_token, parse_nodes, parse_url
+from ._settings import File, Tls, clean_token, default_nodes, default_token, parse_nodes, parse_url
 from ._system import now
 from ._types import Hook, Report
 
@@ -18,21 +18,30 @@ from ._types import Hook, Report
 class BaseClient:
     def __init__(self, nodes: str | Iterable[str] | None = None, *, token: str | None = None,
                  cluster_id: str | None = None, timeout_ms: int | None = 5000,
-                 on_request: Hook | None = None) -> None:
-        seeds = default_nodes() if nodes is None else parse_nodes(nodes)
+                 on_request: Hook | None = None, tls: bool = False, ca_file: File | None = None,
+                 certificate_file: File | None = None, key_file: File | None = None,
+                 server_name: str | None = None) -> None:
+        seeds, named_tls = default_nodes() if nodes is None else parse_nodes(nodes)
         token = default_token(required=nodes is None) if token is None else clean_token(token)
         self._timeout_ms = 5000 if timeout_ms is None else timeout_ms
         self._on_request = on_request
-        self._start(Cluster(seeds, token, cluster_id))
+        settings = ca_file, certificate_file, key_file, server_name
+        secure = tls or named_tls or any(setting is not None for setting in settings)
+        self._start(Cluster(seeds, token, cluster_id, Tls(*settings) if secure else None))
 
     @classmethod
     def from_url(cls, url: str, *, token: str | None = None, cluster_id: str | None = None,
-                 timeout_ms: int | None = None, on_request: Hook | None = None) -> Self:
-        """Takes 'shoal://token@host1,host2:7401?timeout_ms=500'. The arguments win over the URL."""
+                 timeout_ms: int | None = None, on_request: Hook | None = None, tls: bool = False,
+                 ca_file: File | None = None, certificate_file: File | None = None,
+                 key_file: File | None = None, server_name: str | None = None) -> Self:
+        """Takes 'shoal://token@host1,host2:7401?timeout_ms=500', or 'shoals://...' for TLS. The
+        arguments win over the URL, but cannot switch its TLS off."""
         nodes, given = parse_url(url)
         return cls(nodes, token=given.get('token') if token is None else token,
                    cluster_id=cluster_id or given.get('cluster_id'), on_request=on_request,
-                   timeout_ms=given.get('timeout_ms') if timeout_ms is None else timeout_ms)
+                   timeout_ms=given.get('timeout_ms') if timeout_ms is None else timeout_ms,
+                   tls=tls or 'tls' in given, ca_file=ca_file, certificate_file=certificate_file,
+                   key_file=key_file, server_name=server_name)
 
     @property
     def cluster_id(self) -> str | None:

@@ -9,10 +9,14 @@ import logging
 import math
 import weakref
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from ._callers import Callers
 from ._errors import ShoalError, error_of
 from ._layout import Layout, split_address
+
+if TYPE_CHECKING:
+    from ._settings import Tls
 
 log = logging.getLogger('shoal')
 log.addHandler(logging.NullHandler())
@@ -25,8 +29,9 @@ _REFRESH_S, _REFRESH_SOON_S = 30, 0.25
 class Node:
     """One numeric address."""
 
-    def __init__(self, address: str, label: str) -> None:
+    def __init__(self, address: str, label: str, name: str) -> None:
         self.address = address
+        self.name = name  # of the host that led here; its certificate must have it
         self.label = label  # for messages: with the name that led here
         self.failures = 0  # since it last answered
         self.failed_at = self.retry_at = -math.inf
@@ -49,8 +54,9 @@ class Host:
 
 
 class Cluster:
-    def __init__(self, seeds: list[str], token: str | None, cluster_id: str | None) -> None:
-        self.seeds, self.token = seeds, token
+    def __init__(self, seeds: list[str], token: str | None, cluster_id: str | None,
+                 tls: 'Tls | None' = None) -> None:
+        self.seeds, self.token, self.tls = seeds, token, tls
         self._ids = {'id': cluster_id} if cluster_id else {}  # so that setdefault picks one winner
         self.layout: Layout | None = None
         self.lww_buckets: set[bytes] = set()
@@ -66,7 +72,7 @@ class Cluster:
         self.hosts = {address: self._new_host(address) for address in seeds}
 
     def __reduce__(self) -> tuple[object, ...]:
-        return Cluster, (self.seeds, self.token, self.id)
+        return Cluster, (self.seeds, self.token, self.id, self.tls)
 
     @property
     def id(self) -> str | None:
@@ -74,7 +80,7 @@ class Cluster:
 
     def for_child(self) -> 'Cluster':
         """For a forked process, in which the parent's lookups never end."""
-        cluster = Cluster(self.seeds, self.token, self.id)
+        cluster = Cluster(self.seeds, self.token, self.id, self.tls)
         cluster.timestamp_us = self.timestamp_us
         for address, host in self.hosts.items():
             cluster.hosts[address] = cluster._new_host(address)
@@ -168,4 +174,6 @@ class Cluster:
 
     def _node(self, address: str, host: Host) -> Node:
         label = address if address == host.address else f'{host.address} ({address})'
-        return self._nodes.setdefault(address, Node(address, label))
+        # An address may pass from one name to another, and with it the certificate.
+        key = f'{host.name} {address}' if self.tls and not self.tls.server_name else address
+        return self._nodes.setdefault(key, Node(address, label, host.name))

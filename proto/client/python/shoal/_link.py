@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """One MessagePack-RPC connection without its socket, and what the node has told about its clock."""
 import math
+import ssl
 from collections.abc import Callable
 
 import msgpack
 
 from ._cluster import Node
 from ._errors import MALFORMED, ShoalError, error_of
+from ._settings import Tls
 from ._types import Answer
 
 Callback = Callable[[Answer | ShoalError], None]
@@ -15,6 +17,20 @@ _CLOCK_AGE_MAX_S = 10
 _CLOCK_ERROR_MAX_S = 0.25
 _ANSWER_BYTES_MAX = 64 << 20
 _ANSWER_VALUES_MAX = 1 << 17
+_RECORD_BYTES = 1 << 14
+_SEAL_BYTES = 1 << 16
+_UNKNOWN_AUTHORITY = ('has a certificate from an unknown authority: the CA file lacks it, or the chain '
+                      'is incomplete')
+_CERTIFICATE_FAULTS = {  # by OpenSSL's X509_V_ERR_*
+    9: 'has a certificate that is not valid yet: compare the clocks',
+    10: 'has a certificate that has expired',
+    **dict.fromkeys((2, 18, 19, 20, 21), _UNKNOWN_AUTHORITY),
+    **dict.fromkeys((62, 64), 'has a certificate for another name than {name}')}
+_PROTOCOL_FAULTS = {
+    'WRONG_VERSION_NUMBER': 'does not use TLS: it sent plain text',
+    'TLSV13_ALERT_CERTIFICATE_REQUIRED': 'requires a client certificate',
+    'TLSV1_ALERT_UNKNOWN_CA': 'refused our certificate: it is from an unknown authority',
+    'SSLV3_ALERT_CERTIFICATE_EXPIRED': 'refused our certificate: it has expired'}
 
 
 class Link:
@@ -109,3 +125,60 @@ class Link:
         deadline_ms = self._clock_ms + math.floor((deadline - self._answered) * 1000)
         sent_ms = self._clock_ms + math.ceil((submitted - self._asked) * 1000) + 1
         return {'deadline_ms': max(deadline_ms, 1), 'sent_ms': max(sent_ms, 1), 'after_us': after_us}
+
+
+class Stream:
+    """The TLS of a link. `wire` is to be sent. Once `failure` is set, the connection must end."""
+
+    def __init__(self, tls: Tls, host: str) -> None:
+        self.wire = bytearray()
+        self.shaking = True
+        self.failure = ''
+        self._name = tls.server_name or host.partition('%')[0].removesuffix('.')
+        self._arrived, self._sealed = ssl.MemoryBIO(), ssl.MemoryBIO()
+        try:
+            self._ssl = tls.context.wrap_bio(self._arrived, self._sealed, server_hostname=self._name)
+        except ValueError:
+            self.failure = 'has a name that no certificate can have'
+        else:
+            self.open(b'')
+
+    def seal(self, content: bytes | bytearray) -> int:
+        """Returns how much it has taken: nothing before the node's certificate is verified."""
+        if self.shaking or self.failure or self.wire or not content:
+            return 0
+        try:
+            size = self._ssl.write(content[:_SEAL_BYTES])
+        except ssl.SSLError as error:
+            self._fail(error)
+            return 0
+        self.wire += self._sealed.read()
+        return size
+
+    def open(self, data: bytes) -> bytes:
+        """The content of the records that are complete."""
+        parts = []
+        self._arrived.write(data)
+        try:
+            if self.shaking:
+                self._ssl.do_handshake()
+                self.shaking = False
+            while self._arrived.pending and not self.failure:
+                parts.append(self._ssl.read(_RECORD_BYTES))
+                if not parts[-1]:
+                    self.failure = 'closed the connection'
+        except ssl.SSLWantReadError:
+            pass
+        except ssl.SSLError as error:
+            self._fail(error)
+        if self._sealed.pending:
+            self.wire += self._sealed.read()
+        return b''.join(parts)
+
+    def _fail(self, error: ssl.SSLError) -> None:
+        if not isinstance(error, ssl.SSLCertVerificationError):
+            self.failure = _PROTOCOL_FAULTS.get(error.reason, f'failed in TLS: {error.reason or error}')
+        elif known := _CERTIFICATE_FAULTS.get(error.verify_code):
+            self.failure = known.format(name=self._name)
+        else:
+            self.failure = f'has an unusable certificate: {error.verify_message}'

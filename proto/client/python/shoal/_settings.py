@@ -3,41 +3,58 @@
 import codecs
 import os
 import re
+import ssl
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, NoReturn
 from urllib.parse import parse_qsl, unquote
 
 from ._cluster import log
 from ._layout import split_address
 
+File = str | os.PathLike[str]
+
 _PORT = 7401
+_FILE_BYTES_MAX = 1 << 20
 _TOKEN_FILE_BYTES_MAX = 1 << 16
-_URL = re.compile(r'shoal://(?:([^/?#]*)@)?([^/?#@]+)/?(?:\?([^#@]*))?', re.IGNORECASE)
+_URL = re.compile(r'shoals?://(?:([^/?#]*)@)?([^/?#@]+)/?(?:\?([^#@]*))?', re.IGNORECASE)
+_SCHEME = re.compile(r'^shoals?://', re.IGNORECASE)
 
 
-def parse_nodes(nodes: str | Iterable[str]) -> list[str]:
-    if isinstance(nodes, str) and '://' in nodes:
-        raise ValueError('nodes are written HOST:PORT; for a URL, use from_url')
-    listed = nodes.split(',') if isinstance(nodes, str) else nodes
-    addresses = [address.strip() for address in listed if address.strip()]
+def _listed(nodes: str | Iterable[str]) -> list[str]:
+    return list(filter(None, map(str.strip, nodes.split(',') if isinstance(nodes, str) else nodes)))
+
+
+def _asks_for_tls(nodes: list[str]) -> bool:
+    return any(node.lower().startswith('shoals://') for node in nodes)
+
+
+def parse_nodes(nodes: str | Iterable[str]) -> tuple[list[str], bool]:
+    """The addresses, and whether any of them asks for TLS."""
+    listed = _listed(nodes)
+    addresses = [node[len('shoals://'):] if _asks_for_tls([node]) else node for node in listed]
+    if any(re.search('[/@?]', address) for address in addresses):
+        raise ValueError('nodes are written HOST:PORT or shoals://HOST:PORT; for a URL, use from_url')
     if not addresses:
         raise ValueError('name at least one node, as HOST:PORT')
     for address in addresses:
         split_address(address)
-    return addresses
+    return addresses, _asks_for_tls(listed)
 
 
 def _with_ports(nodes: str) -> list[str]:
-    hosts = filter(None, map(str.strip, nodes.split(',')))
-    return parse_nodes(host if ':' in host.rpartition(']')[2] else f'{host}:{_PORT}' for host in hosts)
+    hosts = (_SCHEME.sub('', host) for host in _listed(nodes))
+    return parse_nodes(host if ':' in host.rpartition(']')[2] else f'{host}:{_PORT}' for host in hosts)[0]
 
 
 def parse_url(url: str) -> tuple[list[str], dict[str, Any]]:
     """The nodes, and the other arguments of a client. No message shows the token."""
     match = _URL.fullmatch(url.strip())
     if not match:
-        raise ValueError('a URL is written shoal://[TOKEN@]HOST[:PORT][,HOST[:PORT]...][?NAME=VALUE]')
+        raise ValueError('a URL is written shoal://[TOKEN@]HOST[:PORT][,HOST[:PORT]...][?NAME=VALUE], '
+                         'or shoals://... for TLS')
     given: dict[str, Any] = {'token': unquote(match[1])} if match[1] else {}
+    if _asks_for_tls([match[0]]):
+        given['tls'] = True
     for name, value in parse_qsl(match[3] or '', keep_blank_values=True):
         if name not in ('cluster_id', 'timeout_ms'):
             raise ValueError(f'the URL has an unknown setting {name!r}; known: cluster_id, timeout_ms')
@@ -47,9 +64,10 @@ def parse_url(url: str) -> tuple[list[str], dict[str, Any]]:
     return _with_ports(unquote(match[2])), given
 
 
-def default_nodes() -> list[str]:
+def default_nodes() -> tuple[list[str], bool]:
+    nodes = os.environ.get('SHOAL_NODES', '').strip() or '127.0.0.1'
     try:
-        return _with_ports(os.environ.get('SHOAL_NODES', '').strip() or '127.0.0.1')
+        return _with_ports(nodes), _asks_for_tls(_listed(nodes))
     except ValueError as error:
         raise ValueError(f'SHOAL_NODES: {error}') from None
 
@@ -83,3 +101,64 @@ def default_token(required: bool) -> str | None:
             raise ValueError(message) from None
         log.warning('%s', message)
         return None
+
+
+def _read_pem(path: str, label: str) -> str:
+    """The blocks of a file that have this label, without what editors add."""
+    try:
+        with open(path, 'rb') as file:
+            data = file.read(_FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise ValueError(f'{path} cannot be read: {error.strerror}') from None
+    if len(data) > _FILE_BYTES_MAX:
+        raise ValueError(f'{path} is larger than 1 MiB')
+    if data.startswith((b'\xff\xfe', b'\xfe\xff')):
+        raise ValueError(f'{path} is saved as UTF-16: save it as UTF-8')
+    blocks = re.findall(f'-----BEGIN [A-Z ]*{label}-----.*?(?:-----END [A-Z ]+-----|\\Z)',
+                        data.decode('ascii', 'ignore'), re.S)
+    if not blocks:
+        raise ValueError(f'{path} holds no {label.lower()} in PEM (-----BEGIN {label}-----)')
+    return ''.join(line.strip() + '\n' for block in blocks for line in block.splitlines())
+
+
+def _use_certificate(context: ssl.SSLContext, certificate: str, key: str) -> None:
+    def no_password() -> NoReturn:
+        raise ValueError(f"{key} holds a key with a passphrase: remove that with 'openssl pkey'")
+
+    _read_pem(certificate, 'CERTIFICATE')
+    _read_pem(key, 'PRIVATE KEY')
+    try:
+        context.load_cert_chain(certificate, key, no_password)
+    except ssl.SSLError as error:
+        if error.reason in ('KEY_VALUES_MISMATCH', 'NO_CERTIFICATE_ASSIGNED'):
+            raise ValueError(f'the key in {key} does not match the certificate in {certificate}') from None
+        raise ValueError(f'{certificate} or {key} is damaged, indented or unusable: {error}') from None
+
+
+class Tls:
+    """Reads the files, and raises ValueError if one cannot be used. A setting that is None comes from
+    its variable."""
+
+    def __init__(self, ca_file: File | None, certificate_file: File | None, key_file: File | None,
+                 server_name: str | None) -> None:
+        given = {'CA_FILE': ca_file, 'CERTIFICATE_FILE': certificate_file, 'KEY_FILE': key_file,
+                 'SERVER_NAME': server_name}
+        self._settings = tuple(os.environ.get(f'SHOAL_{name}', '') if value is None else os.fspath(value)
+                               for name, value in given.items())
+        authorities, certificate, key, self.server_name = self._settings
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self.context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        if not authorities:
+            self.context.load_default_certs()
+        else:
+            try:
+                self.context.load_verify_locations(cadata=_read_pem(authorities, 'CERTIFICATE'))
+            except ssl.SSLError:
+                raise ValueError(f'{authorities} has a certificate that is damaged or cut off') from None
+        if certificate:
+            _use_certificate(self.context, certificate, key or certificate)
+        elif key:
+            raise ValueError(f'the key {key} is given without its certificate')
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return Tls, self._settings

@@ -24,7 +24,10 @@ class Client(BaseClient):
 
     `nodes` are some nodes of the cluster, as a list or as 'host:port,host:port'. With `cluster_id`
     it accepts only that cluster, otherwise that of the first node that answers. The defaults of
-    `nodes` and `token` come from SHOAL_NODES and SHOAL_TOKEN_FILE."""
+    `nodes` and `token` come from SHOAL_NODES and SHOAL_TOKEN_FILE.
+
+    It uses TLS for all nodes if one is named 'shoals://host:port', or with `tls`, `ca_file`,
+    `certificate_file`, `key_file` or `server_name`. It always verifies their certificates."""
 
     def get(self, bucket: Data, key: Data, **options: Unpack[GetOptions]) -> Read:
         """Reads all values of a key."""

@@ -14,7 +14,8 @@ from typing import Protocol
 from ._cluster import Cluster, Host
 from ._engine import Engine
 from ._layout import split_address
-from ._link import Link
+from ._link import Link, Stream
+from ._settings import Tls
 
 _READ_BYTES = 1 << 16
 _NO_SIGPIPE = getattr(socket, 'MSG_NOSIGNAL', 0)
@@ -108,9 +109,10 @@ def new_poller() -> Poller:
 
 
 class _Socket:
-    def __init__(self, link: Link) -> None:
+    def __init__(self, link: Link, tls: Tls | None) -> None:
         host, port = split_address(link.node.address)
         self.link = link
+        self.tls = Stream(tls, link.node.name) if tls else None
         self.socket = socket.socket(socket.AF_INET6 if ':' in host else socket.AF_INET)
         self.fd = self.socket.fileno()
         self.blocked = True  # it connects, or the kernel takes no more
@@ -161,7 +163,9 @@ class Sockets:
             except OSError as error:
                 self._fail(known.link, error)
             else:
-                if data:
+                if known.tls:
+                    self._receive_records(known, known.tls, data)
+                elif data:
                     self._engine.received(known.link, data, now())
                 else:
                     self._engine.lost(known.link, 'closed the connection', now())
@@ -172,6 +176,8 @@ class Sockets:
         """Sends a message, and returns what the link receives next. It returns nothing if anything
         else happens first, and leaves that to `carry_out` and `ready`."""
         known, sent = self._by_link[link], 0
+        if known.tls:
+            return self._exchange_records(known, known.tls, message, poller, wait_ms)
         try:
             sent = known.socket.send(message, _NO_SIGPIPE)
             if sent == len(message) and poller.poll(wait_ms) == [(known.fd, READABLE)]:
@@ -194,7 +200,7 @@ class Sockets:
 
     def _connect(self, link: Link) -> None:
         try:
-            known = _Socket(link)
+            known = _Socket(link, self._cluster.tls)
         except OSError as error:
             self._fail(link, error)
             return
@@ -202,7 +208,10 @@ class Sockets:
         self._watcher.register(known.fd, READABLE | WRITABLE)
 
     def _send(self, known: _Socket) -> None:
-        link = known.link
+        link, tls = known.link, known.tls
+        if tls:
+            self._send_records(known, tls)
+            return
         try:
             del link.output[:known.socket.send(link.output, _NO_SIGPIPE)]
             if known.blocked:  # the progress of a large request is no silence
@@ -213,8 +222,56 @@ class Sockets:
             self._fail(link, error)
             return
         if known.blocked != bool(link.output):
-            known.blocked = not known.blocked
-            self._watcher.register(known.fd, READABLE | WRITABLE if known.blocked else READABLE)
+            self._watch(known, not known.blocked)
+
+    def _receive_records(self, known: _Socket, tls: Stream, data: bytes) -> None:
+        if data:
+            self._engine.received(known.link, tls.open(data), now())
+        elif tls.shaking:
+            tls.failure = 'broke off the TLS handshake: is TLS on there, and is it not overloaded?'
+        else:
+            tls.failure = 'closed the connection'
+        if not known.link.lost:
+            self._send_records(known, tls)
+
+    def _send_records(self, known: _Socket, tls: Stream) -> None:
+        """Also ends a link whose TLS has failed, after it has sent the alert."""
+        link = known.link
+        try:
+            del link.output[:tls.seal(link.output)]
+            while tls.wire:
+                del tls.wire[:known.socket.send(tls.wire, _NO_SIGPIPE)]
+                del link.output[:tls.seal(link.output)]
+                if known.blocked:
+                    link.silent_ticks = 0
+        except OSError as error:  # the next read finds it again, or the node's alert before it
+            if error.errno is None:
+                raise
+        if tls.failure:
+            self._engine.lost(link, tls.failure, now())
+        elif known.blocked != bool(tls.wire):
+            self._watch(known, not known.blocked)
+
+    def _exchange_records(self, known: _Socket, tls: Stream, message: bytes, poller: Poller,
+                          wait_ms: float) -> bytes:
+        link, content = known.link, b''
+        link.output += message
+        del link.output[:tls.seal(link.output)]
+        try:
+            del tls.wire[:known.socket.send(tls.wire, _NO_SIGPIPE)]
+            sent = not tls.wire and not link.output
+            if sent and poller.poll(wait_ms) == [(known.fd, READABLE)] and self._pid == os.getpid():
+                content = tls.open(known.socket.recv(_READ_BYTES))
+        except OSError as error:
+            if error.errno is None:
+                raise
+        if tls.wire or link.output or tls.failure:
+            self._engine.router.changed[link] = None
+        return content
+
+    def _watch(self, known: _Socket, blocked: bool) -> None:
+        known.blocked = blocked
+        self._watcher.register(known.fd, READABLE | WRITABLE if known.blocked else READABLE)
 
     def _fail(self, link: Link, error: OSError) -> None:
         if error.errno is None:  # a signal handler has raised it, such as TimeoutError
