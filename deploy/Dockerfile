@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Shoal from source: the two programs, the libraries they need, and a shell for the script that
-# makes key and tokens. 3.7 MB; deploy/compose.yaml shows how it is run.
+# Shoal from source: the two programs, the libraries they need, and a shell and openssl for the script
+# that makes key, tokens and certificates. 11 MB, of which OpenSSL is more than half. It is linked
+# dynamically, so that the programs share one copy. deploy/compose.yaml shows how it is run.
 #
 #   docker build -f deploy/Dockerfile -t shoal .
 FROM debian:bookworm-slim AS build
@@ -18,12 +19,15 @@ RUN /src/deploy/build /build --buildtype=release --auto-features=disabled --pref
 
 # Everything goes to /image under the name that the programs look for. The libraries' licences are
 # those of the packages that they come from.
-RUN programs="/usr/bin/shoald /usr/bin/shoal /bin/dash"; \
+RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
     cp --parents --dereference $programs $libraries /image && \
     install -m 755 /src/deploy/shoal-secrets /image/usr/bin/ && \
     ln -s dash /image/bin/sh && \
+    install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/usr/lib/ssl/cert.pem && \
+    : >/image/usr/lib/ssl/openssl.cnf && \
+    cp --parents /usr/share/doc/ca-certificates/copyright /image && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
     for file in /bin/dash $(realpath $libraries); do \
         package=$(dpkg-query -S "$file" "${file#/usr}" 2>/dev/null | head -n 1) && \

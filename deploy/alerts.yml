@@ -141,3 +141,21 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ: lww and expiry can drop the wrong value"
+      - alert: ShoalCertificateExpires
+        expr: shoal_tls_certificate_days_left < 14
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: 'the certificate of {{ $labels.instance }} has {{ printf "%.0f" $value }} days left: renew it'
+      - alert: ShoalCertificateExpiresNow
+        expr: shoal_tls_certificate_days_left < 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "the certificate of {{ $labels.instance }} has less than a day left: then clients refuse this node"
+      - alert: ShoalCertificateUnusable
+        expr: shoal_tls_certificate_unusable == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the files of its certificate: `shoal status` says why"

@@ -15,6 +15,7 @@
 #
 #   SHOAL_PORT_1 to SHOAL_PORT_7                 the client ports, instead of 7401 to 7407
 #   SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients    clients need a token (SECURITY.md)
+#   SHOAL_TLS=required                           clients use TLS, with the profile `tls` (TLS.md)
 #
 # With tokens, give `shoal repair` in a container `--token-file /etc/shoal/compose-keys.token`. If you
 # mount a token file of your own, also mount compose-health.token and compose-keys.token in
@@ -27,7 +28,17 @@
 # A container that starts again may have another address. Its name is looked up when it starts, and
 # gossip tells the others.
 
+x-tls: &tls
+  SHOAL_TLS: ${SHOAL_TLS:-off}
+  SHOAL_CA_FILE: /etc/shoal/ca.pem   # for the tool
+
+x-certify: &certify
+  SHOAL_TLS: ${SHOAL_TLS:-off}
+  SHOAL_CERTIFICATE_NAMES: ${SHOAL_CERTIFICATE_NAMES:-}   # more names, as DNS:db.example.com,IP:10.0.0.5
+
 x-settings: &settings
+  <<: *tls
+  SHOAL_TLS_CERTIFICATE_FILE: /etc/shoal/node.pem
   SHOAL_CLUSTER_NAME: compose
   SHOAL_CLUSTER_KEY_FILE: /etc/shoal/cluster.key
   SHOAL_EXPECT: node1,node2,node3,node4,node5,node6
@@ -65,6 +76,7 @@ x-node: &node
 
 services:
   # Makes the cluster key, and tokens for the health checks and for `keys`, unless they exist.
+  # With SHOAL_TLS it also makes an authority and the nodes' certificate.
   keygen:
     <<: *confined
     build:
@@ -73,7 +85,20 @@ services:
       args: [SOURCE_COMMIT]
     network_mode: none
     volumes: ["key:/etc/shoal"]
+    environment: *certify
     command: [shoal-secrets, /etc/shoal, init]
+
+  # Renews the nodes' certificate, and prints their authority: docker compose run -T --rm tls >ca.pem
+  tls:
+    <<: *confined
+    profiles: [tls]
+    depends_on:
+      keygen:
+        condition: service_completed_successfully
+    network_mode: none
+    volumes: ["key:/etc/shoal"]
+    environment: *certify
+    command: [shoal-secrets, /etc/shoal, tls]
 
   # Tokens for applications: docker compose run -T --rm tokens add app --allow write >app.token
   tokens:
@@ -88,6 +113,7 @@ services:
     <<: *confined
     profiles: [keys]
     environment:
+      <<: *tls
       SHOAL_NODES: "node1:${SHOAL_PORT_1:-7401},node2:${SHOAL_PORT_2:-7402},node3:${SHOAL_PORT_3:-7403},\
         node4:${SHOAL_PORT_4:-7404},node5:${SHOAL_PORT_5:-7405},node6:${SHOAL_PORT_6:-7406}"
       SHOAL_TOKEN_FILE: /etc/shoal/compose-keys.token

@@ -19,6 +19,7 @@ import signal
 import subprocess
 import sys
 import tarfile
+import tempfile
 import time
 import traceback
 
@@ -37,7 +38,7 @@ NAMES = [f'node{number}' for number in NUMBERS]
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
 HEALTHY_S = 20
-IMAGE_BYTES_MAX = 6_000_000
+IMAGE_BYTES_MAX = 12_000_000  # OpenSSL takes 6.4 MB
 ACKS_PER_STEP = 300
 
 
@@ -287,6 +288,25 @@ def test_down_with_volumes_leaves_nothing(composed):
         assert not left.strip(), f'{kind}: {left}'
 
 
+def test_the_profile_tls_makes_certificates_that_clients_verify(composed):
+    """The commands are those of deploy/TLS.md."""
+    os.environ.update(SHOAL_TLS='required', SHOAL_CLIENT_AUTH_FILE='', SHOAL_PORT_1='7401')
+    composed.compose('--profile', 'tls', 'up', '-d')
+    ids = composed.ids_of(NAMES)
+    wait_until('all are healthy', lambda: run(
+        'docker', 'inspect', '--format', '{{.State.Health.Status}}', *ids).stdout.split() == ['healthy'] * 6)
+    with tempfile.NamedTemporaryFile('w') as authority:
+        authority.write(composed.compose('run', '-T', '--rm', '--no-deps', 'tls'))
+        authority.flush()
+        put = shoal('put', 'compose', 'key', 'value', '--w', 'all', '--ca-file', authority.name)
+        assert put.returncode == 0, put.stderr
+    assert 'requires TLS' in shoal('get', 'compose', 'key').stderr
+    wait_until('the renewed certificate is in use',
+               lambda: 'certificate-loaded' in run('docker', 'logs', ids[0]).stdout)
+    assert 'node6' in composed.compose('run', '-T', '--rm', '--entrypoint', 'shoal', 'keys', 'status')
+    composed.compose('--profile', 'tls', 'down', '-v')
+
+
 def test_a_node_serves_in_a_container_of_128_mib(_):
     node = Container(1)
     node.client_port = free_port()
@@ -334,7 +354,8 @@ def run_all(tests):
     finally:
         for writer in composed.writers:
             writer.over = True
-        composed.compose('--profile', 'grow', 'down', '-v', '--remove-orphans', check=False)
+        composed.compose('--profile', 'grow', '--profile', 'tls', 'down', '-v', '--remove-orphans',
+                         check=False)
     return passed
 
 

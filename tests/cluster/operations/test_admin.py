@@ -7,6 +7,7 @@ import pathlib
 import re
 import socket
 
+from harness.certificates import Authority
 from harness.cluster import free_port, refused, run, shoal, shoald, wait_delivered, wait_until, wait_whole
 from harness.faults import Faults
 
@@ -229,7 +230,8 @@ def exported(nodes):
 
 
 def test_what_deploy_shows_and_alerts_on_exists(cluster):
-    names = exported(started(cluster)) | {'up'}  # Prometheus's own
+    names = {'up'}  # Prometheus's own
+    names |= exported(started(cluster, tls='optional', **Authority(cluster.directory).issue().settings))
     board = json.loads((ROOT / 'deploy/grafana-dashboard.json').read_text())
     queries = [target['expr'] for panel in board['panels'] for target in panel.get('targets', [])]
     queries += [variable['query'] for variable in board['templating']['list']
