@@ -63,6 +63,8 @@ cluster_tests = {
   'encryption': 'what nodes say is sealed and keys are replaced live',
   'store': 'a store survives odd places and limits',
   'surroundings': 'clocks, seeds and peers may be wrong or late',
+  'tls': 'nodes serve TLS within limits',
+  'tls_clients': 'all clients verify certificates',
   'tool': 'the tool can be scripted',
   'tool_counts': 'the tool counts what is in the cluster',
   'tool_input': 'the tool reads files as people save them',

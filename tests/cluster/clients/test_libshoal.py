@@ -14,6 +14,7 @@ import subprocess
 import tempfile
 import threading
 
+from harness.certificates import Authority, use_tls
 from harness.cluster import SLOW_S, environment, free_port, run, wait_until
 
 HERE = pathlib.Path(__file__).parent
@@ -157,6 +158,14 @@ def test_the_library_is_a_good_neighbour(cluster):
     node = cluster.start('a')[0]
     user('neighbours', node.address)
     user('neighbours', node.address, libraries=installed().static())
+
+
+def test_a_name_with_shoals_gives_tls_to_a_program_that_knows_nothing_of_it(cluster):
+    authority = Authority(cluster.directory)
+    node = use_tls(cluster.add('a', **authority.issue().settings).start(), authority.context())
+    wait_until('it serves', node.serves)
+    user('neighbours', f'shoals://{node.address}', libraries=installed().static(),
+         variables={'SSL_CERT_FILE': str(authority.file)})
 
 
 def test_a_forked_process_does_no_harm(cluster):

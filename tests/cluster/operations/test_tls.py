@@ -1,0 +1,228 @@
+# SPDX-License-Identifier: Apache-2.0
+"""TLS on the client port and the admin port: other people's clients, renewal, causes and limits."""
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import ssl
+import subprocess
+import time
+import urllib.request
+
+from harness.certificates import Authority, connect, openssl, use_tls
+from harness.cluster import (SLOW_S, Client, Refused, Skipped, environment, free_block, free_port, refused,
+                             run, shoal, shoald, slow, wait_until)
+
+HERE = pathlib.Path(__file__).resolve().parent
+PING = b'\x94\x00\x07\xa4ping\x90'
+
+
+def start(cluster, authority, own=None, **settings):
+    """One node. Its certificate comes from an intermediate authority."""
+    port = free_port()
+    issued = Authority(cluster.directory, authority).issue()
+    node = cluster.add('a', listen_admin=f'127.0.0.1:{port}', **{**issued.settings, **settings})
+    node.admin_port = port
+    wait_until('it serves', use_tls(node.start(), authority.context(own)).serves)
+    return node
+
+
+def fetch(node, path, context=None):
+    web = (http.client.HTTPSConnection('127.0.0.1', node.admin_port, context=context, timeout=SLOW_S)
+           if context else http.client.HTTPConnection('127.0.0.1', node.admin_port, timeout=SLOW_S))
+    with contextlib.closing(web):
+        web.request('GET', path)
+        answer = web.getresponse()
+        return answer.status, answer.read().decode()
+
+
+def test_openssl_speaks_both_versions_and_plain_text_is_told_why_not(cluster):
+    authority = Authority(cluster.directory)
+    node = start(cluster, authority)
+
+    def s_client(*flags):  # the node closes the connection after the garbage
+        return subprocess.run(['openssl', 's_client', '-connect', node.address, '-CAfile', authority.file,
+                               '-verify_return_error', '-verify_ip', '127.0.0.1', '-quiet', *flags],
+                              input=PING + b'\xc1', capture_output=True, timeout=SLOW_S)
+
+    for version in '-tls1_3', '-tls1_2':
+        done = s_client(version)
+        assert done.returncode == 0 and done.stdout.startswith(b'\x94\x01\x07\xc0'), done
+    assert b'protocol version' in s_client('-tls1_1', '-cipher', 'ALL:@SECLEVEL=0').stderr
+    with Client(node.client_port) as client:
+        refused('refused', 'requires TLS', client.call, 'put', 'b', 'plain', 'v')
+    assert node.call('get', 'b', 'plain')['values'] == []
+    value = os.urandom(1 << 20)
+    node.call('put', 'b', 'large', value)
+    assert all(got['values'] == [value] for got in node.client.pipeline([('get', 'b', 'large')] * 20))
+    assert fetch(node, '/metrics') == (403, 'Forbidden\nthis page requires TLS: use https://\n')
+    assert fetch(node, '/', authority.context())[0] == fetch(node, '/readyz')[0] == 200
+
+
+@slow
+def test_go_and_prometheus_need_no_help(cluster):
+    authority = Authority(cluster.directory)
+    node = start(cluster, authority)
+    said = subprocess.run(['go', 'run', HERE / 'tls_client.go', node.address, authority.file], text=True,
+                          capture_output=True, timeout=4 * SLOW_S,
+                          env={**environment(), 'GOCACHE': str(HERE.parents[2] / 'build/go-cache')})
+    assert said.stdout == '304 940107c0\n303 940107c0\n', said
+    if not shutil.which('prometheus'):
+        raise Skipped('needs prometheus')
+    subprocess.run(['promtool', 'test', 'rules', HERE / 'tls_alerts.yml'], check=True, capture_output=True)
+    web, config = f'127.0.0.1:{free_port()}', cluster.directory / 'prometheus.yml'
+    config.write_text(json.dumps({'scrape_configs': [{
+        'job_name': 'shoal', 'scrape_interval': '1s', 'scheme': 'https',
+        'tls_config': {'ca_file': str(authority.file)},
+        'static_configs': [{'targets': [f'127.0.0.1:{node.admin_port}']}]}]}))
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with subprocess.Popen(['prometheus', f'--config.file={config}', f'--web.listen-address={web}',
+                           f'--storage.tsdb.path={cluster.directory}/tsdb'], stderr=subprocess.DEVNULL) as it:
+        try:
+            found = wait_until('it has scraped', lambda: json.load(opener.open(
+                f'http://{web}/api/v1/query?query=shoal_tls_certificate_days_left'))['data']['result'])
+        finally:
+            it.kill()
+    assert 89.9 < float(found[0]['value'][1]) <= 90, found
+
+
+def test_clients_must_show_a_certificate_and_probes_need_none(cluster):
+    authority = Authority(cluster.directory)
+    own = authority.issue()
+    node = start(cluster, authority, own, tls_client_ca_file=authority.file)
+    for shown, alert in ((None, 'CERTIFICATE_REQUIRED'), (authority.issue(days=-1), 'CERTIFICATE_EXPIRED'),
+                         (Authority(cluster.directory).issue(), 'UNKNOWN_CA')):
+        with connect(node.client_port, authority.context(shown)) as client:
+            try:
+                raise AssertionError(client.receive())
+            except ssl.SSLError as error:
+                assert alert in error.reason, error
+    assert 'it showed no client certificate' in node.log()
+    assert fetch(node, '/status', authority.context())[0] == 403
+    assert fetch(node, '/readyz', authority.context())[0] == 200
+    assert 'shoal_tls_handshake_failures_total 3\n' in fetch(node, '/metrics', authority.context(own))[1]
+
+
+def test_optional_serves_both_kinds_and_counts_them_over_all_loops(cluster):
+    authority = Authority(cluster.directory)
+    port = free_block(4)
+    node = start(cluster, authority, tls='optional', loops=2, loop_port_step=1,
+                 listen_client=f'127.0.0.1:{port}', listen_node=f'127.0.0.1:{port + 2}')
+
+    def counts():
+        return [node.status()['tls'][name] for name in ('connections', 'plain_connections')]
+
+    with Client(port) as first, Client(port + 1) as second, connect(port + 1, authority.context()) as third:
+        first.call('put', 'b', 'k', 'v')
+        assert second.call('get', 'b', 'k')['values'] == third.call('get', 'b', 'k')['values'] == [b'v']
+        wait_until('all are counted', lambda: counts() == [2, 2])
+        assert 'shoal_plain_connections 2\n' in fetch(node, '/metrics')[1]
+    wait_until('no plain one remains', lambda: counts() == [1, 0])
+    said = shoal('status', '--node', node.address, '--ca-file', authority.file).stdout
+    assert 'and 0 plain ones; the certificate has 89 days left' in said, said
+
+
+def test_a_renewed_certificate_is_taken_and_a_bad_one_is_not(cluster):
+    authority = Authority(cluster.directory)
+    live = cluster.directory / 'live'
+    live.mkdir()
+
+    def install(certificate, key=None):  # as certbot does
+        for name, target in ('fullchain.pem', certificate.file), ('privkey.pem', key or certificate.key):
+            (live / 'new').symlink_to(target)
+            (live / 'new').rename(live / name)
+
+    def shown():
+        with node.connect() as client:
+            return client.socket.getpeercert()['subject'][0][0][1]
+
+    first, second, third = (authority.issue(days=days) for days in (10, 20, 30))
+    install(first)
+    node = start(cluster, authority, tls_certificate_file=live / 'fullchain.pem',
+                 tls_key_file=live / 'privkey.pem')
+    kept = node.client
+    install(second)
+    wait_until('it is taken without a signal', lambda: shown() == second.file.stem)
+    for bad, words in (((third, first.key), 'does not match'), ((authority.issue(days=-1),), 'expired at')):
+        install(*bad)
+        node.process.send_signal(signal.SIGHUP)
+        wait_until('status says why', lambda w=words: w in (node.status()['tls']['error'] or ''))
+        assert words in node.log() and shown() == second.file.stem
+    assert 'shoal_tls_certificate_unusable 1\n' in fetch(node, '/metrics', authority.context())[1]
+    install(third)
+    node.call('reload')
+    assert shown() == third.file.stem
+    wait_until('status is clean', lambda: node.status()['tls']['error'] is None)
+    assert node.status()['tls']['days_left'] == 29 and node.client is kept
+
+
+def test_files_as_people_save_them_work_or_name_the_cause(cluster):
+    authority = Authority(cluster.directory)
+    issued = Authority(cluster.directory, authority).issue()
+    chain, key = issued.file.read_bytes(), issued.key.read_bytes()
+    path, bom = cluster.directory / 'saved.pem', b'\xef\xbb\xbf'
+    locked = openssl('pkey', '-aes128', '-passout', 'pass:secret', stdin=key)
+
+    def check(*flags):
+        return shoald('--print-config', '--insecure', '--data-dir', cluster.directory / 'data', *flags)
+
+    for text, words in (
+            (bom + (chain + key).replace(b'\n', b'\r\n').rstrip(), ''), (key.rstrip() + bom + chain, ''),
+            (b'my note\n' + (chain + key).replace(b'\n', b'  \n    '), ''),
+            (b'', 'is empty'), (key, 'holds no certificate'), (chain, 'no complete private key'),
+            (key + chain[:-200], 'damaged or cut off'), (chain + locked, 'passphrase'),
+            (chain + authority.key.read_bytes(), 'does not match'), (bytes(2 << 20), 'larger than 1 MiB'),
+            ((chain + key).decode().encode('utf-16'), 'UTF-16'),
+            (openssl('x509', '-outform', 'DER', stdin=chain), 'convert it to PEM')):
+        path.write_bytes(text)
+        done = check('--tls-certificate-file', path)
+        assert done.returncode == bool(words) and words in done.stderr, (words, done.stderr)
+    assert 'No such file' in check('--tls-certificate-file', path.with_name('none')).stderr
+    assert 'not a regular file' in check('--tls-certificate-file', cluster.directory).stderr
+    assert 'needs tls_certificate_file' in check('--tls', 'optional').stderr
+    assert 'needs tls_certificate_file' in check('--tls-client-ca-file', authority.file).stderr
+
+
+def test_requests_that_lay_unread_in_a_stall_do_not_age_later_ones(cluster):
+    node = start(cluster, Authority(cluster.directory))
+    node.pause()
+    for _ in range(5):
+        node.client.send('put', 'b', 'late', 'v', {'timeout_ms': 200})
+    time.sleep(0.6)  # the stall
+    node.resume()
+    answers = [node.client.receive()[1] for _ in range(5)]
+    assert all(isinstance(answer, Refused) for answer in answers[:4]), answers
+    node.call('put', 'b', 'fresh', 'v', {'timeout_ms': 500})
+
+
+def test_handshakes_and_connections_keep_to_their_limits(cluster):
+    authority = Authority(cluster.directory)
+    node = start(cluster, authority, memory_max='48 MiB')
+    context, crowd = authority.context(), []
+    with contextlib.ExitStack() as stack:
+        silent = stack.enter_context(socket.create_connection(('127.0.0.1', node.client_port), SLOW_S))
+        for _ in range(20):
+            stalled = stack.enter_context(socket.create_connection(('127.0.0.1', node.client_port), SLOW_S))
+            stalled.sendall(b'\x16\x03\x01\x02\x00\x01')
+        node.call('ping')
+        before = node.status()['memory_bytes']
+        try:
+            while len(crowd) < 400:
+                crowd.append(stack.enter_context(connect(node.client_port, context, 8)))
+                crowd[-1].call('ping')
+        except Refused as error:
+            assert error.code == 'overloaded' and 'memory_max' in error.message, error
+        assert 150 < len(crowd) < 250, len(crowd)
+        assert 'delays its TLS handshake while others wait' in node.log()
+        assert node.status()['memory_bytes'] > before + (6 << 20)
+        assert silent.recv(1) == b''
+        assert 'has not completed a TLS handshake in 10 s' in node.log()
+        crowd[0].call('ping')
+
+
+if __name__ == '__main__':
+    run(globals())
