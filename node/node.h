@@ -41,6 +41,9 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 const char *node_lacks(const struct node *node);
 void node_status(const struct node *node, struct buffer *packed);
 void node_top_samples(const struct node *node, struct buffer *samples); /* node/clients/top.h */
+/* For the dashboard (node/status/dashboard.c, which describes the bytes). */
+void node_ring(const struct node *node, struct buffer *packed);
+void node_figures(const struct node *node, struct buffer *figures);
 
 /* For the simulator's checkers and the tests. */
 uint64_t node_hint_count(const struct node *node);

@@ -89,6 +89,12 @@ void receive_control(struct node *node, const struct event *event)
     case NOTE_LOOP_STATUS:
         loops_take_status(node, (unsigned)event->from - MACHINE_LOOP, bytes);
         break;
+    case NOTE_FIGURES:
+        repair_status_set_figures(&node->background, bytes);
+        break;
+    case NOTE_WATCHED:
+        node->background.reporting.watched_ms = node->env.now_ms;
+        break;
     case NOTE_HELLO:
     case NOTE_FACTS:
     case NOTE_LEARNED:

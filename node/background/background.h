@@ -25,7 +25,18 @@ struct reporting {
     uint64_t fetched_settled;               /* the counter before the present catch-up */
     uint64_t settles_ms;
     struct countdown fetching, handing_over;
+    struct buffer figures; /* of this node, for the peers that ask */
+    uint64_t watched_ms;   /* when a dashboard last wanted the members' figures; 0: never */
 };
+
+/* The figures of a member for the dashboard. Only the admin port can read them. */
+struct member_figures {
+    struct buffer bytes;
+    uint64_t clock_offset_ms; /* this node's monotonic clock minus the member's, modulo 2^64 */
+};
+
+/* An owner's copy of a partition, from the worst to the best. */
+enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
 
 /* A `repair` that this loop passes on to another member. */
 struct repair_status_demand {
@@ -123,6 +134,13 @@ void repair_status_demand_all(struct background *background, bool gives_up);
 struct repair_report repair_status_of_loop(const struct background *background);
 /* Adds up the members' reports of the present stage. False: some are missing. */
 bool repair_status_of_cluster(const struct background *background, struct repair_report *ret_sum);
+/* The partition must be this loop's. */
+enum copy repair_status_copy(const struct background *background, unsigned member,
+                             unsigned partition);
+void repair_status_set_figures(struct background *background, struct bytes figures);
+/* NULL: the member is away, or has sent none. */
+const struct member_figures *repair_status_figures(const struct background *background,
+                                                   uint64_t id);
 /* Appends three entries to a member's map in `status`. */
 void repair_status_pack_member(const struct background *background, uint64_t id,
                                struct buffer *buffer);

@@ -4,7 +4,7 @@
  *
  * Each loop surveys its partitions and tells the other local loops the result in its loop_status.
  * Peers get the sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra
- * message. */
+ * message. While a dashboard is open, the pongs also bring the members' figures. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
 
@@ -13,6 +13,8 @@ enum {
     BUSY_MS = 250,   /* while something is behind or demanded */
     ASK_MS = 1000,   /* between two pings to a peer that is behind */
     SETTLE_MS = 2000,
+    FIGURES_MS = 2000,  /* between two pings for a member's figures */
+    WATCHED_MS = 10000, /* those go on for so long after the dashboard's last request */
 };
 
 /* What one loop of another node said in its last pong. */
@@ -20,6 +22,8 @@ struct report_peer {
     struct repair_report report; /* of its whole node */
     struct buffer behind;        /* of that loop */
     uint64_t at_ms;
+    struct member_figures figures;
+    uint64_t figures_due_ms; /* they are not asked for earlier */
 };
 
 static bool has_bit(const struct buffer *bits, unsigned index)
@@ -64,8 +68,6 @@ static bool moves_data(const struct repair_report *report)
 
 /* --- this loop's partitions --- */
 
-enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
-
 /* Such a loop misses writes, and comparisons cannot supply them. */
 static bool refuses_copies(const struct background *background)
 {
@@ -73,7 +75,8 @@ static bool refuses_copies(const struct background *background)
            store_space_limit(background->replica->store) == SPACE_LIMIT_RESERVE;
 }
 
-static enum copy copy_at(const struct background *background, unsigned member, unsigned partition)
+enum copy repair_status_copy(const struct background *background, unsigned member,
+                             unsigned partition)
 {
     const struct peer *peer = peer_for_partition(background->peers, member, partition);
     const struct report_peer *told = told_by(background, peer);
@@ -111,7 +114,7 @@ static void examine_partition(struct background *background, unsigned partition)
     assert(partition % background->env->config.loops == background->env->config.loop);
     for (unsigned i = 0; i < owners; i++) {
         const unsigned member = background->cluster->layout->owners[partition * owners + i];
-        const enum copy copy = copy_at(background, member, partition);
+        const enum copy copy = repair_status_copy(background, member, partition);
 
         good += copy == COPY_GOOD;
         if (copy > best)
@@ -345,6 +348,18 @@ static bool has_begun(const struct repair_status_demand *demand, const struct pe
     return demand->stage == REPORT_RUNNING && demand->link == peer->interactive.link;
 }
 
+/* One loop speaks for each member. */
+static bool figures_due(const struct background *background, const struct peer *peer)
+{
+    const uint64_t watched_ms = background->reporting.watched_ms, now_ms = background->env->now_ms;
+    const struct report_peer *told;
+
+    if (!watched_ms || now_ms >= watched_ms + WATCHED_MS)
+        return false;
+    told = told_by(background, peer);
+    return told && now_ms >= told->figures_due_ms && peer == peer_of(background->peers, peer->id);
+}
+
 static bool ping_due(const struct background *background, const struct peer *peer)
 {
     const struct report_peer *told = told_by(background, peer);
@@ -353,7 +368,7 @@ static bool ping_due(const struct background *background, const struct peer *pee
         return false;
     if (!told)
         return !cluster_is_stray(background->cluster, peer->id);
-    if (demand_for(background, peer))
+    if (demand_for(background, peer) || figures_due(background, peer))
         return true;
     if (told->report.of[REPORT_CHANGED] != last_change(background))
         return !cluster_is_stray(background->cluster, peer->id);
@@ -367,9 +382,14 @@ static void ask_for_report(struct background *background, struct peer *peer)
     struct repair_status_demand *demand = demand_for(background, peer);
     const bool demands = demand && !has_begun(demand, peer);
     const uint32_t flags = demands ? MESSAGE_REPAIR | (demand->gives_up ? MESSAGE_GIVE_UP : 0) : 0;
+    const uint32_t figures = figures_due(background, peer) ? MESSAGE_FIGURES : 0;
 
     assert(compares(peer));
-    if (lane_ping(background->peers, &peer->interactive, flags) && demands)
+    if (!lane_ping(background->peers, &peer->interactive, flags | figures))
+        return;
+    if (figures)
+        told_by(background, peer)->figures_due_ms = background->env->now_ms + FIGURES_MS;
+    if (demands)
         *demand =
             (struct repair_status_demand){.stage = REPORT_SENT, .link = peer->interactive.link};
 }
@@ -382,25 +402,48 @@ void repair_status_tick(struct background *background)
     examine_own(background);
 }
 
+static void report_peer_fini(struct report_peer *told)
+{
+    buffer_fini(&told->behind);
+    buffer_fini(&told->figures.bytes);
+}
+
 void repair_status_link_gone(struct background *background, uint64_t link)
 {
     struct report_peer *told = map_remove(&background->reporting.told, link);
 
     if (told)
-        buffer_fini(&told->behind);
+        report_peer_fini(told);
     mem_free(told);
 }
 
 void repair_status_fini(struct background *background)
 {
     MAP_FOR_EACH (struct report_peer, told, &background->reporting.told)
-        buffer_fini(&told->behind);
+        report_peer_fini(told);
     map_free_values(&background->reporting.told);
     buffer_fini(&background->reporting.behind);
+    buffer_fini(&background->reporting.figures);
+}
+
+void repair_status_set_figures(struct background *background, struct bytes figures)
+{
+    buffer_clear(&background->reporting.figures);
+    buffer_append(&background->reporting.figures, figures.data, figures.size);
+}
+
+const struct member_figures *repair_status_figures(const struct background *background, uint64_t id)
+{
+    const struct report_peer *told = told_by(background, peer_of(background->peers, id));
+
+    return told && told->figures.bytes.size > 0 ? &told->figures : NULL;
 }
 
 struct bytes repair_status_answer(struct background *background, const struct message *ping)
 {
+    const struct bytes figures = ping->flags & MESSAGE_FIGURES
+                                     ? buffer_bytes(&background->reporting.figures)
+                                     : bytes_of(NULL, 0);
     struct repair_report report;
 
     assert(ping->kind == MESSAGE_PING);
@@ -410,7 +453,7 @@ struct bytes repair_status_answer(struct background *background, const struct me
     /* After a stall, only the next tick finds out that this node may have missed writes. */
     if (background->env->now_ms < background->peers->ticked_ms + QUIET_MS &&
         report_of_node(background, &report))
-        repair_report_encode(&report, buffer_bytes(&background->reporting.behind),
+        repair_report_encode(&report, buffer_bytes(&background->reporting.behind), figures,
                              &background->env->scratch);
     return buffer_bytes(&background->env->scratch);
 }
@@ -421,14 +464,14 @@ void repair_status_pong(struct background *background, struct peer *peer,
     struct repair_status_demand *demand = demand_for(background, peer);
     struct report_peer *told = told_by(background, peer);
     const bool first = !told;
-    struct bytes behind;
+    struct bytes behind, figures;
 
     assert(peer_usable(peer));
     if (first) {
         told = mem_alloc(sizeof(*told));
         map_set(&background->reporting.told, peer->interactive.link, told);
     }
-    if (!repair_report_decode(pong->payload, &told->report, &behind)) {
+    if (!repair_report_decode(pong->payload, &told->report, &behind, &figures)) {
         repair_status_link_gone(background, peer->interactive.link);
         return;
     }
@@ -437,6 +480,11 @@ void repair_status_pong(struct background *background, struct peer *peer,
     told->at_ms = background->env->now_ms;
     buffer_clear(&told->behind);
     buffer_append(&told->behind, behind.data, behind.size);
+    if (figures.size > 0) {
+        buffer_clear(&told->figures.bytes);
+        buffer_append(&told->figures.bytes, figures.data, figures.size);
+        told->figures.clock_offset_ms = told->at_ms - pong->clock_ms;
+    }
     /* A peer that shares no partition says so only here. */
     peer_set_behind(peer, behind.size > 0);
     if (demand && demand->stage != REPORT_WANTED && demand->link == peer->interactive.link)

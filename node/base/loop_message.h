@@ -49,6 +49,9 @@ enum note_kind {
      * more requests, answers or acks from them, and then confirms the serial. */
     NOTE_IGNORE,
     NOTE_PROGRESS, /* bytes = struct epoch_progress (ring/progress.h), as far as it is used */
+    /* the admin port, on the control's thread */
+    NOTE_FIGURES, /* to all loops: bytes = this node's figures (node/io/admin/figures.h) */
+    NOTE_WATCHED, /* to the first loop: a dashboard is open, and wants the members' figures */
     /* loops to each other */
     NOTE_FRAME,       /* bytes = a message, as on a link */
     NOTE_LOOP_STATUS, /* bytes = struct loop_status */

@@ -277,6 +277,8 @@ static void take_loop_note(struct control *control, const struct event *event)
         control_epochs_due(control, control->now_ms);
         break;
     case NOTE_LOOP_STATUS:
+    case NOTE_FIGURES:
+    case NOTE_WATCHED:
     case NOTE_BEGIN:
     case NOTE_MEMBER:
     case NOTE_FORGET:

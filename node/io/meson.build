@@ -2,13 +2,14 @@
 admin_page = custom_target(output: 'admin_page.c', capture: true,
   input: ['admin/dashboard/page.html', 'admin/dashboard/page.css', 'admin/dashboard/elements.js',
     'admin/dashboard/chart.js', 'admin/dashboard/cluster.js', 'admin/dashboard/movement.js',
-    'admin/dashboard/page.js'],
+    'admin/dashboard/nodes.js', 'admin/dashboard/ring.js', 'admin/dashboard/page.js'],
   command: [find_program('admin/dashboard/embed.py'), '@INPUT@'])
 
 # What needs no core is a library of its own: its tests link it.
 io_lib = static_library('io', admin_page,
   'clock.c', 'log.c', 'log_limit.c',
   'admin/admin.c', 'admin/host.c', 'admin/http.c', 'admin/io_metrics.c', 'admin/timeline.c',
+  'admin/cluster_figures.c', 'admin/events.c', 'admin/figures.c',
   'config/auth_file.c', 'config/bucket.c', 'config/config.c', 'config/memory_limit.c',
   'config/print.c', 'config/sources.c', 'config/text.c', 'config/value.c',
   'disk/data_dir.c', 'disk/disk.c', 'disk/mapped_segment.c', 'disk/originals.c', 'disk/read.c',
@@ -54,7 +55,9 @@ unit_tests += {
 unit_tests += {
   'node/io/net/batch': declare_dependency(dependencies: io_dep,
     link_args: '-Wl,--wrap=io_uring_submit')}
-unit_tests += {'node/io/admin/timeline': [io_dep, packed_json_dep]}
+foreach name : ['cluster_figures', 'timeline']
+  unit_tests += {'node/io/admin/' + name: [io_dep, packed_json_dep]}
+endforeach
 # In which any of these calls may fail.
 reshard_test_args = []
 foreach name : ['fdatasync', 'fsync', 'mkdirat', 'openat64', 'pread64', 'pwrite64', 'renameat',

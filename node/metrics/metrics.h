@@ -51,7 +51,10 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part);
 
 struct metrics_peer {
     char name[NODE_NAME_SIZE_MAX + 1];
+    uint64_t id;
+    uint64_t starts; /* grows when the member restarts; 0: gossip has not shown it */
     bool routed_around, blocks_purge;
+    bool stopped, catching_up; /* according to gossip */
     uint64_t mean_us, p95_us, outstanding, outstanding_bytes, clock_difference_us;
     uint64_t hints, hints_age_us;
     uint64_t epoch_wait_ms;
@@ -69,6 +72,8 @@ struct metrics {
     uint64_t layout_version;
     struct {
         uint64_t number, stage, wanted;
+        uint64_t changed; /* as in struct epoch */
+        bool changing;    /* a change of members is wanted, queued or under way */
     } epoch;
     uint64_t members[METRICS_MEMBER_STATES];
     uint64_t differing[MEMBER_SETTINGS]; /* running members, by the setting that differs */

@@ -19,7 +19,7 @@ void repair_report_age(struct repair_report *report, uint64_t passed_ms)
 }
 
 void repair_report_encode(const struct repair_report *report, struct bytes behind,
-                          struct buffer *buffer)
+                          struct bytes figures, struct buffer *buffer)
 {
     unsigned mask = 0;
 
@@ -30,12 +30,16 @@ void repair_report_encode(const struct repair_report *report, struct bytes behin
         buffer_append_u64(buffer, report->of[__builtin_ctz(mask)]);
     buffer_append_u16(buffer, (uint16_t)behind.size);
     buffer_append(buffer, behind.data, behind.size);
-    if (report->of[REPORT_DAMAGED])
+    if (report->of[REPORT_DAMAGED] || figures.size > 0)
         buffer_append_u64(buffer, report->of[REPORT_DAMAGED]);
+    if (figures.size > 0) {
+        buffer_append_u32(buffer, (uint32_t)figures.size);
+        buffer_append(buffer, figures.data, figures.size);
+    }
 }
 
 bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
-                          struct bytes *ret_behind)
+                          struct bytes *ret_behind, struct bytes *ret_figures)
 {
     struct reader reader = {.rest = bytes};
 
@@ -45,5 +49,7 @@ bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
     *ret_behind = reader_bytes(&reader, reader_u16(&reader));
     if (reader.rest.size >= sizeof(uint64_t))
         ret_report->of[REPORT_DAMAGED] = reader_u64(&reader);
+    *ret_figures =
+        reader_bytes(&reader, reader.rest.size >= sizeof(uint32_t) ? reader_u32(&reader) : 0);
     return !reader.failed;
 }

@@ -7,7 +7,9 @@
  *     u64 for each bit   for the whole node; the epoch has all bits set if the loops differ
  *     size u16, bytes    bit p % 8 of byte p / 8: the answering loop owns partition p and has no
  *                        good copy of it; missing bytes are 0
- *     damaged u64        left out if it is 0; later versions may append more */
+ *     damaged u64        left out if it is 0 and nothing follows
+ *     size u32, bytes    the figures (node/io/admin/figures.h), only if the ping asked for them;
+ *                        later versions may append more */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -58,9 +60,9 @@ struct loop_report {
 void repair_report_add(struct repair_report *sum, const struct repair_report *part);
 void repair_report_age(struct repair_report *report, uint64_t passed_ms);
 
-/* `behind`: a bit for each partition; it may end early. */
+/* `behind`: a bit for each partition; it may end early. `figures` may be empty. */
 void repair_report_encode(const struct repair_report *report, struct bytes behind,
-                          struct buffer *buffer);
-/* Skips the additions of later versions. `ret_behind` is a view. */
+                          struct bytes figures, struct buffer *buffer);
+/* Skips the additions of later versions. `ret_behind` and `ret_figures` are views. */
 MUST_CHECK bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
-                                     struct bytes *ret_behind);
+                                     struct bytes *ret_behind, struct bytes *ret_figures);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 status_lib = static_library('status',
   'damaged_keys.c',
+  'dashboard.c',
   'epoch.c',
   'loops.c',
   'observe.c',

@@ -40,6 +40,7 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
     for (unsigned i = 0; node->cluster.layout && i < node->cluster.layout->member_count; i++) {
         const struct layout_member *member = &node->cluster.layout->members[i];
         const struct peer *peer = peer_of(&node->peers, member->id);
+        const struct cluster_member *gossiped = cluster_find(&node->cluster, member->id);
         struct metrics_peer *shown = &metrics->peers[metrics->peer_count];
 
         (void)snprintf(shown->name, sizeof(shown->name), "%s", member->name);
@@ -47,6 +48,12 @@ static void observe_peers(const struct node *node, struct metrics *metrics)
         if (member->removed || member->id == node->env.config.node_id ||
             is_shown(metrics, shown->name))
             continue;
+        shown->id = member->id;
+        if (gossiped) {
+            shown->starts = gossiped->incarnation / INCARNATION_STEP;
+            shown->stopped = gossiped->state == GOSSIP_LEFT;
+            shown->catching_up = gossiped->meta.flags & MEMBER_CATCHING_UP;
+        }
         shown->epoch_wait_ms = epoch_wait_ms(node, member->id);
         shown->routed_around = !peer_usable(peer);
         shown->blocks_purge = member->id == metrics->load.purge_blocker;
@@ -87,6 +94,10 @@ void node_metrics(const struct node *node, struct metrics *ret_metrics)
     ret_metrics->epoch.number = node->progress.number;
     ret_metrics->epoch.stage = node->progress.stage;
     ret_metrics->epoch.wanted = node->progress.wanted;
+    ret_metrics->epoch.changed = node->cluster.epoch ? node->cluster.epoch->changed : 0;
+    /* A wanted hold is no change of members, and has no goal. */
+    ret_metrics->epoch.changing =
+        node->progress.goal_count > 0 || (node->progress.changing && !node->progress.wanted);
 }
 
 bool observe_refused(const struct node *node)

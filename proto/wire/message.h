@@ -131,6 +131,7 @@ enum message_flag {
     MESSAGE_MARKED = 1 << 21,    /* READ_REPLY, unreadable: the sender has only a damage marker */
     MESSAGE_GIVE_UP = 1 << 22,   /* PING, with REPAIR: remove damaged records and markers first */
     MESSAGE_RECOVERING = 1 << 23, /* EXCHANGED: the sender may lack what the asker has lost */
+    MESSAGE_FIGURES = 1 << 24,    /* PING: the report should end with the dashboard's figures */
     MESSAGE_AGREED = 1 << 26,     /* JOINED: the sender has the same record, or the same promise */
 };
 

@@ -208,7 +208,7 @@ static bool needs_snapshot(struct admin_connection *connection)
     const struct bytes path = connection->request.path;
 
     if (bytes_equal(path, bytes_of_string("/dashboard.json")))
-        connection->awaited = source->ask(source, ADMIN_STATUS | ADMIN_TOP);
+        connection->awaited = source->ask(source, ADMIN_STATUS | ADMIN_DASHBOARD);
     else if (!bytes_equal(path, bytes_of_string("/healthz")))
         connection->awaited = source->ask(source, ADMIN_STATUS);
     return connection->awaited > 0;

@@ -25,7 +25,7 @@ struct admin;
 extern const struct bytes admin_page; /* the dashboard; dashboard/embed.py makes it */
 
 /* What a snapshot holds beside the numbers, by bit. */
-enum { ADMIN_STATUS = 1, ADMIN_TOP = 2 };
+enum { ADMIN_STATUS = 1, ADMIN_DASHBOARD = 2 };
 
 /* What is shown; called on the loop that the server runs on. None may wait. */
 struct admin_source {

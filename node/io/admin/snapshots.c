@@ -27,13 +27,30 @@ static void observe(struct loop_observer *observer, struct loop *loop)
         buffer_clear(&part->status);
         node_status(loop->node, &part->status);
     }
-    if (extras & ADMIN_TOP) {
+    if (extras & ADMIN_DASHBOARD) {
         buffer_clear(&part->top_samples);
         node_top_samples(loop->node, &part->top_samples);
+        buffer_clear(&part->ring);
+        node_ring(loop->node, &part->ring);
+        buffer_clear(&part->figures);
+        node_figures(loop->node, &part->figures);
     }
     (void)pthread_mutex_unlock(&part->mutex);
     __atomic_store_n(&part->given, asked, __ATOMIC_RELEASE);
     ev_async_send(snapshots->threads->control_loop.ev, &snapshots->told);
+}
+
+static void tell_loop(const struct snapshots *snapshots, unsigned loop, enum note_kind kind,
+                      struct bytes bytes)
+{
+    const struct note note = {.kind = kind};
+    CLEANUP(buffer_fini) struct buffer told = {0};
+
+    buffer_append(&told, &note, sizeof(note));
+    buffer_append(&told, bytes.data, bytes.size);
+    mailbox_post(
+        snapshots->threads->post.boxes[MACHINE_LOOP + loop],
+        &(struct mail){.kind = MAIL_NOTE, .from = MACHINE_CONTROL, .bytes = buffer_bytes(&told)});
 }
 
 static uint64_t ask(struct admin_source *source, unsigned extras)
@@ -41,6 +58,8 @@ static uint64_t ask(struct admin_source *source, unsigned extras)
     struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
     uint64_t asked;
 
+    if (extras & ADMIN_DASHBOARD)
+        tell_loop(snapshots, 0, NOTE_WATCHED, bytes_of(NULL, 0));
     for (unsigned i = 0; i < snapshots->count; i++)
         (void)__atomic_fetch_or(&snapshots->parts[i]->extras, extras, __ATOMIC_RELAXED);
     asked = __atomic_add_fetch(&snapshots->asked, 1, __ATOMIC_RELEASE);
@@ -86,8 +105,14 @@ static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
 {
     struct io_metrics io;
     CLEANUP(mem_freep) struct metrics *sum = sum_parts(snapshots, &io);
+    CLEANUP(buffer_fini) struct buffer figures = {0};
+    const uint64_t now_ms = clock_us() / 1000;
 
-    timeline_add(snapshots->timeline, &sum->counters, clock_us() / 1000);
+    figures_add(snapshots->figures, sum, io.disk.total_bytes, io.disk.free_bytes, now_ms);
+    events_follow(snapshots->events, sum, now_ms);
+    figures_encode(snapshots->figures, &figures);
+    for (unsigned i = 0; i < snapshots->count && figures.size > 0; i++)
+        tell_loop(snapshots, i, NOTE_FIGURES, buffer_bytes(&figures));
     snapshots->timeline_awaits = 0;
     timer_start(loop, &snapshots->timeline_step, (double)TIMELINE_STEP_MS / 1e3);
 }
@@ -102,7 +127,8 @@ static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
         all = MIN(all, __atomic_load_n(&snapshots->parts[i]->given, __ATOMIC_ACQUIRE));
     if (snapshots->timeline_awaits > 0 && snapshots->timeline_awaits <= all)
         extend_timeline(snapshots, loop);
-    admin_told(snapshots->source.admin, all);
+    if (snapshots->source.admin)
+        admin_told(snapshots->source.admin, all);
 }
 
 /* Whether the loop takes requests. The last snapshot of a stalled loop does not count. */
@@ -207,11 +233,31 @@ static void show_status(struct admin_source *source, struct buffer *json)
     append_json(&packed, JSON_INDENT(2), json);
 }
 
+/* Three entries of a map. The first loop gathers the figures. */
+static void pack_cluster(struct snapshots *snapshots, uint64_t now_ms, struct buffer *packed)
+{
+    CLEANUP(buffer_fini) struct buffer figures = {0};
+
+    if (!snapshots->cluster)
+        snapshots->cluster = mem_alloc(sizeof(*snapshots->cluster));
+    append_locked(snapshots->parts[0], &snapshots->parts[0]->figures, &figures);
+    cluster_figures_take(snapshots->cluster, buffer_bytes(&figures), now_ms);
+    pack_str(packed, "cluster");
+    cluster_figures_pack(snapshots->cluster, now_ms, packed);
+    pack_str(packed, "events");
+    events_pack(snapshots->events, now_ms, packed);
+    pack_str(packed, "ring");
+    pack_array(packed, snapshots->count);
+    for (unsigned i = 0; i < snapshots->count; i++)
+        append_locked(snapshots->parts[i], &snapshots->parts[i]->ring, packed);
+}
+
 /* dashboard/types.d.ts describes it. */
 static void show_dashboard(struct admin_source *source, struct buffer *json)
 {
-    const struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
+    struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);
     const struct top_viewer viewer = {.names = source->admin->config->admin_shows_names};
+    const uint64_t now_ms = clock_us() / 1000;
     CLEANUP(buffer_fini) struct buffer packed = {0}, samples = {0};
     struct io_metrics io = {0};
     char why[NODE_ERROR_SIZE];
@@ -219,7 +265,8 @@ static void show_dashboard(struct admin_source *source, struct buffer *json)
     mem_free(sum_parts(snapshots, &io));
     for (unsigned i = 0; i < snapshots->count; i++)
         append_locked(snapshots->parts[i], &snapshots->parts[i]->top_samples, &samples);
-    pack_map(&packed, 7);
+    pack_map(&packed, 10);
+    pack_cluster(snapshots, now_ms, &packed);
     pack_str(&packed, "status");
     append_locked(snapshots->parts[0], &snapshots->parts[0]->status, &packed);
     pack_str(&packed, "not_ready");
@@ -227,7 +274,7 @@ static void show_dashboard(struct admin_source *source, struct buffer *json)
     pack_entry_uint(&packed, "disk_bytes", io.disk.total_bytes);
     pack_entry_uint(&packed, "disk_free_bytes", io.disk.free_bytes);
     pack_str(&packed, "history");
-    timeline_pack(snapshots->timeline, clock_us() / 1000, &packed);
+    timeline_pack(&snapshots->figures->timeline, now_ms, &packed);
     pack_str(&packed, "shows_names");
     pack_bool(&packed, viewer.names);
     pack_str(&packed, "top");
@@ -244,6 +291,8 @@ void snapshots_init(struct snapshots *snapshots, struct threads *threads)
                                                .status = show_status,
                                                .dashboard = show_dashboard},
                                     .threads = threads,
+                                    .figures = mem_alloc(sizeof(struct figures)),
+                                    .events = mem_alloc(sizeof(struct events)),
                                     .count = threads->count};
     for (unsigned i = 0; i < snapshots->count; i++) {
         struct snapshot *part = mem_alloc(sizeof(*part));
@@ -254,28 +303,33 @@ void snapshots_init(struct snapshots *snapshots, struct threads *threads)
         part->observer.observe = observe;
         (void)snprintf(part->why, sizeof(part->why), "it is starting");
         pack_map(&part->status, 0);
+        pack_nil(&part->ring);
         threads->all[i]->loop.observer = &part->observer;
         snapshots->parts[i] = part;
     }
     ev_init(&snapshots->timeline_step, on_timeline_step);
     ev_async_init(&snapshots->told, on_told);
     ev_async_start(threads->control_loop.ev, &snapshots->told);
+    extend_timeline(snapshots, threads->control_loop.ev);
 }
 
-void snapshots_start_timeline(struct snapshots *snapshots)
+void snapshots_name_admin(struct snapshots *snapshots, const struct address *address)
 {
-    snapshots->timeline = mem_alloc(sizeof(*snapshots->timeline));
-    extend_timeline(snapshots, snapshots->threads->control_loop.ev);
+    address_text(address, snapshots->figures->admin);
 }
 
 void snapshots_fini(struct snapshots *snapshots)
 {
     ev_timer_stop(snapshots->threads->control_loop.ev, &snapshots->timeline_step);
-    mem_free(snapshots->timeline);
+    mem_free(snapshots->figures);
+    mem_free(snapshots->events);
+    mem_free(snapshots->cluster);
     ev_async_stop(snapshots->threads->control_loop.ev, &snapshots->told);
     for (unsigned i = 0; i < snapshots->count; i++) {
         buffer_fini(&snapshots->parts[i]->status);
         buffer_fini(&snapshots->parts[i]->top_samples);
+        buffer_fini(&snapshots->parts[i]->ring);
+        buffer_fini(&snapshots->parts[i]->figures);
         (void)pthread_mutex_destroy(&snapshots->parts[i]->mutex);
         mem_free(snapshots->parts[i]);
     }

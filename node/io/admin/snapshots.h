@@ -2,12 +2,16 @@
  *
  * Snapshots of the loops for the admin port. That runs on the control's thread, which must not wait
  * for data. So it asks each loop for a copy of its numbers, and is told when that is ready. A
- * stalled loop counts as not ready. */
+ * stalled loop counts as not ready.
+ *
+ * Every two seconds a snapshot extends the timeline and the events, and renews this node's figures.
+ * That also happens without an admin port, because other members' dashboards show the figures. */
 #pragma once
 
 #include "node/io/admin/admin.h"
+#include "node/io/admin/cluster_figures.h"
+#include "node/io/admin/events.h"
 #include "node/io/admin/io_metrics.h"
-#include "node/io/admin/timeline.h"
 #include "node/io/loop/threads.h"
 #include "node/metrics/metrics.h"
 
@@ -26,9 +30,9 @@ struct snapshot {
     struct io_metrics io;
     bool ready;
     char why[NODE_ERROR_SIZE];
-    const char *lacks;    /* as node_lacks returns it */
-    struct buffer status; /* packed */
-    struct buffer top_samples;
+    const char *lacks;                        /* as node_lacks returns it */
+    struct buffer status;                     /* packed */
+    struct buffer top_samples, ring, figures; /* for the dashboard (node/node.h) */
 };
 
 struct snapshots {
@@ -36,7 +40,9 @@ struct snapshots {
     const struct threads *threads;
     uint64_t asked; /* questions so far; atomic */
     ev_async told;
-    struct timeline *timeline;
+    struct figures *figures;
+    struct events *events;
+    struct cluster_figures *cluster; /* NULL until a dashboard is opened */
     ev_timer timeline_step;
     uint64_t timeline_awaits; /* the snapshot for its next point; 0: none */
     unsigned count;
@@ -44,6 +50,7 @@ struct snapshots {
 };
 
 void snapshots_init(struct snapshots *snapshots,
-                    struct threads *threads);               /* none of which runs yet */
-void snapshots_start_timeline(struct snapshots *snapshots); /* once the admin port is open */
-void snapshots_fini(struct snapshots *snapshots);           /* all of which have ended */
+                    struct threads *threads); /* none of which runs yet */
+/* Once the admin port is open: other members' dashboards link to it. */
+void snapshots_name_admin(struct snapshots *snapshots, const struct address *address);
+void snapshots_fini(struct snapshots *snapshots); /* all of which have ended */

@@ -3,39 +3,66 @@
 
 #include "proto/msgpack/write.h"
 
-void timeline_add(struct timeline *timeline, const struct counters *counters, uint64_t now_ms)
+void timeline_add(struct timeline *timeline, const struct counters *counters, uint64_t handed_over,
+                  uint64_t now_ms)
 {
-    struct timeline_point point = {.at_ms = now_ms};
+    struct timeline_point point = {
+        .at_ms = now_ms,
+        .totals.of = {[COUNT_MOVED_BYTES] = counters->repair_record_bytes,
+                      [COUNT_MOVED_RECORDS] = counters->repair_records + counters->handover_records,
+                      [COUNT_MOVE_FAILURES] = counters->repair_failures,
+                      [COUNT_HANDED_OVER] = handed_over}};
+    uint64_t *of = point.totals.of;
 
     for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
-        struct timeline_requests *requests =
-            rpc_method_is(method, RPC_READS_KEY) ? &point.gets : &point.writes;
+        const bool reads = rpc_method_is(method, RPC_READS_KEY);
         const uint64_t *by_code = counters->requests[method];
+        uint64_t *buckets = &of[reads ? COUNT_GET_US : COUNT_WRITE_US];
 
         if (!rpc_method_is(method, RPC_ON_KEY))
             continue;
         for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
-            requests->count += by_code[code];
-            point.errors += rpc_is_failure(code) ? by_code[code] : 0;
+            of[reads ? COUNT_GETS : COUNT_WRITES] += by_code[code];
+            of[COUNT_ERRORS] += rpc_is_failure(code) ? by_code[code] : 0;
         }
-        point.timeouts += by_code[RPC_TIMEOUT];
-        point.overloaded += by_code[RPC_OVERLOADED];
+        of[COUNT_TIMEOUTS] += by_code[RPC_TIMEOUT];
+        of[COUNT_OVERLOADED] += by_code[RPC_OVERLOADED];
         for (unsigned i = 0; i <= histogram_time.count; i++)
-            requests->us.buckets[i] += counters->request_us[metrics_data_method(method)].buckets[i];
+            buckets[i] += counters->request_us[metrics_data_method(method)].buckets[i];
     }
     timeline->points[timeline->count++ % TIMELINE_POINTS] = point;
 }
 
+static unsigned count_intervals(const struct timeline *timeline)
+{
+    return timeline->count ? (unsigned)MIN(timeline->count, (uint64_t)TIMELINE_POINTS) - 1 : 0;
+}
+
+bool timeline_interval(const struct timeline *timeline, unsigned back,
+                       struct timeline_interval *ret_interval)
+{
+    const struct timeline_point *from, *to;
+
+    if (back >= count_intervals(timeline))
+        return false;
+    from = &timeline->points[(timeline->count - back - 2) % TIMELINE_POINTS];
+    to = &timeline->points[(timeline->count - back - 1) % TIMELINE_POINTS];
+    ret_interval->end_ms = to->at_ms;
+    ret_interval->ms = to->at_ms - from->at_ms;
+    for (unsigned i = 0; i < TIMELINE_COUNTS; i++)
+        ret_interval->counts.of[i] = to->totals.of[i] - from->totals.of[i];
+    return true;
+}
+
 /* Interpolates within a bucket, as Prometheus does. 0: there was no request. */
-static uint64_t percentile(const struct histogram *from, const struct histogram *to,
-                           unsigned percent)
+static uint64_t percentile(const uint64_t *buckets, unsigned percent)
 {
     uint64_t rank = 0, lower = 0; /* the rank is in hundredths of a request */
 
     for (unsigned i = 0; i <= histogram_time.count; i++)
-        rank += (to->buckets[i] - from->buckets[i]) * percent;
+        rank += buckets[i] * percent;
     for (unsigned i = 0; i < histogram_time.count && rank > 0; i++) {
-        const uint64_t inside = (to->buckets[i] - from->buckets[i]) * 100;
+        const uint64_t inside = buckets[i] * 100;
 
         if (rank <= inside)
             return lower + (histogram_time.bounds[i] - lower) * rank / inside;
@@ -45,29 +72,31 @@ static uint64_t percentile(const struct histogram *from, const struct histogram 
     return lower;
 }
 
+void timeline_pack_interval(const struct timeline_interval *interval, uint64_t now_ms,
+                            unsigned more, struct buffer *packed)
+{
+    static const char *const names[] = {"gets",          "writes",        "errors",
+                                        "timeouts",      "overloaded",    "moved_bytes",
+                                        "moved_records", "move_failures", "handed_over"};
+    const uint64_t *of = interval->counts.of;
+
+    static_assert(ARRAY_SIZE(names) == COUNT_GET_US, "a name for each count");
+    pack_map(packed, ARRAY_SIZE(names) + 6 + more);
+    pack_entry_uint(packed, "age_ms", now_ms - MIN(interval->end_ms, now_ms));
+    pack_entry_uint(packed, "ms", interval->ms);
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++)
+        pack_entry_uint(packed, names[i], of[i]);
+    pack_entry_uint(packed, "get_p50_us", percentile(&of[COUNT_GET_US], 50));
+    pack_entry_uint(packed, "get_p99_us", percentile(&of[COUNT_GET_US], 99));
+    pack_entry_uint(packed, "write_p50_us", percentile(&of[COUNT_WRITE_US], 50));
+    pack_entry_uint(packed, "write_p99_us", percentile(&of[COUNT_WRITE_US], 99));
+}
+
 void timeline_pack(const struct timeline *timeline, uint64_t now_ms, struct buffer *packed)
 {
-    const uint32_t points = (uint32_t)MIN(timeline->count, (uint64_t)TIMELINE_POINTS);
+    struct timeline_interval interval;
 
-    pack_array(packed, points > 0 ? points - 1 : 0);
-    for (uint32_t back = 1; back < points; back++) {
-        const uint64_t at = timeline->count - back;
-        const struct timeline_point *from = &timeline->points[(at - 1) % TIMELINE_POINTS];
-        const struct timeline_point *to = &timeline->points[at % TIMELINE_POINTS];
-        size_t map;
-
-        map = pack_map_begin(packed);
-        pack_entry_uint(packed, "age_ms", now_ms - to->at_ms);
-        pack_entry_uint(packed, "ms", to->at_ms - from->at_ms);
-        pack_entry_uint(packed, "gets", to->gets.count - from->gets.count);
-        pack_entry_uint(packed, "writes", to->writes.count - from->writes.count);
-        pack_entry_uint(packed, "errors", to->errors - from->errors);
-        pack_entry_uint(packed, "timeouts", to->timeouts - from->timeouts);
-        pack_entry_uint(packed, "overloaded", to->overloaded - from->overloaded);
-        pack_entry_uint(packed, "get_p50_us", percentile(&from->gets.us, &to->gets.us, 50));
-        pack_entry_uint(packed, "get_p99_us", percentile(&from->gets.us, &to->gets.us, 99));
-        pack_entry_uint(packed, "write_p50_us", percentile(&from->writes.us, &to->writes.us, 50));
-        pack_entry_uint(packed, "write_p99_us", percentile(&from->writes.us, &to->writes.us, 99));
-        pack_map_end(packed, map);
-    }
+    pack_array(packed, count_intervals(timeline));
+    for (unsigned back = 0; timeline_interval(timeline, back, &interval); back++)
+        timeline_pack_interval(&interval, now_ms, 0, packed);
 }

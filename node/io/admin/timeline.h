@@ -1,29 +1,59 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests, errors and latencies of the last five minutes, so that the dashboard has them when it
- * is opened. Pure. */
+ * Requests, errors, latencies and moved data of the last five minutes, so that the dashboard has
+ * them when it is opened. Pure. */
 #pragma once
 
 #include "node/metrics/metrics.h"
 
 enum { TIMELINE_STEP_MS = 2000, TIMELINE_POINTS = 151 };
 
-/* Totals since the start of the node. */
-struct timeline_point {
-    uint64_t at_ms, errors, timeouts, overloaded;
-    struct timeline_requests {
-        uint64_t count;
-        struct histogram us;
-    } gets, writes;
+/* The numbers are on the wire (figures.h): only append. */
+enum timeline_count {
+    COUNT_GETS,
+    COUNT_WRITES,
+    COUNT_ERRORS,
+    COUNT_TIMEOUTS,
+    COUNT_OVERLOADED,
+    COUNT_MOVED_BYTES,   /* fetched in comparisons, or sent as a former owner */
+    COUNT_MOVED_RECORDS, /* the same */
+    COUNT_MOVE_FAILURES, /* fetched records that could not be stored */
+    COUNT_HANDED_OVER,   /* keys of former partitions that are gone */
+    COUNT_GET_US,        /* the buckets of histogram_time */
+    COUNT_WRITE_US = COUNT_GET_US + HISTOGRAM_BOUNDS_MAX + 1,
+    TIMELINE_COUNTS = COUNT_WRITE_US + HISTOGRAM_BOUNDS_MAX + 1,
+};
+
+/* The counts of several intervals, or of several nodes, add up. */
+struct timeline_counts {
+    uint64_t of[TIMELINE_COUNTS];
+};
+
+struct timeline_interval {
+    uint64_t end_ms, ms;
+    struct timeline_counts counts;
 };
 
 /* All zeroes is empty. */
 struct timeline {
     uint64_t count;
-    struct timeline_point points[TIMELINE_POINTS]; /* a ring */
+    struct timeline_point {
+        uint64_t at_ms;
+        struct timeline_counts totals; /* since the start of the node */
+    } points[TIMELINE_POINTS];         /* a ring */
 };
 
-void timeline_add(struct timeline *timeline, const struct counters *counters, uint64_t now_ms);
+void timeline_add(struct timeline *timeline, const struct counters *counters, uint64_t handed_over,
+                  uint64_t now_ms);
 
-/* An array of what happened between one point and the next, the newest first. */
+/* What happened between one point and the next; 0 is the newest. False: there are not so many. */
+bool timeline_interval(const struct timeline *timeline, unsigned back,
+                       struct timeline_interval *ret_interval);
+
+/* A map of the counts, with percentiles in place of the buckets. The caller appends `more`
+ * entries. */
+void timeline_pack_interval(const struct timeline_interval *interval, uint64_t now_ms,
+                            unsigned more, struct buffer *packed);
+
+/* An array of all intervals, the newest first. */
 void timeline_pack(const struct timeline *timeline, uint64_t now_ms, struct buffer *packed);

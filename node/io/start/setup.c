@@ -446,6 +446,8 @@ static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error
     int r = admin_init(setup->admin, &setup->admin_address, &setup->node, loop,
                        &setup->snapshots.source);
 
+    if (r < 0)
+        setup->snapshots.source.admin = NULL;
     if (r == -EADDRINUSE && config_is_default(setup->config, "listen_admin")) {
         log_write(LOG_WARNING,
                   "admin-off listen_admin=%s reason=\"%s\" hint=\"give each node of a machine an "
@@ -466,7 +468,7 @@ static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error
     }
     setup->admin->certificates = setup->options.control.certificates;
     admin_start(setup->admin);
-    snapshots_start_timeline(&setup->snapshots);
+    snapshots_name_admin(&setup->snapshots, &setup->admin_address);
     log_write(LOG_INFO, "admin listen_admin=%s", listen);
     return 0;
 }

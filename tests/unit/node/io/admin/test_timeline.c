@@ -31,7 +31,7 @@ static void test_the_last_intervals_show_only_their_own_requests(void **state)
                           : i < 98   ? 70
                                      : 7000);
         }
-        timeline_add(&timeline, &counters, step * 2000);
+        timeline_add(&timeline, &counters, 0, step * 2000);
     }
     timeline_pack(&timeline, 800500, &packed);
     intervals = packed_json(buffer_bytes(&packed));

@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/admin/figures.h"
+
+#include "node/store/store.h"
+
+enum { FORMAT = 1, LIST_FIELDS_MAX = 64 };
+
+static_assert((int)TIMELINE_COUNTS <= LIST_FIELDS_MAX && (int)FIGURES_GAUGES <= LIST_FIELDS_MAX,
+              "a list has a bit for each");
+
+/* For how long there has been work left, and neither number has changed. */
+static uint64_t still_ms(struct figures_job *job, uint64_t left, uint64_t done, uint64_t now_ms)
+{
+    if (left == 0 || left != job->left || done != job->done)
+        *job = (struct figures_job){.left = left, .done = done, .changed_ms = now_ms};
+    return now_ms - job->changed_ms;
+}
+
+static uint64_t deliverable_hints(const struct metrics *metrics)
+{
+    uint64_t hints = 0;
+
+    for (unsigned i = 0; i < metrics->peer_count; i++)
+        hints += metrics->peers[i].routed_around ? 0 : metrics->peers[i].hints;
+    return hints;
+}
+
+void figures_add(struct figures *figures, const struct metrics *metrics, uint64_t disk_bytes,
+                 uint64_t disk_free_bytes, uint64_t now_ms)
+{
+    const struct counters *counters = &metrics->counters;
+    const struct loop_status *load = &metrics->load;
+    const uint64_t *report = metrics->repair.of;
+    const uint64_t handover_keys = report[REPORT_HANDOVER_KEYS];
+    const uint64_t gauges[FIGURES_GAUGES] = {
+        [GAUGE_KEYS] = load->keys,
+        [GAUGE_DISK_BYTES] = disk_bytes,
+        [GAUGE_DISK_FREE_BYTES] = disk_free_bytes,
+        [GAUGE_MEMORY_BYTES] = load->memory_bytes,
+        [GAUGE_MEMORY_MAX] = load->memory_max,
+        [GAUGE_HINTS] = load->hints,
+        [GAUGE_PURGE_WAITING] = load->purge_waiting,
+        [GAUGE_PURGE_WAITING_MS] = metrics->purge_waiting_ms,
+        [GAUGE_MOVE_STILL_MS] = still_ms(
+            &figures->move, report[REPORT_BEHIND] + report[REPORT_UNCOPIED] + handover_keys,
+            counters->repair_records + counters->handover_records, now_ms),
+        [GAUGE_HINTS_STILL_MS] =
+            still_ms(&figures->hints, deliverable_hints(metrics), counters->handed_off, now_ms),
+        [GAUGE_DISK_FULL] = load->space_limit >= SPACE_LIMIT_CLIENT,
+        [GAUGE_DISK_FAILED] = load->disk_failed > 0,
+        [GAUGE_DAMAGED] = load->unreadable_keys > 0 || load->corrupt_bytes > 0,
+        [GAUGE_TOKENS_STALE] = metrics->tokens_stale,
+        [GAUGE_REGISTERS_WAITING] = load->doubted};
+
+    memcpy(figures->gauges, gauges, sizeof(gauges));
+    if (figures->timeline.count == 0)
+        figures->started_ms = now_ms;
+    figures->handed_over += figures->handover_keys - MIN(handover_keys, figures->handover_keys);
+    figures->handover_keys = handover_keys;
+    timeline_add(&figures->timeline, counters, figures->handed_over, now_ms);
+}
+
+static void append_number(struct buffer *buffer, uint64_t number)
+{
+    for (; number >= 0x80; number >>= 7)
+        buffer_append_u8(buffer, (uint8_t)(number | 0x80));
+    buffer_append_u8(buffer, (uint8_t)number);
+}
+
+static void append_list(struct buffer *buffer, const uint64_t *fields, unsigned count)
+{
+    uint64_t mask = 0;
+
+    for (unsigned i = 0; i < count; i++)
+        mask |= (uint64_t)(fields[i] != 0) << i;
+    append_number(buffer, mask);
+    for (; mask; mask &= mask - 1)
+        append_number(buffer, fields[__builtin_ctzll(mask)]);
+}
+
+void figures_encode(const struct figures *figures, struct buffer *buffer)
+{
+    struct timeline_interval interval;
+
+    if (!timeline_interval(&figures->timeline, 0, &interval))
+        return;
+    buffer_append_u8(buffer, FORMAT);
+    buffer_append_text(buffer, figures->admin);
+    append_number(buffer, figures->started_ms);
+    append_number(buffer, interval.end_ms);
+    append_list(buffer, figures->gauges, FIGURES_GAUGES);
+    for (unsigned back = 0; timeline_interval(&figures->timeline, back, &interval); back++) {
+        append_number(buffer, interval.ms);
+        append_list(buffer, interval.counts.of, TIMELINE_COUNTS);
+    }
+}
+
+static uint64_t read_number(struct reader *reader)
+{
+    uint64_t number = 0;
+
+    for (unsigned shift = 0; shift < 64; shift += 7) {
+        const uint8_t byte = reader_u8(reader);
+
+        number |= (uint64_t)(byte & 0x7f) << shift;
+        if (byte < 0x80)
+            return number;
+    }
+    reader->failed = true;
+    return 0;
+}
+
+static void read_list(struct reader *reader, uint64_t *ret_fields, unsigned count)
+{
+    uint64_t fields[LIST_FIELDS_MAX] = {0};
+
+    for (uint64_t mask = read_number(reader); mask; mask &= mask - 1)
+        fields[__builtin_ctzll(mask)] = read_number(reader);
+    memcpy(ret_fields, fields, count * sizeof(*fields));
+}
+
+bool figures_decode(struct bytes bytes, struct figures_head *ret_head,
+                    struct figures_reader *ret_reader)
+{
+    struct reader reader = {.rest = bytes};
+
+    if (reader_u8(&reader) != FORMAT)
+        return false;
+    reader_text(&reader, ret_head->admin, sizeof(ret_head->admin) - 1);
+    ret_head->started_ms = read_number(&reader);
+    ret_head->end_ms = read_number(&reader);
+    read_list(&reader, ret_head->gauges, FIGURES_GAUGES);
+    *ret_reader = (struct figures_reader){.bytes = reader, .end_ms = ret_head->end_ms};
+    return !reader.failed;
+}
+
+bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_interval)
+{
+    ret_interval->end_ms = reader->end_ms;
+    ret_interval->ms = read_number(&reader->bytes);
+    read_list(&reader->bytes, ret_interval->counts.of, TIMELINE_COUNTS);
+    if (reader->bytes.failed || ret_interval->ms == 0 || ret_interval->ms > reader->end_ms)
+        return false;
+    reader->end_ms -= ret_interval->ms;
+    return true;
+}

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A node's figures: its timeline, and how full it is. They hold no name of a key, bucket or client.
+ * Pure.
+ *
+ * While its dashboard is open, and for 10 s more, a node pings one loop of each member every 2 s
+ * with MESSAGE_FIGURES. The pong brings the figures (node/metrics/repair_report.h). Older versions
+ * ignore the flag.
+ *
+ * A number has 7 bits in each byte, the lowest first; the top bit says that another byte follows. A
+ * list is a number whose bit i says that field i is not 0, and then those fields. Readers skip the
+ * fields that they do not know. Times are on the sender's monotonic clock.
+ *
+ *     format u8 (1)        it changes with the bounds of histogram_time
+ *     size u8, text        the address of its admin port; empty: it has none
+ *     started_ms, end_ms   when the timeline began, and when its newest interval ended
+ *     a list               enum figures_gauge
+ *     for each interval, the newest first: its length in ms, and a list of enum timeline_count
+ *
+ * That is about 0.5 kB for an idle node, and up to 10 kB for a busy one. */
+#pragma once
+
+#include "node/io/admin/timeline.h"
+#include "proto/base/address.h"
+
+/* The numbers are on the wire: only append. */
+enum figures_gauge {
+    GAUGE_KEYS,
+    GAUGE_DISK_BYTES,
+    GAUGE_DISK_FREE_BYTES,
+    GAUGE_MEMORY_BYTES,
+    GAUGE_MEMORY_MAX,
+    GAUGE_HINTS,
+    GAUGE_PURGE_WAITING,
+    GAUGE_PURGE_WAITING_MS,
+    GAUGE_MOVE_STILL_MS,  /* for so long it has had data to fetch or hand over, and moved none */
+    GAUGE_HINTS_STILL_MS, /* the same for hints whose owners it reaches */
+    GAUGE_DISK_FULL,      /* these four are 0 or 1 */
+    GAUGE_DISK_FAILED,
+    GAUGE_DAMAGED,
+    GAUGE_TOKENS_STALE,
+    GAUGE_REGISTERS_WAITING, /* partitions that do not vote on registers */
+    FIGURES_GAUGES,
+};
+
+/* Of this node. All zeroes is empty. */
+struct figures {
+    char admin[ADDRESS_TEXT_SIZE];
+    uint64_t started_ms;
+    uint64_t gauges[FIGURES_GAUGES];
+    struct timeline timeline;
+    uint64_t handover_keys, handed_over;
+    struct figures_job {
+        uint64_t left, done, changed_ms;
+    } move, hints;
+};
+
+void figures_add(struct figures *figures, const struct metrics *metrics, uint64_t disk_bytes,
+                 uint64_t disk_free_bytes, uint64_t now_ms);
+/* Appends nothing before the first interval has ended. */
+void figures_encode(const struct figures *figures, struct buffer *buffer);
+
+struct figures_head {
+    char admin[ADDRESS_TEXT_SIZE];
+    uint64_t started_ms, end_ms;
+    uint64_t gauges[FIGURES_GAUGES];
+};
+
+struct figures_reader {
+    struct reader bytes;
+    uint64_t end_ms; /* of the next interval */
+};
+
+/* False: the bytes are malformed, or of another format. */
+MUST_CHECK bool figures_decode(struct bytes bytes, struct figures_head *ret_head,
+                               struct figures_reader *ret_reader);
+/* The next older interval, which is at least 1 ms long. False: there is no more. */
+bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_interval);

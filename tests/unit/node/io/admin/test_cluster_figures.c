@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/admin/cluster_figures.h"
+#include "proto/msgpack/json.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+enum { NOW_MS = 1000000, STEPS = 20 };
+
+/* A member that served `gets` of `us` each in every interval. Its clock shows 41 s at NOW_MS. */
+static void encode(unsigned gets, uint64_t us, struct buffer *bytes)
+{
+    static struct figures figures;
+    static struct metrics metrics;
+
+    memset(&figures, 0, sizeof(figures));
+    memset(&metrics, 0, sizeof(metrics));
+    for (uint64_t step = 0; step <= STEPS; step++) {
+        figures_add(&figures, &metrics, 100, 40, 1000 + step * TIMELINE_STEP_MS);
+        metrics.counters.requests[RPC_GET][RPC_OK] += gets;
+        for (unsigned i = 0; i < gets; i++)
+            histogram_add(&metrics.counters.request_us[0], &histogram_time, us);
+    }
+    figures_encode(&figures, bytes);
+}
+
+static void gather(uint64_t id, uint64_t ago_ms, struct bytes bytes, struct buffer *gathered)
+{
+    buffer_append_u64(gathered, id);
+    buffer_append_u64(gathered, NOW_MS - ago_ms - 41000);
+    buffer_append_u32(gathered, (uint32_t)bytes.size);
+    buffer_append(gathered, bytes.data, bytes.size);
+}
+
+static json_t *shown(struct cluster_figures *cluster, const struct buffer *gathered,
+                     uint64_t now_ms)
+{
+    CLEANUP(buffer_fini) struct buffer packed = {0};
+
+    cluster_figures_take(cluster, buffer_bytes(gathered), now_ms);
+    cluster_figures_pack(cluster, now_ms, &packed);
+    return packed_json(buffer_bytes(&packed));
+}
+
+static json_int_t field(const json_t *object, const char *name)
+{
+    assert_non_null(json_object_get(object, name));
+    return json_integer_value(json_object_get(object, name));
+}
+
+static void test_rates_and_histograms_add_up_until_they_are_old(void **state)
+{
+    static struct cluster_figures cluster;
+    CLEANUP(buffer_fini) struct buffer fast = {0}, slow = {0}, gathered = {0};
+    json_auto_t *old = NULL;
+
+    (void)state;
+    encode(980, 70, &fast);
+    encode(20, 7000, &slow);
+    gather(1, 0, buffer_bytes(&fast), &gathered);
+    gather(2, 700, buffer_bytes(&slow), &gathered);
+    for (unsigned round = 0; round < 2; round++) { /* the same figures count once */
+        json_auto_t *sum = shown(&cluster, &gathered, NOW_MS);
+        const json_t *recent = json_object_get(sum, "recent");
+        const json_t *slot = json_array_get(json_object_get(sum, "history"), 3);
+
+        assert_int_equal(field(recent, "nodes"), 2);
+        assert_int_equal(field(recent, "gets") * 1000 / field(recent, "ms"), 500);
+        assert_int_equal(field(recent, "get_p50_us"), 75);
+        assert_int_equal(field(recent, "get_p99_us"), 7500);
+        assert_int_equal(field(slot, "gets"), 1000);
+        assert_int_equal(field(slot, "nodes"), 2);
+    }
+    old = shown(&cluster, &gathered, NOW_MS + FIGURES_OLD_MS);
+    assert_int_equal(field(json_object_get(old, "recent"), "nodes"), 0);
+}
+
+static void test_cut_figures_add_no_request(void **state)
+{
+    static struct cluster_figures cluster;
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+
+    (void)state;
+    encode(1000, 70, &bytes);
+    for (size_t size = 0; size < bytes.size; size++) {
+        CLEANUP(buffer_fini) struct buffer gathered = {0};
+        json_auto_t *sum = NULL;
+        const json_t *recent;
+
+        memset(&cluster, 0, sizeof(cluster));
+        gather(1, 0, bytes_of(bytes.data, size), &gathered);
+        sum = shown(&cluster, &gathered, NOW_MS);
+        recent = json_object_get(sum, "recent");
+        assert_int_equal(field(recent, "gets") * 1000 / field(recent, "ms"),
+                         500 * field(recent, "nodes"));
+    }
+}
+
+static void test_work_stands_still_until_a_record_moves(void **state)
+{
+    static struct figures figures;
+    static struct metrics metrics;
+
+    (void)state;
+    metrics.repair.of[REPORT_UNCOPIED] = 5;
+    figures_add(&figures, &metrics, 0, 0, 1000);
+    figures_add(&figures, &metrics, 0, 0, 9000);
+    assert_int_equal(figures.gauges[GAUGE_MOVE_STILL_MS], 8000);
+    assert_int_equal(figures.gauges[GAUGE_HINTS_STILL_MS], 0);
+    metrics.counters.repair_records++;
+    figures_add(&figures, &metrics, 0, 0, 11000);
+    assert_int_equal(figures.gauges[GAUGE_MOVE_STILL_MS], 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_rates_and_histograms_add_up_until_they_are_old),
+        cmocka_unit_test(test_cut_figures_add_no_request),
+        cmocka_unit_test(test_work_stands_still_until_a_record_moves),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
