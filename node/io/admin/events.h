@@ -13,7 +13,7 @@ struct events {
     uint64_t count;
     struct seen_event {
         uint64_t at_ms;
-        const char *kind;                  /* a constant; dashboard/types.d.ts lists them */
+        const char *kind;                  /* a constant; dashboard/movement.js lists them */
         char name[NODE_NAME_SIZE_MAX + 1]; /* of a member; "": this node, or the cluster */
     } ring[EVENTS_MAX];
     /* The last snapshot in which this node was a member. */

@@ -69,6 +69,20 @@ def use_the_keyboard(page):
     page.press(Keys.END)
 
 
+def check_an_older_member(page):
+    """Such a member ignores the request for figures, so the answer has none of it."""
+    page.execute_script('''window.realJson = Response.prototype.json;
+        Response.prototype.json = async function () {
+          const answer = await realJson.call(this);
+          const { id } = answer.status.members.find(({ name }) => name === 'b');
+          answer.cluster.figures = answer.cluster.figures.filter((figures) => figures.id !== id);
+          return answer;
+        };''')
+    page.wait_for('#nodes', 'no figures: it runs an older version')
+    page.wait_for('#coverage', '2 of 3 nodes, without b')
+    page.execute_script('Response.prototype.json = realJson')
+
+
 def check_fields(node):
     """The node sends each field that the page declares, also those of states that pass quickly."""
     types = (ROOT / 'node/io/admin/dashboard/types.d.ts').read_text().partition('type Tone')[0]
@@ -83,8 +97,11 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
     first.call('put', 'b', 'k', 'v', {'w': 'all'})
     with Page(first) as page:
         page.wait_for('#verdict', 'Healthy')
-        page.wait_for('#zones', f'Zone {MARKUP}')
-        page.wait_for('#zones', 'owns 100% of keys')
+        page.wait_for('#nodes', MARKUP)
+        page.wait_for('#ring', 'owns 100% of keys')
+        page.wait_for('#tiles', 'estimated\n1\n3 copies')
+        assert set(page.value('[...document.querySelectorAll("#nodes a")].map((a) => a.href)')) == {
+            f'http://127.0.0.1:{node.admin_port}/' for node in (wiped, dead)}
         keys = f'{MARKUP}\u202e', b'\xff' + b'k' * 200
         for shown in f'b / {MARKUP}\\u{{202e}}', 'b / \\xffkk':
             page.wait_for('#keys', shown, lambda: [first.call('get', 'b', key) for key in keys])
@@ -93,15 +110,21 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         use_the_keyboard(page)
         assert sum(each['writes'] for each in json.loads(ask(first, '/dashboard.json')[1])['history']) == 1
         page.check('healthy')
+        check_an_older_member(page)
 
         dead.kill()
         page.wait_for('#verdict', 'c is dead')
         page.wait_for('#verdict', 'Degraded')
+        page.wait_for('#verdict', f'shoal replace c NEW --node {first.address}')
+        page.wait_for('#events', 'c went down')
+        page.wait_for('#ring', '1,024 with an owner away')
+        page.wait_for('#coverage', '2 of 3 nodes, without c')
         first.call('delete', 'b', 'k')
         first.call('weight', {'a': 50})
         page.wait_for('#movement', 'a has 1 deleted or expired key to purge')
         page.wait_for('#movement', 'Member change')
-        page.wait_for('#movement', 'waits for c: ')
+        page.wait_for('#verdict', 'waits for c: ')
+        page.wait_for('#events', 'A member change began')
         check_fields(first)
         page.check('dead')
 
@@ -109,7 +132,10 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         wiped.wipe()
         wiped.start()
         page.wait_for('#movement', 'b refills its store')
+        page.wait_for('#movement', 'time left')
         page.wait_for('#verdict', 'Alarm')
+        page.wait_for('#verdict', 'b does not vote on registers')
+        page.wait_for('#ring', '1,024 behind')
         page.check('recovering')
 
         first.kill()

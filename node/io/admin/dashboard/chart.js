@@ -25,15 +25,18 @@ class Chart {
   legend = element('div.legend');
   plot = element('div.plot');
 
-  /** @param {string} title @param {(value: number) => string} format @param {Series[]} series */
-  constructor(title, format, series) {
+  /**
+   * @param {string} parent its id @param {string} title
+   * @param {(value: number) => string} format @param {Series[]} series
+   */
+  constructor(parent, title, format, series) {
     this.format = format;
     this.series = series;
     Object.assign(this.plot, { tabIndex: 0, role: 'slider', ariaLabel: title, ariaValueMax: 0 });
     this.plot.onkeydown = (event) => this.onKey(event);
     this.plot.onpointerdown = this.plot.onpointermove = (event) => this.onPointer(event);
     this.plot.onmouseleave = this.plot.onblur = () => this.choose(0);
-    byId('charts').append(element('div.card.chart',
+    byId(parent).append(element('div.card.chart',
       element('div.spread', element('h3', title), this.when), this.legend, this.plot));
   }
 
@@ -90,6 +93,6 @@ class Chart {
         shape('path', { class: 'grid', d: 'M0 0h100M0 50h100M0 100h100' }),
         shape('path', { class: 'cursor', d: this.back > 0 ? `M${x[this.back]} 0v100` : '' }),
         ...paths.map((d, i) => shape('path', { class: this.series[i].style, d })).reverse()),
-      element('div.spread', element('small', `${duration(CHART_MS * 1000)} ago`), element('small', 'now')));
+      element('div.spread', element('small', `${elapsed(CHART_MS)} ago`), element('small', 'now')));
   }
 }

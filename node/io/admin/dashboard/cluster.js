@@ -1,13 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-// The verdict and the members, as this node sees them.
+// The verdict: what is wrong in the cluster, and the next command for each problem.
 
-/** @param {Status} status */
-const membersOf = (status) => status.members.filter((member) => member.state !== 'removed')
+const STILL_MS = 60_000; // work that makes no progress for so long is stuck
+const PURGE_BLOCKED_MS = 900_000; // these two are as in deploy/alerts.yml
+const PURGE_STALLED_MS = 21_600_000;
+
+/** Leaves out former members. Gossip remembers a replaced node as a dead stray. @param {Status} status */
+const membersOf = (status) => status.members
+  .filter(({ state, stray }) => state !== 'removed' && (!stray || state === 'alive'))
   .sort((a, b) => `${a.zone} ${a.name}`.localeCompare(`${b.zone} ${b.name}`, 'en', { numeric: true }));
+
+/** @param {Member} member */
+const isAway = (member) => !member.stray && (member.state !== 'alive' || member.routed_around);
+
+/** Undefined if the member sends none, or they are old. @param {Answer} answer @param {Member} member */
+const figuresOf = (answer, member) => answer.cluster.figures.find(({ id, present }) => present && id === member.id);
 
 /** @param {Member} member @returns {[Tone, string]} */
 function stateOf(member) {
-  if (member.stray) return ['warn', 'not a member'];
+  if (member.stray) return ['warn', 'not added'];
   if (member.state === 'left') return ['bad', 'stopped'];
   if (member.state !== 'alive') return ['bad', member.state];
   if (member.routed_around) return ['bad', 'unreachable'];
@@ -17,76 +28,150 @@ function stateOf(member) {
   return ['good', 'alive'];
 }
 
-/** The texts whose condition holds. @param {[unknown, string][]} cases */
-const applying = (cases) => cases.filter(([holds]) => holds).map(([, text]) => text);
+/** @param {string} text */
+const shellWord = (text) => (/^[\w.:/=-]+$/.test(text) ? text : `'${text.replaceAll('\'', '\'\\\'\'')}'`);
 
-/** @param {Answer} answer */
-const alarms = ({ status, not_ready }) => applying([
-  [not_ready, `This node is not ready: ${not_ready}.`],
-  [status.alone, 'No other machine answers: this node is probably cut off.'],
-  [status.partitions_below_quorum,
-    `Less than a quorum of the copies is good in ${counted(status.partitions_below_quorum, 'partition')}.`],
-  [status.disk_full, 'This node\'s disk is nearly full, so it forwards puts.'],
-  [status.memory_max && status.memory_bytes >= status.memory_max,
-    'This node has reached memory_max, so it refuses new keys.'],
-  [status.unreadable_keys || status.corrupt_bytes, 'This node\'s store is damaged: check its disk.'],
-  [status.tokens_error, `Revoked tokens still work: ${status.tokens_error}`],
-]);
+/** @param {string} words @param {Member} [member] the node to ask */
+const command = (words, member) => `shoal ${words}${member?.address ? ` --node ${shellWord(member.address)}` : ''}`;
 
-/** @param {Status} status */
-const warnings = (status) => [
-  ...membersOf(status).flatMap((member) => applying([
-    [stateOf(member)[0] !== 'good', `${member.name} is ${stateOf(member)[1]}.`],
-    [member.clock_differs, `The clock of ${member.name} differs from this node's: check NTP.`],
-    [member.differs.length, `${member.name} has other settings: ${member.differs.join(', ')}.`],
-  ])),
+/** The lines whose condition holds. @param {[unknown, string, string][]} cases @returns {Line[]} */
+const applying = (cases) => cases.filter(([holds]) => holds).map(([, text, next]) => [text, next]);
+
+/** This node's status is newer than its figures. @param {Answer} answer @param {Member} member */
+function gaugesOf(answer, member) {
+  const { status } = answer;
+  if (member.id !== status.id) return figuresOf(answer, member);
+  return {
+    ...figuresOf(answer, member),
+    disk_full: status.disk_full,
+    memory_bytes: status.memory_bytes,
+    memory_max: status.memory_max,
+    damaged: status.unreadable_keys || status.corrupt_bytes,
+    tokens_stale: status.tokens_error,
+    registers_waiting: status.register_partitions_waiting,
+  };
+}
+
+/** @param {Answer} answer @param {Member} [self] */
+const alarms = (answer, self) => [
   ...applying([
-    [status.partitions_degraded,
-      `A copy is missing or behind in ${counted(status.partitions_degraded, 'partition')}.`],
-    [status.layout?.zones_shared, 'There are too few zones: some keys have two copies in one.'],
-    [status.insecure, 'The cluster has no key: anyone who reaches the node ports can join.'],
+    [answer.not_ready, `This node is not ready: ${answer.not_ready}.`, command('status', self)],
+    [answer.status.alone, 'No other machine answers: this node is probably cut off. Check its network.',
+      command('status', self)],
+    [answer.status.partitions_below_quorum, 'Less than a quorum of the copies is good in '
+      + `${counted(answer.status.partitions_below_quorum, 'partition')}. Bring their owners back, then:`,
+    command('repair --wait', self)],
+  ]),
+  ...membersOf(answer.status).flatMap((member) => {
+    const [{ name }, has] = [member, gaugesOf(answer, member)];
+    return applying([
+      [has?.disk_failed, `The disk of ${name} has failed. Replace it and start the node, then:`,
+        command('repair --wait', self)],
+      [has?.disk_full, `The disk of ${name} is nearly full, so it forwards puts. Delete keys, or add a node:`,
+        command('add NEW --wait', self)],
+      [has?.memory_max && has.memory_bytes >= has.memory_max,
+        `${name} has reached memory_max, so it refuses new keys. Raise that, or add a node:`,
+        command('add NEW --wait', self)],
+      [has?.damaged || member.repair?.damaged, `The store of ${name} is damaged. Check its disk, and see which keys:`,
+        command('status', member)],
+      [has?.tokens_stale, `${name} cannot load its token file, so revoked tokens still work. See why:`,
+        command('status', member)],
+    ]);
+  }),
+];
+
+/** @param {Status} status @param {Member} [self] */
+function stuckChange({ epoch }, self) {
+  if (!epoch?.changing) return [];
+  const slow = ['announce', 'agree'];
+  return [
+    ...epoch.waits_for.flatMap(({ name, reason, full, for_ms: ms, advice }) => applying([[
+      full || reason === 'away' || reason === 'old_version' || (slow.includes(reason) && ms > STILL_MS),
+      `The member change waits for ${name}: ${advice}.`, command('status --wait', self)]])),
+    ...applying([
+      [epoch.needs_force, 'The removals are unsafe together. Take them back, or repeat one with --force:',
+        command('cancel', self)],
+      [epoch.held_ms && epoch.goals.length, 'A hold delays the member change. To end it:', command('hold 0', self)],
+    ]),
+  ];
+}
+
+/** @param {Answer} answer @param {Member} member @param {Member} [self] */
+function stuckMember(answer, member, self) {
+  const [{ status }, { name, repair }, has] = [answer, member, gaugesOf(answer, member)];
+  const fetches = repair?.uncopied || repair?.behind;
+  const fails = (fetches || status.epoch?.handover_keys) && (repair?.failed || repair?.stalled_loops);
+  const lacks = repair?.waits_for ?? membersOf(status).find((each) => each.repair_unsupported)?.name;
+  const [moveMs, hintsMs] = [has?.move_still_ms ?? 0, has?.hints_still_ms ?? 0];
+  const purgeMs = has?.purge_waiting_ms ?? 0;
+  const undo = status.epoch?.stage === 'copying';
+  return applying([
+    [fails, `${name} cannot store the data that it fetches. Check its disk and memory_max, `
+      + `${undo ? 'or take the change back' : 'then'}:`, command(undo ? 'cancel' : 'repair --wait', self)],
+    [!fails && fetches && repair?.waits_for, `${name} cannot fetch its data without ${repair?.waits_for}. `
+      + 'Bring that node back, then:', command('repair --wait', self)],
+    [!fails && !repair?.waits_for && moveMs > STILL_MS,
+      `${name} has data to move, but has moved none for ${elapsed(moveMs)}. See why:`, command('repair --wait', self)],
+    [has?.registers_waiting && lacks, `${name} does not vote on registers in `
+      + `${counted(has?.registers_waiting ?? 0, 'partition')} until it has compared them with ${lacks}. `
+      + 'Start, upgrade or remove that node. For other ways out:', command('status', member)],
+    [hintsMs > STILL_MS, `${name} has delivered no hint for ${elapsed(hintsMs)}, although their owners answer. `
+      + 'Check the owners\' disks and memory:', command('status', member)],
+    [purgeMs > (status.purge.waits_for ? PURGE_BLOCKED_MS : PURGE_STALLED_MS),
+      `${name} has waited ${elapsed(purgeMs)} to purge deleted keys. See why:`, command('status', member)],
+  ]);
+}
+
+/** @param {Answer} answer @param {Member} member @param {Member} [self] */
+function memberWarnings(answer, member, self) {
+  const [{ name }, [tone, state]] = [member, stateOf(member)];
+  return applying([
+    [member.stray, `${name} runs, but has not been added. Stop it, or add it:`,
+      command(`add ${shellWord(name)} --wait`, self)],
+    [isAway(member), `${name} is ${state}. Start it, or check its network. If it is lost, start a new node and run:`,
+      command(`replace ${shellWord(name)} NEW`, self)],
+    [tone !== 'good' && !member.stray && !isAway(member), `${name} is ${state}. To follow its repair:`,
+      command('repair --wait', self)],
+    [tone === 'good' && gaugesOf(answer, member)?.registers_waiting,
+      `${name} must compare its data before it votes on all registers.`, command('repair --wait', self)],
+    [member.clock_differs, `The clock of ${name} differs from this node's. Check NTP on both:`, 'timedatectl'],
+    [member.differs.length, `${name} has other settings: ${member.differs.join(', ')}. Compare the nodes' output of:`,
+      'shoald --print-config'],
+  ]);
+}
+
+/** @param {Answer} answer @param {Member} [self] */
+const warnings = (answer, self) => [
+  ...membersOf(answer.status).flatMap((member) => memberWarnings(answer, member, self)),
+  ...applying([
+    [answer.status.partitions_degraded,
+      `A copy is missing or behind in ${counted(answer.status.partitions_degraded, 'partition')}.`,
+      command('repair --wait', self)],
+    [answer.status.layout?.zones_shared, 'There are too few zones: some keys have two copies in one.',
+      command('zone NODE=ZONE', self)],
+    [answer.status.insecure, 'The cluster has no key: anyone who reaches the node ports can join. '
+      + 'Make one for cluster_key_file:', 'shoald --make-key FILE'],
   ]),
 ];
 
-/** @param {Answer} answer @returns {[Tone, string, string[]]} */
+/** @param {Answer} answer @returns {[Tone, string, Line[]]} */
 function verdictOf(answer) {
   const { status } = answer;
-  const [urgent, others] = [alarms(answer), warnings(status)];
-  const down = membersOf(status).some((member) => stateOf(member)[0] === 'bad');
-  if (status.state !== 'serving') return ['warn', 'Not serving', urgent];
-  if (urgent.length > 0) return ['bad', 'Alarm', [...urgent, ...others]];
-  if (down) return ['warn', 'Degraded', others];
-  if (status.partitions_degraded > 0) return ['warn', 'Recovering', others];
-  if (others.length > 0) return ['warn', 'Needs attention', others];
-  if (status.epoch?.changing) return ['good', 'Healthy', ['A member change is in progress.']];
-  return ['good', 'Healthy', ['All nodes answer, and every copy is good.']];
-}
-
-/** @param {Member} member @param {Status} status */
-function memberRow(member, status) {
-  const [tone, state] = stateOf(member);
-  const share = status.layout ? member.partitions / status.layout.partitions : 0;
-  return element(`li.${tone}`,
-    element('div.spread',
-      element('span', element('b', member.name), ' ', element('small', member.address)),
-      element('span.state', state)),
-    bar(share),
-    element('small', facts(
-      `owns ${percent(share)} of keys`,
-      member.id === status.id && 'this node',
-      tone !== 'bad' && member.latency_us && `answers in ${duration(member.latency_us)}`,
-      member.version && member.version !== status.version && `version ${member.version}`,
-      member.refusal)));
-}
-
-/** @param {Status} status */
-function showZones(status) {
-  const { layout } = status;
   const members = membersOf(status);
-  show('layout', facts(`as ${status.node} sees them`, status.epoch && `epoch ${exact(status.epoch.number)}`,
-    layout && `${counted(layout.partitions, 'partition')} · up to ${counted(layout.n_max, 'owner')} each`));
-  show('zones', ...[...new Set(members.map(({ zone }) => zone))].map((zone) => element('div.card',
-    element('h3', element('span.quiet', zone ? 'Zone ' : 'No zone'), zone),
-    element('ul.rows', ...members.filter((member) => member.zone === zone)
-      .map((member) => memberRow(member, status))))));
+  const self = status.members.find(({ id }) => id === status.id);
+  const urgent = alarms(answer, self);
+  const stuck = [...stuckChange(status, self), ...members.flatMap((member) => stuckMember(answer, member, self))];
+  const lines = [...urgent, ...stuck, ...warnings(answer, self)];
+  if (status.state === 'removed') return ['warn', 'Removed', [['This node is no longer a member. You may stop it.']]];
+  if (status.state !== 'serving') return ['warn', 'Not serving', urgent];
+  if (urgent.length > 0) return ['bad', 'Alarm', lines];
+  if (stuck.length > 0) return ['warn', 'Stuck', lines];
+  if (members.some((member) => stateOf(member)[0] === 'bad')) return ['warn', 'Degraded', lines];
+  if (status.partitions_degraded > 0) return ['warn', 'Recovering', lines];
+  if (lines.length > 0) return ['warn', 'Needs attention', lines];
+  if (answer.cluster.gathering && members.some((member) => !figuresOf(answer, member))) {
+    return ['busy', 'Checking', [['This node asks the members for their figures.']]];
+  }
+  if (status.epoch?.changing) return ['good', 'Healthy', [['A member change is in progress.']]];
+  return ['good', 'Healthy', [['All nodes answer, every copy is good, and nothing is stuck.']]];
 }

@@ -26,7 +26,16 @@ function scaled(value, units) {
 const bytes = (value) => scaled(value, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
 
 /** @param {number} us */
-const duration = (us) => scaled(us, { µs: 1, ms: 1e3, s: 1e6, min: 6e7, h: 36e8, d: 864e8 });
+const duration = (us) => scaled(us, { µs: 1, ms: 1e3, s: 1e6 });
+
+/** In the two largest whole units, such as 1 min 19 s. @param {number} ms */
+function elapsed(ms) {
+  const s = Math.round(ms / 1000);
+  const counts = [s / 86400, s / 3600 % 24, s / 60 % 60, s % 60].map(Math.floor);
+  const first = counts.findIndex(Boolean);
+  return ['d', 'h', 'min', 's'].flatMap((unit, i) => (counts[i] && i <= first + 1 ? `${counts[i]}\u00a0${unit}` : []))
+    .join(' ') || '0\u00a0s';
+}
 
 /** Spells out invisible characters: they could hide or reorder other text. @param {string} text */
 const visible = (text) => text.replace(/[\p{Cc}\p{Cf}]/gu, (c) => `\\u{${c.codePointAt(0)?.toString(16)}}`);

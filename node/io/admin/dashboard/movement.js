@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Work in progress: member changes, recovery, hints and purging.
+// Work in progress: member changes, recovery, hints and purging. And recent events.
 
 /** @param {string} title @param {string} detail @param {number} [done] a fraction */
 function task(title, detail, done) {
@@ -8,48 +8,89 @@ function task(title, detail, done) {
     element('small', detail));
 }
 
-/** @param {Member} member */
-function recovery({ name, repair }) {
+/** @param {Interval | undefined} recent @param {number} leftMs 0 if it is not known */
+function pace(recent, leftMs) {
+  const moves = recent?.moved_records;
+  return facts(
+    recent && (moves ? `${rounded(1000 * moves / recent.ms)} records/s` : 'no record moved in the last 10 s'),
+    moves && recent.moved_bytes && `${bytes(1000 * recent.moved_bytes / recent.ms)}/s`,
+    leftMs && (moves || !recent) ? `about ${elapsed(Math.max(leftMs, 1000))} left` : 'time left unknown');
+}
+
+/** @param {Answer} answer */
+const clusterPace = ({ status, cluster: { recent } }) => pace(recent.nodes ? recent : undefined,
+  Math.max(0, ...status.members.map(({ repair }) => repair?.left_ms ?? 0)));
+
+/** @param {Answer} answer @param {Member} member */
+function recovery(answer, member) {
+  const { name, repair } = member;
   if (!repair?.behind) return [];
   return task(`${name} ${repair.recovering ? 'refills its store' : 'fetches missed writes'}`, facts(
     `${exact(repair.behind)} of ${counted(repair.partitions, 'partition')} to go`,
     repair.behind_bytes && `about ${bytes(repair.behind_bytes)}`,
-    `${counted(repair.fetched, 'record')} fetched`,
-    `for ${duration(repair.behind_ms * 1000)}`,
+    `for ${elapsed(repair.behind_ms)}`,
+    pace(figuresOf(answer, member), repair.left_ms),
     repair.waits_for && `waits for ${repair.waits_for}`), 1 - repair.behind / repair.partitions);
 }
 
-/** @param {Epoch} epoch @param {Member[]} members */
-function memberChange(epoch, members) {
-  const waits = epoch.waits_for
-    .filter(({ reason, full }) => full || reason === 'away' || reason === 'old_version')
-    .map(({ name, advice }) => `waits for ${name}: ${advice}`);
-  const fetching = members.map(({ name, repair }) => repair?.uncopied && `${name} lacks ${exact(repair.uncopied)}`);
+/** @param {Answer} answer @param {Epoch} epoch */
+function memberChange(answer, epoch) {
+  const waits = epoch.waits_for.length > 0 && `waits for ${epoch.waits_for.map(({ name }) => name).join(', ')}`;
   if (epoch.stage === 'copying') {
     return task('Member change: new owners fetch their data',
-      facts(`${exact(epoch.copied)} of ${exact(epoch.copies)} partition copies done`, ...fetching, ...waits),
+      facts(`${exact(epoch.copied)} of ${exact(epoch.copies)} partition copies done`, clusterPace(answer), waits),
       epoch.copies > 0 ? epoch.copied / epoch.copies : undefined);
   }
-  if (epoch.stage === 'switching') return task('Member change: reads move to the new owners', facts(...waits));
-  return task('Member change: the members agree on the next step',
-    facts(epoch.needs_force && 'the removals are unsafe together: repeat one with --force', ...waits));
+  if (epoch.stage === 'switching') return task('Member change: reads move to the new owners', facts(waits));
+  return task('Member change: the members agree on the next step', facts(waits));
 }
 
-/** @param {Status} status */
-function showMovement(status) {
-  const { epoch, purge, node } = status;
+/** @param {Answer} answer */
+function hints(answer) {
+  const { status } = answer;
   const members = membersOf(status);
+  const away = members.filter(isAway).map(({ name }) => name);
+  const count = members.reduce((sum, member) => (
+    sum + (member.id === status.id ? status.hints_pending : figuresOf(answer, member)?.hints ?? 0)), 0);
+  return count && task(`${counted(count, 'hint')} to deliver`, away.length > 0
+    ? `Nodes keep the writes for an owner until it is back. Away: ${away.join(', ')}.`
+    : 'All owners answer, so the nodes are passing these writes on.');
+}
+
+/** @param {Answer} answer */
+function showMovement(answer) {
+  const { epoch, purge, node } = answer.status;
   const tasks = [
-    epoch?.changing && memberChange(epoch, members),
+    epoch?.changing && memberChange(answer, epoch),
     epoch?.handover_keys && task(`Former owners hand over ${counted(epoch.handover_keys, 'key')}`,
-      'They delete each key once its new owners have it.'),
+      facts('They delete each key once its new owners have it', clusterPace(answer))),
     epoch?.held_ms && task('Member changes and purging are on hold',
-      `for another ${duration(epoch.held_ms * 1000)}; shoal hold 0 ends that`),
-    ...members.flatMap(recovery),
-    status.hints_pending && task(`${node} keeps ${counted(status.hints_pending, 'write')} for other nodes`,
-      'It delivers them when their owners are back.'),
+      `for another ${elapsed(epoch.held_ms)}; shoal hold 0 ends that`),
+    ...membersOf(answer.status).flatMap((member) => recovery(answer, member)),
+    hints(answer),
     purge.waiting && task(`${node} has ${counted(purge.waiting, 'deleted or expired key')} to purge`,
       facts(`${exact(purge.purged)} purged since its start`, purge.waits_for && `waits for ${purge.waits_for}`)),
   ].flatMap((each) => each || []);
   show('movement', ...(tasks.length > 0 ? tasks : [element('li.quiet', 'Nothing is in progress.')]));
+}
+
+/** @param {Answer} answer */
+function showEvents({ status, events }) {
+  show('events', ...events.map(({ age_ms: age, kind, name }) => {
+    const node = name || status.node;
+    const text = {
+      started: `${node} started`,
+      restarted: `${node} restarted`,
+      down: `${node} went down`,
+      stopped: `${node} was stopped`,
+      back: `${node} came back`,
+      joined: `${node} joined`,
+      left: `${node} left the cluster`,
+      refill_began: `${node} began to refill its store`,
+      refill_ended: `${node} refilled its store`,
+      change_began: 'A member change began',
+      change_ended: 'The member change ended',
+    }[kind];
+    return element('li.spread', element('span', text ?? kind), element('small', `${elapsed(age)} ago`));
+  }));
 }

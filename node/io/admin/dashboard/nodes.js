@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+// The figures of the whole cluster, and the table of its nodes.
+
+/** @param {Figures} figures */
+const diskUsed = ({ disk_bytes: size, disk_free_bytes: free }) => (size ? 1 - free / size : 0);
+
+/** @param {Interval} interval @param {keyof Interval} field */
+const perSecond = (interval, field) => 1000 * interval[field] / interval.ms;
+
+/** @param {number} us 0 if there was no request */
+const timeOrDash = (us) => (us ? duration(us) : '–');
+
+/** @param {string} title @param {string} value @param {string} detail @param {string} style */
+const tile = (title, value, detail, style = '') => element(`div.card.tile.${style}`,
+  element('h3.quiet', title), element('b', value), element('small', detail));
+
+/**
+ * Divides the stored keys by their copies. That also works while some members send no figures.
+ * @param {Status} status @param {(readonly [Member, Figures])[]} known
+ */
+function keysTile(status, known) {
+  let [stored, partitions] = [0, 0];
+  for (const [{ repair, catching_up: refills, partitions: owned }, { keys }] of known) {
+    if (refills || repair?.incoming || repair?.handover_keys) continue;
+    stored += keys;
+    partitions += owned;
+  }
+  const copies = known.reduce((sum, [, { keys }]) => sum + keys, 0);
+  const keys = partitions && status.layout ? exact(Math.round(stored * status.layout.partitions / partitions)) : '–';
+  return tile('Keys, estimated', keys, `${exact(copies)} copies`);
+}
+
+/** @param {Answer} answer */
+function showCluster(answer) {
+  const { status, cluster: { recent } } = answer;
+  const members = membersOf(status).filter(({ stray }) => !stray);
+  const known = members.flatMap((member) => {
+    const figures = figuresOf(answer, member);
+    return figures ? [/** @type {const} */ ([member, figures])] : [];
+  });
+  const missing = members.filter((member) => !figuresOf(answer, member)).map(({ name }) => name);
+  show('coverage', facts('last 10 s', missing.length > 0
+    ? `${known.length} of ${counted(members.length, 'node')}, without ${shortened(missing.join(', '))}`
+    : counted(members.length, 'node')));
+  if (known.length === 0) return show('tiles', element('p.card.quiet', 'No figures yet.'));
+  const [{ name }, fullest] = known.reduce((most, each) => (diskUsed(each[1]) > diskUsed(most[1]) ? each : most));
+  const [gets, writes] = [perSecond(recent, 'gets'), perSecond(recent, 'writes')];
+  return show('tiles',
+    tile('Requests per second', rounded(gets + writes), `${rounded(gets)} gets · ${rounded(writes)} writes`),
+    tile('Errors per second', rounded(perSecond(recent, 'errors')),
+      `${percent(recent.errors / (recent.gets + recent.writes || 1))} of requests`, recent.errors ? 'bad' : ''),
+    tile('Get p99', timeOrDash(recent.get_p99_us), `median ${timeOrDash(recent.get_p50_us)}`),
+    tile('Write p99', timeOrDash(recent.write_p99_us), `median ${timeOrDash(recent.write_p50_us)}`),
+    keysTile(status, known),
+    tile('Fullest disk', percent(diskUsed(fullest)), `${name} · ${bytes(fullest.disk_free_bytes)} free`,
+      diskUsed(fullest) > 0.8 ? 'warn' : ''));
+}
+
+/**
+ * The URL of a member's dashboard, or ''. A loopback port of another machine gets no link.
+ * @param {Answer} answer @param {Member} member
+ */
+function dashboardOf({ cluster }, member) {
+  const parts = (text = '') => /^([\d.]+|\[[\da-f:.]+\]):(\d+)$/.exec(text)?.slice(1) ?? [];
+  const isLoopback = (/** @type {string} */ host) => host.startsWith('127.') || host === '[::1]';
+  const [host, port] = parts(cluster.figures.find(({ id }) => id === member.id)?.admin);
+  const [machine] = parts(member.node_address);
+  if (!host || !machine || (isLoopback(host) && !isLoopback(machine))) return '';
+  return `${location.protocol}//${host === '0.0.0.0' || host === '[::]' ? machine : host}:${port}/`;
+}
+
+/** @param {Answer} answer @param {Member} member */
+function whyNoFigures({ cluster }, member) {
+  if (isAway(member) || member.stray) return facts('no figures', member.refusal);
+  if (cluster.gathering) return 'waiting for its figures';
+  return 'no figures: it runs an older version, or has just started';
+}
+
+/** @param {Answer} answer @param {Member} member */
+function nodeRow(answer, member) {
+  const [{ status }, [tone, state], has] = [answer, stateOf(member), figuresOf(answer, member)];
+  const href = member.id === status.id ? '' : dashboardOf(answer, member);
+  const cells = has ? [
+    rounded(perSecond(has, 'gets') + perSecond(has, 'writes')), rounded(perSecond(has, 'errors')),
+    timeOrDash(has.get_p99_us), timeOrDash(has.write_p99_us), exact(has.keys), percent(diskUsed(has)),
+    bytes(has.memory_bytes),
+  ].map((text) => element('td', text))
+    : [Object.assign(element('td.quiet.none', whyNoFigures(answer, member)), { colSpan: 7 })];
+  return element('tr',
+    element('td', href ? Object.assign(element('a', member.name), { href }) : element('b', member.name), ' ',
+      element('small', facts(member.address, member.id === status.id && 'this node',
+        member.version && member.version !== status.version && `version ${member.version}`))),
+    element(`td.${tone}`, element('span.state', state)), element('td', member.zone || '–'),
+    element('td', isAway(member) ? '–' : timeOrDash(member.latency_us)), ...cells);
+}
+
+/** @param {Answer} answer */
+function showNodes(answer) {
+  const headings = ['node', 'state', 'zone', 'answers in', 'req/s', 'errors/s', 'get p99', 'write p99', 'keys',
+    'disk used', 'memory'];
+  show('viewpoint', `as ${answer.status.node} sees them`);
+  show('nodes', element('table', element('thead', element('tr', ...headings.map((text) => element('th', text)))),
+    element('tbody', ...membersOf(answer.status).map((member) => nodeRow(answer, member)))));
+}

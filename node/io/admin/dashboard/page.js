@@ -2,32 +2,33 @@
 // Polls the node, and shows its own numbers.
 
 const POLL_MS = 2000;
+const GATHER_MS = 700; // until the members have answered for the first time
 const TIMEOUT_MS = 5000;
 const TOP_ROWS = 8;
 
 /** @param {keyof Interval} field @returns {Series['value']} */
-const rate = (field) => (interval) => 1000 * interval[field] / interval.ms;
+const rate = (field) => (interval) => perSecond(interval, field);
 
 /** @param {keyof Interval} field @returns {Series['value']} */
 const latency = (field) => (interval) => interval[field] || NaN;
 
-const charts = [
-  new Chart('Requests per second', rounded, [
+const [clusterCharts, nodeCharts] = ['cluster-charts', 'charts'].map((parent) => [
+  new Chart(parent, 'Requests per second', rounded, [
     { name: 'gets', style: '', value: rate('gets') },
     { name: 'writes', style: 'second', value: rate('writes') },
   ]),
-  new Chart('Errors per second', rounded, [
+  new Chart(parent, 'Errors per second', rounded, [
     { name: 'all', style: 'bad', value: rate('errors') },
     { name: 'timeout', style: 'warn dashed', value: rate('timeouts') },
     { name: 'overloaded', style: 'dashed', value: rate('overloaded') },
   ]),
-  new Chart('Latency', duration, [
+  new Chart(parent, 'Latency', duration, [
     { name: 'get p50', style: '', value: latency('get_p50_us') },
     { name: 'p99', style: 'dashed', value: latency('get_p99_us') },
     { name: 'write p50', style: 'second', value: latency('write_p50_us') },
     { name: 'p99', style: 'second dashed', value: latency('write_p99_us') },
   ]),
-];
+]);
 
 /** @param {string} title @param {number} used @param {number} size @param {string} detail */
 function gauge(title, used, size, detail, warnAt = 0.8) {
@@ -46,24 +47,25 @@ function showResources({ status, disk_free_bytes: free, disk_bytes: size }) {
 
 /** @param {Answer} answer */
 function showTop({ top, shows_names: named }) {
-  const perSecond = (/** @type {number} */ count) => rounded(1000 * count / top.window_ms);
+  const eachSecond = (/** @type {number} */ count) => rounded(1000 * count / top.window_ms);
   const none = top.requests ? 'None stands out.' : 'No requests.';
   byId('private').hidden = named;
   show('keys', table(['bucket / key', 'gets/s', 'writes/s', 'share'], top.keys.slice(0, TOP_ROWS).map((row) => [
     named ? facts(shortened(`${decoded(row.bucket)} / ${decoded(row.key)}`), row.register && 'register') : 'hidden',
-    perSecond(row.gets), perSecond(row.writes), percent((row.gets + row.writes) / top.requests),
+    eachSecond(row.gets), eachSecond(row.writes), percent((row.gets + row.writes) / top.requests),
   ]), none));
   show('clients', table(['client', 'req/s', 'mean', 'worst'], top.clients.slice(0, TOP_ROWS).map((row) => [
     named ? facts(row.address, row.token) : 'hidden',
-    perSecond(row.gets + row.writes), duration(row.mean_us), duration(row.max_us),
+    eachSecond(row.gets + row.writes), duration(row.mean_us), duration(row.max_us),
   ]), none));
 }
 
-/** @param {Tone} tone @param {string} title @param {string[]} lines */
+/** @param {Tone} tone @param {string} title @param {Line[]} lines */
 function showVerdict(tone, title, lines) {
   document.title = facts(title, byId('cluster').textContent, 'Shoal');
   show('verdict', element(`div.card.${tone}`, element('p.state', title),
-    element('ul', ...lines.map((line) => element('li', line)))));
+    element('ul', ...lines.map(([text, next]) => (
+      element('li', text, ...(next ? [' ', element('code', next)] : [])))))));
 }
 
 /** @param {Answer} answer */
@@ -71,12 +73,16 @@ function showAnswer(answer) {
   const { status } = answer;
   show('cluster', status.cluster);
   show('updated', new Date().toLocaleTimeString());
-  show('node', facts(status.node, `up ${duration(status.uptime_ms * 1000)}`));
+  show('node', facts(status.node, `up ${elapsed(status.uptime_ms)}`));
   show('version', `shoald ${status.version} (commit ${status.commit})`);
   showVerdict(...verdictOf(answer));
-  showZones(status);
-  showMovement(status);
-  for (const chart of charts) chart.update(answer.history);
+  showCluster(answer);
+  for (const chart of clusterCharts) chart.update(answer.cluster.history);
+  showNodes(answer);
+  showRing(answer);
+  showMovement(answer);
+  showEvents(answer);
+  for (const chart of nodeCharts) chart.update(answer.history);
   showResources(answer);
   showTop(answer);
   Object.assign(byId('main'), { hidden: false, className: '' });
@@ -84,7 +90,8 @@ function showAnswer(answer) {
 
 /** @param {string} reason */
 function showOutage(reason) {
-  showVerdict('bad', 'No data from this node', [reason, 'Other nodes may be serving. This page keeps trying.']);
+  showVerdict('bad', 'No data from this node', [[reason],
+    ['Other nodes may be serving. This page keeps trying.', 'shoal status --node OTHER']]);
   byId('main').className = 'stale';
 }
 
@@ -104,7 +111,7 @@ let paused = false;
 
 async function poll() {
   const answer = paused ? null : await ask();
-  setTimeout(poll, POLL_MS);
+  setTimeout(poll, typeof answer === 'object' && answer?.cluster?.gathering ? GATHER_MS : POLL_MS);
   if (paused || !answer) return;
   if (typeof answer === 'string') showOutage(answer);
   else showAnswer(answer);

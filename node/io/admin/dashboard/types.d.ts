@@ -6,36 +6,44 @@ type Numbers<Names extends string> = Record<Names, number>;
 type Texts<Names extends string> = Record<Names, string>;
 type Flags<Names extends string> = Record<Names, boolean>;
 
-type Member = Texts<'name' | 'zone' | 'address' | 'state' | 'version' | 'refusal'>
+type Member = Texts<'name' | 'zone' | 'address' | 'state' | 'version' | 'refusal' | 'node_address'>
   & Numbers<'partitions' | 'latency_us'>
-  & Flags<'stray' | 'routed_around' | 'catching_up' | 'clock_differs'>
+  & Flags<'stray' | 'routed_around' | 'catching_up' | 'clock_differs' | 'repair_unsupported'>
   & {
     id: unknown;
     differs: string[];
     repair: null | { waits_for: string | null } & Numbers<'partitions' | 'uncopied' | 'behind'
-      | 'recovering' | 'behind_bytes' | 'behind_ms' | 'fetched' | 'stalled_loops'>;
+      | 'recovering' | 'behind_bytes' | 'behind_ms' | 'stalled_loops' | 'failed' | 'damaged'
+      | 'incoming' | 'handover_keys' | 'left_ms'>;
   };
 
 type Epoch = Texts<'stage'>
   & Numbers<'number' | 'copies' | 'copied' | 'handover_keys' | 'held_ms'>
   & Flags<'changing' | 'needs_force'>
-  & { waits_for: (Texts<'name' | 'reason' | 'advice'> & { full?: boolean })[] };
+  & { goals: unknown[]; waits_for: (Texts<'name' | 'reason' | 'advice'> & Numbers<'for_ms'> & Flags<'full'>)[] };
 
 type Status = Texts<'node' | 'cluster' | 'state' | 'version' | 'commit'>
   & Numbers<'uptime_ms' | 'keys' | 'bytes' | 'log_bytes' | 'memory_bytes' | 'memory_max' | 'hints_pending'>
   & Numbers<'unreadable_keys' | 'corrupt_bytes' | 'partitions_degraded' | 'partitions_below_quorum'>
+  & Numbers<'register_partitions_waiting'>
   & Flags<'alone' | 'disk_full' | 'insecure'>
   & {
     id: unknown;
     tokens_error: string | null;
-    layout: null | Numbers<'partitions' | 'n_max'> & Flags<'zones_shared'>;
+    layout: null | Numbers<'partitions'> & Flags<'zones_shared'>;
     epoch: Epoch | null;
     purge: Numbers<'waiting' | 'purged'> & { waits_for: string | null };
     members: Member[];
   };
 
 type Interval = Numbers<'age_ms' | 'ms' | 'gets' | 'writes' | 'errors' | 'timeouts' | 'overloaded'
-  | `${'get' | 'write'}_p${50 | 99}_us`>;
+  | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
+
+/** One node's last 10 s (node/io/admin/figures.h). They are `present` if it answers, and they are not old. */
+type Figures = Interval & Texts<'admin'> & Flags<'present'> & { id: unknown }
+  & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max' | 'hints'>
+  & Numbers<'purge_waiting_ms' | 'move_still_ms' | 'hints_still_ms' | 'registers_waiting'>
+  & Numbers<'disk_full' | 'disk_failed' | 'damaged' | 'tokens_stale'>;
 
 type Usage = Numbers<'gets' | 'writes' | 'mean_us' | 'max_us'>;
 
@@ -43,6 +51,9 @@ type Answer = Numbers<'disk_bytes' | 'disk_free_bytes'> & {
   status: Status;
   not_ready: string;
   history: Interval[];
+  cluster: Flags<'gathering'> & { figures: Figures[]; recent: Interval & Numbers<'nodes'>; history: Interval[] };
+  events: (Numbers<'age_ms'> & Texts<'kind' | 'name'>)[];
+  ring: (null | Texts<'owners'> & { members: { id: unknown }[] })[]; // for each loop: node/status/dashboard.c
   shows_names: boolean;
   top: Numbers<'window_ms' | 'requests'> & {
     keys: (Usage & Texts<'bucket' | 'key'> & { register?: true })[];
@@ -50,7 +61,10 @@ type Answer = Numbers<'disk_bytes' | 'disk_free_bytes'> & {
   };
 };
 
-type Tone = 'good' | 'warn' | 'bad';
+type Tone = 'good' | 'busy' | 'warn' | 'bad';
+
+/** A line of the verdict. */
+type Line = [text: string, command?: string];
 
 /** `value` gives NaN where there is none. */
 type Series = Texts<'name' | 'style'> & { value: (interval: Interval) => number };

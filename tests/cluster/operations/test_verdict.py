@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The dashboard's figures, and its verdict as the page's own code gives it in Node.js."""
+import json
+import shutil
+import subprocess
+
+from harness.cluster import Skipped, free_port, run, shoal, wait_until
+from operations.test_admin import ROOT, ask, started
+
+SOURCE = ROOT / 'node/io/admin/dashboard'
+AWAY = "member.state = 'dead'"
+CHANGE = 'status.epoch.changing = true; status.epoch.waits_for = [{name: "b", advice: "do so", %s}]'
+# A change to a healthy answer of node a, in which `member` and `has` are of node b; the title; some words.
+CASES = [
+    ('', 'Healthy', 'nothing is stuck'),
+    ('has.present = false', 'Healthy', ''),
+    ('has.present = false; cluster.gathering = true', 'Checking', ''),
+    ('status.members.push({...member, id: 1, stray: true, state: "dead"})', 'Healthy', ''),
+    ('member.stray = true; member.name = "x;y"', 'Needs attention', "shoal add 'x;y' --wait"),
+    (AWAY, 'Degraded', 'shoal replace b NEW'),
+    ('member.repair.behind = status.partitions_degraded = 1', 'Recovering', 'shoal repair --wait'),
+    ('member.clock_differs = status.insecure = status.layout.zones_shared = true', 'Needs attention', 'NTP'),
+    ('member.differs = ["tokens"]', 'Needs attention', '--print-config'),
+    ('has.disk_full = 1', 'Alarm', 'The disk of b is nearly full'),
+    ('has.disk_failed = 1', 'Alarm', 'The disk of b has failed'),
+    ('has.memory_max = has.memory_bytes', 'Alarm', 'b has reached memory_max'),
+    ('has.damaged = 1', 'Alarm', 'The store of b is damaged'),
+    ('has.tokens_stale = 1', 'Alarm', 'revoked tokens'),
+    ('has.move_still_ms = has.hints_still_ms = 59e3; has.purge_waiting_ms = 3e5', 'Healthy', ''),
+    ('has.move_still_ms = 79e3', 'Stuck', 'moved none for 1\xa0min 19\xa0s'),
+    ('has.hints_still_ms = 61e3', 'Stuck', 'b has delivered no hint'),
+    ('has.purge_waiting_ms = 1e6; status.purge.waits_for = "c"', 'Stuck', 'to purge'),
+    ('has.purge_waiting_ms = 9e7', 'Stuck', '1\xa0d 1\xa0h to purge'),
+    ('has.registers_waiting = 5', 'Needs attention', 'before it votes'),
+    ('has.registers_waiting = 5; member.repair.waits_for = "c"', 'Stuck', 'in 5 partitions until'),
+    ('member.repair.uncopied = member.repair.failed = 1', 'Stuck', 'b cannot store'),
+    ('member.repair.uncopied = 1; member.repair.waits_for = "c"', 'Stuck', 'without c'),
+    (CHANGE % 'reason: "copy", for_ms: 1e7', 'Healthy', 'in progress'),
+    (CHANGE % 'reason: "copy", full: true', 'Stuck', 'waits for b: do so'),
+    (CHANGE % 'reason: "agree", for_ms: 61e3', 'Stuck', 'waits for b: do so'),
+    ('status.epoch.changing = status.epoch.needs_force = true', 'Stuck', '--force'),
+    ('Object.assign(status.epoch, {changing: true, held_ms: 1, goals: [{}]})', 'Stuck', 'shoal hold 0'),
+]
+
+
+def answer_of(node):
+    return json.loads(ask(node, '/dashboard.json')[1])
+
+
+def verdicts(answer, changes=('',)):
+    """(title, lines) after each change. Every line of a warning must give a command."""
+    code = ''.join((SOURCE / name).read_text() for name in ('elements.js', 'cluster.js')) + '''
+        console.log(JSON.stringify([%s].map((change) => {
+          const answer = %s;
+          const member = answer.status.members.find(({ name }) => name === 'b');
+          change(answer, member, figuresOf(answer, member));
+          return verdictOf(answer);
+        })));''' % (', '.join(f'({{status, cluster}}, member, has) => {{{each}}}' for each in changes),
+                    json.dumps(answer))
+    said = json.loads(subprocess.run(['node', '-'], input=code, stdout=subprocess.PIPE, text=True,
+                                     check=True).stdout)
+    for tone, _, lines in said:
+        assert tone in ('good', 'busy') or all(len(line) == 2 for line in lines), lines
+    return [(title, ' '.join(sum(lines, []))) for _, title, lines in said]
+
+
+def check_figures(nodes):
+    first = nodes[0]
+    wait_until('all have figures', lambda: all(node.status()['uptime_ms'] > 4500 for node in nodes))
+    assert len(answer_of(first)['cluster']['figures']) == 1, 'figures were sent while nobody looked'
+    for count, node in enumerate(nodes, 1):
+        for _ in range(10 * count):
+            node.call('put', 'secret-bucket', 'secret-key', 'v', {'w': 'all', 'lww': True})
+
+    def counted():
+        sums = answer_of(first)['cluster']
+        return sums['recent']['nodes'] == 3 and sum(each['writes'] for each in sums['history']) == 60
+    wait_until('the first node shows the writes of all', counted)
+    assert sum(each['writes'] for each in answer_of(first)['history']) == 10
+    assert 'secret-' not in ask(first, '/dashboard.json')[1]
+
+
+def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stuck(cluster):
+    if not shutil.which('node'):
+        raise Skipped('needs Node.js')
+    first, *_ = nodes = started(cluster)
+    check_figures(nodes)
+    wait_until('it is healthy', lambda: verdicts(answer_of(first))[0][0] == 'Healthy')
+    for case, (title, text) in zip(CASES, verdicts(answer_of(first), [change for change, _, _ in CASES])):
+        assert title == case[1] and case[2] in text, (case, title, text)
+
+    filled = shoal('bench', '--mode=insert', '--requests=5000', '--keys=5000', '--depth=64',
+                   '--node', first.address)
+    assert filled.returncode == 0, filled.stderr
+    port = free_port()
+    small = cluster.add('d', seed=first.settings['seed'], memory_max='64 KiB',
+                        listen_admin=f'127.0.0.1:{port}').start()
+    small.admin_port = port
+    wait_until('d is seen', lambda: len(first.status()['members']) == 4)
+    assert shoal('add', 'd', '--node', first.address).returncode == 0
+    for node in first, small:
+        wait_until('d cannot store its share', lambda: any(
+            (member['repair'] or {}).get('failed') for member in node.status()['members']))
+        (title, text), = verdicts(answer_of(node))
+        assert title in ('Stuck', 'Alarm') and 'd cannot store' in text and 'shoal cancel' in text, text
+
+    assert shoal('cancel', '--wait', '--node', first.address).returncode == 0
+    wait_until('the events have the change', lambda: ['change_ended', 'change_began'] == [
+        event['kind'] for event in answer_of(first)['events'] if event['kind'].startswith('change')])
+
+
+if __name__ == '__main__':
+    run(globals())
