@@ -10,6 +10,7 @@ endif
 cluster_tests = {
   'refusals': 'what does not fit is refused in clear words', # the longest
   'admin': 'the admin port tells what is',
+  'alerts': 'each alert fires when it should',
   'auth': 'clients do what their tokens allow',
   'build_scripts': 'a release build is configured right',
   'caught_up': 'a node says when it has caught up',
@@ -70,6 +71,7 @@ cluster_tests = {
   'tool_input': 'the tool reads files as people save them',
   'tool_output': 'output is checked and escaped',
   'top': 'hot keys are shown to those who may see them',
+  'verdict': 'the dashboard is healthy only when nothing is stuck',
   'wipe': 'a wiped node catches up',
 }
 # Compiled by its test, against the library as it is installed; here so that it is linted.

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# For `promtool test rules`; test_purge.py runs it. Node a waits for c, b is in a hold, and d purges.
+# For `promtool test rules`; test_alerts.py runs it. Node a waits for c, b is in a hold, and d purges.
 rule_files: [../../../deploy/alerts.yml]
 tests:
   - interval: 1m

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# For `promtool test rules`; test_register_listing.py runs it. Most writes conflict, and after
+# For `promtool test rules`; test_alerts.py runs it. Most writes conflict, and after
 # 20 minutes some time out.
 rule_files: [../../../deploy/alerts.yml]
 tests:

@@ -1,13 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Deleted and expired keys go by themselves, and operators see what purging waits for."""
 import os
-import pathlib
-import shutil
-import subprocess
 import time
 
 from faults.test_disk import fill_up
-from harness.cluster import Skipped, mounted, refused, run, shoal, wait_until, wait_whole
+from harness.cluster import mounted, refused, run, shoal, wait_until, wait_whole
 from operations import test_released
 from operations.test_admin import metrics, started
 
@@ -58,13 +55,6 @@ def test_purging_waits_for_a_member_that_is_away_and_says_so(cluster):
     wait_whole(nodes)
     wait_purged(nodes, 2)
     assert [node.status()['keys'] for node in nodes] == [1, 1, 1]
-
-
-def test_the_alerts_name_the_member_that_purging_waits_for(cluster):
-    if not shutil.which('promtool'):
-        raise Skipped('needs promtool')
-    rules = pathlib.Path(__file__).with_name('purge_alerts.yml')
-    subprocess.run(['promtool', 'test', 'rules', rules], check=True)
 
 
 def test_a_large_batch_of_stripped_keys_keeps_its_values(cluster):

@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """list, drop, locate, export, import, tokens and monitoring cover registers."""
 import json
-import pathlib
-import shutil
-import subprocess
 import time
 
 from clients.test_auth import needs, start as start_with_tokens
 from clients.test_listing import HOUR_MS, contents, imported, pages, tool
-from harness.cluster import Skipped, refused, run, wait_until, wait_whole
+from harness.cluster import refused, run, wait_until, wait_whole
 from harness.proxy import Proxy
 from operations.test_admin import ask, metrics, started
 from operations.test_loops import prepared
@@ -223,13 +220,6 @@ def test_monitoring_counts_registers_and_takes_no_conflict_for_a_failure(cluster
     assert found['shoal_request_duration_seconds_count{method="register_get"}'] == 1
     assert found['shoal_requests_total{method="put",code="ok"}'] == 0
     assert 'shoal_requests_total{method="put",code="conflict"}' not in found
-
-
-def test_conflicts_raise_no_alert(_cluster):
-    if not shutil.which('promtool'):
-        raise Skipped('needs promtool')
-    subprocess.run(['promtool', 'test', 'rules', pathlib.Path(__file__).with_name('request_alerts.yml')],
-                   check=True)
 
 
 if __name__ == '__main__':

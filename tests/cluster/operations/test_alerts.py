@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: Apache-2.0
+"""promtool shows for each rule of deploy/alerts.yml when it fires and when it does not.
+A rule's cases are in CASES, or in a file *_alerts.yml beside this one."""
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+
+from harness.cluster import Skipped, run
+
+HERE = pathlib.Path(__file__).resolve().parent
+RULES = HERE.parents[2] / 'deploy/alerts.yml'
+A, AB = {'instance': 'a'}, {'instance': 'a', 'peer': 'b'}
+NO, YES = '0x99', '1x99'
+
+
+def case(name, severity, minute, labels, summary, series):
+    """A series has a value for each minute. The alert is silent before that minute, and then fires once.
+    Instance z is a near miss, and must never fire."""
+    alert = {'exp_labels': {**labels, 'severity': severity}, 'exp_annotations': {'summary': summary}}
+    return {'interval': '1m',
+            'input_series': [{'series': key, 'values': values} for key, values in series.items()],
+            'alert_rule_test': [{'alertname': name, 'eval_time': f'{minute - 1}m', 'exp_alerts': []},
+                                {'alertname': name, 'eval_time': f'{minute}m', 'exp_alerts': [alert]}]}
+
+
+def of(metric, more='', **instances):
+    return {f'{metric}{{instance="{name}"{more}}}': values for name, values in instances.items()}
+
+
+PEER, JOB = ',peer="b"', ',job="shoal"'
+STALLED = 'a has data to move and makes no progress; `shoal status` says why'
+DAMAGE = 'a has unreadable records: look at its disk'
+CASES = [
+    case('ShoalNodeDown', 'ticket', 2, {**A, 'job': 'shoal'}, 'a does not answer: others stand in for it',
+         {**of('up', JOB, a=NO, z='0 1x9'), **of('up', ',job="other"', y=NO)}),
+    case('ShoalNodesDown', 'page', 7, {},
+         '2 nodes do not answer: keys with two owners among them have one copy',
+         of('up', JOB, a=NO, b='1x4 0x9', z=YES)),
+    case('ShoalNotReady', 'ticket', 5, A, 'a takes no requests; its /readyz says why',
+         of('shoal_node_ready', a=NO, z='0x3 1x9')),
+    case('ShoalEpochWaits', 'ticket', 16, {'member': 'c'},
+         'Purging and changes of members wait for c; see `shoal status`',
+         of('shoal_epoch_wait_seconds', ',member="c"', a='0+60x20', b='0+59x20')),
+    case('ShoalChangeStuck', 'ticket', 15, A,
+         'The members have not agreed on a change; `shoal status` says why',
+         of('shoal_epoch_changes_wanted', a=YES, z='1x9 0x9')),
+    case('ShoalMoveStalled', 'ticket', 21, A, STALLED,
+         {**of('shoal_partitions_uncopied', a=YES, y=NO, z=YES),
+          **of('shoal_repair_records_total', a='7x99', y='7x99', z='0+1x99')}),
+    case('ShoalMoveStalled', 'ticket', 20, A, STALLED,
+         of('shoal_handover_keys', a='9x99', y=NO, z='99-1x50')),
+    case('ShoalDiskFailed', 'page', 1, A, 'a writes nothing any more: its disk failed',
+         of('shoal_disk_failed', a='0 1', z=NO)),
+    case('ShoalDiskNearlyFull', 'page', 1, A, 'a has a nearly full disk: make room',
+         of('shoal_disk_floor', a=YES, z='1 0')),
+    case('ShoalTokensStale', 'page', 1, A, 'a cannot load its token file: revoked tokens still work',
+         of('shoal_tokens_stale', a=YES, z='1 0')),
+    case('ShoalDamage', 'ticket', 1, A, DAMAGE, of('shoal_store_unreadable_keys', a='0 1', z=NO)),
+    case('ShoalDamage', 'ticket', 1, A, DAMAGE, of('shoal_store_corrupt_bytes', a='0 1', z=NO)),
+    case('ShoalCatchingUp', 'ticket', 60, A,
+         'a has not refilled its store in an hour: shoal status says whom it waits for',
+         of('shoal_store_catching_up', a=YES, z='1x50 0x20')),
+    # Node b is cut off, and z owns nothing.
+    case('ShoalPartitionsBelowQuorum', 'page', 7, {},
+         '3 partitions have good copies on less than a quorum of owners: see shoal status',
+         {**of('shoal_partitions_below_quorum', a='0x4 3x9', b='256x99', z=NO),
+          **of('shoal_partitions_owned', a=YES, b=YES, z=NO)}),
+    case('ShoalComparisonOld', 'ticket', 61, A,
+         'a has not compared a partition for an hour: shoal repair --wait says why',
+         {**of('shoal_repair_oldest_comparison_seconds', a='0+60x99', z='0+60x99'),
+          **of('shoal_epoch_stage', a=NO, z=YES)}),
+    case('ShoalPeerRoutedAround', 'ticket', 10, AB, 'a cannot reach b',
+         {**of('shoal_peer_routed_around', PEER, a=YES, y=NO, z=YES),
+          **of('shoal_node_ready', a=YES, y=YES, z=NO)}),
+    case('ShoalMemoryNearlyFull', 'page', 5, A, 'a will refuse new keys: raise memory_max, or delete',
+         {**of('shoal_memory_bytes', a='91x9', y='89x9', z='91x9'),
+          **of('shoal_memory_max_bytes', a='100x9', y='100x9', z=NO)}),
+    case('ShoalHintsPile', 'ticket', 61, A, 'a has kept more than 256 MiB for absent owners for an hour',
+         of('shoal_hints_pending_bytes', a='0 268435457x99', z='268435456x99')),
+    case('ShoalIdentityTwice', 'page', 3, A, 'another process has the identity of a: end one of them',
+         of('shoal_gossip_twins_total', a='0x2 1x9', z=YES)),
+    case('ShoalNodeWithoutTokens', 'page', 1, {**A, 'setting': 'client_auth_file'},
+         'a or a peer has no client_auth_file: it serves all data without a token',
+         {**of('shoal_members_differing', ',setting="client_auth_file"', a=YES, y=NO),
+          **of('shoal_members_differing', ',setting="tokens"', z=YES)}),
+    case('ShoalSettingsDiffer', 'ticket', 15, {**A, 'setting': 'tokens'},
+         'a and a peer differ in tokens: see shoal status',
+         {**of('shoal_members_differing', ',setting="tokens"', a=YES, y=NO),
+          **of('shoal_members_differing', ',setting="client_auth_file"', z=YES)}),
+    case('ShoalClocksDiffer', 'page', 2, AB,
+         'the clocks of a and b differ: lww and expiry can drop the wrong value',
+         of('shoal_peer_clock_difference_seconds', PEER, a='0.6x9', z='0.4x9')),
+]
+
+
+def test_each_rule_has_a_case_that_fires_and_one_that_does_not(_cluster):
+    covered = {(check['alertname'], bool(check['exp_alerts']))
+               for each in CASES for check in each['alert_rule_test']}
+    for path in HERE.glob('*_alerts.yml'):
+        checks = re.findall(r'alertname: (\w+).*?exp_alerts:\s*(\[\])?', path.read_text(), re.S)
+        covered |= {(name, not empty) for name, empty in checks}
+    rules = re.findall(r'- alert: (\w+)', RULES.read_text())
+    wanted = {(name, fires) for name in rules for fires in (False, True)}
+    assert covered == wanted, sorted(covered ^ wanted)
+
+
+def test_the_rules_fire_as_their_cases_say(cluster):
+    if not shutil.which('promtool'):
+        raise Skipped('needs promtool')
+    cases = cluster.directory / 'cases.yml'
+    cases.write_text(json.dumps({'rule_files': [str(RULES)], 'tests': CASES}))
+    subprocess.run(['promtool', 'test', 'rules', cases, *HERE.glob('*_alerts.yml')], check=True)
+
+
+if __name__ == '__main__':
+    run(globals())
