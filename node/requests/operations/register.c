@@ -153,7 +153,8 @@ static const char *why_missing(const struct requests *requests, const struct req
         return "cannot be reached";
     switch (request->proposing.refusals[owner]) {
     case MESSAGE_ABSENT:
-        return "must first compare its data with all other owners (see shoald --trust-store)";
+        return "must first compare its data with all other owners (see its status, and shoald "
+               "--trust-store)";
     case MESSAGE_UNREADABLE:
         return "cannot read its copy";
     case MESSAGE_OVERLOADED:

@@ -93,7 +93,8 @@ def wait_recovered(nodes):
     wait_whole(nodes)
     for node in nodes:
         wait_until(f'{node.name} has recovered', lambda node=node: not any(
-            map(node.status().get, ['catching_up', 'unreadable_keys', 'hints_pending'])))
+            map(node.status().get, ['catching_up', 'unreadable_keys', 'hints_pending',
+                                    'register_partitions_waiting'])))
 
 
 def outage(longest_s):

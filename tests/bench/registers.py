@@ -1,0 +1,127 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""What registers cost, beside plain keys and three nodes of etcd; how one register takes many writers;
+and how long it pauses when its proposer fails. `tests/bench/run registers` builds and starts this."""
+import argparse
+import pathlib
+import signal
+import statistics
+import sys
+import tempfile
+import threading
+from collections.abc import Callable
+
+from steady_load import Load, Result  # first, because it adds the folder of the harness to the path
+from etcd_peer import Etcd
+from harness.cluster import Cluster, Node, wait_until, wait_whole
+from rounds import undisturbed
+from speed import cpu_s
+
+VALUE_SIZE = 100
+MANY = '--connections 21 --depth 1'  # to each of three nodes
+Figures = dict[str, float]
+
+
+class Bench:
+    def __init__(self, nodes: list[Node], etcd: Etcd, keys: int, seconds: int) -> None:
+        self.nodes, self.etcd, self.seconds = nodes, etcd, seconds
+        flags = f'--keys {keys} --value-size {VALUE_SIZE} {MANY}'
+        self.plain, self.registers = Load(nodes[0], flags), Load(nodes[0], flags)
+        self.plain.run(f'--mode insert --requests {keys}')
+        self.registers.run(f'--mode register-put --requests {8 * keys}')  # nearly all keys get a value
+        etcd.put(63, bytes(VALUE_SIZE), 0)
+
+    def shoal_us(self, load: Load, flags: str) -> float:
+        pids = [node.pid for node in self.nodes]
+        before = cpu_s(pids)
+        result = load.run(f'{flags} --seconds {self.seconds}')
+        assert not result['errors'], result
+        return (cpu_s(pids) - before) / result['requests'] * 1e6
+
+    def etcd_us(self) -> float:
+        pids = [process.pid for process in self.etcd.processes]
+        before = cpu_s(pids)
+        count = self.etcd.put(63, bytes(VALUE_SIZE), self.seconds)
+        return (cpu_s(pids) - before) / count * 1e6
+
+    def costs(self) -> Figures:
+        return {'conditional put': self.shoal_us(self.registers, '--mode register-put'),
+                'put with dw=2': self.shoal_us(self.plain, '--mode update --dw 2'),
+                "etcd's conditional put": self.etcd_us(),
+                'get of a register': self.shoal_us(self.registers, '--mode register-get'),
+                'get with r=2': self.shoal_us(self.plain, '--mode get')}
+
+    def one_key(self, node: Node, mode: str, writers: int, seconds: int) -> Result:
+        """Each writer has a connection of its own."""
+        load = Load(node, f'--keys 1 --bucket {mode} --mode {mode} --connections {writers} --depth 1')
+        result = load.run(f'--seconds {seconds}')
+        load.close()
+        assert not result['errors'], result
+        return result
+
+    def rates(self) -> Figures:
+        return {f'{mode}, {writers}': self.one_key(self.nodes[0], mode, writers, self.seconds)['per_second']
+                for mode in ('register-add', 'register-put') for writers in (1, 64)}
+
+    def pause_s(self, fail: Callable[[Node], None], recover: Callable[[Node], object]) -> float:
+        """The slowest of the adds of 64 writers, while the register's first owner fails."""
+        name = (b'register-add', b'key%013d' % 0)
+        first = self.nodes[0].call('locate', *name, {'registers': True})['owners'][0]['name']
+        proposer, other, _ = sorted(self.nodes, key=lambda node: node.name != first)
+        before = int(other.call('register_get', *name)['value'])
+        timer = threading.Timer(1, fail, [proposer])
+        timer.start()
+        result = self.one_key(other, 'register-add', 64, 5)
+        timer.join()
+        assert int(other.call('register_get', *name)['value']) == before + result['requests']
+        recover(proposer)
+        wait_whole(self.nodes)
+        wait_until('it votes', lambda: not proposer.status()['register_partitions_waiting'])
+        return result['max_us'] / 1e6
+
+
+def print_medians(title: str, measure: Callable[[], Figures], rounds: int,
+                  ratios: list[tuple[str, str]]) -> None:
+    results, note = undisturbed(measure, rounds, 2 * rounds)
+    print(f'{title}{note}')
+    for name in results[0]:
+        print(f'  {name:<48}{statistics.median(result[name] for result in results):10.1f}')
+    for name, base in ratios:
+        ratio = statistics.median(result[name] / result[base] for result in results)
+        print(f'  {f"{name} over {base}":<48}{ratio:10.2f}', flush=True)
+
+
+def report(bench: Bench, rounds: int) -> None:
+    print_medians('CPU us of three nodes per operation', bench.costs, rounds,
+                  [('conditional put', "etcd's conditional put"), ('conditional put', 'put with dw=2'),
+                   ('get of a register', 'get with r=2')])
+    bench.plain.close()
+    bench.registers.close()
+    bench.etcd.close()
+    print_medians('successful writes a second to one register, by writers', bench.rates, rounds,
+                  [('register-add, 64', 'register-add, 1'), ('register-put, 64', 'register-put, 1')])
+    print('longest pause in s, without an error or a double count')
+    for name, fail, recover in (('killed', Node.kill, Node.start), ('frozen', Node.pause, Node.resume)):
+        pause_s = max(bench.pause_s(fail, recover) for _ in range(rounds))
+        print(f'  {f"the proposer is {name}":<48}{pause_s:10.2f}', flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('--keys', type=int, default=20000)
+    parser.add_argument('--rounds', type=int, default=5)
+    parser.add_argument('--seconds', type=int, default=2)
+    arguments = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
+    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
+        cluster, etcd = Cluster(directory), Etcd(pathlib.Path(directory), arguments.keys)
+        try:
+            nodes = cluster.start('abc', segment_bytes=None)
+            report(Bench(nodes, etcd, arguments.keys, arguments.seconds), arguments.rounds)
+        finally:
+            etcd.close()
+            cluster.end()
+
+
+if __name__ == '__main__':
+    main()
