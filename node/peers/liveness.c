@@ -15,11 +15,16 @@ enum {
     ALONE_MS = 3000,         /* longer than links take to come back, and news that others stop */
 };
 
-static void check_silence(struct peers *peers, struct peer *peer)
+uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer)
 {
     const struct call *oldest = TAILQ_FIRST(&peer->interactive.calls);
-    uint64_t since_ms =
-        oldest ? MAX(oldest->sent_awake_ms, peer->interactive.heard_awake_ms) : peers->awake_ms;
+
+    return oldest ? MAX(oldest->sent_awake_ms, peer->interactive.heard_awake_ms) : peers->awake_ms;
+}
+
+static void check_silence(struct peers *peers, struct peer *peer)
+{
+    uint64_t since_ms = peer_silent_since_ms(peers, peer);
     bool silent = since_ms + SILENCE_MS <= peers->awake_ms;
     /* The peer may itself be waiting for a silent node. Then it still answers a ping. */
     bool quiet = since_ms + SILENCE_MS / 2 <= peers->awake_ms;

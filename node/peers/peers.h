@@ -217,6 +217,8 @@ static inline void peer_set_behind(struct peer *peer, bool behind)
 /* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */
+/* Since when it owes a reply and has sent no byte, in `awake_ms`. */
+uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer);
 struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */
 
 /* --- sending --- */

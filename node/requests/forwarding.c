@@ -11,7 +11,14 @@
 
 #include <inttypes.h>
 
-enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, OWNERS_CHANGE_MS = 2 };
+enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, OWNERS_CHANGE_MS = 2, FROZEN_MS = 400 };
+
+/* A frozen proposer stops all work on its registers, and a second one costs only time. So registers
+ * leave a silent peer before it is believed down. It has had a ping by then. */
+static bool seems_frozen(const struct requests *requests, const struct peer *peer)
+{
+    return peer_silent_since_ms(requests->peers, peer) + FROZEN_MS <= requests->peers->awake_ms;
+}
 
 /* The best owner to hand the request to, or -1. */
 static int best_owner(const struct requests *requests, const struct request *request)
@@ -22,7 +29,8 @@ static int best_owner(const struct requests *requests, const struct request *req
         const struct peer *peer = request_peer(requests, request, i);
         bool tried = request->forwarding.tried & (1U << i);
 
-        if (!tried && request_on_register(request) && !request_target_down(requests, request, i))
+        if (!tried && request_on_register(request) &&
+            ((int)i == request->place.self || (peer_usable(peer) && !seems_frozen(requests, peer))))
             return (int)i;
         if (tried || !peer_usable(peer))
             continue;
@@ -298,6 +306,19 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
     buffer_append(&answer, message->payload.data, message->payload.size);
     request_answer(requests, request, &answer);
     return REQUEST_ENDS;
+}
+
+enum request_next forwarding_watch(struct requests *requests, struct request *request)
+{
+    struct lane *lane = request->forwarding.call->lane;
+
+    if (!seems_frozen(requests, lane->peer) || !request_repeatable(request) ||
+        best_owner(requests, request) < 0) {
+        (void)lane_ping(requests->peers, lane, 0);
+        return REQUEST_WAITS;
+    }
+    call_abandon(TAKE(request->forwarding.call));
+    return forwarding_lost(requests, request);
 }
 
 enum request_next forwarding_lost(struct requests *requests, struct request *request)

@@ -6,6 +6,7 @@
 enum {
     HEDGE_MS_MIN = 2,
     LATE_MS = 100,            /* past its deadline, a request is checked this often */
+    WATCH_MS = 100,           /* so often, one that waits for another node's proposer */
     FREE_REQUESTS_MAX = 2048, /* requests kept for reuse */
     FREE_BUFFER_MAX = 2048,   /* bytes that each of their buffers may keep */
 };
@@ -232,6 +233,8 @@ void request_arm(struct requests *requests, struct request *request)
                 p95_us = MAX(p95_us, request->read_calls[i]->lane->peer->latency.p95_us);
         at_ms = MIN(at_ms, requests->env->now_ms + MAX((uint64_t)HEDGE_MS_MIN, p95_us / 1000 + 1));
     }
+    if (request_awaits_proposer(request))
+        at_ms = MIN(at_ms, requests->env->now_ms + WATCH_MS);
     if (at_ms <= requests->env->now_ms)
         at_ms = requests->env->now_ms + LATE_MS;
     timers_set(&requests->timers, &request->timer, at_ms);

@@ -137,6 +137,11 @@ static inline bool request_on_register(const struct request *request)
     return rpc_method_is(request->method, RPC_ON_REGISTER);
 }
 
+static inline bool request_awaits_proposer(const struct request *request)
+{
+    return request->forwarding.call && !request->forwarding.hop && request_on_register(request);
+}
+
 /* Where the key or register of a request belongs. */
 static inline void request_place(const struct requests *requests, struct epoch *epoch,
                                  enum rpc_method method, struct bytes bucket, struct bytes key,
@@ -167,6 +172,8 @@ enum request_next forwarding_decline(struct requests *requests, struct request *
 enum request_next forwarding_hop(struct requests *requests, struct request *request);
 enum request_next forwarding_reply(struct requests *requests, struct request *request,
                                    const struct message *message);
+/* The timer of a request that waits for a proposer: gives that up if it has fallen silent. */
+enum request_next forwarding_watch(struct requests *requests, struct request *request);
 enum request_next forwarding_lost(struct requests *requests, struct request *request);
 bool forwarding_finds_owner(const struct requests *requests, const struct request *request);
 

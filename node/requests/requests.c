@@ -319,6 +319,8 @@ static enum request_next on_request_timer(struct requests *requests, struct requ
     }
     if (over)
         return fail_late(requests, request);
+    if (request_awaits_proposer(request))
+        return forwarding_watch(requests, request);
     if (!half || request->stage != REQUEST_WRITING || !forwarding_finds_owner(requests, request))
         return REQUEST_WAITS;
     request->forwarding.refusal = MESSAGE_OVERLOADED; /* the own disk has not read the record yet */
