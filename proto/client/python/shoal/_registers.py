@@ -84,6 +84,11 @@ class RegisterCalls:
                 if now() >= last_round:
                     raise error_of('timeout', 'other clients changed the register in every round, '
                                               'until the time was over') from conflict
+            except ShoalError as error:
+                if error.code != 'not_ready' or now() < last_round:
+                    raise
+                timeout.may_apply = error.may_apply  # the write has reached a node after its deadline
+                raise timeout from error
             yield max(min(next(waits), last_round - now()), 0)
             get = self.get(bucket, key, time_left())
 
