@@ -69,17 +69,24 @@ def use_the_keyboard(page):
     page.press(Keys.END)
 
 
-def check_an_older_member(page):
-    """Such a member ignores the request for figures, so the answer has none of it."""
+def check_changed_answers(page):
+    """Member b sends no figures, like an older version. Node a has hints, and refills at a known rate."""
     page.execute_script('''window.realJson = Response.prototype.json;
         Response.prototype.json = async function () {
           const answer = await realJson.call(this);
           const { id } = answer.status.members.find(({ name }) => name === 'b');
           answer.cluster.figures = answer.cluster.figures.filter((figures) => figures.id !== id);
+          answer.status.hints_pending = 7;
+          Object.assign(answer.status.members.find(({ name }) => name === 'a').repair,
+            { behind: 1, left_ms: 79000 });
+          Object.assign(answer.cluster.figures.find((figures) => figures.id === answer.status.id),
+            { ms: 2000, moved_records: 60, moved_bytes: 4096 });
           return answer;
         };''')
     page.wait_for('#nodes', 'no figures: it runs an older version')
     page.wait_for('#coverage', '2 of 3 nodes, without b')
+    page.wait_for('#movement', '30 records/s · 2\xa0KiB/s · about 1\xa0min 19\xa0s left')
+    page.wait_for('#movement', 'All owners answer')
     page.execute_script('Response.prototype.json = realJson')
 
 
@@ -110,7 +117,7 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         use_the_keyboard(page)
         assert sum(each['writes'] for each in json.loads(ask(first, '/dashboard.json')[1])['history']) == 1
         page.check('healthy')
-        check_an_older_member(page)
+        check_changed_answers(page)
 
         dead.kill()
         page.wait_for('#verdict', 'c is dead')

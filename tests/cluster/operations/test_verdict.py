@@ -4,10 +4,11 @@ import json
 import shutil
 import subprocess
 
-from harness.cluster import Skipped, free_port, run, shoal, wait_until
-from operations.test_admin import ROOT, ask, started
+from harness.cluster import Skipped, free_block, free_port, run, shoal, wait_until, wait_whole
+from operations.test_admin import ROOT, ask, with_admin
 
 SOURCE = ROOT / 'node/io/admin/dashboard'
+ARRIVES = 4
 AWAY = "member.state = 'dead'"
 CHANGE = 'status.epoch.changing = true; status.epoch.waits_for = [{name: "b", advice: "do so", %s}]'
 # A change to a healthy answer of node a, in which `member` and `has` are of node b; the title; some words.
@@ -47,18 +48,20 @@ def answer_of(node):
     return json.loads(ask(node, '/dashboard.json')[1])
 
 
+def evaluated(answer, expression):
+    code = ''.join((SOURCE / name).read_text() for name in ('elements.js', 'cluster.js', 'ring.js'))
+    code += f'const real = {json.dumps(answer)}; console.log(JSON.stringify({expression}));'
+    return json.loads(subprocess.check_output(['node', '-'], input=code, text=True))
+
+
 def verdicts(answer, changes=('',)):
-    """(title, lines) after each change. Every line of a warning must give a command."""
-    code = ''.join((SOURCE / name).read_text() for name in ('elements.js', 'cluster.js')) + '''
-        console.log(JSON.stringify([%s].map((change) => {
-          const answer = %s;
-          const member = answer.status.members.find(({ name }) => name === 'b');
-          change(answer, member, figuresOf(answer, member));
-          return verdictOf(answer);
-        })));''' % (', '.join(f'({{status, cluster}}, member, has) => {{{each}}}' for each in changes),
-                    json.dumps(answer))
-    said = json.loads(subprocess.run(['node', '-'], input=code, stdout=subprocess.PIPE, text=True,
-                                     check=True).stdout)
+    """(title, text) after each change. Every line of a warning must give a command."""
+    said = evaluated(answer, '''[%s].map((change) => {
+        const answer = structuredClone(real);
+        const member = answer.status.members.find(({ name }) => name === 'b');
+        change(answer, member, figuresOf(answer, member));
+        return verdictOf(answer);
+    })''' % ', '.join(f'({{status, cluster}}, member, has) => {{{each}}}' for each in changes))
     for tone, _, lines in said:
         assert tone in ('good', 'busy') or all(len(line) == 2 for line in lines), lines
     return [(title, ' '.join(sum(lines, []))) for _, title, lines in said]
@@ -80,10 +83,32 @@ def check_figures(nodes):
     assert 'secret-' not in ask(first, '/dashboard.json')[1]
 
 
+def check_ring(node, arriving):
+    """The ring has the layout's owners, and marks the partitions that the new member gets."""
+    answer, layout = answer_of(node), node.call('layout')
+    ring = evaluated(answer, 'partitionsOf(real.ring)')
+    ids = [f'{member["id"]:016x}' for member in layout['members']]
+    assert [owner['id'] for owners in ring for owner in owners[:3]] == \
+        [ids[i] for i in layout['owners'][1::2]]
+    assert [owner['id'] for owners in ring for owner in owners if owner['state'] & ARRIVES] == \
+        [f'{arriving.status()["id"]:016x}'] * answer['status']['epoch']['copies']
+
+
+def wait_for_events(node, name, *kinds):
+    wait_until(f'the last events are {kinds}', lambda: list(reversed(kinds)) == [
+        event['kind'] for event in answer_of(node)['events'] if event['name'] == name][:len(kinds)])
+
+
 def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stuck(cluster):
     if not shutil.which('node'):
         raise Skipped('needs Node.js')
-    first, *_ = nodes = started(cluster)
+    first, *_ = nodes = with_admin(cluster, 'abc')
+    first.client_port, first.node_port = free_block(2), free_block(2)
+    first.settings.update(loops=2, listen_client=first.address, listen_node=f'127.0.0.1:{first.node_port}')
+    for node in nodes:
+        node.settings['seed'] = [each.settings['listen_node'] for each in nodes]
+        node.start()
+    wait_whole(nodes)
     check_figures(nodes)
     wait_until('it is healthy', lambda: verdicts(answer_of(first))[0][0] == 'Healthy')
     for case, (title, text) in zip(CASES, verdicts(answer_of(first), [change for change, _, _ in CASES])):
@@ -103,10 +128,14 @@ def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stu
             (member['repair'] or {}).get('failed') for member in node.status()['members']))
         (title, text), = verdicts(answer_of(node))
         assert title in ('Stuck', 'Alarm') and 'd cannot store' in text and 'shoal cancel' in text, text
+    check_ring(first, small)
 
     assert shoal('cancel', '--wait', '--node', first.address).returncode == 0
-    wait_until('the events have the change', lambda: ['change_ended', 'change_began'] == [
-        event['kind'] for event in answer_of(first)['events'] if event['kind'].startswith('change')])
+    wait_for_events(first, '', 'change_began', 'change_ended')
+    nodes[2].kill()
+    wait_for_events(first, 'c', 'down')
+    nodes[2].start()
+    wait_for_events(first, 'c', 'down', 'back')
 
 
 if __name__ == '__main__':
