@@ -73,7 +73,6 @@ def test_go_and_prometheus_need_no_help(cluster):
     assert said.stdout == '304 940107c0\n303 940107c0\n', said
     if not shutil.which('prometheus'):
         raise Skipped('needs prometheus')
-    subprocess.run(['promtool', 'test', 'rules', HERE / 'tls_alerts.yml'], check=True, capture_output=True)
     web, config = f'127.0.0.1:{free_port()}', cluster.directory / 'prometheus.yml'
     config.write_text(json.dumps({'scrape_configs': [{
         'job_name': 'shoal', 'scrape_interval': '1s', 'scheme': 'https',

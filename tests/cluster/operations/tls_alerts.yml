@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# For `promtool test rules`; test_tls.py runs it. Node a is well, b must be renewed, and c is late.
+# For `promtool test rules`; test_alerts.py runs it. Node a is well, b must be renewed, and c is late.
 rule_files: [../../../deploy/alerts.yml]
 tests:
   - interval: 1m
@@ -17,12 +17,14 @@ tests:
         exp_alerts:
           - exp_labels: {instance: b, severity: ticket}
             exp_annotations: {summary: "the certificate of b has 9 days left: renew it"}
+      - {alertname: ShoalCertificateExpiresNow, eval_time: 12m, exp_alerts: []}
       - alertname: ShoalCertificateExpiresNow
         eval_time: 2m
         exp_alerts:
           - exp_labels: {instance: c, severity: page}
             exp_annotations:
               summary: "the certificate of c has less than a day left: then clients refuse this node"
+      - {alertname: ShoalCertificateUnusable, eval_time: 4m, exp_alerts: []}
       - alertname: ShoalCertificateUnusable
         eval_time: 6m
         exp_alerts:
