@@ -36,7 +36,7 @@ def file_of(**keys):
 
 def check_commands(node):
     def said(*words, code=0):
-        done = tool(node, *words, code=code)
+        done = tool(node, '--no-route', *words, code=code)  # an answer shows its coordinator's copy
         return done.stdout if code == 0 else done.stderr
 
     assert [said('counter', 'add', 'b', 'n', *amount) for amount in ([], [-5])] == ['1\n', '-4\n']
@@ -82,7 +82,7 @@ def check_listing(nodes):
     assert msgpack.unpackb(entries[b'm']['values'][0]['value']) == {'city': 'Oslo', 'n': 2}
     assert '{"key":"bg==","type":"counter"}' in tool(node, 'list', 'b', '--json').stdout
     assert tool(node, 'drop', 'b').stdout == '4 keys dropped\n' and not listed(nodes)
-    assert tool(node, 'counter', 'add', 'b', 'n').stdout == '1\n'
+    assert tool(node, '--no-route', 'counter', 'add', 'b', 'n').stdout == '1\n'
 
     for key in 'abc':
         node.call('change', 'large', key, 'set', msgpack.packb({'add': [str(i) for i in range(3000)]}))
