@@ -11,6 +11,7 @@ unit_tests += {
   'proto/causality': history_dep,
   'sim/sim_checker': checker_dep,
   'sim/sim_network': sim_dep,
+  'sim/sim_register_order': checker_dep,
 }
 foreach name : [
   'empty_context', 'item_hashes', 'lanes', 'last_copy', 'listing', 'loops', 'node', 'node_auth',

@@ -131,6 +131,20 @@ static void forgive_losses(struct sim_cluster *cluster, unsigned key)
     held->losers = 0;
 }
 
+/* After a kill, damage to the last synced write passes for an unfinished write, and nobody learns
+ * of the loss. */
+static void check_unnoticed_damage(struct sim_cluster *cluster, struct register_key *held,
+                                   const struct register_copy *copy)
+{
+    struct store_status status;
+
+    store_status(copy->part->node->replica.store, &status);
+    if (status.corrupt_bytes == 0 && copy->readable &&
+        rank_of(held, &copy->view) < copy->synced_rank)
+        excuse(cluster, (unsigned)(held - cluster->register_checker.keys),
+               "damage has cut the log off");
+}
+
 static void watch_clock(struct sim_cluster *cluster, const struct machine *machine)
 {
     struct register_checker *checker = &cluster->register_checker;
@@ -375,6 +389,7 @@ static bool update_copy(struct sim_cluster *cluster, struct register_key *held,
     const struct epoch *epoch = node->cluster.epoch;
     const uint64_t digest = epoch->digest + cluster_settled(&node->cluster);
     const bool started = !is_running(cluster, held, part->machine->index);
+    const bool damaged = started && part->machine->damaged_life > copy->life;
     const struct entry *entry;
     bool votes, changed = started;
 
@@ -391,6 +406,8 @@ static bool update_copy(struct sim_cluster *cluster, struct register_key *held,
         read_copy(copy, entry);
         changed = true;
     }
+    if (damaged)
+        check_unnoticed_damage(cluster, held, copy);
     if (started && entry && copy->readable)
         copy->synced_rank = MAX(copy->synced_rank, rank_of(held, &copy->view));
     take_syncs(copy);

@@ -27,6 +27,20 @@ static bool succeeds(struct sim_cluster *cluster, unsigned key, unsigned node,
     return false;
 }
 
+/* If the faults have destroyed all copies, only an operator can make the register usable. */
+static bool give_up_if_lost(struct sim_cluster *cluster, unsigned key)
+{
+    const struct register_key *held = &cluster->register_checker.keys[key];
+    const unsigned owner = register_owner(cluster, key, 0);
+
+    if (!held->excused_us || held->copies[owner].votes)
+        return true;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        cluster->driver.machines[i].store_harmed = true; /* its partitions are compared */
+    workload_ask(&cluster->workload, 0, owner, RPC_REPAIR);
+    return cluster_run(cluster, cluster->heap.now_us + 2 * SECOND_US) && cluster_quiet(cluster);
+}
+
 /* The first register is deleted, the second keeps a value, and the last is only read. */
 static bool use(struct sim_cluster *cluster, unsigned key)
 {
@@ -62,8 +76,9 @@ bool register_checker_end(struct sim_cluster *cluster)
     uint64_t wall_ms, until_us;
 
     cluster->registers.style.held_per_million = cluster->registers.style.hasty_per_million = 0;
+    cluster->registers.style.rival_per_million = 0;
     for (unsigned key = 0; key < keys; key++)
-        if (!use(cluster, key))
+        if (!give_up_if_lost(cluster, key) || !use(cluster, key))
             return false;
     if (!register_checker_histories(cluster))
         return false;

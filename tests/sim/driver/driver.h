@@ -113,8 +113,9 @@ struct machine {
     uint64_t clock_us; /* its time since boot is the heap's time plus this */
     int64_t skew_ms;   /* of its wall clock */
     struct driver_machine_knobs knobs;
-    bool store_harmed; /* ever wiped, damaged, restored, or had an I/O error: may catch up */
-    unsigned loops;    /* that its store is dealt out to */
+    bool store_harmed;     /* ever wiped, damaged, restored, or had an I/O error: may catch up */
+    uint32_t damaged_life; /* the first process after the latest damage to its store */
+    unsigned loops;        /* that its store is dealt out to */
     struct driver_part parts[DRIVER_PARTS_MAX];
 
     /* the process; all of it ends with it */
@@ -137,8 +138,9 @@ struct machine {
 
 struct driver_hooks {
     void *context;
-    /* a frame between two nodes, as it is sent */
-    void (*frame)(void *context, unsigned from, unsigned to, struct bytes content);
+    /* a frame between two nodes, as it is sent; false: the hook calls driver_send_frame later */
+    bool (*frame)(void *context, unsigned from, unsigned to, network_stream stream,
+                  struct bytes content);
     /* a record, at the moment when a loop gives it to its store */
     void (*stored)(void *context, unsigned machine, const struct store_record *record,
                    uint64_t write);
@@ -271,6 +273,8 @@ bool driver_disk_failed(const struct driver *driver, unsigned machine); /* some 
 /* For the clients of the simulator: a stream to the client port of one of a node's loops. */
 network_stream driver_connect(struct driver *driver, unsigned from, unsigned machine,
                               unsigned loop);
+void driver_send_frame(struct driver *driver, unsigned from, network_stream stream,
+                       struct bytes content);
 struct address driver_address(uint8_t host); /* of its first loop */
 unsigned driver_machine_at(const struct driver *driver,
                            const struct address *address); /* or DRIVER_NOWHERE */

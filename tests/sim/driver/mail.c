@@ -15,8 +15,8 @@ static void show_frame(struct driver *driver, const struct driver_part *part, st
 
     note_read(told, &note, &content);
     if (note.kind == NOTE_FRAME)
-        driver->hooks.frame(driver->hooks.context, part->machine->index, part->machine->index,
-                            content);
+        (void)driver->hooks.frame(driver->hooks.context, part->machine->index, part->machine->index,
+                                  0, content);
 }
 
 void driver_tell(struct driver *driver, struct driver_part *part, const struct effect *effect,

@@ -175,22 +175,29 @@ static struct bytes packet_of(struct driver *driver, struct bytes head, struct b
     return buffer_bytes(&driver->packet);
 }
 
+void driver_send_frame(struct driver *driver, unsigned from, network_stream stream,
+                       struct bytes content)
+{
+    uint8_t head[FRAME_HEAD_SIZE] = {(uint8_t)(content.size >> 24), (uint8_t)(content.size >> 16),
+                                     (uint8_t)(content.size >> 8), (uint8_t)content.size};
+
+    network_write(driver->network, stream, from,
+                  packet_of(driver, bytes_of(head, sizeof(head)), content));
+}
+
 static void send_frame(struct driver *driver, struct driver_part *part, network_stream stream,
                        struct bytes content)
 {
     struct driver_wire *wire = wire_of(driver, stream);
-    uint8_t head[FRAME_HEAD_SIZE] = {(uint8_t)(content.size >> 24), (uint8_t)(content.size >> 16),
-                                     (uint8_t)(content.size >> 8), (uint8_t)content.size};
+    const unsigned from = part->machine->index;
 
-    if (stream == 0 || wire->tag != TAG_LINK || end_of(wire, part->machine->index)->over)
+    if (stream == 0 || wire->tag != TAG_LINK || end_of(wire, from)->over)
         return;
     assert(content.size <= FRAME_SIZE_MAX);
     driver->frames++;
-    driver->hooks.frame(
-        driver->hooks.context, part->machine->index,
-        wire->endpoint[0] == part->machine->index ? wire->endpoint[1] : wire->endpoint[0], content);
-    network_write(driver->network, stream, part->machine->index,
-                  packet_of(driver, bytes_of(head, sizeof(head)), content));
+    if (driver->hooks.frame(driver->hooks.context, from, wire->endpoint[wire->endpoint[0] == from],
+                            stream, content))
+        driver_send_frame(driver, from, stream, content);
 }
 
 /* A datagram carries both addresses, because either machine may move before it arrives. */

@@ -10,7 +10,7 @@
 enum { SECOND_US = 1000000, SCENARIO_NODES = 5, KEY = 0, LWW_KEY = LEDGER_KEYS - 1 };
 
 struct scenario {
-    const char *name; /* NULL ends a list */
+    const char *name; /* NULL ends a list; with "registers_" at its start, the run has a register */
     bool (*run)(struct sim_cluster *cluster);
     const char *script; /* in place of `run`: see script.c */
     unsigned nodes;     /* 0: SCENARIO_NODES */
@@ -19,7 +19,8 @@ struct scenario {
 };
 
 extern const struct scenario scenarios_basic[], scenarios_expiry[], scenarios_library[],
-    scenarios_members[], scenarios_operations[], scenarios_purge[], scenarios_repair[];
+    scenarios_members[], scenarios_operations[], scenarios_purge[], scenarios_registers[],
+    scenarios_repair[];
 
 bool script_run(struct sim_cluster *cluster, const char *script);
 

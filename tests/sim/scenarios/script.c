@@ -6,12 +6,13 @@
  * A step is done for each subject in turn. The verbs are listed at the end. */
 #include "node/control/machine.h"
 #include "node/machine.h"
+#include "node/store/private.h"
 #include "tests/sim/scenarios/scenario.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PATIENCE_US = 40 * SECOND_US };
+enum { PATIENCE_US = 40 * SECOND_US, INTO_OBJECT = 20 /* from the end of a record */ };
 
 struct step {
     struct sim_cluster *cluster;
@@ -40,7 +41,23 @@ static bool await(const struct step *step, bool (*holds)(const struct step *step
 
 /* --- machines and network -------------------------------------------------------------------- */
 
-enum { START, JOIN, KILL, CRASH, BURN, WIPE, BACK_UP, RESTORE, LAG, RESUME, STALL, NO_HINTS, FREE };
+enum {
+    START,
+    JOIN,
+    KILL,
+    CRASH,
+    BURN,
+    WIPE,
+    BACK_UP,
+    RESTORE,
+    LAG,
+    RESUME,
+    STALL,
+    NO_HINTS,
+    FREE,
+    CLOCK,
+    FREEZE
+};
 
 static void start(const struct step *step)
 {
@@ -79,6 +96,11 @@ static bool treat(const struct step *step)
         step->driver->config.hint_bytes_max = 1;
     else if (how == FREE)
         subject(step)->knobs.free_bytes = (uint64_t)step->command.number << 10;
+    else if (how == FREEZE)
+        driver_freeze(step->driver, step->node,
+                      step->driver->heap->now_us + step->command.number * UINT64_C(1000));
+    else if (how == CLOCK)
+        subject(step)->skew_ms = step->command.number;
     else if (how == STALL)
         subject(step)->knobs.sync_us_max = step->command.number * 1000;
     if (how == FREE)
@@ -113,6 +135,9 @@ enum {
     SLOPPY = 1 << 10,
     MAY_FAIL = 1 << 11,
     CONTEXT = 1 << 12,
+    BEGIN = 1 << 13,
+    NO_ID = 1 << 14,
+    IF_ABSENT = 1 << 15,
     METHOD = LOST - 1
 };
 
@@ -168,7 +193,7 @@ static bool request(const struct step *step)
 
 static bool is_idle(const struct step *step)
 {
-    return workload_idle(&step->cluster->workload);
+    return workload_idle(&step->cluster->workload) && registers_idle(&step->cluster->registers);
 }
 
 static bool set_load(const struct step *step)
@@ -177,13 +202,101 @@ static bool set_load(const struct step *step)
 
     if (step->variant == REFUSED) {
         workload_stop(workload);
+        registers_stop(step->cluster);
         return await(step, is_idle);
     }
     workload->faultless = step->variant != MAY_FAIL;
     workload->style.pause_us_max = step->command.number * 1000;
     workload->style.value_size_max = 64;
-    workload_start(workload);
+    step->cluster->registers.style.beat_us = workload->style.pause_us_max;
+    if (step->cluster->options.registers)
+        registers_start(step->cluster);
+    else
+        workload_start(workload);
     return true;
+}
+
+/* --- the register ---------------------------------------------------------------------------- */
+
+/* The last client makes the requests that a step waits for. */
+static bool use_register(const struct step *step)
+{
+    unsigned client = step->variant & BEGIN ? 0 : REGISTER_CLIENTS - 1;
+    struct register_order order;
+    const struct history_op *op;
+
+    while (step->cluster->registers.clients[client].busy)
+        client++;
+    order = registers_order(step->cluster, client, 0, step->variant & METHOD);
+    order.node = step->node;
+    order.op.ttl_ms = step->command.number;
+    order.op.condition = step->variant & IF_ABSENT ? HISTORY_IF_ABSENT : HISTORY_ALWAYS;
+    order.op.has_id &= !(step->variant & NO_ID);
+    if (!rest(step->cluster, 1000)) /* the checker orders requests by their times */
+        return false;
+    registers_issue(step->cluster, &order);
+    if (step->variant & BEGIN)
+        return true;
+    op = registers_await(step->cluster, client);
+    return op && (step->variant & MAY_FAIL ||
+                  (op->outcome == HISTORY_DONE) == !(step->variant & REFUSED));
+}
+
+static bool abandon(const struct step *step)
+{
+    registers_abandon(step->cluster, 0);
+    return true;
+}
+
+static bool repeat(const struct step *step)
+{
+    registers_repeat(step->cluster, 0, step->node);
+    return registers_await(step->cluster, 0);
+}
+
+/* Without a kind of message it ends the holds; without an object, all of them. */
+static bool hold(const struct step *step)
+{
+    struct registers *registers = &step->cluster->registers;
+
+    if (step->command.count == 0)
+        memset(registers->holds, 0, sizeof(registers->holds));
+    for (unsigned i = 0; i < step->command.count; i++) {
+        unsigned *kinds = &registers->holds[step->node][step->command.machines[i]].kinds;
+
+        *kinds = step->variant ? *kinds | step->variant : 0;
+        registers->holds[step->node][step->command.machines[i]].until_us = UINT64_MAX;
+    }
+    return true;
+}
+
+static const struct register_copy *copy_of(const struct step *step)
+{
+    return &step->cluster->register_checker.keys[0].copies[step->node];
+}
+
+/* The process lives on, and finds the damage when it reads the record. */
+static bool damage_register(const struct step *step)
+{
+    const struct register_copy *copy = copy_of(step);
+    const struct entry *entry = store_state_find(copy->part->node->replica.store, &copy->at);
+    struct disk *disk = &subject(step)->parts[copy->part->number].disk;
+
+    disk_write(disk, entry->segment, entry->offset + entry->size - INTO_OBJECT,
+               bytes_of_string("?"));
+    subject(step)->store_harmed = true;
+    register_checker_lost(step->cluster, step->node, true);
+    return true;
+}
+
+static bool is_gone(const struct step *step)
+{
+    return copy_of(step)->hash == 0;
+}
+
+static bool await_gone(const struct step *step)
+{
+    return await(step, is_gone);
 }
 
 /* --- waiting --------------------------------------------------------------------------------- */
@@ -320,6 +433,8 @@ static const struct verb {
     {"sync_ms", treat, STALL},
     {"no_room_for_hints", treat, NO_HINTS}, /* from the next start on */
     {"free_kib", treat, FREE},
+    {"freeze_ms", treat, FREEZE},
+    {"clock_ms", treat, CLOCK},     /* by which its wall clock is ahead */
     {"cut", set_paths, NO_STREAMS}, /* no data passes, but gossip and epochs do */
     {"split", set_paths, NOTHING},
     {"heal", set_paths, OPEN},
@@ -330,6 +445,7 @@ static const struct verb {
     {"weight", ask, RPC_WEIGHT},
     {"force_weight", ask, RPC_WEIGHT | LOST},
     {"cancel", ask, RPC_CANCEL},
+    {"repair", ask, RPC_REPAIR},
     {"cannot_add", ask, RPC_ADD | REFUSED},
     {"cannot_drain", ask, RPC_REMOVE | REFUSED},
     {"cannot_cancel", ask, RPC_CANCEL | REFUSED},
@@ -347,6 +463,26 @@ static const struct verb {
     {"load", set_load, 0}, /* of all clients, with pauses of up to so many ms */
     {"try_load", set_load, MAY_FAIL},
     {"end_load", set_load, REFUSED},
+    {"write", use_register, RPC_REGISTER_PUT}, /* the number is its ttl */
+    {"read", use_register, RPC_REGISTER_GET},
+    {"erase", use_register, RPC_REGISTER_DELETE},
+    {"try_write", use_register, RPC_REGISTER_PUT | MAY_FAIL},
+    {"try_read", use_register, RPC_REGISTER_GET | MAY_FAIL},
+    {"cannot_read", use_register, RPC_REGISTER_GET | REFUSED},
+    {"begin_write", use_register, RPC_REGISTER_PUT | BEGIN},
+    {"begin_write_without_id", use_register, RPC_REGISTER_PUT | BEGIN | NO_ID},
+    {"begin_create", use_register, RPC_REGISTER_PUT | BEGIN | IF_ABSENT},
+    {"begin_read", use_register, RPC_REGISTER_GET | BEGIN},
+    {"abandon", abandon, 0}, /* the first request that was begun */
+    {"repeat", repeat, 0},
+    {"hold_joins", hold, HOLD_QUESTIONS | HOLD_ACCEPTS}, /* from the subject to the objects */
+    {"hold_accepts", hold, HOLD_ACCEPTS},
+    {"hold_replies", hold, HOLD_REPLIES},
+    {"hold_repair", hold, HOLD_REPAIR},
+    {"hold_commits", hold, HOLD_COMMITS},
+    {"let_go", hold, 0},
+    {"damage", damage_register, 0},
+    {"gone", await_gone, 0},
     {"wait", wait_ms, 0},
     {"stable", await_stage, EPOCH_STABLE},
     {"copying", await_stage, EPOCH_COPYING},
@@ -395,13 +531,16 @@ static bool run_step(struct sim_cluster *cluster, const unsigned *cast, const ch
 
 bool script_run(struct sim_cluster *cluster, const char *script)
 {
-    const unsigned owners = cluster->checker.owners[KEY];
+    const unsigned owners =
+        cluster->options.registers ? register_owners(cluster, 0) : cluster->checker.owners[KEY];
     unsigned cast[DRIVER_NODES], owner = 0, other = (unsigned)__builtin_popcount(owners);
 
     /* Steps wait for controls. Their loops must follow before the next request arrives. */
     cluster->driver.config.mail_us_max = MIN(cluster->driver.config.mail_us_max, 50U);
     for (unsigned i = 0; i < DRIVER_NODES; i++)
         cast[owners >> i & 1 ? owner++ : other++] = i;
+    for (unsigned i = 0; i < owner && cluster->options.registers; i++)
+        cast[i] = register_owner(cluster, 0, i);
     for (const char *text = script; *text && !cluster->checker.failed;
          text = strchr(text, ';') + 1) {
         const int size = (int)strcspn(text, ";");

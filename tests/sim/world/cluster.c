@@ -13,12 +13,15 @@ enum { SECOND_US = 1000000, FORM_S = 30, BURST_PAUSES = 8 };
 /* Clones are not checked. What leaks from them is found in the nodes, as a value that nobody put.
  */
 
-static void on_frame(void *context, unsigned from, unsigned to, struct bytes content)
+static bool on_frame(void *context, unsigned from, unsigned to, network_stream stream,
+                     struct bytes content)
 {
     struct sim_cluster *cluster = context;
 
-    if (from < DRIVER_NODES)
-        checker_frame(&cluster->checker, content, from != to);
+    if (from >= DRIVER_NODES)
+        return true;
+    checker_frame(&cluster->checker, content, from != to);
+    return from == to || !registers_delay(cluster, from, to, stream, content);
 }
 
 static void on_stored(void *context, unsigned machine, const struct store_record *record,

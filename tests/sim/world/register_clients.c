@@ -215,6 +215,12 @@ static void finish(struct sim_cluster *cluster, struct register_client *client)
     rest(cluster, client);
 }
 
+void registers_abandon(struct sim_cluster *cluster, unsigned client)
+{
+    cluster->registers.clients[client].stream = 0;
+    finish(cluster, &cluster->registers.clients[client]);
+}
+
 /* The write may or may not have happened: it is repeated, or left so. */
 static void doubt(struct sim_cluster *cluster, struct register_client *client)
 {
@@ -354,7 +360,9 @@ void registers_event(struct sim_cluster *cluster, const struct heap_event *event
     const unsigned index = (unsigned)(event->number >> 32);
     struct register_client *client = &cluster->registers.clients[index];
 
-    if (kind == REGISTERS_HELD) {
+    if (kind == REGISTERS_FRAME) {
+        registers_deliver(cluster, event);
+    } else if (kind == REGISTERS_HELD) {
         release_attempt(cluster, event->data);
     } else if ((uint32_t)event->number != client->attempt) {
         return;

@@ -17,6 +17,8 @@ static void draw_style(struct sim_cluster *cluster, struct registers_style *styl
     style->get_per_million = one_of(prng, 100000, 300000, 600000);
     style->ttl_per_million = one_of(prng, 0, 100000, 500000);
     style->stray_per_million = one_of(prng, 50000, 300000, 1000000);
+    style->rival_per_million = one_of(prng, 0, 300000, 900000);
+    style->late_per_million = one_of(prng, 0, 50000, 250000);
     style->hasty_per_million = one_of(prng, 0, 50000, 300000);
     style->held_per_million = one_of(prng, 0, 50000, 200000);
     style->bare_per_million = one_of(prng, 0, 0, 100000);
@@ -30,13 +32,16 @@ void registers_init(struct sim_cluster *cluster)
     struct driver_config *config = &cluster->driver.config;
     struct prng *prng = &registers->prng;
 
+    registers_watch_routing(NULL);
     prng->state = ~cluster->options.seed;
     if (!(prng_chance(prng, 333333) && !cluster->options.scripted) && !cluster->options.registers)
         return;
     cluster->register_checker.enabled = true;
+    registers_watch_routing(cluster);
     for (unsigned i = 0; i < REGISTER_CLIENTS; i++)
         bytes_store64(registers->clients[i].last_id.bytes + 8, prng_next(prng));
-    registers->style = (struct registers_style){.keys = 1};
+    registers->style = (struct registers_style){
+        .keys = 1, .stray_per_million = 500000, .rival_per_million = 1000000};
     if (cluster->options.scripted)
         return;
     draw_style(cluster, &registers->style);

@@ -12,9 +12,19 @@
 enum { REGISTER_CLIENTS = 4, REGISTERS_ENDPOINT = OPERATOR_ENDPOINT + 1 };
 
 enum registers_event {
-    REGISTERS_NEXT, /* a client begins its next request, or repeats the present one */
-    REGISTERS_LATE, /* an attempt should have been answered by now */
-    REGISTERS_HELD, /* the network lets an attempt go that it has held back */
+    REGISTERS_NEXT,  /* a client begins its next request, or repeats the present one */
+    REGISTERS_LATE,  /* an attempt should have been answered by now */
+    REGISTERS_HELD,  /* the network lets an attempt go that it has held back */
+    REGISTERS_FRAME, /* the same for a message between nodes */
+};
+
+/* Messages between nodes that can be held back, by bit. */
+enum register_hold {
+    HOLD_QUESTIONS = 1 << 0, /* reads and prepares */
+    HOLD_ACCEPTS = 1 << 1,
+    HOLD_REPLIES = 1 << 2,
+    HOLD_REPAIR = 1 << 3,  /* the answers of anti-entropy */
+    HOLD_COMMITS = 1 << 4, /* of purges */
 };
 
 struct registers_style {
@@ -22,6 +32,8 @@ struct registers_style {
     uint32_t beat_us; /* requests begin near multiples of this, so that few of them meet often */
     uint32_t get_per_million, ttl_per_million;
     uint32_t stray_per_million;  /* requests that do not go to the first owner */
+    uint32_t rival_per_million;  /* live owners that a forwarding node passes over */
+    uint32_t late_per_million;   /* messages between nodes that come late */
     uint32_t hasty_per_million;  /* attempts that are repeated before their answer is due */
     uint32_t held_per_million;   /* attempts that arrive after their retry */
     uint32_t bare_per_million;   /* writes without an id */
@@ -51,8 +63,12 @@ struct registers {
     struct prng prng;
     struct registers_style style;
     struct register_client clients[REGISTER_CLIENTS];
-    bool drawing;  /* clients go on by themselves */
-    unsigned held; /* attempts that the network still has */
+    struct {
+        unsigned kinds; /* enum register_hold */
+        uint64_t until_us;
+    } holds[DRIVER_NODES][DRIVER_NODES]; /* by sender and receiver */
+    bool drawing;                        /* clients go on by themselves */
+    unsigned held;                       /* attempts that the network still has */
 };
 
 /* Decides whether the run has registers, and draws their settings. */
@@ -66,6 +82,13 @@ void registers_network(struct sim_cluster *cluster, const struct network_event *
 /* An owner has stored or purged a record: a good time for a fault, or for a write. */
 void registers_notice_stored(struct sim_cluster *cluster);
 void registers_notice_purged(struct sim_cluster *cluster, unsigned key);
+
+/* register_delays.c */
+void registers_watch_routing(struct sim_cluster *cluster); /* NULL: of no cluster */
+/* True: the frame is sent later. */
+bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, network_stream stream,
+                     struct bytes content);
+void registers_deliver(struct sim_cluster *cluster, const struct heap_event *event);
 
 struct register_order {
     unsigned client, node, key;
@@ -82,6 +105,7 @@ void registers_draw(struct sim_cluster *cluster, unsigned client, unsigned key,
                     struct register_order *ret_order);
 unsigned registers_draw_node(struct sim_cluster *cluster, unsigned key);
 void registers_issue(struct sim_cluster *cluster, const struct register_order *order);
+void registers_abandon(struct sim_cluster *cluster, unsigned client); /* it ignores the answer */
 /* Repeats the client's last write, whose outcome is unknown. */
 void registers_repeat(struct sim_cluster *cluster, unsigned client, unsigned node);
 /* Waits for the client's request. NULL: a promise was broken meanwhile. */

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Races between the rounds of a register that random runs seldom meet. Here A, B and C are the
+ * register's owners, and an owner proposes the requests that it gets. The checkers judge every
+ * record and answer, so most scripts need no expectation of their own. */
+#include "tests/sim/scenarios/scenario.h"
+
+/* B writes with C, and A does not hear of it. */
+#define A_IS_OUTBID  "A write; B hold_joins A; B C hold_repair A; B write;"
+/* B has a majority's promise, and only its own record has its proposal. */
+#define B_IS_HALFWAY "B hold_accepts A C; B hold_repair A C; B begin_write; wait 30;"
+/* A and B have a write that C lacks, and A is down. */
+#define C_LAGS       "A hold_joins C; A B hold_repair C; A write; A kill;"
+#define ALL_READ     "let_go; end_load; A B C read;"
+/* A and B have a write, and one of them is still syncing it. */
+#define B_READS_EARLY                                                                              \
+    "A hold_joins C; A B hold_repair C; A begin_write; wait 15; B read; A B sync_ms 2;" ALL_READ
+
+const struct scenario scenarios_registers[] = {
+    {"registers_outbid_proposer_reads", .script = A_IS_OUTBID "A read;" ALL_READ},
+    {"registers_outbid_proposer_writes", .script = A_IS_OUTBID "A write;" ALL_READ},
+    {"registers_own_promise_ends_a_ballot", .script = "A write;" B_IS_HALFWAY "A write;" ALL_READ},
+    {"registers_others_promise_ends_a_ballot",
+     .script = "A write; A hold_joins B; B hold_joins A;" B_IS_HALFWAY "A write;" ALL_READ},
+    {"registers_outbid_during_prepare",
+     .script = "B write; B C hold_replies A; A begin_write; wait 30;" B_IS_HALFWAY
+               "C let_go A; wait 30;" ALL_READ},
+    {"registers_same_round", .script = "A hold_joins B; B hold_joins A; A B hold_accepts C;"
+                                       "A B begin_write; wait 30;" ALL_READ},
+    {"registers_newest_reply_is_last",
+     .script = "A write; A hold_joins D E; A B C hold_repair D E; A write;"
+               "A B C hold_replies E; E begin_write; wait 30;" ALL_READ,
+     .copies = 5},
+    /* Anti-entropy joins A's proposal with B's higher promise, on A and C. */
+    {"registers_unsettled_copies",
+     .script = "A write; A hold_accepts B C; A hold_repair B C; A begin_write; wait 30; A "
+               "kill;" B_IS_HALFWAY "B kill; let_go; A start; wait 5000; A read;"
+               "A kill; B start; wait 2000; B read; A start;" ALL_READ},
+    {"registers_get_meets_old_read",
+     .script = "A write; wait 30; B C hold_replies A; A begin_read; wait 30;"
+               "B hold_joins A; B write; A begin_read; wait 30;" ALL_READ},
+    {"registers_read_meets_unsynced_reply", .script = "A write; A sync_ms 1000;" B_READS_EARLY},
+    {"registers_read_meets_unsynced_own_record",
+     .script = "A write; B sync_ms 1000;" B_READS_EARLY},
+    {"registers_half_is_no_majority",
+     .script = "A write; B kill; A try_write; B start; wait 2000; A B read;", .copies = 2},
+    {"registers_wiped_owner", .script = "A write;" C_LAGS "B wipe; wait 3000; B C cannot_read;"
+                                        "A start; let_go; wait 3000;" ALL_READ},
+    {"registers_restored_owner", .script = "A write; B back_up;" C_LAGS
+                                           "B restore; wait 3000; B C cannot_read;"
+                                           "A start; let_go; wait 3000;" ALL_READ},
+    /* A's proposal is on its way when A loses it, and gets the older record back. */
+    {"registers_damaged_proposer",
+     .script = "A write; A hold_accepts B C; A begin_write; wait 30; A damage; A begin_write;"
+               "B repair; wait 700; A let_go B; wait 100;" ALL_READ},
+    /* C and D have copied, and miss a write before E has, too. */
+    {"registers_write_misses_new_owners",
+     .script = "A write; A B C hold_repair E; A drain A B; A copying; wait 3000; A write;"
+               "A hold_joins C D E; A B E hold_repair C D; A try_write; A try_read;"
+               "A B C let_go E; A stable; wait 100; let_go; members C D E; C D E read;"},
+    {"registers_owners_change_under_load",
+     .script = "load 3; A drain A; members B C D E; B drain B; members C D E;"
+               "C drain C D; members E; end_load;",
+     .copies = 1},
+    {"registers_tombstone_outlives_purge",
+     .script = "C write; A write; C write; C erase; A hold_commits C; C hold_repair A B;"
+               "A B gone; B hold_joins C; B write;" ALL_READ},
+    {"registers_fast_clock", .script = "A write 1000; A clock_ms 2000; A read; B read;"
+                                       "A clock_ms 0;" ALL_READ},
+    /* B builds on A's proposal, whose own round then fails. */
+    {"registers_adopted_write_without_id",
+     .script = "A write; A hold_accepts B C; A begin_write_without_id; wait 30;"
+               "B hold_joins C; B write;" ALL_READ},
+    {"registers_proposal_outlives_timeout",
+     .script = "A write; A hold_accepts B C; A try_write;" ALL_READ},
+    {"registers_first_attempt_after_refusal",
+     .script = "A write; C freeze_ms 400; C begin_create; abandon; B repeat; A erase; wait "
+               "500;" ALL_READ},
+    {"registers_all_copies_damaged",
+     .script =
+         "A write; wait 200; A B C damage; A B C cannot_read; wait 10000; A B C cannot_read;"},
+    {"registers_retry_after_purge",
+     .script = "A begin_write; abandon; wait 30; A erase; A B C gone; B repeat;" ALL_READ},
+    {0},
+};

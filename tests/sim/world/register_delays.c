@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Makes proposers compete and owners lag. Nodes disagree on the first owner only while links fail,
+ * and a link delays all its messages alike, so the ordinary faults rarely cause the races of
+ * rounds. Here a node can take a live owner for down, and single messages can be late. */
+#include "node/requests/request.h"
+#include "proto/base/memory.h"
+#include "repair/purge_private.h"
+#include "tests/sim/world/cluster.h"
+
+enum { POLL_US = 500, LATE_US_MAX = 8000, HOLD_US_MAX = 200000 };
+
+struct late_frame {
+    network_stream stream;
+    unsigned from, to, kinds;
+    size_t size;
+    uint8_t bytes[];
+};
+
+static struct sim_cluster *running; /* NULL: the run has no registers */
+
+void registers_watch_routing(struct sim_cluster *cluster)
+{
+    running = cluster;
+}
+
+/* Scenarios always ask for this; random runs, while they have faults. */
+static bool is_stormy(const struct sim_cluster *cluster)
+{
+    return !cluster->workload.faultless && (cluster->options.scripted || cluster->faults.running);
+}
+
+/* The linker sends the nodes' calls here (--wrap). */
+bool real_target_down(const struct requests *requests, const struct request *request,
+                      unsigned target) __asm__("__real_request_target_down");
+bool doubted_target_down(const struct requests *requests, const struct request *request,
+                         unsigned target) __asm__("__wrap_request_target_down");
+
+bool doubted_target_down(const struct requests *requests, const struct request *request,
+                         unsigned target)
+{
+    return real_target_down(requests, request, target) ||
+           (running && request_on_register(request) && (int)target != request->place.self &&
+            is_stormy(running) &&
+            prng_chance(&running->registers.prng, running->registers.style.rival_per_million));
+}
+
+/* enum register_hold */
+static unsigned kinds_of(struct bytes content)
+{
+    struct register_record record;
+    struct message message;
+
+    if (!message_decode(content, &message))
+        return 0;
+    if (message.kind == MESSAGE_JOIN)
+        return register_decode(message.object, &record) && record.step > 0 ? HOLD_ACCEPTS
+                                                                           : HOLD_QUESTIONS;
+    if (message.kind == MESSAGE_JOINED)
+        return HOLD_REPLIES;
+    if (message.kind == MESSAGE_PURGE && message.payload.data[0] == PURGE_COMMIT)
+        return HOLD_COMMITS;
+    return message.kind == MESSAGE_EXCHANGED ? HOLD_REPAIR : 0;
+}
+
+static bool is_held(const struct sim_cluster *cluster, unsigned from, unsigned to, unsigned kinds)
+{
+    return cluster->registers.holds[from][to].kinds & kinds &&
+           cluster->heap.now_us < cluster->registers.holds[from][to].until_us;
+}
+
+static void plan(struct sim_cluster *cluster, struct late_frame *frame, uint64_t after_us)
+{
+    heap_push(&cluster->heap, (struct heap_event){.at_us = cluster->heap.now_us + after_us,
+                                                  .kind = CLUSTER_REGISTERS_KIND + REGISTERS_FRAME,
+                                                  .node = frame->to,
+                                                  .data = frame});
+}
+
+bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, network_stream stream,
+                     struct bytes content)
+{
+    struct registers *registers = &cluster->registers;
+    const uint32_t late_per_million = registers->style.late_per_million;
+    const unsigned kinds =
+        running && to < DRIVER_NODES && is_stormy(cluster) ? kinds_of(content) : 0;
+    struct late_frame *frame;
+
+    if (kinds == 0)
+        return false;
+    if (prng_chance(&registers->prng, late_per_million / 8)) {
+        registers->holds[from][to].kinds = (unsigned)prng_next(&registers->prng);
+        registers->holds[from][to].until_us =
+            cluster->heap.now_us + prng_below(&registers->prng, HOLD_US_MAX);
+    }
+    if (!is_held(cluster, from, to, kinds) && !prng_chance(&registers->prng, late_per_million))
+        return false;
+    frame = mem_alloc(sizeof(*frame) + content.size);
+    *frame = (struct late_frame){stream, from, to, kinds, content.size};
+    memcpy(frame->bytes, content.data, content.size);
+    plan(cluster, frame, prng_below(&registers->prng, LATE_US_MAX));
+    return true;
+}
+
+void registers_deliver(struct sim_cluster *cluster, const struct heap_event *event)
+{
+    struct late_frame *frame = event->data;
+
+    if (is_held(cluster, frame->from, frame->to, frame->kinds)) {
+        plan(cluster, frame, POLL_US + prng_below(&cluster->registers.prng, LATE_US_MAX));
+        return;
+    }
+    driver_send_frame(&cluster->driver, frame->from, frame->stream,
+                      bytes_of(frame->bytes, frame->size));
+    mem_free(frame);
+}
