@@ -20,8 +20,8 @@ from redis_peer import Redis
 from rounds import undisturbed
 from speed import cpu_s
 
-MANY = '--connections 17 --depth 16'  # to each of three nodes
-SET_KEYS = {10: 20000, 1000: 200}  # by the number of elements
+CONNECTIONS = 17  # to each of three nodes
+SET_KEYS = {10: 2000, 1000: 100}  # by the number of elements
 Figures = dict[str, float]
 
 
@@ -40,17 +40,17 @@ class Bench:
     def __init__(self, nodes: list[Node], redis: Redis, keys: int, seconds: int) -> None:
         self.nodes, self.redis, self.keys, self.seconds = nodes, redis, keys, seconds
         self.loads: dict[str, Load] = {}
-        self.prepare('put', f'--keys {keys} --value-size 100 {MANY}', 'update', keys)
-        self.prepare('increment', f'--keys {keys} {MANY}', 'counter-add', 4 * keys)
+        self.prepare('put', f'--keys {keys} --value-size 100', 'update', keys)
+        self.prepare('increment', f'--keys {keys}', 'counter-add', 4 * keys)
         for size, count in SET_KEYS.items():
-            flags = f'--keys {count} --connections {17 if size < 100 else 2} --depth {16 if size < 100 else 4}'
+            flags = f'--keys {count} --depth {16 if size < 100 else 1}'
             stored = self.fill_sets(f'set{size}', count, size)
             self.prepare(f'add to a set of {size}', f'{flags} --bucket set{size} --value-size {size}', 'set-add', 4 * count)
             self.prepare(f'put as large as a set of {size}', f'{flags} --value-size {stored}', 'update', count)
 
     def prepare(self, name: str, flags: str, mode: str, requests: int) -> None:
         bucket = '' if '--bucket' in flags else f'--bucket b{len(self.loads)}'
-        load = self.loads[name] = Load(self.nodes[0], f'{flags} {bucket}')
+        load = self.loads[name] = Load(self.nodes[0], f'{flags} {bucket}', CONNECTIONS)
         load.run(f'--mode {"insert" if mode == "update" else mode} --requests {requests}')
         load.flags += f' --mode {mode}'
 
@@ -79,7 +79,8 @@ class Bench:
 
     def rates(self) -> Figures:
         """All requests for a key go to its first owner, so each node gets 51 connections."""
-        load = Load(self.nodes[0], '--keys 1 --bucket hot --mode counter-add --connections 51 --depth 16')
+        load = Load(self.nodes[0], '--keys 1 --bucket hot --mode counter-add --depth 16', 51)
+        load.run()
         result = load.run(f'--seconds {self.seconds}')
         load.close()
         assert not result['errors'], result

@@ -18,15 +18,15 @@ from rounds import undisturbed
 from speed import cpu_s
 
 VALUE_SIZE = 100
-MANY = '--connections 21 --depth 1'  # to each of three nodes
+CONNECTIONS = 21  # to each of three nodes
 Figures = dict[str, float]
 
 
 class Bench:
     def __init__(self, nodes: list[Node], etcd: Etcd, keys: int, seconds: int) -> None:
         self.nodes, self.etcd, self.seconds = nodes, etcd, seconds
-        flags = f'--keys {keys} --value-size {VALUE_SIZE} {MANY}'
-        self.plain, self.registers = Load(nodes[0], flags), Load(nodes[0], flags)
+        flags = f'--keys {keys} --value-size {VALUE_SIZE} --depth 3'
+        self.plain, self.registers = (Load(nodes[0], flags, CONNECTIONS) for _ in range(2))
         self.plain.run(f'--mode insert --requests {keys}')
         self.registers.run(f'--mode register-put --requests {8 * keys}')  # nearly all keys get a value
         etcd.put(63, bytes(VALUE_SIZE), 0)
@@ -53,7 +53,7 @@ class Bench:
 
     def one_key(self, node: Node, mode: str, writers: int, seconds: int) -> Result:
         """Each writer has a connection of its own."""
-        load = Load(node, f'--keys 1 --bucket {mode} --mode {mode} --connections {writers} --depth 1')
+        load = Load(node, f'--keys 1 --bucket {mode} --mode {mode} --depth 1', writers)
         result = load.run(f'--seconds {seconds}')
         load.close()
         assert not result['errors'], result

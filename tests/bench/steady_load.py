@@ -20,10 +20,11 @@ Result = dict[str, Any]
 class Load:
     """One `shoal bench` that knows one node. It keeps its connections from run to run."""
 
-    def __init__(self, node: Node, flags: str) -> None:
+    def __init__(self, node: Node, flags: str, connections: int = 1) -> None:
         self.flags, self.requests = flags, 0
         self.errors: collections.Counter[str] = collections.Counter()
-        self.process = subprocess.Popen([SHOAL, 'bench', '--runs', '--node', node.address], text=True,
+        self.process = subprocess.Popen([SHOAL, 'bench', '--runs', '--node', node.address,
+                                         f'--connections={connections}'], text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment())
 
     def run(self, limit: str = '--requests 1000') -> Result:

@@ -238,6 +238,7 @@ static void test_windows_are_counters_of_their_own(void **state)
     a->rules.window_ms = 2000;
     add(a, 10);
     assert_int_equal(editor.changes.at[0].amount, 11);
+    assert_int_equal(first_item(a, 999).count, 11);
     assert_int_equal(first_item(a, 999).expires_ms, 2000);
     assert_int_equal(first_item(a, 1000).count, 10);
     a->rules.wall_ms = 1000;
