@@ -9,6 +9,7 @@ import signal
 import statistics
 import sys
 import tempfile
+import time
 import urllib.request
 from collections.abc import Callable
 
@@ -22,6 +23,7 @@ from speed import cpu_s
 
 CONNECTIONS = 17  # to each of three nodes
 SET_KEYS = {10: 2000, 1000: 100}  # by the number of elements
+SETTLE_S = 20
 Figures = dict[str, float]
 
 
@@ -107,20 +109,26 @@ def start(cluster: Cluster, **settings: object) -> list[Node]:
 
 
 def print_size(nodes: list[Node], restarts: int) -> None:
-    """The owners restart in turn, and all count meanwhile."""
+    """The owners restart in turn, and all count meanwhile. Folding needs a few seconds without a restart."""
     def add(node: Node) -> object:
         return patiently(node.call, 'change', 'b', 'hits', 'counter', {'add': 1})
 
-    sizes = []
+    def size() -> int:
+        for node in nodes[1:]:
+            add(node)
+        return stored_bytes(nodes[0], lambda: add(nodes[0]))
+
     for turn in range(restarts):
         nodes[turn % 3].stop()
         nodes[turn % 3].start()
         wait_whole(nodes)
         for node in nodes:
             add(node)
-        if turn % 3 == 2:
-            sizes.append(stored_bytes(nodes[0], lambda: add(nodes[0])))
-    print(f'bytes of a counter through {restarts} restarts\n  {"at the end":<60}{sizes[-1]:10}\n  {"at most":<60}{max(sizes):10}')
+    first, end = size(), time.monotonic() + SETTLE_S
+    while time.monotonic() < end:
+        size()
+    print(f'bytes of a counter after {restarts} restarts without a pause')
+    print(f'  {"at once":<60}{first:10}\n  {f"after {SETTLE_S} s of further counting":<60}{size():10}')
 
 
 def main() -> None:

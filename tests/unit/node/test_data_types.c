@@ -205,12 +205,18 @@ static void test_a_counter_stays_small_through_restarts_and_is_erased(void **sta
     assert_int_equal(stored_size(f, 0) + stored_size(f, 1) + stored_size(f, 2), 0);
 }
 
-/* No other key waits for a purge, and the counter never rests. */
+/* Nothing waits for a purge: beside the large value, the old clock entries are not worth one. */
 static void test_shares_ask_for_epochs_and_are_folded_behind_the_horizon(void **state)
 {
     struct fixture *f = begin(state, 3);
     const uint64_t *folds = &replica(f, 0)->env->counters.counter_folds;
 
+    keep_apart(f);
+    (void)add(f, 1, 1);
+    (void)end_turn(f, 0, node_rig_put(&f->rig, 0, "k", bytes_of(f->big, BIG), &f->options));
+    f->rig.filter = NULL;
+    f->rig.no_exchange = false;
+    (void)get(f, 0);
     for (unsigned i = 0; i < 2; i++) {
         restart(f, 1);
         (void)add(f, 1, 1);
@@ -226,7 +232,8 @@ static void test_shares_ask_for_epochs_and_are_folded_behind_the_horizon(void **
     assert_true(*folds > 0);
 }
 
-static bool loses_purges(void *context, unsigned from, unsigned to, const struct message *message)
+static bool keeps_first_behind(void *context, unsigned from, unsigned to,
+                               const struct message *message)
 {
     return message->kind != MESSAGE_PURGE && (to != 0 || loses_applies(context, from, to, message));
 }
@@ -235,7 +242,7 @@ static void test_an_owner_does_not_fold_what_it_may_lack(void **state)
 {
     struct fixture *f = begin(state, 3);
 
-    f->rig.filter = loses_purges;
+    f->rig.filter = keeps_first_behind;
     f->options.set = RPC_OPTION_TIMEOUT_MS; /* an epoch waits for the writes under way */
     f->options.timeout_ms = 100;
     f->rig.no_exchange = true;
@@ -256,14 +263,16 @@ static void test_an_owner_whose_twin_left_the_clock_takes_another(void **state)
 
     f->rig.no_exchange = true;
     (void)add(f, 0, 1);
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < 4; i++) {
+        f->rig.filter =
+            i == 2 ? keeps_first_behind : NULL; /* so that the first owner merges the last */
         node_rig_kill(&f->rig, 1);
         node_rig_start(&f->rig, 1);
         node_rig_run(&f->rig, 500);
         assert_string_equal(code(f, add(f, 1, 1)), "");
     }
     next_e = replica(f, 0)->next_e;
-    assert_int_equal(number(f, add(f, 0, 1), "value"), 5);
+    assert_int_equal(number(f, add(f, 0, 1), "value"), 6);
     assert_int_equal(replica(f, 0)->next_e, next_e + 1);
 }
 
