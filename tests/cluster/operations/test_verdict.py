@@ -22,6 +22,7 @@ CASES = [
     ('member.repair.behind = status.partitions_degraded = 1', 'Recovering', 'shoal repair --wait'),
     ('member.clock_differs = status.insecure = status.layout.zones_shared = true', 'Needs attention', 'NTP'),
     ('member.differs = ["tokens"]', 'Needs attention', '--print-config'),
+    ('status.tls.error = "no key"', 'Needs attention', 'certificate files: no key'),
     ('has.disk_full = 1', 'Alarm', 'The disk of b is nearly full'),
     ('has.disk_failed = 1', 'Alarm', 'The disk of b has failed'),
     ('has.memory_max = has.memory_bytes', 'Alarm', 'b has reached memory_max'),
@@ -41,6 +42,8 @@ CASES = [
     (CHANGE % 'reason: "agree", for_ms: 61e3', 'Stuck', 'waits for b: do so'),
     ('status.epoch.changing = status.epoch.needs_force = true', 'Stuck', '--force'),
     ('Object.assign(status.epoch, {changing: true, held_ms: 1, goals: [{}]})', 'Stuck', 'shoal hold 0'),
+    ('status.tls.expires_ms = status.tls.days_left = 1; globalThis.location = {protocol: "https:"}',
+     'Needs attention', '1 day left. Renew it, and check: shoal status --tls --node'),
 ]
 
 

@@ -2,7 +2,8 @@
 // The verdict: what is wrong in the cluster, and the next command for each problem.
 
 const STILL_MS = 60_000; // work that makes no progress for so long is stuck
-const PURGE_BLOCKED_MS = 900_000; // these two are as in deploy/alerts.yml
+const CERTIFICATE_DAYS = 14; // these three are as in deploy/alerts.yml
+const PURGE_BLOCKED_MS = 900_000;
 const PURGE_STALLED_MS = 21_600_000;
 
 /** Leaves out former members. Gossip remembers a replaced node as a dead stray. @param {Status} status */
@@ -32,7 +33,10 @@ function stateOf(member) {
 const shellWord = (text) => (/^[\w.:/=-]+$/.test(text) ? text : `'${text.replaceAll('\'', '\'\\\'\'')}'`);
 
 /** @param {string} words @param {Member} [member] the node to ask */
-const command = (words, member) => `shoal ${words}${member?.address ? ` --node ${shellWord(member.address)}` : ''}`;
+const command = (words, member) => [
+  'shoal', words, globalThis.location?.protocol === 'https:' && '--tls',
+  member?.address && `--node ${shellWord(member.address)}`,
+].filter(Boolean).join(' ');
 
 /** The lines whose condition holds. @param {[unknown, string, string][]} cases @returns {Line[]} */
 const applying = (cases) => cases.filter(([holds]) => holds).map(([, text, next]) => [text, next]);
@@ -149,6 +153,11 @@ const warnings = (answer, self) => [
       command('repair --wait', self)],
     [answer.status.layout?.zones_shared, 'There are too few zones: some keys have two copies in one.',
       command('zone NODE=ZONE', self)],
+    [answer.status.tls.error, `This node cannot use its certificate files: ${answer.status.tls.error}. `
+      + 'Correct them, and check:', command('status', self)],
+    [answer.status.tls.expires_ms && answer.status.tls.days_left < CERTIFICATE_DAYS,
+      `This node's certificate has ${counted(answer.status.tls.days_left, 'day')} left. Renew it, and check:`,
+      command('status', self)],
     [answer.status.insecure, 'The cluster has no key: anyone who reaches the node ports can join. '
       + 'Make one for cluster_key_file:', 'shoald --make-key FILE'],
   ]),

@@ -31,6 +31,7 @@ type Status = Texts<'node' | 'cluster' | 'state' | 'version' | 'commit'>
     id: unknown;
     tokens_error: string | null;
     layout: null | Numbers<'partitions'> & Flags<'zones_shared'>;
+    tls: Numbers<'expires_ms' | 'days_left'> & { error: string | null };
     epoch: Epoch | null;
     purge: Numbers<'waiting' | 'purged'> & { waits_for: string | null };
     members: Member[];
