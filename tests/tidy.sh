@@ -157,7 +157,7 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
 # shellcheck disable=SC2016  # An awk program.
 check_files()
 {
-    sed -E '/[.](json|hex)$|[/]corpus[/]|[/]LICENSE$|^deploy[/][.]env$/d' | xargs -r -d '\n' awk '
+    sed -E '/[.](json|hex|png)$|[/]corpus[/]|[/]LICENSE$|^deploy[/][.]env$/d' | xargs -r -d '\n' awk '
         FNR <= 3 && /SPDX-License-Identifier: Apache-2[.]0/ { licensed[FILENAME] }
         /pkil[l]|killal[l]/ { print FILENAME ":" FNR ": ends processes by name" }
         { lines[FILENAME] = FNR }
