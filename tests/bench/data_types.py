@@ -23,7 +23,7 @@ from speed import cpu_s
 
 CONNECTIONS = 17  # to each of three nodes
 SET_KEYS = {10: 2000, 1000: 100}  # by the number of elements
-SETTLE_S = 20
+SETTLE_S = 30
 Figures = dict[str, float]
 
 
@@ -31,7 +31,8 @@ def stored_bytes(node: Node, write: Callable[[], object]) -> int:
     """The size of the object that this node writes for one request."""
     def total() -> float:
         with urllib.request.urlopen(f'http://{node.settings["listen_admin"]}/metrics') as page:
-            return next(float(line.split()[-1]) for line in page if line.startswith(b'shoal_put_object_bytes_sum'))
+            return next(float(line.split()[-1]) for line in page
+                        if line.startswith(b'shoal_put_object_bytes_sum'))
     before = total()
     write()
     harness.wait_until('the metrics show the write', lambda: total() > before)
@@ -47,8 +48,10 @@ class Bench:
         for size, count in SET_KEYS.items():
             flags = f'--keys {count} --depth {16 if size < 100 else 1}'
             stored = self.fill_sets(f'set{size}', count, size)
-            self.prepare(f'add to a set of {size}', f'{flags} --bucket set{size} --value-size {size}', 'set-add', 4 * count)
-            self.prepare(f'put as large as a set of {size}', f'{flags} --value-size {stored}', 'update', count)
+            self.prepare(f'add to a set of {size}', f'{flags} --bucket set{size} --value-size {size}',
+                         'set-add', 4 * count)
+            self.prepare(f'put as large as a set of {size}', f'{flags} --value-size {stored}',
+                         'update', count)
 
     def prepare(self, name: str, flags: str, mode: str, requests: int) -> None:
         bucket = '' if '--bucket' in flags else f'--bucket b{len(self.loads)}'
@@ -86,10 +89,12 @@ class Bench:
         result = load.run(f'--seconds {self.seconds}')
         load.close()
         assert not result['errors'], result
-        return {'Shoal': result['per_second'], 'redis': self.redis.increment(51, 16, 1, self.seconds)['per_second']}
+        return {'Shoal': result['per_second'],
+                'redis': self.redis.increment(51, 16, 1, self.seconds)['per_second']}
 
 
-def print_medians(title: str, measure: Callable[[], Figures], rounds: int, ratios: list[tuple[str, str]]) -> None:
+def print_medians(title: str, measure: Callable[[], Figures], rounds: int,
+                  ratios: list[tuple[str, str]]) -> None:
     results, note = undisturbed(measure, rounds, 2 * rounds)
     print(f'{title}{note}')
     for name in results[0]:
@@ -151,11 +156,12 @@ def main() -> None:
                     *((f'add to a set of {size}', f'put as large as a set of {size}') for size in SET_KEYS)])
                 for load in bench.loads.values():
                     load.close()
-                print_medians('increments a second on one key', bench.rates, arguments.rounds, [('Shoal', 'redis')])
+                print_medians('increments a second on one key', bench.rates, arguments.rounds,
+                              [('Shoal', 'redis')])
                 for node in bench.nodes:
                     node.stop()
             if arguments.restarts:
-                print_size(start(cluster, epoch_ms=100), arguments.restarts)
+                print_size(start(cluster, epoch_ms=3000), arguments.restarts)
         finally:
             redis.end()
             cluster.end()

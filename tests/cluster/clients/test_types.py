@@ -13,7 +13,8 @@ TYPED = {'typed': True}
 
 def read(call, key):
     answer = call('get', 'b', key, TYPED)
-    return {name: value for name, value in answer.items() if name not in ('answers', 'layout', 'context') and value != []}
+    return {name: value for name, value in answer.items()
+            if name not in ('answers', 'layout', 'context') and value != []}
 
 
 def context(call, key):
@@ -29,7 +30,8 @@ def check_counters(one, other):
     assert add(one, 'hits', 5).keys() == {'value', 'acks', 'siblings', 'layout'}
     seen = context(other, 'hits')
     assert add(other, 'hits', -7)['value'] == -2
-    assert read(one, 'hits') == {'type': 'counter', 'value': -2} and one('get', 'b', 'hits')['values'] == [b'-2']
+    assert read(one, 'hits') == {'type': 'counter', 'value': -2}
+    assert one('get', 'b', 'hits')['values'] == [b'-2']
     one('delete', 'b', 'hits', seen)
     one('delete', 'b', 'hits', seen)
     assert read(other, 'hits')['value'] == -7
@@ -46,7 +48,8 @@ def check_expiry(call):
     add(call, 'rate', 100, ttl_ms=50)
     call('change', 'b', 'seen', 'set', {'add': ['long', 'short']}, {'expires_ms': window, 'w': 'all'})
     call('change', 'b', 'seen', 'set', {'add': ['short']}, {'ttl_ms': 50})
-    wait_until('expiry', lambda: read(call, 'rate')['value'] == 11 and len(read(call, 'seen')['elements']) == 1)
+    wait_until('the window ends', lambda: read(call, 'rate')['value'] == 11)
+    wait_until('the element expires', lambda: len(read(call, 'seen')['elements']) == 1)
     assert read(call, 'seen') == {'type': 'set', 'elements': [b'long'], 'expiry': [[b'long', window]]}
 
 
@@ -59,16 +62,20 @@ def check_sets(one, other):
     assert msgpack.unpackb(one('get', 'b', 'tags')['values'][0]) == ['a', 'c', b'\xff']
     assert other('change', 'b', 'tags', 'set', {'remove': ['a', 'c', b'\xff']})['size'] == 0
     assert read(one, 'tags') == {'type': None}
-    assert one('change', 'b', 'none', 'set', {'remove': ['a']})['size'] == one('change', 'b', 'none', 'map', {})['size'] == 0
+    assert one('change', 'b', 'none', 'set', {'remove': ['a']})['size'] == 0
+    assert one('change', 'b', 'none', 'map', {})['size'] == 0
 
 
 def check_maps(one, other):
-    answer = one('change', 'b', 'ann', 'map', {'set': {'city': 'Oslo', 'tmp': ''}, 'add': {'visits': 2}}, {'w': 'all'})
+    answer = one('change', 'b', 'ann', 'map', {'set': {'city': 'Oslo', 'tmp': ''}, 'add': {'visits': 2}},
+                 {'w': 'all'})
     assert (answer['size'], answer['counters']) == (3, [[b'visits', 2]])
-    other('change', 'b', 'ann', 'map', {'set': {'city': 'Rome'}, 'add': {'visits': 1}, 'remove': ['tmp']}, {'w': 'all'})
+    other('change', 'b', 'ann', 'map', {'set': {'city': 'Rome'}, 'add': {'visits': 1}, 'remove': ['tmp']},
+          {'w': 'all'})
     assert read(one, 'ann') == {'type': 'map', 'fields': [[b'city', b'Rome']], 'counters': [[b'visits', 3]]}
     assert msgpack.unpackb(one('get', 'b', 'ann')['values'][0]) == {'city': 'Rome', 'visits': 3}
-    answer = one('change', 'b', 'ann', 'map', {'remove': ['visits', 'city'], 'add': {'visits': 7, 'city': 1}}, {'w': 'all'})
+    answer = one('change', 'b', 'ann', 'map', {'remove': ['visits', 'city'], 'add': {'visits': 7, 'city': 1}},
+                 {'w': 'all'})
     assert dict(answer['counters']) == {b'visits': 7, b'city': 1}
     one('change', 'b', 'ann', 'map', {'remove': ['city'], 'set': {'city': 'Oslo'}}, {'w': 'all'})
 
@@ -113,7 +120,8 @@ def check_repeats(nodes):
     nodes[0].call('change', 'b', 'cart', 'set', {'add': ['a', 'b', 'c']}, options)
     nodes[1].call('change', 'b', 'cart', 'set', {'remove': ['a', 'b', 'c']}, {'w': 'all'})
     for node in nodes:
-        assert node.call('change', 'b', 'cart', 'set', {'add': ['a', 'b', 'c']}, {**options, 'retry': True})['size'] == 0
+        answer = node.call('change', 'b', 'cart', 'set', {'add': ['a', 'b', 'c']}, {**options, 'retry': True})
+        assert answer['size'] == 0
         assert add(node.call, 'owned', 1)['acks']['owners'] == 3  # another node has forwarded it
     owner = nodes[0].call('locate', 'b', 'hot')['owners'][0]['name']
     with next(node for node in nodes if node.name == owner).connect() as client:
