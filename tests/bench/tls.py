@@ -15,7 +15,7 @@ from rounds import undisturbed
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / 'tests' / 'cluster'))
-KEYS, ROUNDS, SECONDS = 100000, 7, 1
+KEYS, ROUNDS, SECONDS = 100000, 7, 2
 SIZES = f'--keys {KEYS} --value-size 100'
 RATIO_MAX = 1.25
 
@@ -24,6 +24,15 @@ def measure(generator: Any, line: str) -> float:
     before = speed.cpu_s(generator.pids)
     rate = generator.run(line)['rate']
     return float((speed.cpu_s(generator.pids) - before) / (rate * SECONDS) * 1e6)
+
+
+def warm_up(generator: Any, nodes: list[Any]) -> None:
+    """A generator opens its connections one by one. Their handshakes are no cost of a request."""
+    before, now = -1, 0
+    while now > before:
+        generator.run(f'--mode get --depth 1 --seconds {SECONDS} {SIZES}')
+        counts = [node.status()['tls'] for node in nodes]
+        before, now = now, sum(each['connections'] + each['plain_connections'] for each in counts)
 
 
 def compare(generators: list[Any], mode: str, depth: int) -> float:
@@ -47,6 +56,8 @@ def main() -> None:
                       for flags in ([], ['--ca-file', str(authority.file)])]
         try:
             generators[0].run(f'--mode insert --requests {KEYS} --depth 16 {SIZES}')
+            for generator in generators:
+                warm_up(generator, nodes)
             worst = max(compare(generators, mode, depth) for mode in ('get', 'update') for depth in (1, 16))
         finally:
             for generator in generators:
