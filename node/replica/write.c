@@ -233,6 +233,13 @@ static bool decode_both(struct replica *replica, const struct store_record *foun
     return merge->replaces || object_decode(&replica->incoming, merge->object);
 }
 
+/* The index behind the versions of this actor. */
+static unsigned versions_end(const struct object *object, struct actor actor)
+{
+    return LOWER_BOUND(i, object->version_count,
+                       actor_compare(object->versions[i].dot.actor, actor) <= 0);
+}
+
 /* The successor comes of one change, so the version with its name is the latest of an actor. Fills
  * replica->news with all of those. */
 static bool may_replace_items(struct replica *replica, const struct object *object)
@@ -242,8 +249,7 @@ static bool may_replace_items(struct replica *replica, const struct object *obje
     buffer_clear(&replica->news);
     for (unsigned i = 0; i < object->clock.count; i++) {
         const struct actor actor = object->clock.at[i].actor;
-        const unsigned end = LOWER_BOUND(at, object->version_count,
-                                         actor_compare(object->versions[at].dot.actor, actor) <= 0);
+        const unsigned end = versions_end(object, actor);
         const struct version *latest = end > first ? &object->versions[end - 1] : NULL;
 
         first = end;

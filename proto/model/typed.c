@@ -74,7 +74,8 @@ static void sorted_fini(struct sorted *sorted)
 /* The items' versions that have not expired, with those of each item together. */
 static struct sorted sort_versions(const struct object *object, uint64_t wall_ms)
 {
-    struct sorted sorted = {.at = mem_resize(NULL, object->version_count, sizeof(*sorted.at))};
+    struct sorted sorted = {.at =
+                                mem_resize(NULL, object->version_count, sizeof(struct version *))};
 
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
@@ -82,7 +83,7 @@ static struct sorted sort_versions(const struct object *object, uint64_t wall_ms
         if (version_is_item(version) && !version_expired(version, wall_ms))
             sorted.at[sorted.count++] = version;
     }
-    qsort(sorted.at, sorted.count, sizeof(*sorted.at), version_order);
+    qsort(sorted.at, sorted.count, sizeof(struct version *), version_order);
     return sorted;
 }
 
