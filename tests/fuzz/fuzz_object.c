@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What object_decode accepts has exactly these bytes, and every operation holds on it. The input
- * is one object, or a u16 size, an object of that size and a second one: those are joined. */
+ * is one object, or a u16 size, an object of that size and a second one: those are joined.
+ * The same holds for the records of registers. */
 #include "proto/base/memory.h"
-#include "proto/model/object.h"
+#include "proto/model/register_state.h"
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -60,6 +61,55 @@ static void join(const struct object *a, const struct object *b)
         use(&ab);
 }
 
+/* Applies one request. The saved state loads unchanged, and a repeat has no effect. */
+static void apply_to_register(const struct register_record *record, enum register_action action)
+{
+    const struct register_rules rules = {.wall_ms = 100000,
+                                         .purge_delay_ms = 60000,
+                                         .epoch = 1,
+                                         .epoch_versions = REGISTER_EPOCH_VERSIONS,
+                                         .receipts_max = 2};
+    struct register_request request = {.action = action,
+                                       .retry = true,
+                                       .value = bytes_of_string("v"),
+                                       .amount = -7,
+                                       .min = INT64_MIN,
+                                       .max = INT64_MAX};
+    CLEANUP(register_state_fini) struct register_state state = {0}, loaded = {0};
+    CLEANUP(buffer_fini) struct buffer saved = {0};
+    struct register_record next = {.promised = record->promised, .step = 1};
+
+    request_id_stamp(&request.id, rules.wall_ms);
+    register_state_load(&state, record, &rules);
+    (void)register_state_apply(&state, &request, &rules);
+    register_encode(&next, &saved);
+    register_state_save(&state, &rules, &saved);
+    assert(register_decode(buffer_bytes(&saved), &next));
+    register_state_load(&loaded, &next, &rules);
+    assert(!register_state_apply(&loaded, &request, &rules).changed && !loaded.changed);
+    assert(loaded.version == state.version && loaded.has_value == state.has_value);
+    assert(loaded.expires_ms == state.expires_ms && loaded.forgotten_ms == state.forgotten_ms);
+    assert(bytes_equal(loaded.value, state.value));
+    assert(bytes_equal(buffer_bytes(&loaded.receipts), buffer_bytes(&state.receipts)));
+}
+
+static void use_register(struct bytes bytes)
+{
+    CLEANUP(buffer_fini) struct buffer again = {0};
+    struct register_record record;
+    struct object_outlook outlook;
+    const bool valid = register_decode(bytes, &record);
+
+    assert(register_outlook(bytes, &outlook) == valid);
+    if (!valid)
+        return;
+    assert(outlook.deleted == !register_has_value(&record));
+    register_encode(&record, &again);
+    assert(bytes_equal(buffer_bytes(&again), bytes));
+    for (unsigned action = REGISTER_GET; action <= REGISTER_ADD; action++)
+        apply_to_register(&record, (enum register_action)action);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     CLEANUP(object_fini) struct object a = {0};
@@ -71,5 +121,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         join(&a, &b);
     if (decode(&a, bytes_of(data, size)))
         use(&a);
+    use_register(bytes_of(data, size));
     return 0;
 }
