@@ -42,7 +42,8 @@ int replica_write_register(struct replica *replica, const struct store_key *key,
     return replica_write(replica, &stored);
 }
 
-/* A proposal is newer than the record that it was made from, and so replaces it. */
+/* The index answers a read. An accept needs no disk read either if this owner has the record that
+ * the proposal was made from, because the proposal replaces that record. */
 bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent)
 {
     struct register_record record;

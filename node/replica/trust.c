@@ -27,7 +27,7 @@ void trust_load(struct replica *replica, const struct store_file *file)
     peers_load_starts(replica->peers, file->peer_starts);
 }
 
-/* The low bits tell processes apart that began with the same count. */
+/* The low bits distinguish processes that began with the same count of starts. */
 void trust_begin(struct replica *replica)
 {
     struct env *env = replica->env;
@@ -49,8 +49,9 @@ static void doubt_all(struct replica *replica)
     votes_note(replica, (struct repair_event){.kind = REPAIR_DOUBT});
 }
 
-/* A start counts only once a member could object to it. Otherwise a restored store would outrun
- * the members' memory by restarting. The count and the objection are stored together. */
+/* A member objects if it knows a later start of this node. The count of starts grows only after a
+ * member's hello; otherwise a restored store could pass the count that the members remember by
+ * restarting. The count and the objection are stored together. */
 void trust_greeted(struct replica *replica, const struct message *hello)
 {
     const struct env *env = replica->env;

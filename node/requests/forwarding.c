@@ -5,8 +5,7 @@
  * Otherwise its hint would be delivered at once, it would lose the right to mint, and the clock
  * would grow with every put.
  *
- * All requests for a register go to its first owner that is up, so that proposers rarely compete.
- */
+ * Requests for a register go to its first owner that is up, so that proposers rarely compete. */
 #include "node/requests/request.h"
 
 #include <inttypes.h>
@@ -14,7 +13,7 @@
 enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, OWNERS_CHANGE_MS = 2, FROZEN_MS = 400 };
 
 /* A frozen proposer stops all work on its registers, and a second one costs only time. So registers
- * leave a silent peer before it is believed down. It has had a ping by then. */
+ * leave a silent peer before it is believed down. forwarding_watch has pinged it by then. */
 static bool seems_frozen(const struct requests *requests, const struct peer *peer)
 {
     return peer_silent_since_ms(requests->peers, peer) + FROZEN_MS <= requests->peers->awake_ms;

@@ -3,8 +3,9 @@
  * The record of a register, as its owners store and exchange it (node/REGISTERS.md). All that an
  * owner ever does to a record is register_join. register_state.h has what requests do to the state.
  *
- *     record   u8 2 (objects begin with 1) | promised ballot | ballot | step u64 | state, if step >
- * 0 ballot   epoch u64 | round u64 | run u64
+ *     record   u8 2 (objects begin with 1) | promised ballot | ballot | step u64
+ *              | state, unless step is 0
+ *     ballot   epoch u64 | round u64 | run u64
  *
  * Integers are little-endian. */
 #pragma once

@@ -56,7 +56,7 @@ struct register_outcome {
     bool changed;      /* this attempt has changed the state */
     uint64_t version;  /* the new one after a write, else the present one; 0: absent */
     int64_t sum;       /* of an add */
-    uint64_t after_ms; /* REGISTER_ID_TOO_OLD: later ids are not */
+    uint64_t after_ms; /* REGISTER_ID_TOO_OLD: a new id must be later than this */
 };
 
 /* When and within which limits a batch of requests is applied. */
